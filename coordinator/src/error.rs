@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn errors_name_fields_of_the_clients_request() {
-        let sent = ApiError::bad_field(Reason::InvalidImage, "content", "is damaged").with("format", "PNG");
+        let original = ApiError::bad_field(Reason::InvalidImage, "content", "is damaged").with("format", "PNG");
         let converted = with_field_path(original.to_rpc_status(), "images[3]");
         assert_eq!(
             (converted.code, converted.message.as_str()),

@@ -180,7 +180,7 @@ fn build_routes(api: Api, health: HealthServer<impl Health>) -> Result<Routes, B
     let mut router = Routes::new(health.max_decoding_message_size(MAX_BUILTIN_REQUEST_BYTES))
         .add_service(reflection_service()?.max_decoding_message_size(MAX_BUILTIN_REQUEST_BYTES))
         .into_axum_router();
-    for rpc in &CALLS.rows {
+    for rpc in &CALLS.entries {
         let api = api.clone();
         router = router.route_service(
             rpc.path,
@@ -191,7 +191,7 @@ fn build_routes(api: Api, health: HealthServer<impl Health>) -> Result<Routes, B
 }
 
 fn service_names() -> BTreeSet<&'static str> {
-    CALLS.rows.iter().map(|rpc| rpc.service()).collect()
+    CALLS.entries.iter().map(|rpc| rpc.service()).collect()
 }
 
 /// Waits until shutdown has begun and [`DRAIN_TIMEOUT`] has passed.

@@ -1,22 +1,23 @@
-//! Fuzz target: gives messages of the public API to their handlers.
+//! The fuzz target that passes arbitrary request messages to their handlers.
 
 use prost::Message;
 
 use super::CALLS;
 
-/// Gives one message to its handler. The first byte selects its type. An error must be short and name its field.
+/// Passes one message to its handler. The first byte selects the RPC.
 ///
 /// # Panics
-/// If an error is not so.
+/// Panics if the handler's error is too large, or does not identify an invalid field.
 pub fn requests(bytes: &[u8]) {
-    let Some((kind, bytes)) = bytes.split_first() else {
+    let Some((rpc_index, bytes)) = bytes.split_first() else {
         return;
     };
-    if let Err(error) = (CALLS.rows[usize::from(*kind) % CALLS.rows.len()].fuzz)(bytes) {
+    let entry = &CALLS.entries[usize::from(*rpc_index) % CALLS.entries.len()];
+    if let Err(error) = (entry.fuzz)(bytes) {
         assert!(!error.fields.is_empty(), "{error:?} names no field");
         // An error is sent in headers, so its size must not depend on the request.
-        let largest = error.to_rpc_status().encoded_len();
-        assert!(largest < 64 << 10, "{largest} bytes of rejection");
+        let error_bytes = error.to_rpc_status().encoded_len();
+        assert!(error_bytes < 64 << 10, "the error has {error_bytes} bytes");
     }
 }
 
@@ -40,32 +41,34 @@ mod tests {
             .map(|entry| entry.unwrap().path())
             .collect();
         assert!(!files.is_empty());
-        files.iter().for_each(|file| requests(&std::fs::read(file).unwrap()));
+        for file in files {
+            requests(&std::fs::read(file).unwrap());
+        }
     }
 
-    /// Writes the seeds below `OMMA_FUZZ_SEEDS`, if that is set.
+    /// Also writes the seeds to the directory in `OMMA_FUZZ_SEEDS`, if that is set.
     #[test]
     fn every_seed_is_harmless() {
-        let into = std::env::var_os("OMMA_FUZZ_SEEDS").map(|folder| PathBuf::from(folder).join("requests"));
+        let seed_dir = std::env::var_os("OMMA_FUZZ_SEEDS").map(|folder| PathBuf::from(folder).join("requests"));
         let mut seeds = seeds();
-        for (kind, row) in (0u8..).zip(&CALLS.rows) {
-            let name = row.rpc.name;
-            let seed = seeds.remove(format!("{}Request", row.rpc.name).as_str());
+        for (rpc_index, entry) in (0u8..).zip(&CALLS.entries) {
+            let name = entry.rpc.name;
+            let seed = seeds.remove(format!("{}Request", entry.rpc.name).as_str());
             if let Some(seed) = &seed {
-                (row.fuzz)(seed).unwrap_or_else(|error| panic!("{name}: {error}"));
+                (entry.fuzz)(seed).unwrap_or_else(|error| panic!("{name}: {error}"));
             }
             let message = seed.unwrap_or_default();
-            let seed = [vec![kind], message].concat();
+            let seed = [vec![rpc_index], message].concat();
             requests(&seed);
-            if let Some(into) = &into {
-                std::fs::create_dir_all(into).unwrap();
-                std::fs::write(into.join(format!("seed-{kind}")), seed).unwrap();
+            if let Some(seed_dir) = &seed_dir {
+                std::fs::create_dir_all(seed_dir).unwrap();
+                std::fs::write(seed_dir.join(format!("seed-{rpc_index}")), seed).unwrap();
             }
         }
         assert!(seeds.is_empty(), "{seeds:?}");
     }
 
-    /// Valid messages. A call without one begins with an empty message.
+    /// Returns valid messages by type name. Other RPCs are seeded with an empty message.
     fn seeds() -> BTreeMap<&'static str, Vec<u8>> {
         let mut seeds = BTreeMap::new();
         macro_rules! seed {
@@ -91,7 +94,7 @@ mod tests {
                 value,
             })
             .into();
-        let stored = pb::BackupImage {
+        let backup_image = pb::BackupImage {
             id: "a".into(),
             values,
             content_digest: vec![7; 32],
@@ -101,6 +104,7 @@ mod tests {
             id: "s".into(),
             dimension: 2,
         });
+
         seed!(SearchRequest {
             collection: collection.clone(),
             query: Some(query.clone()),
@@ -167,7 +171,7 @@ mod tests {
         });
         seed!(RestoreImagesRequest {
             collection,
-            images: vec![stored],
+            images: vec![backup_image],
             request_id,
             collection_uid: 0
         });
@@ -259,11 +263,13 @@ mod tests {
             lower,
             upper: None,
         };
-        let of = pb::Filter::from;
-        let both = pb::FilterList {
-            filters: vec![of(Condition::Equals(equals)), of(Condition::Range(range))],
+        let to_filter = pb::Filter::from;
+        let conditions = pb::FilterList {
+            filters: vec![to_filter(Condition::Equals(equals)), to_filter(Condition::Range(range))],
         };
-        let filter = Some(of(Condition::Not(Box::new(of(Condition::AllOf(both))))));
+        let filter = Some(to_filter(Condition::Not(Box::new(to_filter(Condition::AllOf(
+            conditions,
+        ))))));
         let target = Some(Target::Embedding(pb::Embedding { values: vec![0.6, 0.8] }));
         let group_by = Some(pb::GroupBy {
             attribute: "size".into(),

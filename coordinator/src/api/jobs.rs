@@ -1,4 +1,4 @@
-//! Shows, pauses, resumes and cancels jobs. The metadata have all that is known of them; shard nodes do their work.
+//! Handlers that list, get, pause, resume and cancel jobs. Shard nodes run the jobs, and report to the metadata group.
 
 use std::time::{Duration, SystemTime};
 
@@ -14,10 +14,10 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 
-use super::call::propose::propose;
-use super::call::rejections::other_rejection;
+use super::rpc::propose::propose;
+use super::rpc::rejections::other_rejection;
 use crate::access::{Role, Scope};
-use crate::api::call::request_id::identity;
+use crate::api::rpc::request_id::identity;
 use crate::context::Context;
 use crate::reads::{self, pages};
 use crate::router::GroupReader;
@@ -26,22 +26,26 @@ use crate::validate;
 
 pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ApiError> {
     let name = Some(request.collection.as_str()).filter(|name| !name.is_empty());
-    name.iter()
-        .try_for_each(|name| validate::collection_name("collection", name))?;
+    if let Some(name) = name {
+        validate::collection_name("collection", name)?;
+    }
+
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let mut only = None;
+    let mut collection_uid = None;
     if let Some(scope) = name.map(Scope::CollectionOrAlias) {
         context.authorize(&scope)?;
-        only = Some(context.collection(scope).await?.entry.uid);
+        collection_uid = Some(context.collection(scope).await?.entry.uid);
     }
-    let is_shown =
-        |job: &&JobEntry| only.is_none_or(|uid| uid == job.collection_uid) && context.caller.may_see(&job.collection);
+
+    let is_listed = |job: &&JobEntry| {
+        collection_uid.is_none_or(|uid| uid == job.collection_uid) && context.caller.may_see(&job.collection)
+    };
     Ok(pb::ListJobsResponse {
         jobs: map
             .jobs
             .iter()
             .rev()
-            .filter(is_shown)
+            .filter(is_listed)
             .map(|job| to_public(job, &map.jobs, map.epoch))
             .collect(),
     })
@@ -65,16 +69,17 @@ pub(super) async fn list_skipped(
         Some(Work::Backfill(field)) => field,
         Some(Work::FindDuplicates(_)) => MATCHES,
         Some(Work::UpdateMatching(_)) if job.parts.iter().any(|part| part.skipped_count > 0) => {
-            let advice = "list the images that satisfy its filter and lack the new values";
+            let advice = "list the images that match its filter and lack the new values";
             return Err(ApiError::field(
                 "job_id",
-                format!("is that of an update, which only counts what it skips: {advice}"),
+                format!("refers to an update, which only counts the images that it skips: {advice}"),
             ));
         }
         Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => {
             return Ok(pb::ListSkippedImagesResponse::default());
         }
     };
+
     let collection = context
         .collection(Scope::Pinned(&job.collection, job.collection_uid))
         .await?;
@@ -85,23 +90,25 @@ pub(super) async fn list_skipped(
     };
     let cursors = job.parts.iter().map(|part| (part.group_id, part.cursor)).collect();
     let skipped_by = Some(SkippedBy { field_id, cursors });
-    let wanted = ListGroupRequest {
+    let list_request = ListGroupRequest {
         skipped_by,
         count,
         after,
         field_ids: vec![MATCHES],
         ..Default::default()
     };
-    let (images, next) = reads::list::read(reader, &wanted).await?;
-    let skipped = |GroupImage {
-                       id,
-                       values,
-                       needs_content,
-                       ..
-                   }| {
+    let (images, next) = reads::list::read(reader, &list_request).await?;
+
+    let to_skipped_image = |image: GroupImage| {
+        let GroupImage {
+            id,
+            values,
+            needs_content,
+            ..
+        } = image;
         let reason = match (field_id, read_matches(&values).skip_reason()) {
             (MATCHES, SkipReason::Unspecified) => SkipReason::NoThumbnail,
-            (MATCHES, marked) => marked,
+            (MATCHES, reason) => reason,
             _ if collection.schema().get(field_id).is_some_and(|field| field.is_text()) => SkipReason::NeedsContent,
             _ if needs_content => SkipReason::NoThumbnail,
             _ => SkipReason::Unusable,
@@ -113,7 +120,7 @@ pub(super) async fn list_skipped(
     };
     let next_page_token = next.map(|next| pages::encode_token(&next)).unwrap_or_default();
     Ok(pb::ListSkippedImagesResponse {
-        images: images.into_iter().map(skipped).collect(),
+        images: images.into_iter().map(to_skipped_image).collect(),
         next_page_token,
     })
 }
@@ -139,13 +146,13 @@ pub(super) async fn cancel(context: Context, request: pb::CancelJobRequest) -> R
     })
 }
 
-/// The job as it is now.
+/// Reads the current state of a job from the metadata leader.
 pub(super) async fn read(context: &Context, id: u64) -> Result<pb::Job, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     Ok(to_public(find(context, &map.jobs, id)?, &map.jobs, map.epoch))
 }
 
-/// For the caller, the jobs of other collections do not exist.
+/// Finds a job by ID. Jobs of collections that the caller cannot access are reported as not found.
 fn find<'a>(context: &Context, jobs: &'a [JobEntry], id: u64) -> Result<&'a JobEntry, ApiError> {
     jobs.iter()
         .find(|job| job.id == id && context.caller.may_see(&job.collection))
@@ -155,7 +162,7 @@ fn find<'a>(context: &Context, jobs: &'a [JobEntry], id: u64) -> Result<&'a JobE
 fn not_found(id: u64) -> ApiError {
     ApiError::new(
         Reason::JobNotFound,
-        format!("there is no job {id}: it may have ended long ago, or with its collection"),
+        format!("there is no job {id}: it may have ended long ago, or its collection may have been deleted"),
     )
 }
 
@@ -168,12 +175,13 @@ async fn set_state(
     if read(context, job_id).await?.kind() == JobKind::Backfill {
         context.caller.check_role(Role::Admin)?;
     }
-    let set = SetJobState {
+
+    let command = SetJobState {
         job_id,
         state: state.into(),
         time: Some(SystemTime::now().into()),
     };
-    match propose(context, Some(identity), Command::SetJobState(set)).await? {
+    match propose(context, Some(identity), Command::SetJobState(command)).await? {
         Ok(_) => read(context, job_id).await,
         Err(MetadataRejection::JobNotFound) => Err(not_found(job_id)),
         Err(MetadataRejection::JobEnded) => Err(ApiError::new(Reason::JobEnded, format!("job {job_id} has ended"))),
@@ -186,20 +194,21 @@ async fn set_state(
 fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
-    job.parts
-        .iter()
-        .filter(|part| part.group_id != 0)
-        .for_each(|part| session.require(part.group_id, part.applied_index));
+    for part in job.parts.iter().filter(|part| part.group_id != 0) {
+        session.require(part.group_id, part.applied_index);
+    }
+
     let sum = |count: fn(&JobPart) -> u64| job.parts.iter().map(count).fold(0, u64::saturating_add);
     let is_running = job.state() == JobState::Running;
-    let working = job.parts.iter().filter(|part| is_running && !part.finished);
+    let active_parts = job.parts.iter().filter(|part| is_running && !part.finished);
     let remaining_count = sum(|part| part.remaining_count);
-    let images_per_second = working.fold(0.0, |sum, part| sum + part.images_per_second);
-    // Until all groups have reported, nobody knows how much there is to do.
-    let is_known = job.parts.iter().all(|part| part.group_id != 0);
+    let images_per_second = active_parts.fold(0.0, |sum, part| sum + part.images_per_second);
+    // The remaining work is unknown until all groups have reported.
+    let all_groups_reported = job.parts.iter().all(|part| part.group_id != 0);
     let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second)
         .ok()
-        .filter(|_| is_known);
+        .filter(|_| all_groups_reported);
+
     let kind = match job.work {
         Some(Work::DeleteMatching(_)) => JobKind::DeleteMatching,
         Some(Work::UpdateMatching(_)) => JobKind::UpdateMatching,
@@ -217,7 +226,7 @@ fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
         remaining_count,
         skipped_count: sum(|part| part.skipped_count),
         images_per_second,
-        time_left: time_left.and_then(|left| left.try_into().ok()),
+        time_left: time_left.and_then(|time_left| time_left.try_into().ok()),
         create_time: job.create_time,
         end_time: job.end_time,
         last_error: last_error(job, all_jobs).unwrap_or_default(),
@@ -235,15 +244,15 @@ fn last_error(job: &JobEntry, all_jobs: &[JobEntry]) -> Option<String> {
             Some(format!("shard group {}: {}", part.group_id, part.last_error))
         }
         JobState::Queued => {
-            let head = all_jobs.iter().find(|other| other.id == job.blocking_job_id)?;
-            let problem = match head.state() {
+            let blocking_job = all_jobs.iter().find(|other| other.id == job.blocking_job_id)?;
+            let problem = match blocking_job.state() {
                 JobState::Paused => "is paused",
                 JobState::Failed => "has failed",
                 _ => return None,
             };
             Some(format!(
                 "job {} must end first, but {problem}: resume or cancel it",
-                head.id
+                blocking_job.id
             ))
         }
         _ => None,
@@ -255,7 +264,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_left_follows_from_the_groups_that_still_work() {
+    fn the_time_estimate_only_uses_active_groups() {
         let part = |group_id, remaining_count, images_per_second| JobPart {
             group_id,
             remaining_count,
@@ -263,7 +272,7 @@ mod tests {
             finished: remaining_count == 0,
             ..JobPart::default()
         };
-        let left = |state: JobState, parts| {
+        let time_left = |state: JobState, parts| {
             to_public(
                 &JobEntry {
                     state: state.into(),
@@ -276,8 +285,11 @@ mod tests {
             .time_left
         };
         let parts = vec![part(1, 30, 2.0), part(2, 10, 2.0), part(3, 0, 9.0)];
-        assert_eq!(left(JobState::Running, parts.clone()).unwrap().seconds, 10);
-        assert_eq!(left(JobState::Paused, parts), None);
-        assert_eq!(left(JobState::Running, vec![part(1, 30, 2.0), part(0, 0, 0.0)]), None);
+        assert_eq!(time_left(JobState::Running, parts.clone()).unwrap().seconds, 10);
+        assert_eq!(time_left(JobState::Paused, parts), None);
+        assert_eq!(
+            time_left(JobState::Running, vec![part(1, 30, 2.0), part(0, 0, 0.0)]),
+            None
+        );
     }
 }

@@ -1,9 +1,7 @@
-//! The public API. `calls` is the table of all calls, and `call` what each of them goes through. The other modules have
-//! their handlers, which check requests, ask the shard groups, and build answers.
+//! The public API. `routes` lists all RPCs, and `rpc` has the infrastructure that they share. The other modules contain
+//! the handlers, which validate requests, query the shard groups, and build responses.
 
 mod backup;
-mod call;
-mod calls;
 mod cluster;
 mod collections;
 mod duplicates;
@@ -11,8 +9,10 @@ mod duplicates;
 pub(crate) mod fuzzing;
 mod images;
 mod jobs;
+mod routes;
+mod rpc;
 mod search;
 mod subscriptions;
 
-pub(crate) use self::call::{Api, transport_errors};
-pub(crate) use self::calls::CALLS;
+pub(crate) use self::routes::CALLS;
+pub(crate) use self::rpc::{Api, transport_errors};

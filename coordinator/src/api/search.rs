@@ -1,4 +1,4 @@
-//! The calls that search. Their work is in [`crate::search`].
+//! Handlers for search, recommendation and embedding. The logic is in [`crate::search`].
 
 use std::sync::Arc;
 
@@ -17,8 +17,7 @@ use crate::scatter::freshness::Freshness;
 use crate::search::{self, MAX_CONCURRENT_ENCODINGS, Options, PageToken, Plan};
 use crate::validate::{self, filter};
 
-/// Most values and bytes of all filters of a batch, with their parameters filled in. Each group gets them in one
-/// message.
+/// Limits on all filters of a batch together, after parameter substitution. Each group receives them in one message.
 const MAX_BATCH_FILTER_VALUES: usize = 1 << 17;
 const MAX_BATCH_FILTER_BYTES: usize = 4 << 20;
 
@@ -43,23 +42,26 @@ pub(super) async fn search_one(
         .query
         .as_ref()
         .ok_or_else(|| ApiError::field("query", "must be set"))?;
+
     let mut plan = search::plan(reader, "query", query).await?;
     let token = PageToken::first(&request.collection, &collection, query)
-        .at(&request.page_token, &context.coordinator.limits)?;
+        .resume(&request.page_token, &context.coordinator.limits)?;
     plan.query.shown.clone_from(&token.shown);
-    let found = search::execute(reader, &[plan], options)
+    let result = search::execute(reader, &[plan], options)
         .await?
         .pop()
         .unwrap_or_default();
-    let response = Box::pin(found.page(reader, options, token, &mut { MAX_PAGE_BYTES })).await?;
+
+    let mut remaining_bytes = MAX_PAGE_BYTES;
+    let response = Box::pin(result.into_page(reader, options, token, &mut remaining_bytes)).await?;
     let timings = response.timings.unwrap_or_default();
-    for (stage, took) in [(&FAN_OUT_SECONDS, timings.fan_out), (&MERGE_SECONDS, timings.merge)] {
-        stage.observe_duration(took.unwrap_or_default().try_into().unwrap_or_default());
+    for (stage, duration) in [(&FAN_OUT_SECONDS, timings.fan_out), (&MERGE_SECONDS, timings.merge)] {
+        stage.observe_duration(duration.unwrap_or_default().try_into().unwrap_or_default());
     }
     Ok(response)
 }
 
-pub(super) async fn search_many(
+pub(super) async fn batch_search(
     context: Context,
     collection: Arc<Collection>,
     request: Arc<pb::BatchSearchRequest>,
@@ -77,7 +79,8 @@ pub(super) async fn search_many(
         collection: &collection,
         freshness,
     };
-    let planned = plan_all(
+
+    let plans = plan_all(
         GroupReader {
             context: &context.with_deadline(context.deadline.for_parts()),
             ..reader
@@ -85,65 +88,59 @@ pub(super) async fn search_many(
         &request.queries,
     )
     .await?;
-    Box::pin(check_collection(reader, &planned)).await?;
+    Box::pin(check_collection(reader, &plans)).await?;
 
-    let errors: Vec<_> = planned
+    let errors: Vec<_> = plans
         .iter()
         .map(|plan| plan.as_ref().err().map(ApiError::to_rpc_status))
         .collect();
-    let mut found = search::execute(reader, &planned.into_iter().flatten().collect::<Vec<_>>(), options)
-        .await?
-        .into_iter();
+    let plans: Vec<_> = plans.into_iter().flatten().collect();
+    let mut plan_results = search::execute(reader, &plans, options).await?.into_iter();
+    let query_sizes = request.queries.iter().map(Message::encoded_len);
     context
-        .delay_rejected_items(
-            request
-                .queries
-                .iter()
-                .map(Message::encoded_len)
-                .zip(errors.iter().map(Option::as_ref)),
-        )
+        .delay_rejected_items(query_sizes.zip(errors.iter().map(Option::as_ref)))
         .await;
+
+    let failure = |error| pb::BatchSearchResult {
+        response: None,
+        error: Some(error),
+    };
     let mut results = Vec::new();
-    let mut room = MAX_PAGE_BYTES;
-    for (query, mut error) in request.queries.iter().zip(errors) {
-        let mut response = None;
-        if error.is_none()
-            && let Some(found) = found.next()
-        {
-            // A text that no model encodes and no image matches fails only its own query.
-            if let Some(rejection) = &found.rejection {
-                results.push(pb::BatchSearchResult {
-                    response: None,
-                    error: Some(rejection.to_rpc_status()),
-                });
-                continue;
-            }
-            let before = room;
-            let page = found
-                .page(
-                    reader,
-                    options,
-                    PageToken::first(&request.collection, &collection, query),
-                    &mut room,
-                )
-                .await?;
-            // Nobody expects a result of a batch to be cut short. After the first that would be, no more thumbnails are
-            // read in vain.
-            let left = before.checked_sub(page.encoded_len()).filter(|_| !page.truncated);
-            (room, response, error) = (
-                left.unwrap_or(0).min(room),
-                left.map(|_| page),
-                left.is_none().then(|| no_room().to_rpc_status()),
-            );
+    let mut remaining_bytes = MAX_PAGE_BYTES;
+    for (query, error) in request.queries.iter().zip(errors) {
+        if let Some(error) = error {
+            results.push(failure(error));
+            continue;
         }
-        results.push(pb::BatchSearchResult { response, error });
+        let result = plan_results.next().unwrap_or_default();
+        // Text that no model can encode and no keyword matches fails only this query.
+        if let Some(rejection) = &result.rejection {
+            results.push(failure(rejection.to_rpc_status()));
+            continue;
+        }
+
+        let available_bytes = remaining_bytes;
+        let token = PageToken::first(&request.collection, &collection, query);
+        let page = result.into_page(reader, options, token, &mut remaining_bytes).await?;
+        let page_bytes = page.encoded_len();
+        if page.truncated || page_bytes > available_bytes {
+            // Clients do not expect truncated results in a batch. Later queries fail too, without reading thumbnails.
+            remaining_bytes = 0;
+            results.push(failure(response_full_error().to_rpc_status()));
+        } else {
+            remaining_bytes = remaining_bytes.min(available_bytes - page_bytes);
+            results.push(pb::BatchSearchResult {
+                response: Some(page),
+                error: None,
+            });
+        }
     }
     Ok(pb::BatchSearchResponse { results })
 }
 
-fn no_room() -> ApiError {
-    let text = "the answer has no room for the hits of this query: send it to Search";
-    ApiError::new(Reason::MessageTooLarge, text).with_limit("page bytes", MAX_PAGE_BYTES)
+fn response_full_error() -> ApiError {
+    let message = "the response has no room for the hits of this query: send it to Search";
+    ApiError::new(Reason::MessageTooLarge, message).with_limit("page bytes", MAX_PAGE_BYTES)
 }
 
 async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<Result<Plan, ApiError>>, ApiError> {
@@ -154,12 +151,14 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
     };
     let mut pending = futures::stream::iter(queries.iter().enumerate().map(plan).collect::<Vec<_>>())
         .buffered(MAX_CONCURRENT_ENCODINGS);
-    let mut planned = Vec::new();
+
+    let mut plans = Vec::new();
     let mut values = 0;
     let mut bytes = 0;
     while let Some(plan) = pending.next().await {
-        if let Some(own) = plan.as_ref().ok().and_then(|plan| plan.query.filter.as_ref()) {
-            (values, bytes) = (values + filter::list_value_count(own), bytes + own.encoded_len());
+        if let Some(query_filter) = plan.as_ref().ok().and_then(|plan| plan.query.filter.as_ref()) {
+            values += filter::list_value_count(query_filter);
+            bytes += query_filter.encoded_len();
         }
         validate::at_most(
             "queries",
@@ -175,33 +174,34 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
             "batch filter bytes",
             MAX_BATCH_FILTER_BYTES,
         )?;
-        planned.push(plan);
+        plans.push(plan);
     }
-    Ok(planned)
+    Ok(plans)
 }
 
-/// Fails with the error of a query if that concerns the whole batch: its collection is gone, or has other fields than
-/// this coordinator knew. The call is then repeated.
-async fn check_collection<T>(reader: GroupReader<'_>, planned: &[Result<T, ApiError>]) -> Result<(), ApiError> {
-    let error = |reasons: &[Reason]| {
-        planned
+/// Fails the whole batch if an item failed because the cached collection is stale, so that the request is retried.
+async fn check_collection<T>(reader: GroupReader<'_>, results: &[Result<T, ApiError>]) -> Result<(), ApiError> {
+    let find_error = |reasons: &[Reason]| {
+        results
             .iter()
             .filter_map(|plan| plan.as_ref().err())
-            .find(|e| reasons.contains(&e.reason))
+            .find(|error| reasons.contains(&error.reason))
             .cloned()
     };
-    if let Some(error) = error(&[Reason::CollectionNotFound]) {
+    if let Some(error) = find_error(&[Reason::CollectionNotFound]) {
         return Err(error);
     }
-    let Some(error) = error(&[Reason::FieldNotFound, Reason::ModelNotReady]) else {
+    let Some(error) = find_error(&[Reason::FieldNotFound, Reason::ModelNotReady]) else {
         return Ok(());
     };
+
     let scope = Scope::Pinned(&reader.collection.entry.name, reader.collection.entry.uid);
-    reader
+    let was_stale = reader
         .context
         .reload_collection(scope, reader.collection, error.clone())
         .await
-        .map_or(Ok(()), |_| Err(error))
+        .is_ok();
+    if was_stale { Err(error) } else { Ok(()) }
 }
 
 pub(super) async fn recommend(
@@ -240,21 +240,22 @@ pub(super) async fn embed(
     )
     .await?;
     Box::pin(check_collection(reader, &outcomes)).await?;
-    let failed = |error: ApiError| pb::EmbedResult {
+
+    let failure = |error: ApiError| pb::EmbedResult {
         error: Some(error.to_rpc_status()),
         ..Default::default()
     };
     let results: Vec<_> = outcomes
         .into_iter()
-        .map(|outcome| outcome.unwrap_or_else(failed))
+        .map(|outcome| outcome.unwrap_or_else(failure))
         .collect();
-    let parts: Vec<_> = request
+    let items: Vec<_> = request
         .inputs
         .iter()
         .zip(&results)
         .map(|(input, result)| (input.encoded_len(), result.error.as_ref()))
         .collect();
-    context.delay_rejected_items(parts.into_iter()).await;
+    context.delay_rejected_items(items.into_iter()).await;
     Ok(pb::EmbedResponse { results, field })
 }
 
@@ -266,13 +267,13 @@ mod tests {
     /// when it starts.
     #[tokio::test]
     async fn a_search_takes_little_memory_while_it_waits() {
-        use crate::api::call::{fuzzed, unary};
-        let api = crate::api::Api(fuzzed::coordinator());
+        use crate::api::rpc::{fuzz_support, unary};
+        let api = crate::api::Api(fuzz_support::coordinator());
         let rpc = unary::Rpc {
             name: "Search",
             is_read: true,
         };
-        let scope: unary::ScopeOf<pb::SearchRequest> = |_| crate::access::Scope::Cluster;
+        let scope: unary::ScopeFn<pb::SearchRequest> = |_| crate::access::Scope::Cluster;
         let handler = |context, message| unary::in_collection(context, message, scope, search_one);
         let search = unary::serve(
             api,

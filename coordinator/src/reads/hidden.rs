@@ -12,7 +12,7 @@ use crate::router::GroupReader;
 
 /// Rewrites the filter of a read, so that its conditions on the hidden mark match only images that have a kept copy.
 ///
-/// `requirements` describes what else limits the read, such as an id prefix or the words of a search. A condition that
+/// `requirements` describes what else limits the read, such as an ID prefix or the words of a search. A condition that
 /// excludes hidden images excludes only those whose kept copy meets these requirements.
 ///
 /// # Errors

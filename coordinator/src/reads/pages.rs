@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_tokens_are_refused() {
+    fn invalid_tokens_are_rejected() {
         for token in ["x", "c1.", "c1.6", "c1.zz", "c2.61", "c1.+1"] {
             assert!(decode_token(token).is_err(), "{token}");
         }

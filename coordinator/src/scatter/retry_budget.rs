@@ -93,7 +93,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn unavailable_groups_are_retried_until_the_grace_period_ends() {
-        let [one, two, three] = RetryBudget::shared(Deadline::delay(MAX_RETRY_TIME), 3)
+        let [one, two, three] = RetryBudget::shared(Deadline::after(MAX_RETRY_TIME), 3)
             .try_into()
             .ok()
             .unwrap();
@@ -107,7 +107,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_deadline_limits_shared_retries() {
-        let [one, two] = RetryBudget::shared(Deadline::delay(SHORT_DELAY), 2)
+        let [one, two] = RetryBudget::shared(Deadline::after(SHORT_DELAY), 2)
             .try_into()
             .ok()
             .unwrap();

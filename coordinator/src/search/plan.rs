@@ -156,14 +156,14 @@ pub(super) struct Ranking {
     pub(super) reached_limit: bool,
     /// Extra candidates that a stage may promote to hits. See `Retriever.own_hits`.
     pub(super) reserves: Vec<GroupHit>,
-    /// The ids of the hits that passed geometric verification.
+    /// The IDs of the hits that passed geometric verification.
     pub(super) verified: HashSet<String>,
     /// See `SearchTimings.rerank`.
     pub(super) rerank_time: Option<Duration>,
 }
 
 impl Ranking {
-    /// Returns the ids of the first `limit` hits.
+    /// Returns the IDs of the first `limit` hits.
     pub(super) fn ids(&self, limit: usize) -> Vec<String> {
         self.hits.iter().take(limit).map(|hit| hit.id.clone()).collect()
     }

@@ -195,7 +195,7 @@ pub(crate) fn etags(etags: &BTreeMap<String, String>, ids: &[String]) -> Result<
     Ok(())
 }
 
-/// Checks the id of a new image.
+/// Checks the ID of a new image.
 pub(crate) fn new_id(field: &str, id: &str, limits: &Limits) -> Result<(), ApiError> {
     let actual = id.len();
     let limit = limits.max_id_bytes;

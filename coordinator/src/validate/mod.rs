@@ -51,7 +51,7 @@ pub(crate) fn collection_name(field: &str, name: &str) -> Result<(), ApiError> {
     named(field, "collection name bytes", check_collection_name(name))
 }
 
-/// Checks a request id, which may be empty.
+/// Checks a request ID, which may be empty.
 pub(crate) fn request_id(id: &str) -> Result<(), ApiError> {
     named("request_id", "request id bytes", check_request_id(id))
 }
@@ -124,7 +124,7 @@ pub(crate) fn token(field: &str, token: &str) -> Result<(), ApiError> {
     bytes_at_most(field, token.len(), "token bytes", MAX_TOKEN_BYTES)
 }
 
-/// Checks an image id.
+/// Checks an image ID.
 pub(crate) fn image_id(field: &str, id: &str) -> Result<(), ApiError> {
     named(field, "id bytes", check_image_id(id))
 }

@@ -116,9 +116,9 @@ fn each_algorithm_is_verified() {
     let ec = EcdsaKeyPair::from_pkcs8(p384, ec.as_ref(), &random).unwrap();
     let public = rsa.public();
     let point = ec.public_key().as_ref();
-    let RsaPublicKeyComponents { n, error } = RsaPublicKeyComponents::<Vec<u8>>::from(public);
+    let RsaPublicKeyComponents { n, e } = RsaPublicKeyComponents::<Vec<u8>>::from(public);
     let keys = json!({ "keys": [
-        { "kty": "RSA", "kid": "rsa", "n": b64(&n), "e": b64(&error) },
+        { "kty": "RSA", "kid": "rsa", "n": b64(&n), "e": b64(&e) },
         { "kty": "EC", "crv": "P-384", "kid": "ec", "x": b64(&point[1..49]), "y": b64(&point[49..]) },
         { "kty": "OKP", "crv": "Ed25519", "kid": "ed", "x": b64(ed.public_key().as_ref()) },
     ] });

@@ -1,4 +1,4 @@
-//! Backups: reads `snapshots` of collections, and `restore`s them.
+//! Handlers for backing up collections (`snapshots`) and restoring them (`restore`).
 
 pub(super) mod restore;
 pub(super) mod snapshots;

@@ -1,4 +1,4 @@
-//! Writes a backup back: first its collection, then its images.
+//! Restores a backup: first the collection with its subscriptions, and then the images.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -11,17 +11,17 @@ use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
-use crate::api::call::propose::propose;
-use crate::api::call::rejections::not_created;
-use crate::api::call::request_id::{WriteId, identity};
 use crate::api::collections::define;
+use crate::api::rpc::propose::propose;
+use crate::api::rpc::rejections::creation_error;
+use crate::api::rpc::request_id::{WriteId, identity};
 use crate::api::subscriptions::manage;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::router::moves::{by_group, retry_if_moved};
 use crate::validate;
 
-/// Most images of one `RestoreImages` call.
+/// The maximum number of images in one `RestoreImages` request.
 const MAX_IMAGES: usize = 256;
 
 pub(crate) async fn collection(
@@ -42,114 +42,126 @@ pub(crate) async fn collection(
         "subscriptions",
         MAX_SUBSCRIPTIONS,
     )?;
-    let saved = collection.ok_or_else(|| ApiError::field("metadata.collection", "must be set"))?;
-    check_saved(&saved)?;
-    // What a tenant restores is its own, whoever has made the backup.
+    let backup = collection.ok_or_else(|| ApiError::field("metadata.collection", "must be set"))?;
+    check_backup_collection(&backup)?;
+
+    // A caller with limited access restores into its own tenant, regardless of who created the backup.
     let tenant = if context.caller.has_all_collections() {
-        saved.tenant.clone()
+        backup.tenant.clone()
     } else {
         String::new()
     };
-    let saved = pb::Collection {
+    let backup = pb::Collection {
         name: name.clone(),
         tenant,
-        create_time: Some(SystemTime::now().into()),
-        ..saved
+        create_time: Some(SystemTime::current().into()),
+        ..backup
     };
-    let wanted = Collection {
-        entry: Box::pin(define::collection(&context, "metadata.collection.", saved)).await?,
+    let definition = Collection {
+        entry: Box::pin(define::collection(&context, "metadata.collection.", backup)).await?,
         ..Default::default()
     };
-    wanted.default_field("metadata.collection.default_field")?;
-    if !wanted.entry.embedding_field.is_empty() {
-        wanted.vector("metadata.collection.embedding_field", &wanted.entry.embedding_field)?;
+    definition.default_field("metadata.collection.default_field")?;
+    if !definition.entry.embedding_field.is_empty() {
+        definition.vector("metadata.collection.embedding_field", &definition.entry.embedding_field)?;
     }
-    let bytes = subscriptions.iter().map(|one| one.definition.len()).sum();
-    // Ids, which the limit of a new subscription does not count, take the rest.
+
+    let bytes = subscriptions
+        .iter()
+        .map(|subscription| subscription.definition.len())
+        .sum();
+    // Allow extra space for IDs, which were not counted when the subscriptions were created.
     validate::bytes_at_most(
         "metadata.subscriptions",
         bytes,
         "subscription bytes",
         MAX_SUBSCRIPTION_BYTES + (64 << 10),
     )?;
-    let own = wanted.clone();
-    let restored = move |(i, one): (usize, &pb::BackupSubscription)| {
-        manage::restored(
-            &format!("metadata.subscriptions[{i}].definition"),
-            &one.definition,
-            &own,
-        )
+    let collection_copy = definition.clone();
+    let validate_subscription = move |(i, subscription): (usize, &pb::BackupSubscription)| {
+        let path = format!("metadata.subscriptions[{i}].definition");
+        manage::validate_restored_entry(&path, &subscription.definition, &collection_copy)
     };
     let subscriptions = context
-        .compute(move || subscriptions.iter().enumerate().map(restored).collect::<Result<_, _>>())
+        .compute(move || {
+            subscriptions
+                .iter()
+                .enumerate()
+                .map(validate_subscription)
+                .collect::<Result<_, _>>()
+        })
         .await??;
 
     let restore = node::RestoreCollection {
-        collection: Some(wanted.entry.clone()),
+        collection: Some(definition.entry.clone()),
         subscriptions,
     };
-    let done = propose(&context, Some(&identity), Command::RestoreCollection(restore)).await?;
+    let outcome = propose(&context, Some(&identity), Command::RestoreCollection(restore)).await?;
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let collection = done
-        .map_err(|rejection| not_restored(rejection, &map, &wanted))?
+    let collection = outcome
+        .map_err(|rejection| restore_error(rejection, &map, &definition))?
         .collection;
-    if let Some((now, newest)) = map
-        .pinned_collection(collection.uid)
-        .zip(map.subscriptions(collection.uid).last())
+
+    if let Some(current) = map.pinned_collection(collection.uid)
+        && let Some(newest) = map.subscriptions(collection.uid).last()
     {
-        manage::announce(&context, now, newest.id).await?;
+        manage::announce(&context, current, newest.id).await?;
     }
     Ok(pb::RestoreCollectionResponse {
         collection: Some(collection),
     })
 }
 
-/// Checks the parts of a saved collection that a new one does not have. They would reach the log of the metadata group.
-fn check_saved(saved: &pb::Collection) -> Result<(), ApiError> {
-    let at = |name: &str| format!("metadata.collection.{name}");
+/// Checks the fields that only a backed-up collection has. They must be bounded, because they enter the metadata log.
+fn check_backup_collection(backup: &pb::Collection) -> Result<(), ApiError> {
+    let field_path = |name: &str| format!("metadata.collection.{name}");
     let names = [
-        ("name", &saved.name),
-        ("default_field", &saved.default_field),
-        ("embedding_field", &saved.embedding_field),
+        ("name", &backup.name),
+        ("default_field", &backup.default_field),
+        ("embedding_field", &backup.embedding_field),
     ];
     for (part, name) in names.into_iter().filter(|(_, name)| !name.is_empty()) {
-        validate::collection_name(&at(part), name)?;
+        validate::collection_name(&field_path(part), name)?;
     }
-    saved
-        .vector_space
-        .iter()
-        .try_for_each(|space| validate::vector_space(&at("vector_space"), space))?;
+    if let Some(space) = &backup.vector_space {
+        validate::vector_space(&field_path("vector_space"), space)?;
+    }
+
     validate::at_most(
-        &at("recalls"),
+        &field_path("recalls"),
         ["has", "entries"],
-        saved.recalls.len(),
+        backup.recalls.len(),
         "fields",
         omma_common::limits::MAX_FIELDS,
     )?;
-    saved
-        .recalls
-        .keys()
-        .try_for_each(|name| validate::collection_name(&at("recalls"), name))?;
-    validate::bytes_at_most(&at("digest"), saved.digest.len(), "digest bytes", blake3::OUT_LEN)
+    for name in backup.recalls.keys() {
+        validate::collection_name(&field_path("recalls"), name)?;
+    }
+    validate::bytes_at_most(
+        &field_path("digest"),
+        backup.digest.len(),
+        "digest bytes",
+        blake3::OUT_LEN,
+    )
 }
 
-fn not_restored(rejection: MetadataRejection, map: &ClusterMap, wanted: &Collection) -> ApiError {
-    let name = &wanted.entry.name;
+fn restore_error(rejection: MetadataRejection, map: &ClusterMap, definition: &Collection) -> ApiError {
+    let name = &definition.entry.name;
     match (rejection, map.collections.get(name)) {
-        (MetadataRejection::CollectionExists, Some(actual)) => {
-            let differences = schema::differences(&actual.entry, &wanted.entry).join("; ");
-            let text = format!(
+        (MetadataRejection::CollectionExists, Some(existing_collection)) => {
+            let differences = schema::differences(&existing_collection.entry, &definition.entry).join("; ");
+            let message = format!(
                 "collection {name:?} exists, but {differences}: restore under another name, or delete it first"
             );
-            ApiError::new(Reason::CollectionExists, text).with("collection", name)
+            ApiError::new(Reason::CollectionExists, message).with("collection", name)
         }
         (MetadataRejection::SubscriptionExists, _) => {
-            let problem = "has another subscription of the same name as one in the backup";
-            let text = format!("collection {name:?} {problem}: delete that, or restore under another name");
-            ApiError::new(Reason::SubscriptionExists, text).with("collection", name)
+            let problem = "has a different subscription with the same name as one in the backup";
+            let message = format!("collection {name:?} {problem}: delete that, or restore under another name");
+            ApiError::new(Reason::SubscriptionExists, message).with("collection", name)
         }
-        (MetadataRejection::TooManySubscriptions, _) => manage::error(rejection, wanted, ""),
-        _ => not_created(rejection, name),
+        (MetadataRejection::TooManySubscriptions, _) => manage::subscription_error(rejection, definition, ""),
+        _ => creation_error(rejection, name),
     }
 }
 
@@ -158,22 +170,27 @@ pub(crate) async fn images(
     collection: Arc<Collection>,
     request: Arc<pb::RestoreImagesRequest>,
 ) -> Result<pb::RestoreImagesResponse, ApiError> {
-    let write = &WriteId::new(&context, &request.collection, &request.request_id)?;
+    let write_id = &WriteId::new(&context, &request.collection, &request.request_id)?;
     validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
+
+    let limits = context.coordinator.limits;
+    let validate_images = {
+        let request = Arc::clone(&request);
+        let collection = Arc::clone(&collection);
+        move || {
+            let to_record = |(i, image)| validate::backup_image(&format!("images[{i}]"), image, &collection, &limits);
+            request
+                .images
+                .iter()
+                .enumerate()
+                .map(to_record)
+                .collect::<Result<Vec<_>, _>>()
+        }
+    };
+    let records = context.compute(validate_images).await??;
+
     let cluster = context.cluster();
     let deadline = context.deadline;
-    let limits = context.coordinator.limits;
-    let sent = request.clone();
-    let into = collection.clone();
-    let check = move || {
-        let checked = |(i, image)| validate::backup_image(&format!("images[{i}]"), image, &into, &limits);
-        sent.images
-            .iter()
-            .enumerate()
-            .map(checked)
-            .collect::<Result<Vec<_>, _>>()
-    };
-    let records = context.compute(check).await??;
     let collection = &collection;
     let records = &records;
     let ignore_tenant_limits = context.caller.is_cluster_admin();
@@ -181,24 +198,19 @@ pub(crate) async fn images(
         let writes = by_group(&map, records.clone(), |record| &record.id)
             .into_iter()
             .map(|(group, records)| {
-                let header = Some(write.header(collection, group));
-                let request_id = write.request_id.clone();
-                send_to_leader(
-                    cluster,
-                    group,
-                    deadline,
-                    node::ImportRecordsRequest {
-                        header,
-                        records,
-                        request_id,
-                        ignore_tenant_limits,
-                    },
-                )
+                let request = node::ImportRecordsRequest {
+                    header: Some(write_id.header(collection, group)),
+                    records,
+                    request_id: write_id.request_id.clone(),
+                    ignore_tenant_limits,
+                };
+                send_to_leader(cluster, group, deadline, request)
             });
-        // A group that has written its records already repeats its answer. An unknown outcome ends the call.
+        // On a retry, groups that have already written their records replay their response. Other errors, including an
+        // unknown outcome, are wrapped in `Ok` so that they are not retried.
         match try_join_all(writes).await {
-            Err(moved) if moved.reason == Reason::SlotsMoved => Err(moved),
-            written => Ok(written),
+            Err(error) if error.reason == Reason::SlotsMoved => Err(error),
+            result => Ok(result),
         }
     };
     retry_if_moved(&context, 0, send).await??;

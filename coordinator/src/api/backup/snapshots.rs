@@ -1,4 +1,4 @@
-//! Takes snapshots of a collection in the shard groups, and reads them.
+//! Takes a snapshot of a collection in each shard group, and serves its images page by page.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::validate;
 
-/// Names a snapshot on a replica, because coordinators keep no state.
+/// Identifies a snapshot on a replica. The client holds this state, so that any coordinator can serve the next page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct SnapshotToken {
     node: NodeId,
@@ -26,63 +26,65 @@ struct SnapshotToken {
 }
 
 impl SnapshotToken {
-    fn write(self) -> String {
+    fn encode(self) -> String {
         format!(
             "{:x}-{:x}-{:x}-{:x}",
             self.node, self.group, self.backup_id, self.collection_uid
         )
     }
 
-    fn read(token: &str) -> Result<Self, ApiError> {
-        let read = || {
+    fn decode(token: &str) -> Result<Self, ApiError> {
+        let parse = || {
             let mut parts = token.splitn(4, '-');
-            let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
+            let mut next_number = || u64::from_str_radix(parts.next()?, 16).ok();
             Some(Self {
-                node: number()?,
-                group: GroupId::try_from(number()?).ok()?,
-                backup_id: number()?,
-                collection_uid: number()?,
+                node: next_number()?,
+                group: GroupId::try_from(next_number()?).ok()?,
+                backup_id: next_number()?,
+                collection_uid: next_number()?,
             })
         };
-        read().ok_or_else(|| ApiError::field("backup_token", "is not the token of a snapshot"))
+        parse().ok_or_else(|| ApiError::field("backup_token", "is not the token of a snapshot"))
     }
 }
 
-/// Takes the snapshots of all groups at once, so that they are from nearly the same moment.
+/// Takes the snapshots of all groups concurrently, so that they are from nearly the same moment.
 pub(crate) async fn begin(
     context: Context,
     collection: Arc<Collection>,
     request: Arc<pb::BeginBackupRequest>,
 ) -> Result<pb::BeginBackupResponse, ApiError> {
-    let wanted = &request.group_ids;
-    validate::at_most("group_ids", ["has", "entries"], wanted.len(), "slots", SLOTS.into())?;
-    // The deadline ends it, if fields are added or dropped all the time.
+    let group_ids = &request.group_ids;
+    validate::at_most("group_ids", ["has", "entries"], group_ids.len(), "slots", SLOTS.into())?;
+
+    // Retry if a field is added or dropped in the meantime. The request's deadline bounds the loop.
     loop {
-        match Box::pin(try_begin(&context, &collection, wanted)).await {
+        match Box::pin(try_begin(&context, &collection, group_ids)).await {
             Err(error) if error.reason == Reason::FieldNotFound => {}
-            begun => return begun,
+            result => return result,
         }
     }
 }
 
-/// Fails with `FIELD_NOT_FOUND` if the snapshots may have other fields than the metadata.
+/// Makes one attempt to take the snapshots. Fails with `FIELD_NOT_FOUND` if the schema changed during it.
 async fn try_begin(
     context: &Context,
-    cached: &Collection,
-    wanted: &[GroupId],
+    cached_collection: &Collection,
+    group_ids: &[GroupId],
 ) -> Result<pb::BeginBackupResponse, ApiError> {
-    let uid = cached.entry.uid;
-    let gone = || unknown_collection(&cached.entry.name);
-    let before = map_without_moves(context).await?;
-    if let Some(unknown) = wanted.iter().find(|id| !before.groups.contains_key(id)) {
+    let uid = cached_collection.entry.uid;
+    let not_found = || unknown_collection(&cached_collection.entry.name);
+    let map_before = map_without_moves(context).await?;
+    if let Some(unknown_id) = group_ids.iter().find(|id| !map_before.groups.contains_key(id)) {
         return Err(ApiError::field(
             "group_ids",
-            format!("names group {unknown}, which does not exist"),
+            format!("names group {unknown_id}, which does not exist"),
         ));
     }
-    // From before the snapshots: a field that is ready by these metadata is complete in them.
-    // They have the subscriptions of all tenants, so a client reads them once at a time.
-    let turn = context
+
+    // Read the metadata before taking the snapshots, so that every field that it lists as ready is complete in them.
+    // The metadata can be large, so each client reads one copy at a time.
+    let permit = context
         .coordinator
         .limiters
         .transfers
@@ -95,22 +97,24 @@ async fn try_begin(
         .metadata
         .unwrap_or_default();
     context.reserve(&metadata)?;
-    drop(turn);
+    drop(permit);
     let map = ClusterMap::from_metadata(metadata).map_err(|problem| ApiError::new(Reason::Internal, problem))?;
-    let collection = map.pinned_collection(uid).ok_or_else(gone)?;
-    let groups = before
+    let collection = map.pinned_collection(uid).ok_or_else(not_found)?;
+
+    let groups = map_before
         .groups
         .keys()
         .copied()
-        .filter(|id| wanted.is_empty() || wanted.contains(id));
+        .filter(|id| group_ids.is_empty() || group_ids.contains(id));
     let group_backups = try_join_all(groups.map(|group| begin_group_backup(context, collection, group))).await?;
-    let after = map_without_moves(context).await?;
-    if before.last_move_id != after.last_move_id {
-        return Err(moving());
+
+    let map_after = map_without_moves(context).await?;
+    if map_before.last_move_id != map_after.last_move_id {
+        return Err(resharding_error());
     }
-    if !after
+    if !map_after
         .pinned_collection(uid)
-        .ok_or_else(gone)?
+        .ok_or_else(not_found)?
         .has_same_fields(&collection.header(METADATA_GROUP))
     {
         return Err(ApiError::new(
@@ -118,6 +122,7 @@ async fn try_begin(
             "the collection's fields have changed",
         ));
     }
+
     let subscriptions = map
         .subscriptions(uid)
         .map(|entry| pb::BackupSubscription {
@@ -130,25 +135,25 @@ async fn try_begin(
     });
     Ok(pb::BeginBackupResponse {
         metadata,
-        map_epoch: before.epoch,
+        map_epoch: map_before.epoch,
         group_backups,
         cluster_id: collection.cluster_id.clone(),
     })
 }
 
-/// The map, if no slots are moving. Images in moving slots could be in the snapshots of both groups, or of neither.
+/// Returns the current map, or fails if slots are moving. Their images could end up in two snapshots, or in none.
 async fn map_without_moves(context: &Context) -> Result<Arc<ClusterMap>, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     if map.slot_moves.is_empty() {
         Ok(map)
     } else {
-        Err(moving())
+        Err(resharding_error())
     }
 }
 
-fn moving() -> ApiError {
-    let text = "slots are moving between shard groups: begin the backup when `omma cluster moves` shows none";
-    ApiError::new(Reason::SlotsMoved, text)
+fn resharding_error() -> ApiError {
+    let message = "slots are moving between shard groups: begin the backup when `omma cluster moves` shows none";
+    ApiError::new(Reason::SlotsMoved, message)
 }
 
 async fn begin_group_backup(
@@ -159,33 +164,32 @@ async fn begin_group_backup(
     let request = node::BeginGroupBackupRequest {
         header: Some(collection.header(group)),
     };
-    let begun = send_to_leader(context.cluster(), group, context.deadline, request).await?;
     let node::BeginGroupBackupResponse {
         node_id,
         backup_id,
         applied_index,
         image_count,
-    } = begun;
-    let backup_token = SnapshotToken {
+    } = send_to_leader(context.cluster(), group, context.deadline, request).await?;
+
+    let token = SnapshotToken {
         node: node_id,
         group,
         backup_id,
         collection_uid: collection.entry.uid,
-    }
-    .write();
+    };
     Ok(pb::GroupBackup {
         group_id: group,
         applied_index,
         image_count,
-        backup_token,
+        backup_token: token.encode(),
     })
 }
 
-/// A snapshot stays with its collection, whatever happens to an alias.
-pub(crate) fn scope_of_read(request: &pb::ReadBackupRequest) -> Scope<'_> {
+/// Returns the scope of a `ReadBackup` request: the collection of its snapshot, even if an alias has been switched.
+pub(crate) fn read_scope(request: &pb::ReadBackupRequest) -> Scope<'_> {
     Scope::new(
         &request.collection,
-        SnapshotToken::read(&request.backup_token).map_or(0, |token| token.collection_uid),
+        SnapshotToken::decode(&request.backup_token).map_or(0, |token| token.collection_uid),
     )
 }
 
@@ -198,21 +202,22 @@ pub(crate) async fn read(
     validate::token("page_token", &request.page_token)?;
     let SnapshotToken {
         node, group, backup_id, ..
-    } = SnapshotToken::read(&request.backup_token)?;
+    } = SnapshotToken::decode(&request.backup_token)?;
     let after_doc = match request.page_token.as_str() {
         "" => 0,
         token => token
             .parse()
             .map_err(|_| ApiError::field("page_token", "is not from an earlier page of this snapshot"))?,
     };
+
     let map = context.cluster().map().await?;
-    let gone = || {
+    let not_found = || {
         ApiError::new(
             Reason::BackupExpired,
             "the node with this snapshot is gone: begin the backup of the group again",
         )
     };
-    let client = context.cluster().nodes.get(map.address(node).ok_or_else(gone)?)?;
+    let client = context.cluster().nodes.get(map.address(node).ok_or_else(not_found)?)?;
     let header = Some(collection.header(group));
     let request = node::ReadGroupBackupRequest {
         header,
@@ -222,7 +227,8 @@ pub(crate) async fn read(
     let page = client
         .call(context.deadline, map.prepare_request(&request))
         .await
-        .map_err(|failed| failed.error)?;
+        .map_err(|failure| failure.error)?;
+
     let next_page_token = if page.last_doc == 0 {
         String::new()
     } else {
@@ -239,16 +245,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_read_back() {
+    fn tokens_round_trip() {
         let token = SnapshotToken {
             node: u64::MAX,
             group: 7,
             backup_id: 12,
             collection_uid: 3,
         };
-        assert_eq!(SnapshotToken::read(&token.write()).unwrap(), token);
-        for bad in ["", "1-2", "1-2-3-x", "1-2-3-4-5", "1-fffffffff-3-4"] {
-            assert!(SnapshotToken::read(bad).is_err(), "{bad}");
+        assert_eq!(SnapshotToken::decode(&token.encode()).unwrap(), token);
+        for invalid_token in ["", "1-2", "1-2-3-x", "1-2-3-4-5", "1-fffffffff-3-4"] {
+            assert!(SnapshotToken::decode(invalid_token).is_err(), "{invalid_token}");
         }
     }
 }

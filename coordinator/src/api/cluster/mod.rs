@@ -1,4 +1,4 @@
-//! The cluster: its status, its nodes and their moves, and its models.
+//! Handlers for cluster administration: status, nodes, replica and slot moves, and models.
 
 pub(super) mod models;
 mod moves;
@@ -15,7 +15,7 @@ pub(crate) async fn cluster_status(
     _: pb::GetClusterStatusRequest,
 ) -> Result<pb::GetClusterStatusResponse, ApiError> {
     let map = context.cluster().map().await?;
-    let responses = status::ask_nodes(context.cluster(), &map, None).await;
+    let responses = status::fetch_node_statuses(context.cluster(), &map, None).await;
     Ok(pb::GetClusterStatusResponse {
         cluster_id: map.cluster_id.clone(),
         epoch: map.epoch,

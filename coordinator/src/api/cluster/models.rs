@@ -1,5 +1,5 @@
-//! The cluster's models. A coordinator keeps nothing of them: it passes their files to one shard node, from which the
-//! others get them, and lists a model once the nodes have loaded it.
+//! Handlers for models. The coordinator forwards uploaded files to one shard node, from which the others fetch them. A
+//! model is registered in the metadata once the nodes have loaded it.
 
 use std::collections::BTreeSet;
 
@@ -11,10 +11,10 @@ use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
-use crate::api::call::model_files::{addresses, call};
-use crate::api::call::propose::{propose, refresh_map};
-use crate::api::call::rejections::other_rejection;
-use crate::api::call::request_id::identity;
+use crate::api::rpc::model_files::{addresses, call};
+use crate::api::rpc::propose::{propose, refresh_map};
+use crate::api::rpc::rejections::other_rejection;
+use crate::api::rpc::request_id::identity;
 use crate::context::Context;
 use crate::error::{CallError, RetryAction};
 use crate::validate;
@@ -28,7 +28,7 @@ pub(crate) async fn list(context: Context, _: pb::ListModelsRequest) -> Result<p
     })
 }
 
-/// All coordinators choose the same node, so any of them can go on with an upload.
+/// Forwards part of a model file. All coordinators choose the same node, so any of them can continue an upload.
 pub(crate) async fn upload(
     context: Context,
     part: pb::UploadModelFileRequest,
@@ -39,26 +39,29 @@ pub(crate) async fn upload(
         part: Some(part),
         client: None,
     };
-    let mut unreachable = ApiError::new(Reason::NodeUnreachable, "the cluster has no shard nodes");
+
+    let mut last_error = ApiError::new(Reason::NodeUnreachable, "the cluster has no shard nodes");
     for address in addresses(&map) {
         match call(&context, address, request.clone()).await {
-            Ok(stored) => {
+            Ok(response) => {
                 return Ok(pb::UploadModelFileResponse {
-                    received_bytes: stored.received_bytes,
+                    received_bytes: response.received_bytes,
                 });
             }
             Err(failure) if is_rejection(&failure) => return Err(failure.error),
-            Err(failure) => unreachable = failure.error,
+            Err(failure) => last_error = failure.error,
         }
     }
-    Err(unreachable)
+    Err(last_error)
 }
 
+/// Tells the nodes to load a model, and reports their progress. Clients repeat the request until it returns the model.
 pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Result<pb::LoadModelResponse, ApiError> {
     let pb::LoadModelRequest { model: name, mut files } = request;
     validate::collection_name("model", &name)?;
     model_files::check_files(&files)?;
     files.sort_by(|a, b| a.path.cmp(&b.path));
+
     let map = context.cluster().fresh_map(context.deadline).await?;
     let mut model = pb::Model {
         name,
@@ -66,34 +69,36 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
         vector_space: None,
     };
     let addresses = addresses(&map);
-    if let Some(listed) = find(&map.models, &model)? {
+    if let Some(registered_model) = find_registered(&map.models, &model)? {
         let count = addresses.len() as u32;
         return Ok(pb::LoadModelResponse {
-            model: Some(listed),
+            model: Some(registered_model),
             loaded_count: count,
             node_count: count,
         });
     }
+
     let request = node::PrepareModelRequest {
         model: Some(model.clone()),
     };
     let responses = join_all(addresses.iter().map(|address| call(&context, address, request.clone()))).await;
-    let (mut progress, space) = tally(responses)?;
+    let (mut progress, space) = summarize_progress(responses)?;
     if space.is_none() {
         return Ok(progress);
     }
+
     model.vector_space = space;
-    if let Some(listed) = find(&map.models, &model)? {
+    if let Some(registered_model) = find_registered(&map.models, &model)? {
         return Ok(pb::LoadModelResponse {
-            model: Some(listed),
+            model: Some(registered_model),
             ..progress
         });
     }
     match propose(&context, None, Command::PutModel(model.clone())).await? {
         Ok(_) => progress.model = Some(model),
-        // Another call has just added a model. The next one finds it, and says which.
+        // A concurrent request has just registered a conflicting model. The client's next request reports which one.
         Err(MetadataRejection::ModelExists) => {}
-        Err(MetadataRejection::TooManyModels) => return Err(too_many()),
+        Err(MetadataRejection::TooManyModels) => return Err(too_many_models()),
         Err(rejection) => return Err(other_rejection(rejection)),
     }
     refresh_map(&context).await;
@@ -108,7 +113,7 @@ pub(crate) async fn delete(
     let name = request.model;
     validate::collection_name("model", &name)?;
     let command = Command::DeleteModel(node::DeleteModel { name: name.clone() });
-    let (reason, text) = match propose(&context, Some(&identity), command).await? {
+    let (reason, message) = match propose(&context, Some(&identity), command).await? {
         Ok(_) => {
             refresh_map(&context).await;
             return Ok(pb::DeleteModelResponse {});
@@ -120,69 +125,67 @@ pub(crate) async fn delete(
         ),
         Err(rejection) => return Err(other_rejection(rejection)),
     };
-    Err(ApiError::new(reason, text).with("model", name))
+    Err(ApiError::new(reason, message).with("model", name))
 }
 
-/// Deletes the models of fields that are gone, unless others use them. They are the cluster's, so they stay after a
-/// tenant's request.
+/// Deletes the models of dropped `fields`, unless they are still in use. Models belong to the whole cluster, so this
+/// does nothing for a caller that is limited to some collections.
+// RENAME: delete_unused
 pub(crate) async fn release(context: &Context, fields: &[pb::Field]) {
     let names: BTreeSet<&String> = fields.iter().map(|field| &field.model).collect();
     for name in names {
         if context.caller.has_all_collections() && !name.is_empty() {
-            // A rejection says that it is needed. After a failure, `omma model delete` can still delete it.
-            let _ = propose(
-                context,
-                None,
-                Command::DeleteModel(node::DeleteModel { name: name.clone() }),
-            )
-            .await;
+            // A rejection means that the model is in use. After an error, `omma model delete` can still remove it.
+            let command = Command::DeleteModel(node::DeleteModel { name: name.clone() });
+            let _ = propose(context, None, command).await;
         }
     }
 }
 
-/// Whether the node has answered with an error.
+/// Returns whether the node rejected the request, as opposed to being unreachable or slow.
 fn is_rejection(failure: &CallError) -> bool {
-    failure.next == RetryAction::Stop && failure.error.reason != Reason::DeadlineExceeded
+    failure.retry == RetryAction::Stop && failure.error.reason != Reason::DeadlineExceeded
 }
 
-/// The listed model that is `wanted`; `None` if that may be a new one. Its vector space is unknown before it is loaded.
-fn find(listed: &[pb::Model], wanted: &pb::Model) -> Result<Option<pb::Model>, ApiError> {
-    let exists = |text: String, name: &str| Err(ApiError::new(Reason::ModelExists, text).with("model", name));
-    let is_same = |model: &&pb::Model| match &wanted.vector_space {
-        Some(_) => model.vector_space == wanted.vector_space,
-        None => model.files == wanted.files && (!wanted.files.is_empty() || model.name == wanted.name),
+/// Returns the registered model that equals `candidate`, or `None` if it may be new. Models are compared by vector
+/// space, or by their files if `candidate` has not been loaded yet. Fails on a name conflict.
+fn find_registered(models: &[pb::Model], candidate: &pb::Model) -> Result<Option<pb::Model>, ApiError> {
+    let conflict = |message: String, name: &str| Err(ApiError::new(Reason::ModelExists, message).with("model", name));
+    let is_same = |model: &&pb::Model| match &candidate.vector_space {
+        Some(_) => model.vector_space == candidate.vector_space,
+        None => model.files == candidate.files && (!candidate.files.is_empty() || model.name == candidate.name),
     };
-    match (
-        listed.iter().find(is_same),
-        listed.iter().any(|model| model.name == wanted.name),
-    ) {
-        (Some(same), _) if same.name == wanted.name => Ok(Some(same.clone())),
+
+    let same_model = models.iter().find(is_same);
+    let is_name_taken = models.iter().any(|model| model.name == candidate.name);
+    match (same_model, is_name_taken) {
+        (Some(model), _) if model.name == candidate.name => Ok(Some(model.clone())),
         (Some(pb::Model { name, .. }), _) => {
-            exists(format!("the cluster has this model as {name:?}: use that name"), name)
+            conflict(format!("the cluster has this model as {name:?}: use that name"), name)
         }
-        (None, true) if wanted.vector_space.is_some() => exists(
+        (None, true) if candidate.vector_space.is_some() => conflict(
             format!(
                 "the cluster has another model {:?}: give this one another name",
-                wanted.name
+                candidate.name
             ),
-            &wanted.name,
+            &candidate.name,
         ),
-        (None, false) if listed.len() >= MAX_MODELS => Err(too_many()),
+        (None, false) if models.len() >= MAX_MODELS => Err(too_many_models()),
         (None, _) => Ok(None),
     }
 }
 
-fn too_many() -> ApiError {
-    let text = format!("the cluster already has the maximum of {MAX_MODELS} models");
-    ApiError::new(Reason::QuotaExceeded, text).with_limit("models", MAX_MODELS)
+fn too_many_models() -> ApiError {
+    let message = format!("the cluster already has the maximum of {MAX_MODELS} models");
+    ApiError::new(Reason::QuotaExceeded, message).with_limit("models", MAX_MODELS)
 }
 
-/// Counts the answers of all nodes. Also returns the vector space once all that answer have it, and these are a
-/// majority.
-fn tally(
+/// Counts the nodes that have loaded a model. Also returns its vector space once all reachable nodes have loaded it and
+/// form a majority.
+fn summarize_progress(
     responses: Vec<Result<node::PrepareModelResponse, CallError>>,
 ) -> Result<(pb::LoadModelResponse, Option<pb::VectorSpace>), ApiError> {
-    let asked = responses.len() as u32;
+    let total_nodes = responses.len() as u32;
     let mut node_count = 0;
     let mut spaces = Vec::new();
     for response in responses {
@@ -195,20 +198,20 @@ fn tally(
             Err(_) => {}
         }
     }
+
     if spaces.iter().any(|space| *space != spaces[0]) {
-        let text = "the model has different vector spaces on different shard nodes: give them all the same version";
-        return Err(ApiError::new(Reason::UnusableModel, text));
+        let message = "the model has different vector spaces on different shard nodes: give them all the same version";
+        return Err(ApiError::new(Reason::UnusableModel, message));
     }
     let loaded_count = spaces.len() as u32;
-    let is_done = loaded_count == node_count && 2 * loaded_count > asked;
-    Ok((
-        pb::LoadModelResponse {
-            model: None,
-            loaded_count,
-            node_count,
-        },
-        spaces.pop().filter(|_| is_done),
-    ))
+    let is_done = loaded_count == node_count && 2 * loaded_count > total_nodes;
+    let progress = pb::LoadModelResponse {
+        model: None,
+        loaded_count,
+        node_count,
+    };
+    let space = if is_done { spaces.pop() } else { None };
+    Ok((progress, space))
 }
 
 #[cfg(test)]
@@ -223,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_model_is_loaded_when_all_that_answer_have_it_and_are_a_majority() {
+    fn a_model_is_loaded_once_all_reachable_nodes_and_a_majority_have_it() {
         let response = |id: &&str| match *id {
             "down" => Err(ApiError::new(Reason::NodeUnreachable, "").into()),
             "slow" => Err(ApiError::new(Reason::DeadlineExceeded, "").into()),
@@ -232,19 +235,20 @@ mod tests {
                 vector_space: space(id),
             }),
         };
-        let of = |ids: &[&str]| {
-            let (progress, space) = tally(ids.iter().map(response).collect()).map_err(|error| error.reason)?;
+        let progress_for = |ids: &[&str]| {
+            let (progress, space) =
+                summarize_progress(ids.iter().map(response).collect()).map_err(|error| error.reason)?;
             Ok((progress.loaded_count, progress.node_count, space.is_some()))
         };
-        assert_eq!(of(&["a", "a", ""]), Ok((2, 3, false)));
-        assert_eq!(of(&["a", "slow", "a"]), Ok((2, 2, true)));
-        assert_eq!(of(&["a", "down"]), Ok((1, 1, false)));
-        assert_eq!(of(&["a", "a", "full"]), Err(Reason::DiskFull));
-        assert_eq!(of(&["a", "a", "b"]), Err(Reason::UnusableModel));
+        assert_eq!(progress_for(&["a", "a", ""]), Ok((2, 3, false)));
+        assert_eq!(progress_for(&["a", "slow", "a"]), Ok((2, 2, true)));
+        assert_eq!(progress_for(&["a", "down"]), Ok((1, 1, false)));
+        assert_eq!(progress_for(&["a", "a", "full"]), Err(Reason::DiskFull));
+        assert_eq!(progress_for(&["a", "a", "b"]), Err(Reason::UnusableModel));
     }
 
     #[test]
-    fn a_name_and_a_vector_space_belong_together() {
+    fn names_and_vector_spaces_map_one_to_one() {
         let model = |name: &str, id, files: &[&str]| {
             let files = files.iter().map(|path| pb::ModelFile {
                 path: (*path).to_owned(),
@@ -256,28 +260,30 @@ mod tests {
                 files: files.collect(),
             }
         };
-        let listed = [model("default", "d", &[]), model("one", "1", &["f"])];
-        let of = |wanted| {
-            find(&listed, &wanted)
-                .map(|found| found.map(|model| model.name))
+        let models = [model("default", "d", &[]), model("one", "1", &["f"])];
+        let lookup = |candidate| {
+            find_registered(&models, &candidate)
+                .map(|model| model.map(|model| model.name))
                 .map_err(|error| error.message)
         };
-        assert_eq!(of(model("one", "", &["f"])), Ok(Some("one".to_owned())));
-        assert_eq!(of(model("default", "d", &["g"])), Ok(Some("default".to_owned())));
+        assert_eq!(lookup(model("one", "", &["f"])), Ok(Some("one".to_owned())));
+        assert_eq!(lookup(model("default", "d", &["g"])), Ok(Some("default".to_owned())));
         for new in [
             model("built-in", "", &[]),
             model("one", "", &["g"]),
             model("two", "2", &["g"]),
         ] {
-            assert_eq!(of(new), Ok(None));
+            assert_eq!(lookup(new), Ok(None));
         }
-        for renamed in [model("two", "", &["f"]), model("two", "1", &["g"])] {
-            assert!(of(renamed).unwrap_err().contains("as \"one\""));
+        for renamed_model in [model("two", "", &["f"]), model("two", "1", &["g"])] {
+            assert!(lookup(renamed_model).unwrap_err().contains("as \"one\""));
         }
-        assert!(of(model("one", "2", &["g"])).unwrap_err().contains("another name"));
-        let full = vec![model("one", "1", &["f"]); MAX_MODELS];
+        assert!(lookup(model("one", "2", &["g"])).unwrap_err().contains("another name"));
+        let full_list = vec![model("one", "1", &["f"]); MAX_MODELS];
         assert_eq!(
-            find(&full, &model("two", "", &["g"])).unwrap_err().reason,
+            find_registered(&full_list, &model("two", "", &["g"]))
+                .unwrap_err()
+                .reason,
             Reason::QuotaExceeded
         );
     }

@@ -1,4 +1,4 @@
-//! Describes moving replicas and slots, from the cluster map and the status of the nodes (pure).
+//! Computes the progress of replica moves and slot moves from the cluster map and the status of the nodes.
 
 use std::time::SystemTime;
 
@@ -7,44 +7,45 @@ use omma_proto::internal::v1::{Group, ReplicaMove, SlotMove, SlotState, StoredSl
 use omma_proto::v1 as pb;
 use prost_types::Timestamp;
 
-use super::status::NodeAnswers;
+use super::status::NodeStatuses;
 use crate::cluster_map::ClusterMap;
 use crate::cluster_map::map::slot_count;
 
-/// A replica that is at most this many entries behind has caught up, by the nodes' own rule.
-const CAUGHT_UP: u64 = 1_000;
+/// A replica has caught up if it is at most this many log entries behind. Shard nodes use the same threshold.
+const MAX_LAG_ENTRIES: u64 = 1_000;
 
-/// The moving replicas, by group.
-pub(crate) fn moves(map: &ClusterMap, responses: &NodeAnswers, now: SystemTime) -> Vec<pb::Move> {
+/// Returns the progress of all replica moves, ordered by group.
+pub(crate) fn replica_moves(map: &ClusterMap, responses: &NodeStatuses, now: SystemTime) -> Vec<pb::Move> {
     map.groups
         .values()
-        .filter_map(|group| Some(replica_move(responses, group, group.r#move.as_ref()?, now)))
+        .filter_map(|group| Some(replica_move_progress(responses, group, group.replica#move.as_ref()?, now)))
         .collect()
 }
 
-fn replica_move(responses: &NodeAnswers, group: &Group, current: &ReplicaMove, now: SystemTime) -> pb::Move {
+fn replica_move_progress(responses: &NodeStatuses, group: &Group, current: &ReplicaMove, now: SystemTime) -> pb::Move {
     let status = |node: &NodeId| {
         let state = responses
             .get(node)?
             .replicas
             .iter()
-            .find(|r| r.group_id == group.group_id)?;
+            .find(|replica| replica.group_id == group.group_id)?;
         state.status.as_ref()
     };
-    let copy = status(&current.to_node_id);
-    let others = || group.replicas.iter().filter_map(status);
-    let total = others().map(|s| s.image_count).max().unwrap_or(0);
-    let committed = others().map(|s| s.committed_index).max().unwrap_or(0);
-    let done = copy.map_or(0, |s| s.image_count.max(s.received_count)).min(total);
-    let phase = match copy {
+    let new_replica = status(&current.to_node_id);
+    let old_replicas = || group.replicas.iter().filter_map(status);
+    let total = old_replicas().map(|status| status.image_count).max().unwrap_or(0);
+    let committed_index = old_replicas().map(|status| status.committed_index).max().unwrap_or(0);
+    let done = new_replica.map_or(0, |status| status.image_count.max(status.received_count)).min(total);
+
+    let phase = match new_replica {
         None => pb::MovePhase::Waiting,
-        // Only a complete state has a digest.
-        Some(s) if s.digest.is_empty() || s.applied_index + CAUGHT_UP < committed || done < total => {
+// A replica has no digest until it has received the whole snapshot.
+        Some(status) if status.digest.is_empty() || status.applied_index + MAX_LAG_ENTRIES < committed_index || done < total => {
             pb::MovePhase::Copying
         }
         Some(_) => pb::MovePhase::Switching,
     };
-    let [elapsed, remaining] = times(current.begin_time, now, done, total);
+    let [elapsed, remaining] = estimate_times(current.begin_time, now, done, total);
     pb::Move {
         group_id: group.group_id,
         from_node_id: current.from_node_id,
@@ -58,52 +59,54 @@ fn replica_move(responses: &NodeAnswers, group: &Group, current: &ReplicaMove, n
     }
 }
 
-/// The moving slots, by move.
-pub(crate) fn slot_moves(map: &ClusterMap, responses: &NodeAnswers, now: SystemTime) -> Vec<pb::SlotMove> {
+/// Returns the progress of all slot moves.
+pub(crate) fn slot_moves(map: &ClusterMap, responses: &NodeStatuses, now: SystemTime) -> Vec<pb::SlotMove> {
     map.slot_moves
         .iter()
-        .map(|moving| slot_move(map, responses, moving, now))
+        .map(|active_move| slot_move_progress(map, responses, active_move, now))
         .collect()
 }
 
-fn slot_move(map: &ClusterMap, responses: &NodeAnswers, moving: &SlotMove, now: SystemTime) -> pb::SlotMove {
+fn slot_move_progress(map: &ClusterMap, responses: &NodeStatuses, active_move: &SlotMove, now: SystemTime) -> pb::SlotMove {
     let states = |group: GroupId| {
         let replicas = map.replicas(group).iter().filter_map(move |id| responses.get(id));
-        replicas.flat_map(|a| &a.replicas).filter(move |r| r.group_id == group)
+        replicas.flat_map(|response| &response.replicas).filter(move |replica| replica.group_id == group)
     };
-    let seen = |group| {
+    let latest_state = |group| {
         let moves = states(group)
-            .filter_map(|r| r.slot_move.as_ref())
-            .filter(|m| m.move_id == moving.move_id);
-        moves.max_by_key(|m| m.step_index.max(m.copied))
+            .filter_map(|replica| replica.slot_move.as_ref())
+            .filter(|state| state.move_id == active_move.move_id);
+        moves.max_by_key(|state| state.step_index.max(state.copied))
     };
-    let source = seen(moving.from_group_id);
-    let target = seen(moving.to_group_id);
+    let source = latest_state(active_move.from_group_id);
+    let target = latest_state(active_move.to_group_id);
+
     // Images are spread evenly over slots. Once the source has released the slots, the target has all their images.
-    let images = states(moving.from_group_id)
-        .filter_map(|r| r.status.as_ref())
-        .map(|s| s.image_count)
+    let images = states(active_move.from_group_id)
+        .filter_map(|replica| replica.status.as_ref())
+        .map(|status| status.image_count)
         .max();
-    let owned = map
+    let source_slots = map
         .groups
-        .get(&moving.from_group_id)
-        .map_or(0, |g| slot_count(&g.slots));
-    let slots = slot_count(&moving.slots);
-    let copied = target.map_or(0, |m| m.copied);
-    let expected = images.unwrap_or(0) * u64::from(slots) / u64::from(owned.max(slots).max(1));
-    let phase = match (moving.switched, source.map(StoredSlotMove::state)) {
+        .get(&active_move.from_group_id)
+        .map_or(0, |group| slot_count(&group.slots));
+    let slots = slot_count(&active_move.slots);
+    let copied = target.map_or(0, |state| state.copied);
+    let estimated_total = images.unwrap_or(0) * u64::from(slots) / u64::from(source_slots.max(slots).max(1));
+
+    let phase = match (active_move.switched, source.map(StoredSlotMove::state)) {
         (_, Some(SlotState::Frozen)) => pb::SlotMovePhase::Switching,
         (true, _) => pb::SlotMovePhase::Clearing,
         (false, Some(_)) => pb::SlotMovePhase::Copying,
         (false, None) => pb::SlotMovePhase::Waiting,
     };
-    let whole = matches!(phase, pb::SlotMovePhase::Clearing | pb::SlotMovePhase::Switching);
-    let total = if whole { copied } else { expected.max(copied) };
-    let [elapsed, remaining] = times(moving.begin_time, now, copied, total);
+    let is_copied = matches!(phase, pb::SlotMovePhase::Clearing | pb::SlotMovePhase::Switching);
+    let total = if is_copied { copied } else { estimated_total.max(copied) };
+    let [elapsed, remaining] = estimate_times(active_move.begin_time, now, copied, total);
     pb::SlotMove {
-        move_id: moving.move_id,
-        from_group_id: moving.from_group_id,
-        to_group_id: moving.to_group_id,
+        move_id: active_move.move_id,
+        from_group_id: active_move.from_group_id,
+        to_group_id: active_move.to_group_id,
         slot_count: slots,
         phase: phase.into(),
         done: copied,
@@ -113,13 +116,13 @@ fn slot_move(map: &ClusterMap, responses: &NodeAnswers, moving: &SlotMove, now: 
     }
 }
 
-/// The time since the beginning, and the remaining time at the current rate; `None` before anything is copied.
-fn times(begun: Option<Timestamp>, now: SystemTime, done: u64, total: u64) -> [Option<prost_types::Duration>; 2] {
-    let elapsed = begun.and_then(|begun| now.duration_since(begun.try_into().ok()?).ok());
-    let left = total.saturating_sub(done) as f64;
+/// Returns the elapsed time, and the remaining time at the rate so far. The latter is `None` until something is copied.
+fn estimate_times(start_time: Option<Timestamp>, now: SystemTime, done: u64, total: u64) -> [Option<prost_types::Duration>; 2] {
+    let elapsed = start_time.and_then(|start_time| now.duration_since(start_time.try_into().ok()?).ok());
+    let remaining_images = total.saturating_sub(done) as f64;
     let remaining = elapsed
         .filter(|_| done > 0)
-        .map(|elapsed| elapsed.mul_f64(left / done as f64));
+        .map(|elapsed| elapsed.mul_f64(remaining_images / done as f64));
     [elapsed, remaining].map(|time| time?.try_into().ok())
 }
 
@@ -133,17 +136,17 @@ mod tests {
 
     fn map() -> ClusterMap {
         let begin_time = Some(SystemTime::UNIX_EPOCH.into());
-        let moving = ReplicaMove {
+        let active_move = ReplicaMove {
             from_node_id: 1,
             to_node_id: 3,
             begin_time,
             ..Default::default()
         };
-        let group = |group_id: u32, first, last, moving| node::Group {
+        let group = |group_id: u32, first, last, active_move| node::Group {
             group_id,
             slots: vec![node::SlotRange { first, last }],
             replicas: vec![1, 2],
-            r#move: moving,
+            replica#move: active_move,
             ..Default::default()
         };
         ClusterMap::from_metadata(node::Metadata {
@@ -154,14 +157,14 @@ mod tests {
                     ..Default::default()
                 })
                 .collect(),
-            groups: vec![group(1, 0, 99, None), group(2, 100, 4095, Some(moving))],
+            groups: vec![group(1, 0, 99, None), group(2, 100, 4095, Some(active_move))],
             ..Default::default()
         })
         .unwrap()
     }
 
-    fn response(image_count: u64, received_count: u64, applied_index: u64, exact: bool) -> node::GetNodeStatusResponse {
-        let digest = if exact { vec![1] } else { vec![] };
+    fn response(image_count: u64, received_count: u64, applied_index: u64, is_complete: bool) -> node::GetNodeStatusResponse {
+        let digest = if is_complete { vec![1] } else { vec![] };
         let committed_index = applied_index;
         let status = pb::ReplicaStatus {
             image_count,
@@ -182,32 +185,32 @@ mod tests {
         }
     }
 
-    fn seen(copy: Option<node::GetNodeStatusResponse>) -> pb::Move {
-        let mut responses = NodeAnswers::from([(1, response(400, 0, 5000, true)), (2, response(400, 0, 4999, true))]);
-        responses.extend(copy.map(|c| (3, c)));
-        let mut all = moves(&map(), &responses, SystemTime::UNIX_EPOCH + Duration::from_secs(30));
-        assert_eq!(all.len(), 1);
-        all.remove(0)
+    fn progress_with(new_replica: Option<node::GetNodeStatusResponse>) -> pb::Move {
+        let mut responses = NodeStatuses::from([(1, response(400, 0, 5000, true)), (2, response(400, 0, 4999, true))]);
+        responses.extend(new_replica.map(|status| (3, status)));
+        let mut moves = replica_moves(&map(), &responses, SystemTime::UNIX_EPOCH + Duration::from_secs(30));
+        assert_eq!(moves.len(), 1);
+        moves.remove(0)
     }
 
     #[test]
-    fn phases_follow_the_copy() {
-        let m = seen(None);
+    fn the_phase_depends_on_the_new_replica() {
+        let progress = progress_with(None);
         assert_eq!(
-            (m.group_id, m.from_node_id, m.to_node_id, m.phase()),
+            (progress.group_id, progress.from_node_id, progress.to_node_id, progress.phase()),
             (2, 1, 3, pb::MovePhase::Waiting)
         );
-        assert_eq!((m.total, m.remaining), (400, None));
-        let m = seen(Some(response(0, 100, 0, false)));
-        assert_eq!((m.phase(), m.done), (pb::MovePhase::Copying, 100));
-        assert_eq!((m.elapsed.unwrap().seconds, m.remaining.unwrap().seconds), (30, 90));
+        assert_eq!((progress.total, progress.remaining), (400, None));
+        let progress = progress_with(Some(response(0, 100, 0, false)));
+        assert_eq!((progress.phase(), progress.done), (pb::MovePhase::Copying, 100));
+        assert_eq!((progress.elapsed.unwrap().seconds, progress.remaining.unwrap().seconds), (30, 90));
         assert_eq!(
-            seen(Some(response(400, 0, 100, true))).phase(),
+            progress_with(Some(response(400, 0, 100, true))).phase(),
             pb::MovePhase::Copying,
-            "it lacks entries"
+"the new replica has not caught up with the log"
         );
         assert_eq!(
-            seen(Some(response(400, 0, 4990, true))).phase(),
+            progress_with(Some(response(400, 0, 4990, true))).phase(),
             pb::MovePhase::Switching
         );
     }
@@ -217,7 +220,7 @@ mod tests {
         let mut map = map();
         let slots = vec![node::SlotRange { first: 100, last: 1098 }];
         let begin_time = Some(SystemTime::UNIX_EPOCH.into());
-        let moving = |switched| SlotMove {
+        let active_move = |switched| SlotMove {
             move_id: 4,
             from_group_id: 2,
             to_group_id: 1,
@@ -225,45 +228,46 @@ mod tests {
             switched,
             begin_time,
         };
-        let at = |group_id, state: SlotState, copied| {
-            let mut said = response(400, 0, 9, true);
+        let status_with = |group_id, state: SlotState, copied| {
+            let mut node_status = response(400, 0, 9, true);
             let current = StoredSlotMove {
                 move_id: 4,
                 state: state.into(),
                 copied,
                 ..Default::default()
             };
-            (said.replicas[0].group_id, said.replicas[0].slot_move) = (group_id, Some(current));
-            said
+node_status.replicas[0].group_id = group_id;
+node_status.replicas[0].slot_move = Some(current);
+            node_status
         };
-        let seen = |map: &ClusterMap, responses| {
+        let progress_with = |map: &ClusterMap, responses| {
             slot_moves(map, &responses, SystemTime::UNIX_EPOCH + Duration::from_secs(30)).remove(0)
         };
-        map.slot_moves = vec![moving(false)];
-        assert_eq!(seen(&map, NodeAnswers::new()).phase(), pb::SlotMovePhase::Waiting);
+        map.slot_moves = vec![active_move(false)];
+        assert_eq!(progress_with(&map, NodeStatuses::new()).phase(), pb::SlotMovePhase::Waiting);
         let responses =
-            |state, copied| NodeAnswers::from([(1, at(2, state, 0)), (2, at(1, SlotState::Arriving, copied))]);
-        let m = seen(&map, responses(SlotState::Leaving, 25));
+            |state, copied| NodeStatuses::from([(1, status_with(2, state, 0)), (2, status_with(1, SlotState::Arriving, copied))]);
+        let progress = progress_with(&map, responses(SlotState::Leaving, 25));
         assert_eq!(
-            (m.phase(), m.slot_count, m.done, m.total),
+            (progress.phase(), progress.slot_count, progress.done, progress.total),
             (pb::SlotMovePhase::Copying, 999, 25, 100)
         );
-        assert_eq!(m.remaining.unwrap().seconds, 90);
+        assert_eq!(progress.remaining.unwrap().seconds, 90);
         assert_eq!(
-            seen(&map, responses(SlotState::Frozen, 99)).phase(),
+            progress_with(&map, responses(SlotState::Frozen, 99)).phase(),
             pb::SlotMovePhase::Switching
         );
-        map.slot_moves = vec![moving(true)];
+        map.slot_moves = vec![active_move(true)];
         assert_eq!(
-            seen(&map, responses(SlotState::Gone, 99)).phase(),
+            progress_with(&map, responses(SlotState::Gone, 99)).phase(),
             pb::SlotMovePhase::Clearing
         );
     }
 
     #[test]
     fn a_move_that_begins_in_the_future_has_no_duration() {
-        let responses = NodeAnswers::new();
-        let m = &moves(&map(), &responses, SystemTime::UNIX_EPOCH - Duration::from_secs(5))[0];
-        assert_eq!((m.elapsed, m.remaining, m.total), (None, None, 0));
+        let responses = NodeStatuses::new();
+        let progress = &replica_moves(&map(), &responses, SystemTime::UNIX_EPOCH - Duration::from_secs(5))[0];
+        assert_eq!((progress.elapsed, progress.remaining, progress.total), (None, None, 0));
     }
 }

@@ -1,4 +1,4 @@
-//! Commands that drain and remove nodes, pause moves and change the number of groups; and the list of moves.
+//! Handlers that drain and remove nodes, change the number of shard groups, and list, pause and resume moves.
 
 use std::time::SystemTime;
 
@@ -12,46 +12,48 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::{self as pb, NodeState};
 
 use super::{moves, status};
-use crate::api::call::propose::{propose, refresh_map};
-use crate::api::call::rejections::other_rejection;
-use crate::api::call::request_id::identity;
+use crate::api::rpc::propose::{propose, refresh_map};
+use crate::api::rpc::rejections::other_rejection;
+use crate::api::rpc::request_id::identity;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 use crate::reads::pages;
 
-/// Longest name of a node, in bytes: a host name of up to 253, and the port.
+/// The maximum length of a node address: a host name of up to 253 bytes, and a port.
 const MAX_NODE_NAME_BYTES: usize = 260;
 
-/// Checks the length of a node's id or address. Later errors repeat the name, so it must be short.
+/// Checks the length of a node ID or address, which later error messages include.
 fn check_node(node: &str) -> Result<(), ApiError> {
     match node.len() {
-        0 => Err(ApiError::field("node", "must be a node's id or address")),
-        n if n > MAX_NODE_NAME_BYTES => {
-            let problem = format!("has {n} bytes; no id or address has more than {MAX_NODE_NAME_BYTES}");
+        0 => Err(ApiError::field("node", "must be a node's ID or address")),
+        length if length > MAX_NODE_NAME_BYTES => {
+            let problem = format!("has {length} bytes; at most {MAX_NODE_NAME_BYTES} are allowed");
             Err(ApiError::field("node", problem)
                 .with_limit("node name bytes", MAX_NODE_NAME_BYTES)
-                .with("actual", n))
+                .with("actual", length))
         }
         _ => Ok(()),
     }
 }
 
-/// Finds `node` and proposes the command that `command` makes of its id.
-async fn change(
+/// Resolves `node` to its ID, proposes the command that `build_command` returns for it, and returns the ID.
+async fn change_node(
     context: &Context,
     request: RequestIdentity,
     node: &str,
-    command: impl Fn(NodeId) -> Command,
+    build_command: impl Fn(NodeId) -> Command,
 ) -> Result<NodeId, ApiError> {
     check_node(node)?;
     // The node may have joined a moment ago.
     let map = context.cluster().fresh_map(context.deadline).await?;
-    // No node has the id 0. The command is proposed all the same: the first call may have removed the node.
+    // For an unknown node, propose the command with the invalid ID 0: this may be a retry of the node's removal.
     let node_id = map.find(node).unwrap_or(0);
-    let done = propose(context, Some(&request), command(node_id)).await?;
-    let done = done.map_err(|rejection| refused(rejection, &map, node_id, node))?;
+
+    let outcome = propose(context, Some(&request), build_command(node_id)).await?;
+    let outcome = outcome.map_err(|rejection| node_error(rejection, &map, node_id, node))?;
     refresh_map(context).await;
-    Ok(match done.first_command {
+
+    Ok(match outcome.first_command {
         Some(Command::SetNodeState(SetNodeState { node_id, .. }) | Command::RemoveNode(RemoveNode { node_id })) => {
             node_id
         }
@@ -59,36 +61,36 @@ async fn change(
     })
 }
 
-fn unknown(node: &str) -> ApiError {
-    let text = format!("there is no shard node {node:?}; GetClusterStatus lists ids and addresses");
-    ApiError::new(Reason::NodeNotFound, text).with("node", node)
+fn unknown_node(node: &str) -> ApiError {
+    let message = format!("there is no shard node {node:?}; GetClusterStatus lists IDs and addresses");
+    ApiError::new(Reason::NodeNotFound, message).with("node", node)
 }
 
-fn refused(rejection: MetadataRejection, map: &ClusterMap, node_id: NodeId, node: &str) -> ApiError {
+fn node_error(rejection: MetadataRejection, map: &ClusterMap, node_id: NodeId, node: &str) -> ApiError {
     let error = match rejection {
-        MetadataRejection::NodeNotFound => return unknown(node),
+        MetadataRejection::NodeNotFound => return unknown_node(node),
         MetadataRejection::TooFewNodes => {
-            let needed = map.groups.values().map(|g| g.replicas.len()).max().unwrap_or(0);
-            let others = map.nodes.values().filter(|other| other.node_id != node_id);
-            let left = others.filter(|other| other.state() == NodeState::Active).count();
-            let text = format!(
+            let needed = map.groups.values().map(|group| group.replicas.len()).max().unwrap_or(0);
+            let other_nodes = map.nodes.values().filter(|other| other.node_id != node_id);
+            let remaining = other_nodes.filter(|other| other.state() == NodeState::Active).count();
+            let message = format!(
                 "shard groups have {needed} replicas, so {needed} nodes are needed; without {node} there would be \
-                 {left}: add a node first"
+                 {remaining}: add a node first"
             );
-            ApiError::new(Reason::TooFewNodes, text)
+            ApiError::new(Reason::TooFewNodes, message)
                 .with("needed", needed)
-                .with("left", left)
+                .with("left", remaining)
         }
         MetadataRejection::NodeInUse => {
-            let text = format!("node {node} is in use: drain it first, and wait until it is drained");
-            ApiError::new(Reason::NodeInUse, text)
+            let message = format!("node {node} is in use: drain it first, and wait until it is drained");
+            ApiError::new(Reason::NodeInUse, message)
         }
         other => other_rejection(other),
     };
     error.with("node_id", node_id)
 }
 
-fn state(node_id: NodeId, state: NodeState) -> Command {
+fn set_state_command(node_id: NodeId, state: NodeState) -> Command {
     Command::SetNodeState(SetNodeState {
         node_id,
         state: state.into(),
@@ -96,10 +98,10 @@ fn state(node_id: NodeId, state: NodeState) -> Command {
 }
 
 pub(crate) async fn drain(context: Context, request: pb::DrainNodeRequest) -> Result<pb::DrainNodeResponse, ApiError> {
-    let command = |id| state(id, NodeState::Draining);
+    let command = |id| set_state_command(id, NodeState::Draining);
     let identity = identity(&context, &request, &request.request_id)?;
     Ok(pb::DrainNodeResponse {
-        node_id: change(&context, identity, &request.node, command).await?,
+        node_id: change_node(&context, identity, &request.node, command).await?,
     })
 }
 
@@ -107,10 +109,10 @@ pub(crate) async fn undrain(
     context: Context,
     request: pb::UndrainNodeRequest,
 ) -> Result<pb::UndrainNodeResponse, ApiError> {
-    let command = |id| state(id, NodeState::Active);
+    let command = |id| set_state_command(id, NodeState::Active);
     let identity = identity(&context, &request, &request.request_id)?;
     Ok(pb::UndrainNodeResponse {
-        node_id: change(&context, identity, &request.node, command).await?,
+        node_id: change_node(&context, identity, &request.node, command).await?,
     })
 }
 
@@ -121,12 +123,12 @@ pub(crate) async fn remove(
     let command = |node_id| Command::RemoveNode(RemoveNode { node_id });
     let identity = identity(&context, &request, &request.request_id)?;
     Ok(pb::RemoveNodeResponse {
-        node_id: change(&context, identity, &request.node, command).await?,
+        node_id: change_node(&context, identity, &request.node, command).await?,
     })
 }
 
 /// Changes a setting of the cluster.
-async fn set(context: &Context, request: RequestIdentity, command: Command) -> Result<(), ApiError> {
+async fn change_setting(context: &Context, request: RequestIdentity, command: Command) -> Result<(), ApiError> {
     propose(context, Some(&request), command)
         .await?
         .map_err(other_rejection)?;
@@ -139,7 +141,7 @@ pub(crate) async fn pause(
     request: pb::PauseMovesRequest,
 ) -> Result<pb::PauseMovesResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    set(
+    change_setting(
         &context,
         identity,
         Command::SetMovesPaused(SetMovesPaused { paused: true }),
@@ -153,7 +155,7 @@ pub(crate) async fn resume(
     request: pb::ResumeMovesRequest,
 ) -> Result<pb::ResumeMovesResponse, ApiError> {
     let identity = identity(&context, &request, &request.request_id)?;
-    set(
+    change_setting(
         &context,
         identity,
         Command::SetMovesPaused(SetMovesPaused { paused: false }),
@@ -171,7 +173,7 @@ pub(crate) async fn set_group_count(
         return Err(ApiError::field("group_count", format!("must be 1 to {SLOTS}")).with_limit("slots", SLOTS));
     }
     let identity = identity(&context, &request, &request.request_id)?;
-    set(&context, identity, Command::SetGroups(SetGroups { groups })).await?;
+    change_setting(&context, identity, Command::SetGroups(SetGroups { groups })).await?;
     Ok(pb::SetGroupCountResponse {})
 }
 
@@ -191,18 +193,22 @@ pub(crate) async fn list_moves(
             ));
         }
     };
+
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let responses = status::ask_nodes(context.cluster(), &map, None).await;
+    let responses = status::fetch_node_statuses(context.cluster(), &map, None).await;
     let now = SystemTime::now();
     let slot_moves = if after.is_none() {
         moves::slot_moves(&map, &responses, now)
     } else {
         Vec::new()
     };
-    let all = moves::moves(&map, &responses, now);
-    let mut left = all.into_iter().filter(|m| after.is_none_or(|after| m.group_id > after));
-    let moves: Vec<_> = left.by_ref().take(size).collect();
-    let next_page_token = match (left.next(), moves.last()) {
+
+    let replica_moves = moves::replica_moves(&map, &responses, now);
+    let mut remaining = replica_moves
+        .into_iter()
+        .filter(|replica_move| after.is_none_or(|after| replica_move.group_id > after));
+    let moves: Vec<_> = remaining.by_ref().take(size).collect();
+    let next_page_token = match (remaining.next(), moves.last()) {
         (Some(_), Some(last)) => pages::encode_token(last.group_id.to_string().as_bytes()),
         _ => String::new(),
     };
@@ -260,18 +266,18 @@ mod tests {
 
     #[test]
     fn a_rejection_says_how_many_nodes_are_needed() {
-        let error = refused(MetadataRejection::TooFewNodes, &map(), 2, "n2:1");
+        let error = node_error(MetadataRejection::TooFewNodes, &map(), 2, "n2:1");
         assert_eq!(error.reason, Reason::TooFewNodes);
         assert!(
             error.message.contains("3 nodes are needed") && error.message.contains("would be 2"),
             "{error}"
         );
         assert_eq!(
-            refused(MetadataRejection::NodeInUse, &map(), 2, "2").reason,
+            node_error(MetadataRejection::NodeInUse, &map(), 2, "2").reason,
             Reason::NodeInUse
         );
         assert_eq!(
-            refused(MetadataRejection::CollectionExists, &map(), 2, "2").reason,
+            node_error(MetadataRejection::CollectionExists, &map(), 2, "2").reason,
             Reason::Internal
         );
     }

@@ -1,4 +1,4 @@
-//! Builds the cluster's status from the answers of all nodes. Pure, except [`ask_nodes`].
+//! Collects the status of all nodes, and derives the status of the cluster and the statistics of a collection from it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,32 +13,34 @@ use omma_proto::v1::{Collection, EncoderNodeStatus, GroupStatus, NodeStatus, Rep
 use crate::cluster_map::map::slot_count;
 use crate::cluster_map::{ClusterCache, ClusterMap};
 
-/// Longest wait for a node's answer.
+/// How long to wait for a node's status.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The answers of the reachable nodes.
-pub(crate) type NodeAnswers = BTreeMap<NodeId, GetNodeStatusResponse>;
+/// The status of each reachable node.
+pub(crate) type NodeStatuses = BTreeMap<NodeId, GetNodeStatusResponse>;
 
-/// Asks every node at once: for its whole status, or for the counts of one collection.
-pub(crate) async fn ask_nodes(cluster: &ClusterCache, map: &ClusterMap, collection_uid: Option<u64>) -> NodeAnswers {
+/// Requests the status of all nodes concurrently. With `collection_uid`, they report the counts of that collection.
+pub(crate) async fn fetch_node_statuses(
+    cluster: &ClusterCache,
+    map: &ClusterMap,
+    collection_uid: Option<u64>,
+) -> NodeStatuses {
     let deadline = Deadline::after(NODE_TIMEOUT);
-    let asked = map.nodes.iter().map(|(&id, node)| async move {
+    let pending = map.nodes.iter().map(|(&id, node)| async move {
         let client = cluster.nodes.get(&node.address).ok()?;
-        Some((
-            id,
-            client
-                .call(deadline, GetNodeStatusRequest { collection_uid })
-                .await
-                .ok()?,
-        ))
+        let response = client
+            .call(deadline, GetNodeStatusRequest { collection_uid })
+            .await
+            .ok()?;
+        Some((id, response))
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(pending).await.into_iter().flatten().collect()
 }
 
-/// All nodes of the map, including unreachable ones.
-pub(crate) fn nodes(map: &ClusterMap, responses: &NodeAnswers) -> Vec<NodeStatus> {
+/// Returns the status of every node in the map, including unreachable ones.
+pub(crate) fn nodes(map: &ClusterMap, responses: &NodeStatuses) -> Vec<NodeStatus> {
     let node = |(&node_id, node): (&NodeId, &Node)| {
-        let said = responses.get(&node_id).and_then(|a| a.node.clone());
+        let report = responses.get(&node_id).and_then(|response| response.node.clone());
         NodeStatus {
             node_id,
             address: node.address.clone(),
@@ -46,64 +48,67 @@ pub(crate) fn nodes(map: &ClusterMap, responses: &NodeAnswers) -> Vec<NodeStatus
             state: node.state,
             replica_count: map.replica_count(node_id),
             reachable: responses.contains_key(&node_id),
-            ..said.unwrap_or_default()
+            ..report.unwrap_or_default()
         }
     };
     map.nodes.iter().map(node).collect()
 }
 
-/// The encoder nodes that any shard node knows, by name.
-pub(crate) fn encoder_nodes(responses: &NodeAnswers) -> Vec<EncoderNodeStatus> {
-    let all = responses.values().flat_map(|response| &response.encoder_nodes);
-    BTreeMap::from_iter(all.map(|node| ((&node.name, node.node_id), node)))
-        .into_values()
-        .cloned()
-        .collect()
+/// Returns the encoder nodes that any shard node knows, sorted by name.
+pub(crate) fn encoder_nodes(responses: &NodeStatuses) -> Vec<EncoderNodeStatus> {
+    let unique_nodes: BTreeMap<_, _> = responses
+        .values()
+        .flat_map(|response| &response.encoder_nodes)
+        .map(|node| ((&node.name, node.node_id), node))
+        .collect();
+    unique_nodes.into_values().cloned().collect()
 }
 
-/// The metadata group, then the shard groups.
-pub(crate) fn groups(map: &ClusterMap, responses: &NodeAnswers) -> Vec<GroupStatus> {
+/// Returns the status of the metadata group, followed by that of each shard group.
+pub(crate) fn groups(map: &ClusterMap, responses: &NodeStatuses) -> Vec<GroupStatus> {
     std::iter::once(METADATA_GROUP)
         .chain(map.groups.keys().copied())
         .map(|id| group(map, responses, id))
         .collect()
 }
 
-fn group(map: &ClusterMap, responses: &NodeAnswers, group_id: GroupId) -> GroupStatus {
+fn group(map: &ClusterMap, responses: &NodeStatuses, group_id: GroupId) -> GroupStatus {
     let mut term = 0;
     let mut leader_node_id = 0;
     let mut replicas = Vec::new();
     for &node_id in map.replicas(group_id) {
-        let said = responses
+        let report = responses
             .get(&node_id)
-            .and_then(|a| a.replicas.iter().find(|r| r.group_id == group_id));
-        if let Some(state) = said
+            .and_then(|response| response.replicas.iter().find(|replica| replica.group_id == group_id));
+        if let Some(state) = report
             && (state.term > term || (state.term == term && leader_node_id == 0))
         {
-            (term, leader_node_id) = (state.term, state.leader_node_id);
+            term = state.term;
+            leader_node_id = state.leader_node_id;
         }
-        let status = said.and_then(|s| s.status.clone()).unwrap_or_default();
+        let status = report.and_then(|state| state.status.clone()).unwrap_or_default();
         replicas.push(ReplicaStatus {
             node_id,
-            reachable: said.is_some(),
+            reachable: report.is_some(),
             ..status
         });
     }
+
     GroupStatus {
         group_id,
         leader_node_id,
         term,
-        slot_count: map.groups.get(&group_id).map_or(0, |g| slot_count(&g.slots)),
-        sync_state: agreement(&replicas) as i32,
+        slot_count: map.groups.get(&group_id).map_or(0, |group| slot_count(&group.slots)),
+        sync_state: sync_state(&replicas) as i32,
         replicas,
     }
 }
 
-/// Compares the replicas that answered.
-pub(crate) fn agreement(replicas: &[ReplicaStatus]) -> SyncState {
-    let reached: Vec<_> = replicas.iter().filter(|r| r.reachable).collect();
+/// Compares the digests of the reachable replicas that have applied the same log index.
+pub(crate) fn sync_state(replicas: &[ReplicaStatus]) -> SyncState {
+    let reachable_replicas: Vec<_> = replicas.iter().filter(|replica| replica.reachable).collect();
     let mut digests: BTreeMap<u64, &[u8]> = BTreeMap::new();
-    for replica in &reached {
+    for replica in &reachable_replicas {
         let digest = digests.entry(replica.applied_index).or_insert(&replica.digest);
         if *digest != replica.digest {
             return SyncState::Diverged;
@@ -116,12 +121,13 @@ pub(crate) fn agreement(replicas: &[ReplicaStatus]) -> SyncState {
     }
 }
 
-/// Adds to a collection how many images it has in all shard groups. Each group's leader counts, or another replica if
-/// the leader did not answer. Then there is no digest, since that replica may lag behind.
-pub(crate) fn with_content(
+/// Adds image counts, sizes, recall and a digest to `collection`, summed over all shard groups. They come from each
+/// group's leader. If a leader is unreachable, a follower's counts are used, and the digest is omitted because it may
+/// lag.
+pub(crate) fn with_statistics(
     collection: Collection,
     map: &ClusterMap,
-    responses: &NodeAnswers,
+    responses: &NodeStatuses,
     leader: impl Fn(GroupId) -> Option<NodeId>,
 ) -> Result<Collection, ApiError> {
     let mut image_count = 0;
@@ -129,26 +135,37 @@ pub(crate) fn with_content(
     let mut memory_bytes = 0;
     let mut digest = Some(0u128);
     let mut fields = collection.fields.clone();
-    // For each field, the sum of its images' recalls; `None` if a group has not measured its own.
+    // For each field, the sum of the groups' recalls weighted by image count. `None` if a group has not measured it.
     let mut recalls = vec![Some(0.0); fields.len()];
-    // A group without slots only has copies, if any images.
+
+    // Groups without slots are skipped, because their images are also in other groups.
     for (&group, _) in map.groups.iter().filter(|(_, group)| !group.slots.is_empty()) {
-        // The node that says it leads, then the one in the latest hint, then the most advanced replica.
-        let holders = map.replicas(group).iter().filter_map(|id| {
-            let state = responses.get(id)?.replicas.iter().find(|r| r.group_id == group)?;
-            let applied = state.status.as_ref().map_or(0, |s| s.applied_index);
-            Some((state.leader_node_id == *id, leader(group) == Some(*id), applied, id))
+        // Prefer the node that claims to be the leader, then the cached leader, and then the most up-to-date replica.
+        let candidates = map.replicas(group).iter().filter_map(|id| {
+            let state = responses
+                .get(id)?
+                .replicas
+                .iter()
+                .find(|replica| replica.group_id == group)?;
+            let applied_index = state.status.as_ref().map_or(0, |state| state.applied_index);
+            Some((
+                state.leader_node_id == *id,
+                leader(group) == Some(*id),
+                applied_index,
+                id,
+            ))
         });
-        let (leads, .., node) = holders.max().ok_or_else(|| {
-            let text = format!("no replica of shard group {group} could say how many images it has");
-            ApiError::new(Reason::GroupUnavailable, text).with("group_id", group)
+        let (is_leader, .., node) = candidates.max().ok_or_else(|| {
+            let message = format!("no replica of shard group {group} reported its image count");
+            ApiError::new(Reason::GroupUnavailable, message).with("group_id", group)
         })?;
         let mut counts = responses
             .get(node)
             .into_iter()
             .flat_map(|response| &response.collections);
-        let count = counts.find(|c| c.group_id == group && c.collection_uid == collection.uid);
+        let count = counts.find(|count| count.group_id == group && count.collection_uid == collection.uid);
         let count = count.cloned().unwrap_or_default();
+
         image_count += count.image_count;
         thumbnail_bytes += count.thumbnail_bytes;
         memory_bytes += count.memory_bytes;
@@ -160,21 +177,23 @@ pub(crate) fn with_content(
                 .zip(recall)
                 .map(|(sum, recall)| sum + f64::from(recall) * images as f64);
         }
-        let of_group = match count.image_count {
+
+        let group_digest = match count.image_count {
             0 => Some(0),
             _ => <[u8; 16]>::try_from(&count.digest[..]).ok().map(u128::from_le_bytes),
         };
         digest = digest
-            .zip(of_group.filter(|_| leads))
+            .zip(group_digest.filter(|_| is_leader))
             .map(|(sum, digest)| sum.wrapping_add(digest));
     }
+
     let digest = digest.map(|sum| sum.to_le_bytes().to_vec()).unwrap_or_default();
-    let mean = |(field, sum): (&omma_proto::v1::Field, Option<f64>)| {
+    let mean_recall = |(field, sum): (&omma_proto::v1::Field, Option<f64>)| {
         let images = field.image_count.filter(|images| *images > 0)?;
         Some((field.name.clone(), (sum? / images as f64 * 1e4).round() / 1e4))
     };
     Ok(Collection {
-        recalls: fields.iter().zip(recalls).filter_map(mean).collect(),
+        recalls: fields.iter().zip(recalls).filter_map(mean_recall).collect(),
         image_count: Some(image_count),
         thumbnail_bytes: Some(thumbnail_bytes),
         memory_bytes: Some(memory_bytes),
@@ -201,15 +220,23 @@ mod tests {
 
     #[test]
     fn digests_are_compared_at_equal_indexes_only() {
-        let r = replica;
-        assert_eq!(agreement(&[r(true, 5, 1), r(true, 5, 1)]), SyncState::InSync);
-        assert_eq!(agreement(&[r(true, 5, 1), r(false, 0, 0)]), SyncState::InSync);
-        assert_eq!(agreement(&[r(true, 5, 1), r(true, 4, 2)]), SyncState::CatchingUp);
         assert_eq!(
-            agreement(&[r(true, 5, 1), r(true, 4, 2), r(true, 5, 3)]),
+            sync_state(&[replica(true, 5, 1), replica(true, 5, 1)]),
+            SyncState::InSync
+        );
+        assert_eq!(
+            sync_state(&[replica(true, 5, 1), replica(false, 0, 0)]),
+            SyncState::InSync
+        );
+        assert_eq!(
+            sync_state(&[replica(true, 5, 1), replica(true, 4, 2)]),
+            SyncState::CatchingUp
+        );
+        assert_eq!(
+            sync_state(&[replica(true, 5, 1), replica(true, 4, 2), replica(true, 5, 3)]),
             SyncState::Diverged
         );
-        assert_eq!(agreement(&[r(false, 5, 1)]), SyncState::Unspecified);
+        assert_eq!(sync_state(&[replica(false, 5, 1)]), SyncState::Unspecified);
     }
 
     fn map() -> ClusterMap {
@@ -264,27 +291,30 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_term_names_the_leader_and_silent_nodes_are_listed() {
-        let responses = NodeAnswers::from([(1, response(4, 1, 10)), (2, response(5, 2, 12))]);
+    fn the_newest_term_determines_the_leader_and_unreachable_nodes_are_listed() {
+        let responses = NodeStatuses::from([(1, response(4, 1, 10)), (2, response(5, 2, 12))]);
         let group = &groups(&map(), &responses)[1];
         assert_eq!((group.term, group.leader_node_id, group.slot_count), (5, 2, 4096));
-        assert!(group.replicas.iter().all(|r| r.reachable));
-        let one = NodeAnswers::from([(1, response(4, 2, 10))]);
-        let nodes = nodes(&map(), &one);
+        assert!(group.replicas.iter().all(|replica| replica.reachable));
+        let partial_responses = NodeStatuses::from([(1, response(4, 2, 10))]);
+        let nodes = nodes(&map(), &partial_responses);
         assert_eq!(
-            nodes.iter().map(|n| (n.node_id, n.reachable)).collect::<Vec<_>>(),
+            nodes
+                .iter()
+                .map(|node| (node.node_id, node.reachable))
+                .collect::<Vec<_>>(),
             [(1, true), (2, false)]
         );
         assert_eq!((nodes[0].version.as_str(), nodes[1].zone.as_str()), ("v", "z"));
-        assert!(!groups(&map(), &one)[1].replicas[1].reachable);
-        assert_eq!(groups(&map(), &one)[0].group_id, METADATA_GROUP);
+        assert!(!groups(&map(), &partial_responses)[1].replicas[1].reachable);
+        assert_eq!(groups(&map(), &partial_responses)[0].group_id, METADATA_GROUP);
     }
 
     #[test]
-    fn the_count_is_that_of_the_leader() {
-        let responses = NodeAnswers::from([(1, response(4, 2, 10)), (2, response(4, 2, 12))]);
-        let of = |responses, uid| {
-            with_content(
+    fn counts_come_from_the_leader() {
+        let responses = NodeStatuses::from([(1, response(4, 2, 10)), (2, response(4, 2, 12))]);
+        let collection_with = |responses, uid| {
+            with_statistics(
                 Collection {
                     uid,
                     ..Default::default()
@@ -294,20 +324,24 @@ mod tests {
                 |_| None,
             )
         };
-        let content = |responses, uid| {
+        let statistics = |responses, uid| {
             let Collection {
                 image_count,
                 thumbnail_bytes,
                 digest,
                 ..
-            } = of(responses, uid).unwrap();
+            } = collection_with(responses, uid).unwrap();
             (image_count.unwrap(), thumbnail_bytes.unwrap(), digest)
         };
-        assert_eq!(content(&responses, 9), (12, 1200, vec![12; 16]));
-        assert_eq!(content(&responses, 8), (0, 0, vec![0; 16]));
-        let follower = NodeAnswers::from([(1, response(4, 2, 10))]);
-        assert_eq!(content(&follower, 9), (10, 1000, vec![]), "it may lag behind");
-        let nobody = with_content(Collection::default(), &map(), &NodeAnswers::new(), |_| None).unwrap_err();
-        assert_eq!(nobody.reason, Reason::GroupUnavailable);
+        assert_eq!(statistics(&responses, 9), (12, 1200, vec![12; 16]));
+        assert_eq!(statistics(&responses, 8), (0, 0, vec![0; 16]));
+        let follower = NodeStatuses::from([(1, response(4, 2, 10))]);
+        assert_eq!(
+            statistics(&follower, 9),
+            (10, 1000, vec![]),
+            "a follower's digest may be stale"
+        );
+        let error = with_statistics(Collection::default(), &map(), &NodeStatuses::new(), |_| None).unwrap_err();
+        assert_eq!(error.reason, Reason::GroupUnavailable);
     }
 }

@@ -1,19 +1,18 @@
-//! Aliases of collections. A change needs the rights to the alias's name and to each collection that it names, before
-//! and after.
+//! Handlers for collection aliases. Changing an alias requires access to its name, and to its old and new collection.
 
 use omma_common::error::{ApiError, Reason};
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
-use crate::api::call::propose::{propose, refresh_map};
-use crate::api::call::rejections::refused;
-use crate::api::call::request_id::identity;
+use crate::api::rpc::propose::{propose, refresh_map};
+use crate::api::rpc::rejections::refused;
+use crate::api::rpc::request_id::identity;
 use crate::context::Context;
 use crate::validate;
 
-/// Checks the rights, with the name of the collection that has the alias now; empty if there is no such alias.
-async fn owner(context: &Context, alias: &str) -> Result<String, ApiError> {
+/// Returns the collection that `alias` currently points to, or an empty string. Checks the caller's access to both.
+async fn resolve_and_authorize(context: &Context, alias: &str) -> Result<String, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.aliases.get(alias).cloned().unwrap_or_default();
     for name in [alias, &collection].into_iter().filter(|name| !name.is_empty()) {
@@ -31,23 +30,25 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
     } = request;
     validate::collection_name("alias", &name)?;
     validate::collection_name("collection", &collection)?;
+
     loop {
-        let previous_collection = owner(&context, &name).await?;
+        let previous_collection = resolve_and_authorize(&context, &name).await?;
         if context.cluster().map().await?.aliases.contains_key(&collection) {
             return Err(ApiError::field(
                 "collection",
                 "is an alias; give the collection's own name",
             ));
         }
+
         let command = Command::SetAlias(node::SetAlias {
             name: name.clone(),
             collection: collection.clone(),
             previous_collection: previous_collection.clone(),
         });
         match propose(&context, Some(&identity), command).await? {
-            Ok(done) => {
+            Ok(applied_command) => {
                 refresh_map(&context).await;
-                let previous_collection = match done.first_command {
+                let previous_collection = match applied_command.first_command {
                     Some(Command::SetAlias(first)) => first.previous_collection,
                     _ => previous_collection,
                 };
@@ -56,7 +57,7 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
                     previous_collection,
                 });
             }
-            // Somebody else has just changed the alias, so the rights are checked again.
+            // The alias was changed concurrently, so access must be checked again.
             Err(MetadataRejection::StaleEpoch) => {}
             Err(rejection @ MetadataRejection::CollectionExists) => return Err(refused(rejection, &name)),
             Err(rejection) => return Err(refused(rejection, &collection)),
@@ -67,13 +68,9 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
 pub(crate) async fn get(context: Context, request: pb::GetAliasRequest) -> Result<pb::GetAliasResponse, ApiError> {
     let name = request.alias;
     validate::collection_name("alias", &name)?;
-    let collection = context
-        .cluster()
-        .fresh_map(context.deadline)
-        .await?
-        .aliases
-        .get(&name)
-        .cloned();
+
+    let map = context.cluster().fresh_map(context.deadline).await?;
+    let collection = map.aliases.get(&name).cloned();
     context
         .caller
         .authorize_collection(collection.as_ref().unwrap_or(&name), &name)?;
@@ -85,11 +82,11 @@ pub(crate) async fn get(context: Context, request: pb::GetAliasRequest) -> Resul
 
 pub(crate) async fn list(context: Context, _: pb::ListAliasesRequest) -> Result<pb::ListAliasesResponse, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let visible = map
+    let visible_aliases = map
         .aliases
         .iter()
         .filter(|(_, collection)| context.caller.may_see(collection));
-    let aliases = visible.map(|(name, collection)| pb::Alias {
+    let aliases = visible_aliases.map(|(name, collection)| pb::Alias {
         name: name.clone(),
         collection: collection.clone(),
     });
@@ -105,8 +102,9 @@ pub(crate) async fn delete(
     let identity = identity(&context, &request, &request.request_id)?;
     let name = request.alias;
     validate::collection_name("alias", &name)?;
+
     loop {
-        let collection = owner(&context, &name).await?;
+        let collection = resolve_and_authorize(&context, &name).await?;
         let command = Command::DeleteAlias(node::DeleteAlias {
             name: name.clone(),
             collection,

@@ -24,7 +24,7 @@ const EARLIEST_TIME: Timestamp = Timestamp {
 pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute: &str) -> Result<(), ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     // The metadata leader reports an unknown collection, or an alias.
-    let Some(collection) = map.collection(name).filter(|found| found.entry.name == name) else {
+    let Some(collection) = map.collection(name).filter(|collection| collection.entry.name == name) else {
         return Ok(());
     };
     if collection.entry.expiry_attribute == attribute {
@@ -47,8 +47,9 @@ pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute
     }
 
     let problem = format!(
-        "names an attribute that is not a time in {image_count} of the stored images, which would never expire: first set it to a \
-         time or remove it in the images that match the filter exists(`{attribute}`) and not `{attribute}` >= 0001-01-01"
+        "names an attribute that is not a time in {image_count} of the stored images, which would never expire: \
+         first set it to a time or remove it in the images that match the filter \
+         exists(`{attribute}`) and not `{attribute}` >= 0001-01-01"
     );
     Err(ApiError::field("expiry_attribute", problem))
 }

@@ -11,10 +11,10 @@ use omma_proto::v1 as pb;
 
 use super::define::Means;
 use super::weights;
-use crate::api::call::propose::change;
-use crate::api::call::rejections::refused;
-use crate::api::call::request_id::identity;
 use crate::api::cluster::models;
+use crate::api::rpc::propose::change;
+use crate::api::rpc::rejections::refused;
+use crate::api::rpc::request_id::identity;
 use crate::api::subscriptions::manage::announce;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;

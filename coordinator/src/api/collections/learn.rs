@@ -1,4 +1,4 @@
-//! Learns a projection from labels, and adds it as a field if it is better than its input.
+//! Learns a projection from labels, and adds it as a field if it retrieves better than its input field.
 
 mod labels;
 
@@ -10,7 +10,7 @@ use omma_learn::{Method, SelectedModel};
 use omma_proto::v1 as pb;
 
 use super::fields;
-use crate::api::call::request_id::identity;
+use crate::api::rpc::request_id::identity;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
@@ -18,7 +18,7 @@ use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 use crate::validate;
 
-const USUAL_NAME: &str = "learned";
+const DEFAULT_FIELD_NAME: &str = "learned";
 
 pub(crate) async fn learn(
     context: Context,
@@ -32,7 +32,8 @@ pub(crate) async fn learn(
     {
         validate::collection_name(field, name)?;
     }
-    labels::check(&request)?;
+    labels::validate_request(&request)?;
+
     let map = context.cluster().fresh_map(context.deadline).await?;
     if map.aliases.contains_key(&request.collection) {
         return Err(ApiError::field(
@@ -43,41 +44,45 @@ pub(crate) async fn learn(
     let collection = map
         .collection(&request.collection)
         .ok_or_else(|| unknown_collection(&request.collection))?;
-    let input = input(collection, &request.input)?;
+    let input = resolve_input_field(collection, &request.input)?;
+
     let freshness = Freshness::linearizable();
-    let busy = || {
+    let overloaded = || {
         ApiError::new(
             Reason::Overloaded,
-            "too many requests of this client wait to learn: send fewer at once",
+            "this client has too many training requests queued: send fewer at once",
         )
     };
-    let turn = context
+    let permit = context
         .coordinator
         .limiters
         .training
         .acquire(context.client.0)
         .await
-        .ok_or_else(busy)?;
+        .ok_or_else(overloaded)?;
     let reader = GroupReader {
         context: &context,
         collection,
         freshness: &freshness,
     };
-    let (classes, mut response) = Box::pin(labels::read(reader, input, &request)).await?;
+    let (classes, mut response) = Box::pin(labels::read_classes(reader, input, &request)).await?;
+
     let all_classes = request.all_classes;
-    // The computation keeps the turn, even if its caller gives up.
-    let learning = tokio::task::spawn_blocking(move || (omma_learn::learn_projection(&classes, all_classes), turn));
-    let (learned, _) = learning
+    // The task holds the permit, because it keeps running even if the request is cancelled.
+    let training_task =
+        tokio::task::spawn_blocking(move || (omma_learn::learn_projection(&classes, all_classes), permit));
+    let (outcome, _) = training_task
         .await
         .map_err(|error| ApiError::new(Reason::Internal, format!("learning has failed: {error}")))?;
-    response.evaluations = learned.evaluations.iter().map(evaluation).collect();
-    response.set_method(method(
-        learned.selected.as_ref().and_then(|model| model.evaluation.method),
+    response.evaluations = outcome.evaluations.iter().map(evaluation_to_proto).collect();
+    response.set_method(method_to_proto(
+        outcome.selected.as_ref().and_then(|model| model.evaluation.method),
     ));
-    if let Some(model) = learned.selected.filter(|_| !request.dry_run) {
+
+    if let Some(model) = outcome.selected.filter(|_| !request.dry_run) {
         let projection = projection(&model);
         let name = if request.name.is_empty() {
-            free_name(collection, &projection)
+            choose_field_name(collection, &projection)
         } else {
             request.name
         };
@@ -87,17 +92,18 @@ pub(crate) async fn learn(
             projection: Some(projection),
             ..Default::default()
         });
-        let add = pb::AddFieldRequest {
+        let add_request = pb::AddFieldRequest {
             collection: request.collection,
             field,
             request_id: String::new(),
         };
-        let added = Box::pin(fields::add_once(&context, &identity, add)).await?;
-        // A repeated request gets the collection as its first attempt has left it, which may have chosen another name.
-        let mut names: Vec<_> = added
+        let add_response = Box::pin(fields::add_once(&context, &identity, add_request)).await?;
+
+        // A retry gets the collection as the first attempt left it, and that attempt may have chosen another name.
+        let mut names: Vec<_> = add_response
             .collection
             .into_iter()
-            .flat_map(|own| own.fields)
+            .flat_map(|collection| collection.fields)
             .map(|field| field.name)
             .collect();
         response.field = if names.contains(&name) {
@@ -105,21 +111,22 @@ pub(crate) async fn learn(
         } else {
             names.pop().unwrap_or(name)
         };
-        response.job_id = added.job_id;
+        response.job_id = add_response.job_id;
     }
     Ok(response)
 }
 
-fn input<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, ApiError> {
+fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, ApiError> {
     let input = if name.is_empty() {
         collection.default_field("input")?.base()
     } else {
         collection.vector("input", name)?
     };
+
     if let Some(base) = input.computed_from() {
         return Err(ApiError::field(
             "input",
-            format!("is learned itself: learn from {:?}", base.name),
+            format!("is itself a projection: learn from {:?}", base.name),
         ));
     }
     if !input.is_ready() {
@@ -151,19 +158,28 @@ fn projection(model: &SelectedModel) -> pb::Projection {
     }
 }
 
-/// The name that the collection has for this projection, or else a new one.
-fn free_name(collection: &Collection, projection: &pb::Projection) -> String {
+/// Returns the name of an existing field with the same weights, or otherwise an unused name.
+fn choose_field_name(collection: &Collection, projection: &pb::Projection) -> String {
     let fields = &collection.entry.fields;
     let digest = blake3::hash(&projection.weights);
-    let same = fields
-        .iter()
-        .find(|field| field.projection.as_ref().is_some_and(|own| digest == own.digest[..]));
-    let mut names = std::iter::once(USUAL_NAME.to_owned()).chain((2..).map(|n| format!("{USUAL_NAME}-{n}")));
-    let new = || names.find(|name| fields.iter().all(|field| field.name != *name));
-    same.map(|field| field.name.clone()).or_else(new).unwrap_or_default()
+    let existing_field = fields.iter().find(|field| {
+        field
+            .projection
+            .as_ref()
+            .is_some_and(|projection| digest == projection.digest[..])
+    });
+    if let Some(field) = existing_field {
+        return field.name.clone();
+    }
+
+    let mut names =
+        std::iter::once(DEFAULT_FIELD_NAME.to_owned()).chain((2..).map(|n| format!("{DEFAULT_FIELD_NAME}-{n}")));
+    names
+        .find(|name| fields.iter().all(|field| field.name != *name))
+        .unwrap_or_default()
 }
 
-fn method(method: Option<Method>) -> pb::LearningMethod {
+fn method_to_proto(method: Option<Method>) -> pb::LearningMethod {
     match method {
         None => pb::LearningMethod::None,
         Some(Method::Whitening) => pb::LearningMethod::Whitening,
@@ -171,15 +187,14 @@ fn method(method: Option<Method>) -> pb::LearningMethod {
     }
 }
 
-fn evaluation(trial: &omma_learn::Evaluation) -> pb::Evaluation {
+fn evaluation_to_proto(evaluation: &omma_learn::Evaluation) -> pb::Evaluation {
     let quality = |metrics: omma_learn::RetrievalMetrics| pb::Quality {
         precision_at_1: metrics.precision_at_1,
         mean_average_precision: metrics.mean_average_precision,
     };
-    let [known_classes, new_classes] = [trial.known_classes, trial.new_classes].map(|own| own.map(quality));
     pb::Evaluation {
-        method: method(trial.method).into(),
-        known_classes,
-        new_classes,
+        method: method_to_proto(evaluation.method).into(),
+        known_classes: evaluation.known_classes.map(quality),
+        new_classes: evaluation.new_classes.map(quality),
     }
 }

@@ -1,5 +1,5 @@
-//! Creates, shows, changes and deletes collections. Changes are proposed to the metadata leader; a
-//! deletion also goes to every shard group. For aliases see [`super::aliases`].
+//! Handlers that create, get, list, update and delete collections. Changes are proposed to the metadata group, and a
+//! deletion is also sent to every shard group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
 use super::{define, expiry};
-use crate::api::call::propose::{Done, change, propose, refresh_map};
-use crate::api::call::rejections::{not_created, refused};
-use crate::api::call::request_id::identity;
 use crate::api::cluster::{models, status};
+use crate::api::rpc::propose::{AppliedCommand, change, propose, refresh_map};
+use crate::api::rpc::rejections::{creation_error, refused};
+use crate::api::rpc::request_id::identity;
 use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{Collection, send_to_leader};
 use crate::context::Context;
@@ -47,11 +47,12 @@ pub(crate) async fn create(
     if vector_space.is_some() && !fields.is_empty() {
         return Err(ApiError::field("vector_space", "cannot be combined with fields"));
     }
-    fields
-        .iter_mut()
-        .for_each(|field| field.set_state(pb::FieldState::Ready));
+
+    for field in &mut fields {
+        field.set_state(pb::FieldState::Ready);
+    }
     let create_time = Some(SystemTime::now().into());
-    let wanted = pb::Collection {
+    let definition = pb::Collection {
         name: name.clone(),
         vector_space,
         fields,
@@ -66,14 +67,13 @@ pub(crate) async fn create(
         target_recall,
         ..Default::default()
     };
-    let collection = Some(Box::pin(define::collection(&context, "", wanted)).await?);
-    let done = propose(
-        &context,
-        Some(&identity),
-        Command::CreateCollection(node::CreateCollection { collection }),
-    )
-    .await?;
-    let collection = done.map_err(|rejection| not_created(rejection, &name))?.collection;
+    let collection = Some(Box::pin(define::collection(&context, "", definition)).await?);
+
+    let command = Command::CreateCollection(node::CreateCollection { collection });
+    let outcome = propose(&context, Some(&identity), command).await?;
+    let collection = outcome
+        .map_err(|rejection| creation_error(rejection, &name))?
+        .collection;
     refresh_map(&context).await;
     Ok(pb::CreateCollectionResponse {
         collection: Some(collection),
@@ -92,15 +92,16 @@ pub(crate) async fn get(
     context
         .caller
         .authorize_collection(&collection.entry.name, &request.collection)?;
-    let nodes = status::ask_nodes(context.cluster(), &map, Some(collection.entry.uid)).await;
+
+    let nodes = status::fetch_node_statuses(context.cluster(), &map, Some(collection.entry.uid)).await;
     let leader = |group| context.cluster().leaders.borrow().of(group).node_id;
-    let collection = status::with_content(collection.entry.clone(), &map, &nodes, leader)?;
+    let collection = status::with_statistics(collection.entry.clone(), &map, &nodes, leader)?;
     Ok(pb::GetCollectionResponse {
         collection: Some(collection),
     })
 }
 
-/// Lists the collections that the caller may see.
+/// Lists the collections that the caller has access to.
 pub(crate) async fn list(
     context: Context,
     request: pb::ListCollectionsRequest,
@@ -108,12 +109,19 @@ pub(crate) async fn list(
     let size = pages::size(request.page_size)?;
     let after = pages::decode_token(&request.page_token)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
-    let visible = |c: &&Arc<Collection>| {
-        !c.deleting && c.entry.name.as_bytes() > &after[..] && context.caller.may_see(&c.entry.name)
+
+    let is_listed = |collection: &&Arc<Collection>| {
+        !collection.deleting
+            && collection.entry.name.as_bytes() > &after[..]
+            && context.caller.may_see(&collection.entry.name)
     };
-    let mut shown = map.collections.values().filter(visible).map(|c| &c.entry);
-    let mut collections: Vec<_> = shown.by_ref().take(size).cloned().collect();
-    let has_more = pages::truncate_to_fit(&mut collections, MAX_PAGE_BYTES) || shown.next().is_some();
+    let mut entries = map
+        .collections
+        .values()
+        .filter(is_listed)
+        .map(|collection| &collection.entry);
+    let mut collections: Vec<_> = entries.by_ref().take(size).cloned().collect();
+    let has_more = pages::truncate_to_fit(&mut collections, MAX_PAGE_BYTES) || entries.next().is_some();
     let next_page_token = match (has_more, collections.last()) {
         (true, Some(last)) => pages::encode_token(last.name.as_bytes()),
         _ => String::new(),
@@ -134,14 +142,13 @@ pub(crate) async fn update(
         "expiry_attribute",
         request.expiry_attribute.as_deref().unwrap_or_default(),
     )?;
-    request
-        .tenant
-        .iter()
-        .try_for_each(|tenant| define::check_tenant(&context, "tenant", tenant))?;
-    request
-        .default_field
-        .iter()
-        .try_for_each(|name| validate::collection_name("default_field", name))?;
+    if let Some(tenant) = &request.tenant {
+        define::check_tenant(&context, "tenant", tenant)?;
+    }
+    if let Some(name) = &request.default_field {
+        validate::collection_name("default_field", name)?;
+    }
+
     let identity = identity(&context, &request, &request.request_id)?;
     let pb::UpdateCollectionRequest {
         collection: name,
@@ -172,9 +179,9 @@ pub(crate) async fn update(
         text_attributes,
         target_recall,
     };
-    let done = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
+    let outcome = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse {
-        collection: Some(done.collection),
+        collection: Some(outcome.collection),
     })
 }
 
@@ -185,96 +192,95 @@ pub(crate) async fn delete(
     let identity = identity(&context, &request, &request.request_id)?;
     let name = request.collection;
     validate::collection_name("collection", &name)?;
+
     let cluster_id = context.cluster().map().await?.cluster_id.clone();
     let mark = Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
         name: name.clone(),
         time: Some(SystemTime::now().into()),
     });
     let collection = match propose(&context, Some(&identity), mark).await? {
-        // For a retry, this is the collection of the first call.
-        Ok(Done { collection: entry, .. }) => Collection {
+        // On a retry, this is the collection that the first attempt marked.
+        Ok(AppliedCommand { collection: entry, .. }) => Collection {
             entry,
             deleting: true,
             cluster_id,
             ..Collection::default()
         },
-        // An earlier call started the deletion and did not finish it.
+        // An earlier request started the deletion, but did not finish it.
         Err(MetadataRejection::CollectionDeleting) => {
             let map = context.cluster().fresh_map(context.deadline).await?;
-            let started = map.collections.get(&name).filter(|collection| collection.deleting);
-            Collection::clone(started.ok_or_else(|| unknown_collection(&name))?)
+            let marked_collection = map.collections.get(&name).filter(|collection| collection.deleting);
+            Collection::clone(marked_collection.ok_or_else(|| unknown_collection(&name))?)
         }
-        Err(MetadataRejection::HasAlias) => return Err(in_use(&context, &name).await),
+        Err(MetadataRejection::HasAlias) => return Err(has_alias_error(&context, &name).await),
         Err(rejection) => return Err(refused(rejection, &name)),
     };
-    drop_everywhere(&context, &collection).await?;
-    // Not for long: the cache drops the collection soon by itself, and until then the groups refuse requests.
+
+    drop_in_all_groups(&context, &collection).await?;
+    // A short timeout suffices: the next poll updates the cache anyway, and the groups already reject requests.
     refresh_map(&context.with_deadline(context.deadline.within(Duration::from_secs(1)))).await;
     Ok(pb::DeleteCollectionResponse {})
 }
 
-/// The error for a collection that cannot be deleted because it has an alias.
-async fn in_use(context: &Context, name: &str) -> ApiError {
-    // Only the alias's name depends on it.
+/// Returns the error for a collection that cannot be deleted because it has an alias.
+async fn has_alias_error(context: &Context, name: &str) -> ApiError {
+    // The map is only needed to name the alias in the message.
     refresh_map(context).await;
     let map = context.cluster().known_map();
     let alias = map.and_then(|map| {
-        Some(
-            map.aliases
-                .iter()
-                .find(|(_, collection)| *collection == name)?
-                .0
-                .clone(),
-        )
+        let (alias, _) = map.aliases.iter().find(|(_, collection)| *collection == name)?;
+        Some(alias.clone())
     });
     let alias = alias.unwrap_or_default();
-    let text = format!(
+
+    let message = format!(
         "collection {name:?} has the alias {alias:?}: switch the alias to another collection, or delete it first"
     );
-    ApiError::new(Reason::CollectionInUse, text)
+    ApiError::new(Reason::CollectionInUse, message)
         .with("collection", name)
         .with("alias", alias)
 }
 
-/// Drops the collection in all shard groups, then removes it from the metadata. A group that is added meanwhile may
-/// have received some of its images, and drops it too.
-async fn drop_everywhere(context: &Context, collection: &Collection) -> Result<(), ApiError> {
+/// Drops the collection in all shard groups, and then removes it from the metadata. This includes groups that are added
+/// in the meantime, because they may have received some of its images.
+async fn drop_in_all_groups(context: &Context, collection: &Collection) -> Result<(), ApiError> {
     let cluster = context.cluster();
     let deadline = context.deadline;
-    let mut told = BTreeSet::new();
+    let mut finished_groups = BTreeSet::new();
     loop {
         let map = cluster.fresh_map(deadline).await?;
-        let new: Vec<GroupId> = map
+        let new_groups: Vec<GroupId> = map
             .groups
             .keys()
             .copied()
-            .filter(|group| !told.contains(group))
+            .filter(|group| !finished_groups.contains(group))
             .collect();
-        try_join_all(new.iter().map(|&group| async move {
+        try_join_all(new_groups.iter().map(|&group| async move {
             let request = node::DropCollectionRequest {
                 header: Some(collection.header(group)),
             };
             match send_to_leader(cluster, group, deadline, request).await {
-                // Dropped by an earlier call.
+                // An earlier attempt has already dropped it.
                 Err(error) if error.reason == Reason::CollectionNotFound => Ok(()),
                 response => response.map(drop),
             }
         }))
         .await?;
-        told.extend(new);
+        finished_groups.extend(new_groups);
+
         let collection_uid = collection.entry.uid;
-        let last_group_id = told.last().copied().unwrap_or_default();
+        let last_group_id = finished_groups.last().copied().unwrap_or_default();
         let remove = Command::RemoveCollection(node::RemoveCollection {
             collection_uid,
             last_group_id,
         });
         match propose(context, None, remove).await? {
-            Ok(removed) => {
-                models::release(context, &removed.collection.fields).await;
+            Ok(removal) => {
+                models::release(context, &removal.collection.fields).await;
                 return Ok(());
             }
             Err(MetadataRejection::CollectionNotFound) => return Ok(()),
-            // A new round starts only when groups were added, and the deadline ends the loop.
+            // Groups were added, so they need another round. The deadline bounds the loop.
             Err(MetadataRejection::StaleEpoch) => {}
             Err(rejection) => return Err(refused(rejection, &collection.entry.name)),
         }

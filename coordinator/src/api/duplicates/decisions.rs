@@ -1,4 +1,4 @@
-//! Stores decisions about duplicates.
+//! Stores a user's decisions about duplicates: which images to keep, to hide, or to treat as distinct.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use omma_common::session::Session;
 use omma_proto::internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
 use omma_proto::v1::{self as pb, Decision};
 
+use super::kept_copies;
 use super::member::{self, Member};
-use super::stand_ins;
-use crate::api::call::request_id::WriteId;
+use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::get;
@@ -23,7 +23,7 @@ use crate::router::{GroupReader, outcome_unknown};
 use crate::scatter::freshness::Freshness;
 use crate::validate;
 
-/// For each image, the field that names it, and its change.
+/// The change for each image ID, with the name of the request field that listed it.
 type Changes = BTreeMap<String, (&'static str, DuplicateChange)>;
 
 pub(crate) async fn decide(
@@ -31,8 +31,9 @@ pub(crate) async fn decide(
     collection: Arc<Collection>,
     request: Arc<pb::DecideDuplicatesRequest>,
 ) -> Result<pb::DecideDuplicatesResponse, ApiError> {
-    let write = &WriteId::new(&context, &request.collection, &request.request_id)?;
-    let changes = changes(&request)?;
+    let write_id = &WriteId::new(&context, &request.collection, &request.request_id)?;
+    let changes = parse_changes(&request)?;
+
     let context = &context;
     let collection = &*collection;
     let reader = GroupReader {
@@ -40,53 +41,61 @@ pub(crate) async fn decide(
         collection,
         freshness: &Freshness::linearizable(),
     };
-    let named = get::images(reader, &changes.keys().cloned().collect::<Vec<_>>(), &[DUPLICATES]).await?;
-    let hiding_in = check(&changes, named)?;
-    let mut all = changes
-        .iter()
-        .map(|(id, (_, change))| {
-            (
-                id.clone(),
-                DuplicateChange {
-                    id: id.clone(),
-                    ..change.clone()
-                },
-            )
-        })
-        .collect();
-    for group in member::of_groups(reader, &hiding_in, &[FILE]).await?.into_values() {
-        let nobody = |id| {
+    let ids: Vec<_> = changes.keys().cloned().collect();
+    let images = get::images(reader, &ids, &[DUPLICATES]).await?;
+    let affected_groups = check_changes(&changes, images)?;
+
+    let mut all_changes = BTreeMap::new();
+    for (id, (_, change)) in &changes {
+        all_changes.insert(
+            id.clone(),
+            DuplicateChange {
+                id: id.clone(),
+                ..change.clone()
+            },
+        );
+    }
+    for group in member::read_groups(reader, &affected_groups, &[FILE])
+        .await?
+        .into_values()
+    {
+        let no_kept_copy = |id| {
             ApiError::field(
                 "hide",
-                format!("leaves no image to stand in for {id:?}: keep one of its group"),
+                format!("leaves no visible copy of {id:?}: keep one of its group"),
             )
         };
-        all = member::with_members(context, group, move |group| {
-            stand_ins::assign(group, &mut all).map(|()| all)
-        })
-        .await?
-        .map_err(nobody)?;
+        let assign = move |members: &[Member]| kept_copies::assign(members, &mut all_changes).map(|()| all_changes);
+        all_changes = member::with_members(context, group, assign)
+            .await?
+            .map_err(no_kept_copy)?;
     }
-    // What follows for other images is no part of the request: a retry would find it done, and so differ from the first
-    // try.
-    let (asked, following): (Vec<_>, Vec<_>) = all.into_values().partition(|change| changes.contains_key(&change.id));
-    let first = store(reader, &WriteId::new(context, &request.collection, "")?, &following).await?;
+
+    // Implied changes to other images get a separate request ID. A retry finds them already applied, so it would
+    // otherwise send different changes under the same ID.
+    let (requested_changes, implied_changes): (Vec<_>, Vec<_>) = all_changes
+        .into_values()
+        .partition(|change| changes.contains_key(&change.id));
+    let implied_write_id = WriteId::new(context, &request.collection, "")?;
+    let mut log_indexes = store(reader, &implied_write_id, &implied_changes).await?;
+    log_indexes.extend(store(reader, write_id, &requested_changes).await?);
+
     let mut session = Session::default();
-    first
-        .into_iter()
-        .chain(store(reader, write, &asked).await?)
-        .for_each(|(group, index)| session.require(group, index));
+    for (group, index) in log_indexes {
+        session.require(group, index);
+    }
     Ok(pb::DecideDuplicatesResponse {
         session_token: Some(session.to_token()),
     })
 }
 
-/// Returns the log index of each group that has stored changes, and the epoch of the map.
+/// Writes `changes` to their shard groups. Returns the log index of each group, and the map's epoch for the metadata
+/// group.
 async fn store(
     GroupReader {
         context, collection, ..
     }: GroupReader<'_>,
-    write: &WriteId,
+    write_id: &WriteId,
     changes: &[DuplicateChange],
 ) -> Result<Vec<(GroupId, u64)>, ApiError> {
     let send = |map: Arc<ClusterMap>| async move {
@@ -94,35 +103,33 @@ async fn store(
             by_group(&map, changes.to_vec(), |change| &change.id)
                 .into_iter()
                 .map(|(group, changes)| async move {
-                    let header = Some(write.header(collection, group));
-                    let request_id = write.request_id.clone();
+                    let header = Some(write_id.header(collection, group));
+                    let request_id = write_id.request_id.clone();
                     let request = ChangeDuplicatesRequest {
                         header,
                         changes,
                         request_id,
                     };
-                    Ok::<_, ApiError>((
-                        group,
-                        send_to_leader(context.cluster(), group, context.deadline, request)
-                            .await?
-                            .applied_index,
-                    ))
+                    let response = send_to_leader(context.cluster(), group, context.deadline, request).await?;
+                    Ok::<_, ApiError>((group, response.applied_index))
                 });
-        Ok([try_join_all(writes).await?, vec![(METADATA_GROUP, map.epoch)]].concat())
+        let mut log_indexes = try_join_all(writes).await?;
+        log_indexes.push((METADATA_GROUP, map.epoch));
+        Ok(log_indexes)
     };
-    // The rejection of one group says nothing about what others have stored.
+    // If one group fails, others may still have applied their changes.
     retry_if_moved(context, 0, send).await.map_err(outcome_unknown)
 }
 
-fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
-    let decided = |decision: Decision| DuplicateChange {
+fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
+    let change_to = |decision: Decision| DuplicateChange {
         decision: Some(decision.into()),
         ..DuplicateChange::default()
     };
     let mut lists = vec![
-        ("keep", &request.keep, decided(Decision::Kept)),
-        ("hide", &request.hide, decided(Decision::Hidden)),
-        ("unhide", &request.unhide, decided(Decision::Unspecified)),
+        ("keep", &request.keep, change_to(Decision::Kept)),
+        ("hide", &request.hide, change_to(Decision::Hidden)),
+        ("unhide", &request.unhide, change_to(Decision::Unspecified)),
         (
             "reset",
             &request.reset,
@@ -144,16 +151,17 @@ fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
             "not_duplicates",
             ids,
             DuplicateChange {
-                separation: separation(ids),
+                separation: separation_key(ids),
                 ..DuplicateChange::default()
             },
         ));
     }
+
     let mut changes = Changes::new();
     for (field, ids, change) in lists {
         validate::at_most(
             field,
-            ["has", "ids, with the other lists"],
+            ["has", "IDs, counting the other lists"],
             changes.len() + ids.len(),
             "ids",
             MAX_IDS,
@@ -168,31 +176,39 @@ fn changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
             }
         }
     }
+
     if request.not_duplicates.iter().any(|set| set.ids.len() < 2) {
-        return Err(ApiError::field("not_duplicates", "needs at least two ids in each list"));
+        return Err(ApiError::field("not_duplicates", "needs at least two IDs in each list"));
     }
-    let nothing = || ApiError::field("keep", "is empty, and so are hide, unhide, not_duplicates and reset");
-    Some(changes).filter(|changes| !changes.is_empty()).ok_or_else(nothing)
+    if changes.is_empty() {
+        return Err(ApiError::field(
+            "keep",
+            "is empty, and so are hide, unhide, not_duplicates and reset",
+        ));
+    }
+    Ok(changes)
 }
 
-/// The same for the same ids, so that a repeated decision changes nothing.
-fn separation(ids: &[String]) -> String {
-    let mut sorted: Vec<_> = ids.iter().map(String::as_str).collect();
-    sorted.sort_unstable();
-    blake3::hash(sorted.join("\n").as_bytes()).to_hex()[..16].to_owned()
+/// Returns the key that marks `ids` as distinct images. It depends only on the IDs, so repeating a decision has no
+/// effect.
+fn separation_key(ids: &[String]) -> String {
+    let mut sorted_ids: Vec<_> = ids.iter().map(String::as_str).collect();
+    sorted_ids.sort_unstable();
+    blake3::hash(sorted_ids.join("\n").as_bytes()).to_hex()[..16].to_owned()
 }
 
-/// Refuses changes that would have no effect on the stored `images`. Returns the ids of the groups in which images are
-/// to be hidden.
-fn check(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<String>, ApiError> {
-    let stored: HashMap<_, _> = images
+/// Rejects changes that cannot be applied to the stored `images`. Returns the IDs of the duplicate groups in which
+/// images will be hidden.
+fn check_changes(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<String>, ApiError> {
+    let members: HashMap<_, _> = images
         .into_iter()
-        .map(Member::of)
+        .map(Member::from_image)
         .map(|image| (image.id.clone(), image))
         .collect();
-    let mut hiding_in = BTreeSet::new();
+
+    let mut affected_groups = BTreeSet::new();
     for (id, (field, change)) in changes {
-        let image = stored.get(id).ok_or_else(|| get::not_found(id))?;
+        let image = members.get(id).ok_or_else(|| get::not_found(id))?;
         if change.decision() != Decision::Unspecified && image.group_id().is_none() {
             return Err(ApiError::field(
                 *field,
@@ -203,12 +219,11 @@ fn check(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<String>,
             let problem = format!("has {id:?}, which is in too many such lists: reset it, and name all in one list");
             return Err(ApiError::field(*field, problem).with_limit("separations", MAX_SEPARATIONS));
         }
-        hiding_in.extend(
-            image
-                .group_id()
-                .filter(|_| change.decision() == Decision::Hidden)
-                .cloned(),
-        );
+        if change.decision() == Decision::Hidden
+            && let Some(group_id) = image.group_id()
+        {
+            affected_groups.insert(group_id.clone());
+        }
     }
-    Ok(hiding_in)
+    Ok(affected_groups)
 }

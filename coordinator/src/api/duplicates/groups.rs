@@ -1,4 +1,4 @@
-//! Lists groups of duplicates: a page of representatives, and then the images of their groups.
+//! Lists duplicate groups: reads a page of representatives, and then the members of their groups.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use prost::Message;
 
 use super::member::{self, Member};
 use super::page_size;
-use super::proposal::{group, repeats_its_files};
+use super::response::{build_group, is_implied_by_first_page};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::count;
@@ -35,27 +35,29 @@ pub(crate) async fn list(
     collection: Arc<Collection>,
     request: Arc<pb::ListDuplicatesRequest>,
 ) -> Result<pb::ListDuplicatesResponse, ApiError> {
-    let asked = DuplicateKind::try_from(request.kind).map_err(|_| ApiError::field("kind", "is no kind of copy"))?;
-    let is_wanted = |kind| {
-        if asked == DuplicateKind::Unspecified {
+    let requested_kind =
+        DuplicateKind::try_from(request.kind).map_err(|_| ApiError::field("kind", "is not a valid duplicate kind"))?;
+    let is_requested = |kind| {
+        if requested_kind == DuplicateKind::Unspecified {
             is_copy(kind)
         } else {
-            kind == asked
+            kind == requested_kind
         }
     };
-    if !ALL_KINDS.into_iter().any(is_wanted) {
+    if !ALL_KINDS.into_iter().any(is_requested) {
         return Err(ApiError::field(
             "kind",
-            "is in no group: a raw file and its picture are no duplicates",
+            "never occurs in a group: a raw file and its developed image are not duplicates",
         ));
     }
-    let wanted = pb::ListImagesRequest {
+
+    let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
         filter: Some(is_in(
             KINDS,
             ALL_KINDS
                 .into_iter()
-                .filter(|kind| is_wanted(*kind))
+                .filter(|kind| is_requested(*kind))
                 .map(|kind| string(name_of(kind))),
         )),
         page_size: page_size(request.page_size, 100, 200)?,
@@ -67,53 +69,55 @@ pub(crate) async fn list(
         images,
         mut next_page_token,
         ..
-    } = list::page(&context, collection, &wanted, |_| vec![DUPLICATES]).await?;
-    let representatives: Vec<_> = images.into_iter().map(Member::of).collect();
+    } = list::page(&context, collection, &list_request, |_| vec![DUPLICATES]).await?;
+    let representatives: Vec<_> = images.into_iter().map(Member::from_image).collect();
+
     let reader = GroupReader {
         context: &context,
         collection: &collection,
         freshness: &Freshness::linearizable(),
     };
     let ids = representatives.iter().filter_map(Member::group_id).cloned().collect();
-    let members = member::of_groups(reader, &ids, &[ATTRIBUTES, FILE]).await?;
-    let has_wanted = |group: &pb::DuplicateGroup| {
+    let members = member::read_groups(reader, &ids, &[ATTRIBUTES, FILE]).await?;
+
+    let should_list = |group: &pb::DuplicateGroup| {
         group
             .images
             .iter()
             .flat_map(|image| &image.relation)
-            .any(|to| is_wanted(to.kind()))
-            && (request.include_parts || !repeats_its_files(group))
+            .any(|relation| is_requested(relation.kind()))
+            && (request.include_parts || !is_implied_by_first_page(group))
     };
     let mut groups = Vec::new();
     let mut bytes = 0;
-    for one in &representatives {
-        let Some(images) = one
-            .group_id()
-            .and_then(|id| members.get(id))
-            .filter(|_| bytes <= MAX_PAGE_BYTES)
-        else {
+    for representative in &representatives {
+        if bytes > MAX_PAGE_BYTES {
+            break;
+        }
+        let Some(images) = representative.group_id().and_then(|id| members.get(id)) else {
             continue;
         };
-        // Images may have been deleted, or have left, since the job. While a representative is renamed, its group has
-        // two.
+
         let expiry_attribute = collection.entry.expiry_attribute.clone();
-        let judge = move |members: &[Member]| group(members, &expiry_attribute);
-        let found = member::with_members(&context, images.clone(), judge).await?;
-        for found in found
-            .into_iter()
-            .filter(|found| found.group_id == one.id && has_wanted(found))
+        let build = move |members: &[Member]| build_group(members, &expiry_attribute);
+        // Check the group again, because members may have been deleted or removed since the job ran. A group also has
+        // two representatives while one is being renamed, but must only be listed once.
+        if let Some(group) = member::with_members(&context, images.clone(), build).await?
+            && group.group_id == representative.id
+            && should_list(&group)
         {
-            bytes += found.encoded_len();
-            groups.push(found);
+            bytes += group.encoded_len();
+            groups.push(group);
         }
     }
+
     if (pages::truncate_to_fit(&mut groups, MAX_PAGE_BYTES) || bytes > MAX_PAGE_BYTES)
         && let Some(last) = groups.last()
     {
-        next_page_token = list::token_after(&wanted, &collection, last.group_id.as_bytes());
+        next_page_token = list::token_after(&list_request, &collection, last.group_id.as_bytes());
     }
     let counts = if request.page_token.is_empty() {
-        counts(reader).await?
+        count_by_kind(reader).await?
     } else {
         Vec::new()
     };
@@ -124,26 +128,27 @@ pub(crate) async fn list(
     })
 }
 
-async fn counts(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindCount>, ApiError> {
-    let by = [KIND.to_owned()];
-    // Identical videos count once.
-    let repeated = all_of([
+async fn count_by_kind(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindCount>, ApiError> {
+    let attributes = [KIND.to_owned()];
+    // An identical video or document counts once, not once for each frame or page.
+    let later_pages = all_of([
         greater_than("page", integer(1)),
         equals(KIND, string(name_of(DuplicateKind::Identical))),
     ]);
-    let [all, hidden] = [KIND, HIDDEN].map(|attribute| all_of([exists(attribute), not(repeated.clone())]));
-    let all = count(reader, Some(&all), &by, ALL_KINDS.len()).await?;
-    let hidden = count(reader, Some(&hidden), &by, ALL_KINDS.len()).await?;
-    let of = |counted: &pb::CountImagesResponse, kind| {
-        let mut values = counted.attributes.iter().flat_map(|counts| &counts.values);
+    let filter_for = |attribute| all_of([exists(attribute), not(later_pages.clone())]);
+    let all_counts = count(reader, Some(&filter_for(KIND)), &attributes, ALL_KINDS.len()).await?;
+    let hidden_counts = count(reader, Some(&filter_for(HIDDEN)), &attributes, ALL_KINDS.len()).await?;
+
+    let count_for = |response: &pb::CountImagesResponse, kind| {
+        let mut values = response.attributes.iter().flat_map(|counts| &counts.values);
         values
             .find(|count| count.value == Some(string(name_of(kind))))
             .map_or(0, |count| count.image_count)
     };
     let count = |kind: DuplicateKind| pb::DuplicateKindCount {
         kind: kind.into(),
-        image_count: of(&all, kind),
-        hidden_count: of(&hidden, kind),
+        image_count: count_for(&all_counts, kind),
+        hidden_count: count_for(&hidden_counts, kind),
     };
     Ok(ALL_KINDS.map(count).into())
 }

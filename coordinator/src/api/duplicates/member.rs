@@ -1,4 +1,4 @@
-//! Reads the images of groups of duplicates.
+//! Reads the members of duplicate groups.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
@@ -23,7 +23,7 @@ use crate::context::Context;
 use crate::reads::list;
 use crate::router::GroupReader;
 
-/// An image that is in a group.
+/// An image in a duplicate group.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Member {
     pub(super) id: String,
@@ -31,33 +31,33 @@ pub(super) struct Member {
     pub(super) state: DuplicateState,
     /// Values may be large, so all except timestamps are replaced by their digests.
     pub(super) attributes: Attributes,
-    /// With the evidence.
+    /// The file metadata, including the internal `evidence.*` measurements.
     pub(super) file_attributes: Attributes,
 }
 
 impl Member {
-    pub(super) fn of(
-        GroupImage {
+    pub(super) fn from_image(image: GroupImage) -> Self {
+        let GroupImage {
             id,
             content_digest: digest,
             values,
             ..
-        }: GroupImage,
-    ) -> Self {
-        let [mut attributes, file_attributes] =
-            [ATTRIBUTES, FILE].map(|field| values::attributes_value(&values, field).attributes);
+        } = image;
+        let file_attributes = values::attributes_value(&values, FILE).attributes;
+        let mut attributes = values::attributes_value(&values, ATTRIBUTES).attributes;
         for value in attributes.values_mut() {
             if !matches!(value.kind, Some(Kind::TimestampValue(_))) {
                 *value = string(&blake3::hash(&value.encode_to_vec()).to_hex()[..32]);
             }
         }
+
         let mut state = state::read(&values);
-        // Only a forged value has more.
+        // Only a forged value, such as one from a modified backup, can exceed these limits.
         state.separations.truncate(MAX_SEPARATIONS);
-        state
-            .membership
-            .iter_mut()
-            .for_each(|membership| membership.plain_copies.truncate(MAX_PLAIN_COPIES));
+        if let Some(membership) = &mut state.membership {
+            membership.plain_copies.truncate(MAX_PLAIN_COPIES);
+        }
+
         Self {
             id,
             digest,
@@ -71,62 +71,71 @@ impl Member {
         Some(&self.state.membership.as_ref()?.group_id)
     }
 
-    /// The picture that it can stand in with: `None` if it is hidden, or in no group.
-    pub(super) fn shown_picture(&self) -> Option<i64> {
-        Some(self.state.membership.as_ref()?.picture).filter(|_| self.state.decision() != Decision::Hidden)
+    /// Returns the key that all images with the same bytes share, or `None` if the image is in no group.
+    pub(super) fn content_key(&self) -> Option<i64> {
+        Some(self.state.membership.as_ref()?.picture)
     }
 
-    /// Whether it is marked as hidden, although no image of its `group` stands in for it. Searches then find it.
+    /// Returns the content key if the image is not hidden, and can therefore serve as a kept copy.
+    pub(super) fn visible_content_key(&self) -> Option<i64> {
+        self.content_key().filter(|_| self.state.decision() != Decision::Hidden)
+    }
+
+    /// Returns whether the image is marked as hidden but its kept copy is not visible in `group`. Searches then return
+    /// it.
     pub(super) fn is_orphan(&self, group: &[Self]) -> bool {
         self.state.decision() == Decision::Hidden
             && group
                 .iter()
-                .all(|other| other.shown_picture() != Some(self.state.kept_copy))
+                .all(|other| other.visible_content_key() != Some(self.state.kept_copy))
     }
 }
 
-/// The images of these groups in the order of their ids, with what these further `fields` say. Decoded, they may take
-/// many times their bytes, so [`with_members`] does that for one group at a time.
-pub(super) async fn of_groups(
+/// Reads the images of the duplicate groups `ids`, in ID order, with the additional `fields`. They stay encoded,
+/// because decoding multiplies their size. [`with_members`] decodes one group at a time.
+pub(super) async fn read_groups(
     reader: GroupReader<'_>,
     ids: &BTreeSet<String>,
     fields: &[FieldId],
 ) -> Result<HashMap<String, Vec<GroupImage>>, ApiError> {
     let mut groups = HashMap::<String, Vec<GroupImage>>::new();
-    let take = |images: Vec<GroupImage>| {
+    let visit = |images: Vec<GroupImage>| {
         reader
             .context
             .memory
             .reserve(images.iter().map(Message::encoded_len).sum())?;
         for image in images {
-            let marks = values::attributes_value(&image.values, DUPLICATES).attributes;
+            let attributes = values::attributes_value(&image.values, DUPLICATES).attributes;
             let group = groups
-                .entry(File(&marks).text(GROUP).unwrap_or_default().to_owned())
+                .entry(File(&attributes).text(GROUP).unwrap_or_default().to_owned())
                 .or_default();
-            // While a folder is renamed, each image is there twice.
-            group.extend((group.len() < 2 * MAX_GROUP_IMAGES).then_some(image));
+            // While a folder is being renamed, each image exists under both names.
+            if group.len() < 2 * MAX_GROUP_IMAGES {
+                group.push(image);
+            }
         }
         Ok(ControlFlow::Continue(()))
     };
+
     if !ids.is_empty() {
         list::scan(
             reader,
             is_in(GROUP, ids.iter().map(string)),
             [&[DUPLICATES], fields].concat(),
-            take,
+            visit,
         )
         .await?;
     }
     Ok(groups)
 }
 
-/// Does `work` on one group, in the caller's turn at the processors: a large group takes a while.
+/// Decodes the members of one group and runs `work` on them, on a blocking thread because groups can be large.
 pub(super) async fn with_members<T: Send + 'static>(
     context: &Context,
     group: Vec<GroupImage>,
     work: impl FnOnce(&[Member]) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     context
-        .compute(move || work(&group.into_iter().map(Member::of).collect::<Vec<_>>()))
+        .compute(move || work(&group.into_iter().map(Member::from_image).collect::<Vec<_>>()))
         .await
 }

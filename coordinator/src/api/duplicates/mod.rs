@@ -1,12 +1,12 @@
-//! Duplicates: starts their job, lists `groups`, stores `decisions`, and finds those `of_pictures`. Shard nodes compare
-//! the pictures.
+//! Handlers for duplicate detection: starting the job, listing `groups`, storing `decisions`, and the `lookup` of
+//! individual images. The shard nodes do the comparisons.
 
 mod decisions;
 mod groups;
+mod kept_copies;
+mod lookup;
 mod member;
-mod of_pictures;
-mod proposal;
-mod stand_ins;
+mod response;
 mod verdicts;
 
 use std::sync::Arc;
@@ -19,11 +19,11 @@ use omma_proto::v1 as pb;
 
 pub(crate) use self::decisions::decide;
 pub(crate) use self::groups::list;
-pub(crate) use self::of_pictures::{compare_collections, search_duplicates};
-use super::call::propose::propose;
-use super::call::rejections::refused;
+pub(crate) use self::lookup::{compare_collections, search_duplicates};
 use super::jobs;
-use crate::api::call::request_id::identity;
+use super::rpc::propose::propose;
+use super::rpc::rejections::refused;
+use crate::api::rpc::request_id::identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::outcome_unknown;
@@ -38,18 +38,21 @@ pub(crate) async fn find(
         collection_uid: collection.entry.uid,
         time: Some(SystemTime::now().into()),
     };
-    let started = propose(&context, Some(&identity), Command::StartDuplicates(start)).await?;
-    let job_id = started.map_err(|why| refused(why, &request.collection))?.job_id;
+
+    let outcome = propose(&context, Some(&identity), Command::StartDuplicates(start)).await?;
+    let job_id = outcome
+        .map_err(|rejection| refused(rejection, &request.collection))?
+        .job_id;
     Ok(pb::FindDuplicatesResponse {
         job: Some(jobs::read(&context, job_id).await.map_err(outcome_unknown)?),
     })
 }
 
-/// The size of a page, which is `usual` unless one was `asked` for.
-fn page_size(asked: i32, usual: i32, most: i32) -> Result<i32, ApiError> {
-    match asked {
-        0 => Ok(usual),
-        1.. => Ok(asked.min(most)),
+/// Validates a requested page size. Zero selects `default_size`, and values above `max_size` are capped.
+fn page_size(requested_size: i32, default_size: i32, max_size: i32) -> Result<i32, ApiError> {
+    match requested_size {
+        0 => Ok(default_size),
+        1.. => Ok(requested_size.min(max_size)),
         _ => Err(ApiError::field("page_size", "must not be negative")),
     }
 }

@@ -1,8 +1,7 @@
-//! Decides for each image of a group whether it is kept, is redundant (`SPARE`), or needs a review (`LOOK`). Does no
-//! I/O.
+//! Decides for each image in a duplicate group whether it is kept, is redundant, or needs a review.
 //!
-//! Users delete what is called redundant. So the images are visited from the best to the worst, and an image is
-//! redundant only beside an earlier one that stays, that was compared with it directly, and that has everything it has.
+//! Users delete redundant images, so the rules are conservative. Images are visited from best to worst, and one is only
+//! redundant if an earlier image is kept, was compared with it directly, and has all of its content and metadata.
 
 mod file_name;
 mod pair;
@@ -22,10 +21,10 @@ use omma_proto::v1::{Decision, DuplicateImage, DuplicateKind, KeepReason, Relati
 use self::file_name::FileName;
 use super::member::Member;
 
-/// The maximum number of staying images that one image is compared with.
+/// The maximum number of kept images that one image is compared with.
 const MAX_COMPARISONS: usize = 8;
 
-/// An image of the group, with what its verdict depends on.
+/// A member of the group, with the properties that determine its verdict.
 pub(super) struct Candidate<'a> {
     pub(super) member: &'a Member,
     pub(super) membership: &'a Membership,
@@ -42,7 +41,7 @@ pub(super) struct Candidate<'a> {
 impl<'a> Candidate<'a> {
     /// Returns a candidate for each of the `members` that is still in the group.
     pub(super) fn from_members(members: &'a [Member], expiry_attribute: &'a str) -> Vec<Self> {
-        let visible_contents: HashSet<i64> = members.iter().filter_map(Member::shown_picture).collect();
+        let visible_contents: HashSet<i64> = members.iter().filter_map(Member::visible_content_key).collect();
         let mut references = HashMap::<_, usize>::new();
         for key in members.iter().filter_map(file_key) {
             *references.entry(key).or_default() += 1;
@@ -74,7 +73,7 @@ impl<'a> Candidate<'a> {
         File(&self.member.file_attributes)
     }
 
-    /// Identifies the content of the image. Images with the same bytes have the same content id.
+    /// Identifies the content of the image. Images with the same bytes have the same content ID.
     fn content_id(&self) -> i64 {
         self.membership.picture
     }
@@ -89,7 +88,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// Whether the image shows something that the group's representative does not.
-    fn shows_more(&self) -> bool {
+    fn has_extra_content(&self) -> bool {
         let relation = self.membership.relation.as_ref();
         relation.is_some_and(|relation| relation.kind() == DuplicateKind::SimilarShot || relation.is_whole)
     }
@@ -99,8 +98,8 @@ impl<'a> Candidate<'a> {
         self.decision != Decision::Hidden && !self.file().flag(MISSING)
     }
 
-    /// Returns a key that is lower for an image that should rather stay. `is_inferior` says that another copy is
-    /// clearly better.
+    /// Returns a sort key that is lowest for the best image to keep. `is_inferior` means that another copy is clearly
+    /// better.
     fn sort_key(&self, is_inferior: bool) -> impl Ord + use<'a> {
         let id = self.member.id.as_str();
         let relation = self.membership.relation.as_ref();
@@ -114,7 +113,8 @@ impl<'a> Candidate<'a> {
             self.file().flag(LINK),
             is_in_container,
         ];
-        // Unaltered copies rank equally, so that the best described one stays even if it is not the representative.
+        // Unaltered copies rank equally, so the one with the most metadata is kept even if it is not the
+        // representative.
         let alteration = if relation.is_none_or(is_plain) {
             DuplicateKind::Identical
         } else {
@@ -146,7 +146,7 @@ fn file_key(member: &Member) -> Option<impl Eq + std::hash::Hash> {
     Some((file.integer(IDENTITY)?, file.integer("page"), &member.digest))
 }
 
-/// For each content id, the other ones that were verified to differ from it only in size and compression.
+/// For each content ID, the other ones that were verified to differ from it only in size and compression.
 struct UnalteredCopies(HashMap<i64, BTreeSet<i64>>);
 
 impl UnalteredCopies {
@@ -176,7 +176,7 @@ impl UnalteredCopies {
 
 /// A candidate and its position in the order of preference.
 #[derive(Clone, Copy)]
-struct Ranked<'g, 'a> {
+struct RankedCandidate<'g, 'a> {
     candidate: &'g Candidate<'a>,
     rank: usize,
     /// An unaltered copy is clearly better, for example because this one is upscaled.
@@ -184,26 +184,27 @@ struct Ranked<'g, 'a> {
 }
 
 /// Sorts the group from the best image to the worst.
-fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<Ranked<'g, 'a>> {
+fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<RankedCandidate<'g, 'a>> {
     let mut best_quality = HashMap::<i64, FileQuality>::new();
     for candidate in group.iter().filter(|candidate| candidate.is_available()) {
         let best = best_quality.entry(candidate.content_id()).or_insert(candidate.quality);
         *best = candidate.quality.max(*best);
     }
 
-    let mut sorted = Vec::new();
+    let mut sorted_candidates = Vec::new();
     for candidate in group {
         let mut others = copies
             .get(candidate.content_id())
             .filter_map(|other| best_quality.get(other));
         let is_inferior = others.any(|other| other.advantage_over(&candidate.quality).is_some());
-        sorted.push((candidate, is_inferior));
+        sorted_candidates.push((candidate, is_inferior));
     }
-    sorted.sort_by_cached_key(|(candidate, is_inferior)| candidate.sort_key(*is_inferior));
+    sorted_candidates.sort_by_cached_key(|(candidate, is_inferior)| candidate.sort_key(*is_inferior));
 
-    let numbered = sorted.into_iter().enumerate();
-    numbered
-        .map(|(rank, (candidate, is_inferior))| Ranked {
+    sorted_candidates
+        .into_iter()
+        .enumerate()
+        .map(|(rank, (candidate, is_inferior))| RankedCandidate {
             candidate,
             rank,
             is_inferior,
@@ -211,41 +212,41 @@ fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<Ran
         .collect()
 }
 
-/// Returns the candidates from the best to the worst, each with a [`DuplicateImage`] that has its id and its verdict.
+/// Returns the candidates from the best to the worst, each with a [`DuplicateImage`] that has its ID and its verdict.
 pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate<'a>, DuplicateImage)> {
     let copies = UnalteredCopies::new(group);
-    let mut staying_by_content = HashMap::<i64, Vec<Ranked<'g, 'a>>>::new();
-    let mut best_staying = None;
+    let mut kept_by_content = HashMap::<i64, Vec<RankedCandidate<'g, 'a>>>::new();
+    let mut best_kept = None;
     let mut results = Vec::new();
 
-    for ranked in rank(group, &copies) {
-        let candidate = ranked.candidate;
-        let staying = |content_id: i64| {
-            staying_by_content
+    for entry in rank(group, &copies) {
+        let candidate = entry.candidate;
+        let kept_with_content = |content_id: i64| {
+            kept_by_content
                 .get(&content_id)
                 .into_iter()
                 .flatten()
                 .take(MAX_COMPARISONS)
         };
         // An inferior image replaces only its identical copies, unless the user chose it.
-        let unaltered = copies
+        let unaltered_copies = copies
             .get(candidate.content_id())
-            .flat_map(|content_id| staying(*content_id))
+            .flat_map(|content_id| kept_with_content(*content_id))
             .filter(|kept| !kept.is_inferior || kept.candidate.decision == Decision::Kept);
-        let mut replacements: Vec<Ranked<'g, 'a>> = staying(candidate.content_id()).chain(unaltered).copied().collect();
+        let mut replacements: Vec<RankedCandidate<'g, 'a>> = kept_with_content(candidate.content_id())
+            .chain(unaltered_copies)
+            .copied()
+            .collect();
         replacements.sort_unstable_by_key(|kept| kept.rank);
         replacements.truncate(MAX_COMPARISONS);
 
-        let mut image = verdict(candidate, &replacements, best_staying);
+        let mut image = verdict(candidate, &replacements, best_kept);
         image.id = candidate.member.id.clone();
 
         if image.verdict() != Verdict::Redundant && candidate.is_available() {
-            staying_by_content
-                .entry(candidate.content_id())
-                .or_default()
-                .push(ranked);
-            if best_staying.is_none() && !candidate.shows_more() {
-                best_staying = Some(candidate);
+            kept_by_content.entry(candidate.content_id()).or_default().push(entry);
+            if best_kept.is_none() && !candidate.has_extra_content() {
+                best_kept = Some(candidate);
             }
         }
         results.push((candidate, image));
@@ -253,12 +254,12 @@ pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate
     results
 }
 
-/// Judges one image. `replacements` are its unaltered copies that stay, and `best_staying` is the best copy of any kind
-/// that stays.
+/// Returns the verdict for one image. `replacements` are its unaltered copies that are kept, and `best_kept` is the
+/// best kept copy of any kind.
 fn verdict(
     candidate: &Candidate<'_>,
-    replacements: &[Ranked<'_, '_>],
-    best_staying: Option<&Candidate<'_>>,
+    replacements: &[RankedCandidate<'_, '_>],
+    best_kept: Option<&Candidate<'_>>,
 ) -> DuplicateImage {
     let keep = DuplicateImage {
         verdict: Verdict::Keep.into(),
@@ -269,19 +270,19 @@ fn verdict(
     }
 
     let mut comparisons = replacements.iter().map(|kept| pair::compare(candidate, kept.candidate));
-    if let Some(with_best) = comparisons.next() {
-        if with_best.verdict() == Verdict::Redundant {
-            return with_best;
+    if let Some(first_comparison) = comparisons.next() {
+        if first_comparison.verdict() == Verdict::Redundant {
+            return first_comparison;
         }
         return comparisons
             .find(|image| image.verdict() == Verdict::Redundant)
-            .unwrap_or(with_best);
+            .unwrap_or(first_comparison);
     }
 
-    if candidate.is_available() && (candidate.shows_more() || best_staying.is_none()) {
+    if candidate.is_available() && (candidate.has_extra_content() || best_kept.is_none()) {
         return keep;
     }
-    match best_staying {
+    match best_kept {
         Some(kept) => DuplicateImage {
             reason: alteration(candidate).into(),
             ..pair::review(kept, ReviewReason::Edited)

@@ -1,4 +1,4 @@
-//! Deletes images by id.
+//! Deletes images by ID.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 
 use crate::access::may_have_taken_effect;
-use crate::api::call::request_id::WriteId;
+use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::router::moves::{Round, by_group, follow_moves};
@@ -24,22 +24,23 @@ pub(crate) async fn delete_images(
     request: Arc<pb::DeleteImagesRequest>,
 ) -> Result<pb::DeleteImagesResponse, ApiError> {
     validate::image_ids(&request.ids)?;
-    let write = WriteId::new(&context, &request.collection, &request.request_id)?;
+    let write_id = WriteId::new(&context, &request.collection, &request.request_id)?;
     let mut pending = request.ids.clone();
     pending.sort_unstable();
     pending.dedup();
     validate::etags(&request.if_match, &pending)?;
+
     let context = &context;
     let collection = &collection;
     let request = &request;
-    let write = &write;
+    let write_id = &write_id;
     let send = |map: Arc<ClusterMap>, pending| {
         join_all(
             by_group(&map, pending, String::as_str)
                 .into_iter()
                 .map(|(group, ids)| async move {
-                    let header = Some(write.header(collection, group));
-                    let request_id = write.request_id.clone();
+                    let header = Some(write_id.header(collection, group));
+                    let request_id = write_id.request_id.clone();
                     let if_match = ids
                         .iter()
                         .filter_map(|id| Some((id.clone(), request.if_match.get(id)?.clone())))
@@ -50,53 +51,49 @@ pub(crate) async fn delete_images(
                         request_id,
                         if_match,
                     };
-                    (
-                        (group, ids),
-                        send_to_leader(context.cluster(), group, context.deadline, request).await,
-                    )
+                    let result = send_to_leader(context.cluster(), group, context.deadline, request).await;
+                    ((group, ids), result)
                 }),
         )
     };
+
     let mut deleted_count = 0;
     let mut session = Session::default();
     let mut maybe_applied = false;
     let mut collection_uid = collection.entry.uid;
-    follow_moves(
-        context,
-        0,
-        pending,
-        send,
-        |Round {
-             responses,
-             epoch,
-             again,
-         }| {
-            session.require(METADATA_GROUP, epoch);
-            // The rejection of one group says nothing about what others have deleted or may still delete.
-            let unknown = |error: &ApiError| may_have_taken_effect(error.reason);
-            maybe_applied |= responses
-                .iter()
-                .any(|(_, response)| response.as_ref().err().is_none_or(unknown));
-            let mut pending = Vec::new();
-            for ((group, ids), response) in responses {
-                match response {
-                    Ok(response) => {
-                        deleted_count += response.deleted_count;
-                        // A retry after a switch of the alias: the caller must go on where its first attempt deleted.
-                        if response.collection_uid != collection.entry.uid {
-                            collection_uid = response.collection_uid;
-                        }
-                        session.require(group, response.applied_index);
+    follow_moves(context, 0, pending, send, |round| {
+        let Round {
+            results,
+            epoch,
+            should_retry,
+        } = round;
+        session.require(METADATA_GROUP, epoch);
+        // If one group fails, others may have deleted their images, or may still do so.
+        let is_ambiguous = |error: &ApiError| may_have_taken_effect(error.reason);
+        maybe_applied |= results
+            .iter()
+            .any(|(_, response)| response.as_ref().err().is_none_or(is_ambiguous));
+
+        let mut pending = Vec::new();
+        for ((group, ids), response) in results {
+            match response {
+                Ok(response) => {
+                    deleted_count += response.deleted_count;
+                    // This is a retry, and the alias has been switched. Report the collection of the first attempt.
+                    if response.collection_uid != collection.entry.uid {
+                        collection_uid = response.collection_uid;
                     }
-                    Err(error) if again && slots_moved(&error) => pending.extend(ids),
-                    Err(error) if maybe_applied && !unknown(&error) => return Break(Err(outcome_unknown(error))),
-                    Err(error) => return Break(Err(error)),
+                    session.require(group, response.applied_index);
                 }
+                Err(error) if should_retry && slots_moved(&error) => pending.extend(ids),
+                Err(error) if maybe_applied && !is_ambiguous(&error) => return Break(Err(outcome_unknown(error))),
+                Err(error) => return Break(Err(error)),
             }
-            if again { Continue(pending) } else { Break(Ok(())) }
-        },
-    )
+        }
+        if should_retry { Continue(pending) } else { Break(Ok(())) }
+    })
     .await?;
+
     Ok(pb::DeleteImagesResponse {
         deleted_count,
         session_token: Some(session.to_token()),

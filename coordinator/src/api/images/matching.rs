@@ -16,10 +16,10 @@ use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{self as pb, JobState};
 use prost::Message;
 
-use crate::api::call::propose::propose;
-use crate::api::call::rejections::refused;
-use crate::api::call::request_id::identity;
 use crate::api::jobs;
+use crate::api::rpc::propose::propose;
+use crate::api::rpc::rejections::refused;
+use crate::api::rpc::request_id::identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::{count, missing_counts};
@@ -36,10 +36,11 @@ pub(crate) async fn delete_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::DeleteMatchingImagesRequest>,
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
-    let missing = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
-    let job_filter = &filter::read_for_write("filter", request.filter.as_ref())?.ok_or_else(missing)?;
+    let missing_filter = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
+    let job_filter = &filter::read_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter)?;
     check_safe(collection.schema(), job_filter)?;
     let identity = identity(&context, &*request, &request.request_id)?;
+
     let freshness = Freshness::linearizable();
     let reader = GroupReader {
         context: &context,
@@ -56,16 +57,17 @@ pub(crate) async fn delete_matching_images(
         filter: Some(job_filter.clone()),
         time: Some(SystemTime::now().into()),
     });
-    let started = propose(&context, Some(&identity), start)
+    let outcome = propose(&context, Some(&identity), start)
         .await?
-        .map_err(|why| refused(why, &request.collection))?;
+        .map_err(|rejection| refused(rejection, &request.collection))?;
+
     // The job continues after an error here, so the error must not claim that nothing has happened.
-    let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
+    let job = wait_briefly(&context, outcome.job_id).await.map_err(outcome_unknown)?;
     let unmatched_filter = Some(job_filter).filter(|_| job.state() == JobState::Done && job.done_count == 0);
     let unknown_attributes = unknown_attributes::find_unknown(reader, unmatched_filter.as_slice()).await;
     Ok(pb::DeleteMatchingImagesResponse {
         job: Some(job),
-        collection_uid: started.collection.uid,
+        collection_uid: outcome.collection.uid,
         unknown_attributes,
         missing_counts,
     })
@@ -81,7 +83,7 @@ pub(crate) async fn update_matching_images(
     if job_filter.is_some() == request.all_images {
         return Err(ApiError::field(
             "filter",
-            "or else all_images must be set, but only one of them",
+            "or all_images must be set, but only one of them",
         ));
     }
     let identity = identity(&context, &*request, &request.request_id)?;
@@ -91,6 +93,7 @@ pub(crate) async fn update_matching_images(
         ..Default::default()
     };
     updates::change(&update, &collection, limits)?;
+
     let reader = GroupReader {
         context: &context,
         collection: &collection,
@@ -114,29 +117,30 @@ pub(crate) async fn update_matching_images(
         update: update.encode_to_vec().into(),
         time: Some(SystemTime::now().into()),
     });
-    let started = propose(&context, Some(&identity), start)
+    let outcome = propose(&context, Some(&identity), start)
         .await?
-        .map_err(|why| refused(why, &request.collection))?;
-    let job = wait_briefly(&context, started.job_id).await.map_err(outcome_unknown)?;
+        .map_err(|rejection| refused(rejection, &request.collection))?;
+
+    let job = wait_briefly(&context, outcome.job_id).await.map_err(outcome_unknown)?;
     let unmatched_filter = job_filter
         .as_ref()
         .filter(|_| job.state() == JobState::Done && job.done_count == 0);
     let unknown_attributes = unknown_attributes::find_unknown(reader, unmatched_filter.as_slice()).await;
     Ok(pb::UpdateMatchingImagesResponse {
         job: Some(job),
-        collection_uid: started.collection.uid,
+        collection_uid: outcome.collection.uid,
         unknown_attributes,
         missing_counts,
     })
 }
 
 async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiError> {
-    let until = context.deadline.within(MAX_WAIT.min(context.deadline.left() / 2));
+    let deadline = context.deadline.within(MAX_WAIT.min(context.deadline.left() / 2));
     let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(100));
     loop {
         let job = jobs::read(context, job_id).await?;
         let is_pending = matches!(job.state(), JobState::Queued | JobState::Running);
-        if !is_pending || !backoff.sleep(until).await {
+        if !is_pending || !backoff.sleep(deadline).await {
             return Ok(job);
         }
     }
@@ -147,36 +151,33 @@ fn check_safe(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
     // Deleting or changing a kept copy makes its duplicates visible, so such a job would change its own matches.
     if negates_hidden(job_filter) {
         let problem = format!(
-            "has {HIDDEN} inside a negation, and the job itself could change which images are hidden: leave the condition \
-             out, or list the images and name their ids"
+            "has {HIDDEN} inside a negation, and the job itself could change which images are hidden: \
+             leave the condition out, or list the images and use their IDs"
         );
         return Err(ApiError::field("filter", problem));
     }
     if let Some(name) = filter::find_attribute(job_filter, is_finding) {
-        let problem = "which holds even for the last image of a group: hide the copies, and filter by";
-        return Err(ApiError::field(
-            "filter",
-            format!("has {name}, {problem} `{HIDDEN} = true`"),
-        ));
+        let problem = format!(
+            "has {name}, which matches even the last image of a group: hide the copies, and filter by `{HIDDEN} = true`"
+        );
+        return Err(ApiError::field("filter", problem));
     }
+
     // Omma may not have computed the value yet, and the field may be dropped while the job runs.
     let may_lack_value = |name: &String| schema.with_attribute(name).is_some() && !requires_attribute(job_filter, name);
-    filter::attributes(job_filter, true)
-        .into_iter()
-        .find(may_lack_value)
-        .map_or(Ok(()), |name| {
-            let problem = "so that it holds for images that lack a value: add";
-            Err(ApiError::field(
-                "filter",
-                format!("negates a condition on the field {name}, {problem} `and exists({name})`"),
-            ))
-        })
+    if let Some(name) = filter::attributes(job_filter, true).into_iter().find(may_lack_value) {
+        let problem = format!(
+            "negates a condition on the field {name}, so it matches images that lack a value: add `and exists({name})`"
+        );
+        return Err(ApiError::field("filter", problem));
+    }
+    Ok(())
 }
 
 /// Whether the filter is, or has at its top level, the condition `exists(name)`.
 fn requires_attribute(job_filter: &pb::Filter, name: &str) -> bool {
     match &job_filter.condition {
-        Some(Condition::AllOf(all)) => all.filters.iter().any(|part| requires_attribute(part, name)),
+        Some(Condition::AllOf(list)) => list.filters.iter().any(|part| requires_attribute(part, name)),
         _ => *job_filter == exists(name),
     }
 }
@@ -190,31 +191,32 @@ async fn check_negated(
 ) -> Result<(), ApiError> {
     let count =
         async |job_filter: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(job_filter), &[], 0).await?.image_count);
-    if filter::leaves(job_filter)
+
+    let negates_ids = filter::leaves(job_filter)
         .iter()
-        .any(|leaf| matches!(leaf, (Condition::Ids(_), true)))
-        && !is_setting("id")
-        && count(&exists("id")).await? > 0
-    {
-        let problem = "negates a condition on the images' ids, but some have an attribute of that name: write `id` in back-quotes \
-                       for the attribute, or set allow_unknown_attributes";
+        .any(|leaf| matches!(leaf, (Condition::Ids(_), true)));
+    if negates_ids && !is_setting("id") && count(&exists("id")).await? > 0 {
+        let problem = "negates a condition on image IDs, but some images have an attribute named id: \
+                       write `id` in backticks for the attribute, or set allow_unknown_attributes";
         return Err(ApiError::field("filter", problem));
     }
-    for (attribute, incomparable) in mistyped::negated_type_checks(job_filter) {
-        if count(&all_of([job_filter.clone(), incomparable])).await? > 0 {
+
+    for (attribute, type_mismatch) in mistyped::negated_type_checks(job_filter) {
+        if count(&all_of([job_filter.clone(), type_mismatch])).await? > 0 {
             let problem = format!(
-                "negates a condition on {attribute:?}, which holds for all images whose value has another type: add or remove the \
-                 quotes, or list a value of each type"
+                "negates a condition on {attribute:?}, so it matches all images whose value has another type: \
+                 add or remove the quotes, or list a value of each type"
             );
             return Err(ApiError::field("filter", problem).with("attribute", attribute));
         }
     }
+
     for attribute in &filter::attributes(job_filter, true) {
         if is_setting(attribute) || count(&exists(attribute)).await? > 0 || count(job_filter).await? == 0 {
             continue;
         }
         let problem = format!(
-            "negates a condition on {attribute:?}, which no image has, so that it holds for all images: correct the \
+            "negates a condition on {attribute:?}, which no image has, so it matches all images: correct the \
              name, or leave the condition out"
         );
         return Err(ApiError::field("filter", problem).with("attribute", attribute));

@@ -1,8 +1,8 @@
-//! Writes and reads images.
+//! Handlers that write and read images.
 
 pub(super) mod delete;
 pub(super) mod ingest;
 pub(super) mod matching;
-pub(super) mod put;
 pub(super) mod read;
 pub(super) mod update;
+pub(super) mod upsert;

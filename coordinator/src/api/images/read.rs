@@ -16,11 +16,10 @@ use crate::reads::{get, pages, unknown_attributes};
 use crate::router::GroupReader;
 use crate::validate::{self, filter};
 
-/// Most attributes whose values one call counts.
-const MAX_COUNTED: usize = 16;
-/// Values per attribute if the request does not say how many.
-const DEFAULT_VALUES: usize = 100;
-/// Most values per attribute.
+/// The maximum number of attributes whose values one request can count.
+const MAX_COUNTED_ATTRIBUTES: usize = 16;
+/// The default for `max_values`, the number of distinct values that are returned for each attribute.
+const DEFAULT_MAX_VALUES: usize = 100;
 const MAX_VALUES: usize = 1000;
 
 pub(crate) async fn get_image(
@@ -30,6 +29,7 @@ pub(crate) async fn get_image(
 ) -> Result<pb::GetImageResponse, ApiError> {
     validate::image_id("id", &request.id)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+
     let parts = Parts {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
@@ -53,6 +53,7 @@ pub(crate) async fn batch_get_images(
 ) -> Result<pb::BatchGetImagesResponse, ApiError> {
     validate::image_ids(&request.ids)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
+
     let parts = Parts {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
@@ -64,26 +65,27 @@ pub(crate) async fn batch_get_images(
         freshness: &freshness,
     };
     let is_large = parts.embeddings || parts.thumbnail || parts.rename_token;
-    let at_once = if is_large {
+    let batch_size = if is_large {
         get::LARGE_IMAGE_BATCH_SIZE
     } else {
         get::SMALL_IMAGE_BATCH_SIZE
     };
     let field_ids = parts.field_ids(collection.schema());
+
     let mut images = Vec::new();
     let mut bytes = 0;
-    for (step, ids) in request.ids.chunks(at_once).enumerate() {
-        let mut found = get::images(reader, ids, &field_ids).await?.into_iter().peekable();
-        for (at, id) in ids.iter().enumerate() {
-            let Some(image) = found.next_if(|image| image.id == *id) else {
+    for (batch_index, ids) in request.ids.chunks(batch_size).enumerate() {
+        let mut stored_images = get::images(reader, ids, &field_ids).await?.into_iter().peekable();
+        for (offset, id) in ids.iter().enumerate() {
+            let Some(image) = stored_images.next_if(|image| image.id == *id) else {
                 continue;
             };
-            let (overhead, image) = decoded(&context, &collection, parts, image)?;
+            let (overhead, image) = decode_image(&context, &collection, parts, image)?;
             bytes += overhead + pages::encoded_size(&image);
             if bytes > MAX_PAGE_BYTES && !images.is_empty() {
                 return Ok(pb::BatchGetImagesResponse {
                     images,
-                    remaining_ids: request.ids[step * at_once + at..].to_vec(),
+                    remaining_ids: request.ids[batch_index * batch_size + offset..].to_vec(),
                 });
             }
             images.push(image);
@@ -95,17 +97,15 @@ pub(crate) async fn batch_get_images(
     })
 }
 
-/// An image for the caller, after its [`pages::overhead`].
-fn decoded(
+/// Converts a stored image to its public form, and reserves memory for that. Also returns its [`pages::overhead`].
+fn decode_image(
     context: &Context,
     collection: &Collection,
     parts: Parts,
     image: GroupImage,
 ) -> Result<(usize, pb::Image), ApiError> {
-    Ok((
-        pages::reserve_overhead(context, &image.values)?,
-        parts.image(&collection.entry, image),
-    ))
+    let overhead = pages::reserve_overhead(context, &image.values)?;
+    Ok((overhead, parts.image(&collection.entry, image)))
 }
 
 pub(crate) async fn list_images(
@@ -125,9 +125,10 @@ pub(crate) async fn list_images(
         hints,
         missing_counts,
     } = list::page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
+
     let images = images
         .into_iter()
-        .map(|image| Ok(decoded(&context, &collection, parts, image)?.1))
+        .map(|image| Ok(decode_image(&context, &collection, parts, image)?.1))
         .collect::<Result<_, ApiError>>()?;
     Ok(pb::ListImagesResponse {
         images,
@@ -145,24 +146,26 @@ pub(crate) async fn count_images(
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
     let filter = filter::read("filter", request.filter.as_ref())?;
-    let counted = request.attributes.len();
+    let attribute_count = request.attributes.len();
     validate::at_most(
         "attributes",
         ["has", "entries"],
-        counted,
+        attribute_count,
         "counted attributes",
-        MAX_COUNTED,
+        MAX_COUNTED_ATTRIBUTES,
     )?;
-    let mut attributes = request.attributes.iter().enumerate();
-    attributes.try_for_each(|(i, name)| validate::attribute_name(&format!("attributes[{i}]"), name))?;
-    let most = match request.max_values as usize {
-        0 => DEFAULT_VALUES,
-        most if most <= MAX_VALUES => most,
-        most => {
-            let problem = format!("is {most}; 1 to {MAX_VALUES} are allowed");
+    for (i, name) in request.attributes.iter().enumerate() {
+        validate::attribute_name(&format!("attributes[{i}]"), name)?;
+    }
+    let max_values = match request.max_values as usize {
+        0 => DEFAULT_MAX_VALUES,
+        max_values if max_values <= MAX_VALUES => max_values,
+        max_values => {
+            let problem = format!("is {max_values}; 1 to {MAX_VALUES} are allowed");
             return Err(ApiError::field("max_values", problem).with_limit("counted values", MAX_VALUES));
         }
     };
+
     let reader = GroupReader {
         context: &context,
         collection: &collection,
@@ -170,12 +173,13 @@ pub(crate) async fn count_images(
     };
     let period = pb::Period::try_from(request.period)
         .map_err(|unknown| ApiError::field("period", format!("is {}, which this server does not know", unknown.0)))?;
-    let mut counts = count_by(reader, filter.as_ref(), &request.attributes, period, most).await?;
-    for one in &mut counts.attributes {
-        one.truncated |= pages::truncate_to_fit(&mut one.values, MAX_PAGE_BYTES / counted);
+    let mut counts = count_by(reader, filter.as_ref(), &request.attributes, period, max_values).await?;
+    for attribute in &mut counts.attributes {
+        attribute.truncated |= pages::truncate_to_fit(&mut attribute.values, MAX_PAGE_BYTES / attribute_count);
     }
-    let unmet = filter.as_ref().filter(|_| counts.image_count == 0);
-    let hints = unknown_attributes::hints(reader, unmet.as_slice()).await;
+
+    let unmatched_filter = filter.as_ref().filter(|_| counts.image_count == 0);
+    let hints = unknown_attributes::hints(reader, unmatched_filter.as_slice()).await;
     Ok(pb::CountImagesResponse {
         unknown_attributes: hints.unknown,
         mistyped_attributes: hints.mistyped,

@@ -1,4 +1,4 @@
-//! Updates the attributes of images by id.
+//! Updates the attributes of images by ID.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use omma_common::error::ApiError;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 
-use super::put::{OfImage, scatter};
-use crate::api::call::request_id::WriteId;
+use super::upsert::{ImageWrite, scatter};
+use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::error::with_field_path;
 use crate::validate::updates;
 
-impl OfImage for pb::AttributeUpdate {
+impl ImageWrite for pb::AttributeUpdate {
     fn id(&self) -> &str {
         &self.id
     }
@@ -24,10 +24,11 @@ pub(crate) async fn update_attributes(
     collection: Arc<Collection>,
     request: Arc<pb::UpdateAttributesRequest>,
 ) -> Result<pb::UpdateAttributesResponse, ApiError> {
-    let write = WriteId::new(&context, &request.collection, &request.request_id)?;
-    let all = updates::read(&request.updates, &collection, &context.coordinator.limits)?;
+    let write_id = WriteId::new(&context, &request.collection, &request.request_id)?;
+    let valid_updates = updates::read(&request.updates, &collection, &context.coordinator.limits)?;
+
     let limits = Some(updates::attribute_limits(&context.coordinator.limits));
-    let request_of = |updates| node::UpsertImagesRequest {
+    let build_request = |updates| node::UpsertImagesRequest {
         updates,
         limits,
         ..Default::default()
@@ -35,7 +36,8 @@ pub(crate) async fn update_attributes(
     let pb::UpsertImagesResponse {
         mut results,
         session_token,
-    } = scatter(&context, &collection, &all, &write, request_of).await?;
+    } = scatter(&context, &collection, &valid_updates, &write_id, build_request).await?;
+
     for (i, result) in results.iter_mut().enumerate() {
         result.error = result
             .error

@@ -1,4 +1,4 @@
-//! Reads the events of a subscription from all shard groups: a page at a time, or as a stream of such pages.
+//! Reads the events of a subscription from all shard groups, by long polling or as a stream.
 
 mod attributes;
 mod page;
@@ -23,9 +23,9 @@ use tower::service_fn;
 use super::manage;
 use crate::access::{Role, Scope, Work};
 use crate::api::Api;
-use crate::api::call::RpcResult;
-use crate::api::call::table::{NewRow, Serve, Table, grpc};
-use crate::api::call::unary::{self, Rpc, ScopeOf};
+use crate::api::rpc::RpcResult;
+use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc};
+use crate::api::rpc::unary::{self, Rpc, ScopeFn};
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::metrics::EVENTS_DELIVERED;
@@ -33,10 +33,10 @@ use crate::reads::pages;
 use crate::{search, validate};
 
 const MAX_WAIT: Duration = Duration::from_secs(20);
-/// A stream sends a message at least so often, which keeps proxies from closing it.
-const HEARTBEAT: Duration = Duration::from_secs(15);
+/// A stream sends a message at least this often, so that proxies do not close it.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
-const SCOPE: ScopeOf<pb::ListEventsRequest> = |request| Scope::CollectionOrAlias(&request.collection);
+const SCOPE: ScopeFn<pb::ListEventsRequest> = |request| Scope::CollectionOrAlias(&request.collection);
 
 pub(crate) async fn list(
     context: Context,
@@ -44,58 +44,60 @@ pub(crate) async fn list(
     request: Arc<pb::ListEventsRequest>,
 ) -> Result<pb::ListEventsResponse, ApiError> {
     validate::collection_name("subscription", &request.subscription)?;
-    let given = page::read_cursor(&request.cursor)?;
+    let client_cursor = page::decode_cursor(&request.cursor)?;
     let wait = request.wait.map_or(Some(Duration::ZERO), |wait| {
         Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT)
     });
     let wait =
         wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
-    let patience = Deadline::after(wait.min(context.deadline.left() * 3 / 4));
-    let start = match given {
+    let wait_deadline = Deadline::after(wait.min(context.deadline.left() * 3 / 4));
+    let start = match client_cursor {
         Some(cursor) => page::Start::After(cursor),
         None if request.only_new => page::Start::Now,
         None => page::Start::Oldest,
     };
-    // This also brings the groups that have got writes since.
+
+    // The map must be current, because newly added groups may already have events.
     let map = context.cluster().fresh_map(context.deadline).await?;
     let EventCursor {
         collection_uid,
         subscription_id,
         ..
-    } = cursor(&map, &collection, &request.subscription, &start)?;
-    let mut news = context.coordinator.events.watch(SubscriptionKey {
+    } = start_cursor(&map, &collection, &request.subscription, &start)?;
+    let mut notifications = context.coordinator.events.watch(SubscriptionKey {
         collection_uid,
         subscription_id,
     });
-    let (mut found, mut next) = read(&context, &collection, &request, &map, start).await?;
-    while found.events.is_empty() && !found.missed && !patience.passed() {
-        let again = async {
+
+    let (mut response, mut next_cursor) = read_page(&context, &collection, &request, &map, start).await?;
+    while response.events.is_empty() && !response.missed && !wait_deadline.passed() {
+        let next_page = async {
             // The sender lives as long as it has readers.
-            let _ = news.changed().await;
+            let _ = notifications.changed().await;
             let map = context.cluster().map().await?;
-            read(&context, &collection, &request, &map, page::Start::After(next)).await
+            read_page(&context, &collection, &request, &map, page::Start::After(next_cursor)).await
         };
-        (found, next) = tokio::select! {
-            page = again => page?,
-            () = tokio::time::sleep_until(patience.instant()) => break,
-            // A coordinator that stops should not have to wait for this call.
+        (response, next_cursor) = tokio::select! {
+            page = next_page => page?,
+            () = tokio::time::sleep_until(wait_deadline.instant()) => break,
+            // Return early, so that long polls do not delay the shutdown.
             () = context.coordinator.shutdown.clone().begun() => break,
         };
     }
+
     let scale = manage::find(&map, &collection, &request.subscription)?.scale;
-    found
-        .events
-        .iter_mut()
-        .for_each(|event| event.relevance = scale.map(|scale| search::relevance(scale, event.score)));
-    if request.include_attributes {
-        attributes::add(&context, &collection, &mut found).await?;
+    for event in &mut response.events {
+        event.relevance = scale.map(|scale| search::relevance(scale, event.score));
     }
-    EVENTS_DELIVERED.add(found.events.len() as u64);
-    Ok(found)
+    if request.include_attributes {
+        attributes::add(&context, &collection, &mut response).await?;
+    }
+    EVENTS_DELIVERED.add(response.events.len() as u64);
+    Ok(response)
 }
 
-/// One page, and the cursor after it.
-async fn read(
+/// Reads one page of events, and returns it with the cursor of the next page.
+async fn read_page(
     context: &Context,
     collection: &Collection,
     request: &pb::ListEventsRequest,
@@ -103,33 +105,38 @@ async fn read(
     start: page::Start,
 ) -> Result<(pb::ListEventsResponse, EventCursor), ApiError> {
     let count = pages::size(request.page_size)?;
-    let after = cursor(map, collection, &request.subscription, &start)?;
-    let ask = |group| ListGroupEventsRequest {
+    let after = start_cursor(map, collection, &request.subscription, &start)?;
+    let build_request = |group| ListGroupEventsRequest {
         header: Some(collection.header(group)),
         after: Some(after.clone()),
         count: count as u32,
         client: context.client.0,
     };
-    let responses = manage::ask_all_groups(context, ask).await?;
-    responses
-        .iter()
-        .try_for_each(|(_, response)| context.reserve(response))?;
+
+    let responses = manage::send_to_all_groups(context, build_request).await?;
+    for (_, response) in &responses {
+        context.reserve(response)?;
+    }
     Ok(page::merge(&start, after, responses, count))
 }
 
-/// The cursor from which the groups are read.
-fn cursor(map: &ClusterMap, collection: &Collection, name: &str, start: &page::Start) -> Result<EventCursor, ApiError> {
+/// Returns the cursor to read from. A cursor from the client must belong to the subscription `name`.
+fn start_cursor(
+    map: &ClusterMap,
+    collection: &Collection,
+    name: &str,
+    start: &page::Start,
+) -> Result<EventCursor, ApiError> {
     let entry = manage::find(map, collection, name)?;
     match start {
-        page::Start::After(given)
-            if (given.collection_uid, given.subscription_id) == (entry.collection_uid, entry.id) =>
+        page::Start::After(client_cursor)
+            if (client_cursor.collection_uid, client_cursor.subscription_id) == (entry.collection_uid, entry.id) =>
         {
-            Ok(given.clone())
+            Ok(client_cursor.clone())
         }
         page::Start::After(_) => {
-            let problem = format!(
-                "is of another subscription than {name:?}, or of an earlier one with that name: begin without it"
-            );
+            let problem =
+                format!("belongs to another subscription than {name:?}, or to an earlier one with that name: omit it");
             Err(ApiError::bad_field(Reason::SubscriptionNotFound, "cursor", problem))
         }
         _ => Ok(EventCursor {
@@ -140,7 +147,7 @@ fn cursor(map: &ClusterMap, collection: &Collection, name: &str, start: &page::S
     }
 }
 
-/// Serves a stream. Its first page is like any other call.
+/// Serves a `FollowEvents` stream. Its first page is authorized and logged like a unary request.
 async fn follow(
     api: Api,
     rpc: Rpc,
@@ -166,107 +173,106 @@ async fn follow(
             }
         },
     );
-    let asked = request.get_ref().clone();
+
+    let list_request = request.get_ref().clone();
     let handler = |context, message| unary::in_collection(context, message, SCOPE, list);
-    let first = unary::serve(api, rpc, request, SCOPE, handler).await?.into_inner();
+    let first_page = unary::serve(api, rpc, request, SCOPE, handler).await?.into_inner();
+
     let EventCursor {
         collection_uid,
         subscription_id,
         ..
-    } = page::read_cursor(&first.cursor)?.unwrap_or_default();
-    let mut news = context.coordinator.events.watch(SubscriptionKey {
+    } = page::decode_cursor(&first_page.cursor)?.unwrap_or_default();
+    let mut notifications = context.coordinator.events.watch(SubscriptionKey {
         collection_uid,
         subscription_id,
     });
-    news.mark_changed();
+    notifications.mark_changed();
     let request = pb::ListEventsRequest {
-        cursor: first.cursor.clone(),
-        ..asked
+        cursor: first_page.cursor.clone(),
+        ..list_request
     };
-    let later = stream::try_unfold(
-        Follower {
-            context,
-            headers,
-            request,
-            collection_uid,
-            news,
-        },
-        |mut follower| async move { follower.next_page().await.map(|page| Some((page, follower))) },
-    );
-    let message =
+    let stream_state = EventStream {
+        context,
+        headers,
+        request,
+        collection_uid,
+        notifications,
+    };
+    let later_pages = stream::try_unfold(stream_state, |mut state| async move {
+        state.next_page().await.map(|page| Some((page, state)))
+    });
+
+    let to_message =
         |pb::ListEventsResponse { events, cursor, missed }| pb::FollowEventsResponse { events, cursor, missed };
-    Ok(Response::new(
-        stream::iter([Ok(first)])
-            .chain(later)
-            .map_ok(message)
-            .map_err(Status::from)
-            .boxed(),
-    ))
+    let messages = stream::iter([Ok(first_page)])
+        .chain(later_pages)
+        .map_ok(to_message)
+        .map_err(Status::from);
+    Ok(Response::new(messages.boxed()))
 }
 
-/// A stream after its first page.
-struct Follower {
+/// The state of a stream after its first page.
+struct EventStream {
     context: Context,
-    /// A stream may last for days: longer than its caller's credentials, which are in these.
+    /// The request headers. Their credentials are checked for every page, because a stream can outlive them.
     headers: HeaderMap,
-    /// With the latest cursor.
+    /// The request for the next page, with the latest cursor.
     request: pb::ListEventsRequest,
     collection_uid: u64,
-    news: watch::Receiver<()>,
+    notifications: watch::Receiver<()>,
 }
 
-impl Follower {
-    /// The next events, or after a [`HEARTBEAT`] none. Without news it asks no shard group.
+impl EventStream {
+    /// Waits for new events, or returns an empty page after [`HEARTBEAT_INTERVAL`]. Shard groups are only queried after
+    /// a notification.
     async fn next_page(&mut self) -> Result<pb::ListEventsResponse, ApiError> {
-        let heartbeat = tokio::time::Instant::now() + HEARTBEAT;
+        let heartbeat = tokio::time::Instant::now() + HEARTBEAT_INTERVAL;
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
-        let patience = Deadline::after(2 * HEARTBEAT);
+        let retry_deadline = Deadline::after(2 * HEARTBEAT_INTERVAL);
         loop {
-            let has_news = tokio::select! {
+            let is_notified = tokio::select! {
                 biased;
                 () = self.context.coordinator.shutdown.clone().begun() => {
-                    return Err(ApiError::new(Reason::ShuttingDown, "this coordinator stops: call again with the last cursor"));
+                    let message = "this coordinator is shutting down: reconnect with the last cursor";
+                    return Err(ApiError::new(Reason::ShuttingDown, message));
                 }
                 () = tokio::time::sleep_until(heartbeat) => false,
-                _ = self.news.changed() => true,
+                _ = self.notifications.changed() => true,
             };
-            let context = self.renewed_context()?;
-            if !has_news && context.collection(SCOPE(&self.request)).await?.entry.uid == self.collection_uid {
+            let context = self.next_page_context()?;
+            if !is_notified && context.collection(SCOPE(&self.request)).await?.entry.uid == self.collection_uid {
                 return Ok(pb::ListEventsResponse {
                     cursor: self.request.cursor.clone(),
                     ..Default::default()
                 });
             }
-            let read = || unary::in_collection(context, self.request.clone(), SCOPE, list);
-            let page = match self
-                .context
-                .coordinator
-                .limiters
-                .turns
-                .run(self.context.client.0, Work::Read, read)
-                .await
-            {
-                // One event wakes all streams of its subscription at once.
-                Err(error) if error.reason == Reason::Overloaded && backoff.sleep(patience).await => {
-                    self.news.mark_changed();
+
+            let read_page = || unary::in_collection(context, self.request.clone(), SCOPE, list);
+            let scheduler = &self.context.coordinator.limiters.turns;
+            let page = match scheduler.run(self.context.client.0, Work::Read, read_page).await {
+                // One event wakes all streams of its subscription, which can briefly overload the nodes.
+                Err(error) if error.reason == Reason::Overloaded && backoff.sleep(retry_deadline).await => {
+                    self.notifications.mark_changed();
                     continue;
                 }
                 page => page?,
             };
+
             // The stream's buffer stays as large as its largest page.
             self.context
                 .memory
                 .reserve_response(prost::Message::encoded_len(&page))?;
             self.request.cursor.clone_from(&page.cursor);
             if page.missed || !page.events.is_empty() {
-                // Further pages may be waiting.
-                self.news.mark_changed();
+                // More pages may be available.
+                self.notifications.mark_changed();
                 return Ok(page);
             }
         }
     }
 
-    fn renewed_context(&self) -> Result<Context, ApiError> {
+    fn next_page_context(&self) -> Result<Context, ApiError> {
         let mut context = self.context.for_step();
         if context.coordinator.access.requires_credentials() {
             context.caller = context.coordinator.access.caller(&self.headers)?;
@@ -277,12 +283,12 @@ impl Follower {
     }
 }
 
-/// Adds the stream of events, which checks its rights again and again.
+/// Adds the `FollowEvents` RPC, whose handler checks access for every page.
 pub(crate) fn add_stream(
-    table: &mut Table,
+    table: &mut RpcTable,
     role: Role,
-) -> NewRow<'_, pb::FollowEventsRequest, pb::FollowEventsResponse> {
-    let serve: Box<Serve> = Box::new(|api, rpc, request| {
+) -> RpcEntryBuilder<'_, pb::FollowEventsRequest, pb::FollowEventsResponse> {
+    let serve: Box<ServeFn> = Box::new(|api, rpc, request| {
         let mut grpc = grpc(&api);
         let service =
             service_fn(move |request| -> BoxFuture<'static, _> { Box::pin(follow(api.clone(), rpc, request)) });
@@ -292,6 +298,6 @@ pub(crate) fn add_stream(
         role,
         serve,
         #[cfg(any(test, fuzzing))]
-        crate::api::call::fuzzed::in_collection(list),
+        crate::api::rpc::fuzz_support::in_collection(list),
     )
 }

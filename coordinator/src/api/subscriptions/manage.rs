@@ -1,4 +1,5 @@
-//! Creates, lists and deletes subscriptions. They are in the metadata; the shard groups compare each put with them.
+//! Handlers that create, list and delete subscriptions. The metadata group stores them, and the shard groups match each
+//! upserted image against them.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -17,9 +18,9 @@ use omma_proto::v1 as pb;
 use omma_proto::v1::query::Target;
 use prost::Message;
 
-use crate::api::call::propose::{propose, refresh_map};
-use crate::api::call::rejections::refused;
-use crate::api::call::request_id::identity;
+use crate::api::rpc::propose::{propose, refresh_map};
+use crate::api::rpc::rejections::refused;
+use crate::api::rpc::request_id::identity;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::node_client::NodeRequest;
@@ -32,16 +33,16 @@ use crate::validate::{self, filter};
 
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 const RETENTION_SECONDS: RangeInclusive<i64> = 1..=90 * DAY_SECONDS;
-const USUAL_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
-/// The relevance of images that really match.
-const ALIKE: f32 = 0.5;
-/// Each put evaluates the filters of all subscriptions that it resembles.
+const DEFAULT_RETENTION_SECONDS: i64 = 7 * DAY_SECONDS;
+/// The relevance at the model's match threshold.
+const DEFAULT_MIN_RELEVANCE: f32 = 0.5;
+/// The maximum size of a subscription's filter. It is small, because filters are evaluated during upserts.
 const MAX_FILTER_BYTES: usize = 4 << 10;
-/// The same with its texts parsed, and their parameters filled in.
+/// The maximum size of the filter after parsing and parameter substitution.
 const MAX_PARSED_FILTER_BYTES: usize = 16 << 10;
-/// Memory of a decoded filter for each byte of its encoding.
-const DECODED_BYTES: usize = 16;
-/// A subscription has an embedding, a text, and its filter twice.
+/// The approximate ratio between the decoded and the encoded size of a filter.
+const FILTER_EXPANSION_FACTOR: usize = 16;
+/// The maximum size of a subscription in a backup, which holds its embedding, its text, and two forms of its filter.
 const MAX_DEFINITION_BYTES: usize = 64 << 10;
 
 pub(crate) async fn create(
@@ -50,84 +51,91 @@ pub(crate) async fn create(
     request: Arc<pb::CreateSubscriptionRequest>,
 ) -> Result<pb::CreateSubscriptionResponse, ApiError> {
     let identity = identity(&context, &*request, &request.request_id)?;
-    let entry = Box::pin(entry(&context, &collection, &request)).await?;
-    let mut created = shown(&entry);
-    let done = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
-    let first = done
-        .map_err(|rejection| error(rejection, &collection, &request.subscription))?
+    let entry = Box::pin(build_entry(&context, &collection, &request)).await?;
+    let mut subscription = to_public(&entry);
+
+    let outcome = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
+    let first = outcome
+        .map_err(|rejection| subscription_error(rejection, &collection, &request.subscription))?
         .first_command;
     if let Some(Command::CreateSubscription(SubscriptionEntry {
         subscription: Some(first),
         ..
     })) = first
     {
-        // What the request says itself is not remembered.
-        created = pb::Subscription {
-            text: created.text,
-            image_id: created.image_id,
-            filter: created.filter,
+        // This is a retry. The saved command omits the fields that the request itself contains.
+        subscription = pb::Subscription {
+            text: subscription.text,
+            image_id: subscription.image_id,
+            filter: subscription.filter,
             ..first
         };
     }
-    // It may be deleted already. A group that is added later begins with metadata that have it.
+
+    // The subscription may already have been deleted. Groups that are added later get it from the metadata.
     let map = context.cluster().fresh_map(context.deadline).await?;
     if let Ok(SubscriptionEntry { id, .. }) = find(&map, &collection, &request.subscription) {
         announce(&context, &collection, *id).await?;
     }
     Ok(pb::CreateSubscriptionResponse {
-        subscription: Some(created),
+        subscription: Some(subscription),
     })
 }
 
-/// Checks a request, and finds the embedding of its query.
-async fn entry(
+/// Validates a request, embeds its query, and builds the entry to store in the metadata.
+async fn build_entry(
     context: &Context,
     collection: &Collection,
     request: &pb::CreateSubscriptionRequest,
 ) -> Result<SubscriptionEntry, ApiError> {
     validate::collection_name("subscription", &request.subscription)?;
-    let seconds = request.retention.map_or(USUAL_RETENTION_SECONDS, |kept| {
-        kept.seconds.saturating_add(i64::from(kept.nanos > 0))
+    let seconds = request.retention.map_or(DEFAULT_RETENTION_SECONDS, |retention| {
+        retention.seconds.saturating_add(i64::from(retention.nanos > 0))
     });
     if !RETENTION_SECONDS.contains(&seconds) {
         return Err(ApiError::field("retention", "must be from 1 second to 90 days"));
     }
     let bytes = request.filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
+
     let reader = GroupReader {
         context,
         collection,
         freshness: &Freshness::linearizable(),
     };
-    let query = query(request)?;
-    let given = filter::read("filter", request.filter.as_ref())?;
-    let bytes = given.as_ref().map_or(0, Message::encoded_len);
+    let query = to_query(request)?;
+    let client_filter = filter::read("filter", request.filter.as_ref())?;
+    let bytes = client_filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most(
         "filter",
         bytes,
         "parsed subscription filter bytes",
         MAX_PARSED_FILTER_BYTES,
     )?;
-    let is_late = |name: &str| {
+    let is_computed_later = |name: &str| {
         let field = collection.schema().with_attribute(name);
         name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.follows_writes())
     };
-    if let Some(name) = given.as_ref().and_then(|own| filter::find_attribute(own, is_late)) {
+    if let Some(name) = client_filter
+        .as_ref()
+        .and_then(|filter| filter::find_attribute(filter, is_computed_later))
+    {
         return Err(ApiError::field(
             "filter",
             format!("has {name}, which is computed after an image is stored: leave it out"),
         ));
     }
-    let entry = match &given {
-        _ if query.target.is_some() => compared(reader, &query).await?,
-        Some(alone) => SubscriptionEntry {
-            filter: alone.encode_to_vec().into(),
+
+    let entry = match &client_filter {
+        _ if query.target.is_some() => build_similarity_entry(reader, &query).await?,
+        Some(filter) => SubscriptionEntry {
+            filter: filter.encode_to_vec().into(),
             ..Default::default()
         },
         None => {
             return Err(ApiError::field(
-                "picture",
-                "or else text, image_id, embedding or filter must be given",
+                "image",
+                "or text, image_id, embedding or filter must be given",
             ));
         }
     };
@@ -142,7 +150,7 @@ async fn entry(
     Ok(SubscriptionEntry {
         collection_uid: collection.entry.uid,
         subscription: Some(subscription),
-        given_filter: given
+        given_filter: client_filter
             .and(request.filter.clone())
             .unwrap_or_default()
             .encode_to_vec()
@@ -151,29 +159,37 @@ async fn entry(
     })
 }
 
-/// Those parts of an entry that say how images are compared with the target of a query.
-async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
+/// Builds the parts of an entry that define its similarity test: the field, embedding, threshold and filter.
+async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> Result<SubscriptionEntry, ApiError> {
     let collection = reader.collection;
-    let plan = search::plan_semantic_only(reader, QUERY, query)
+    let plan = search::plan_semantic_only(reader, QUERY_PATH, query)
         .await
-        .map_err(of_request)?;
+        .map_err(translate_query_error)?;
     if let Some(word) = plan.unknown_words.first() {
-        let advice = "a subscription compares what pictures show, so ask for names and texts with a filter such as keywords has words '…'";
+        let advice = "subscriptions only use semantic search, so match names and text with a filter such as \
+                      keywords has words '…'";
         return Err(ApiError::field(
             "text",
             format!("has a word that the model does not know: {word:.40?}; {advice}"),
         ));
     }
-    let only_colors = || ApiError::field("text", "names nothing but colors: name a thing, too");
+
+    let only_colors = || {
+        ApiError::field(
+            "text",
+            "contains nothing but colors: also describe an object or a scene",
+        )
+    };
     let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colors)?;
     let field = collection.schema().get(*field_id).ok_or_else(only_colors)?;
     if field.follows_writes() {
         let problem = format!(
-            "is {:?}, which is computed after an image is stored: name another one",
+            "is {:?}, which is computed after an image is stored: choose another field",
             field.name
         );
         return Err(ApiError::field("field", problem));
     }
+
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
     let min_score = threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0);
     let filter = plan
@@ -198,21 +214,21 @@ async fn compared(reader: GroupReader<'_>, query: &pb::Query) -> Result<Subscrip
     })
 }
 
-fn shown(entry: &SubscriptionEntry) -> pb::Subscription {
-    let own = entry.subscription.clone().unwrap_or_default();
+fn to_public(entry: &SubscriptionEntry) -> pb::Subscription {
+    let subscription = entry.subscription.clone().unwrap_or_default();
     pb::Subscription {
-        filter: own.filter.or_else(|| decode(&entry.given_filter)),
-        ..own
+        filter: subscription.filter.or_else(|| decode(&entry.given_filter)),
+        ..subscription
     }
 }
 
-/// The path of the [`query`] in errors.
-const QUERY: &str = "query";
+/// The field path of the query from [`to_query`] in planner errors.
+const QUERY_PATH: &str = "query";
 
-/// The search that a request stands for.
-fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError> {
+/// Converts a request into the equivalent search query.
+fn to_query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError> {
     let pb::CreateSubscriptionRequest {
-        image: picture,
+        image,
         text,
         image_id,
         embedding,
@@ -224,37 +240,41 @@ fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError>
         ..
     } = request.clone();
     let targets = [
-        (!picture.is_empty()).then_some(Target::Image(picture)),
+        (!image.is_empty()).then_some(Target::Image(image)),
         (!text.is_empty()).then_some(Target::Text(text)),
         (!image_id.is_empty()).then_some(Target::ImageId(image_id)),
         embedding.map(Target::Embedding),
     ];
     let mut targets = targets.into_iter().flatten();
-    let (target, None) = (targets.next(), targets.next()) else {
+    let target = targets.next();
+    if targets.next().is_some() {
         return Err(ApiError::field(
-            "picture",
-            "or else text, image_id or embedding must be given, but only one of them",
+            "image",
+            "or text, image_id or embedding must be given, but only one of them",
         ));
-    };
+    }
+
     let options = [
         ("box", r#box.is_some()),
         ("field", !field.is_empty()),
         ("min_score", min_score.is_some()),
         ("min_relevance", min_relevance.is_some()),
     ];
-    if let Some((name, _)) = options.into_iter().find(|(_, is_given)| *is_given && target.is_none()) {
+    if let Some((name, _)) = options.into_iter().find(|(_, is_set)| *is_set && target.is_none()) {
         return Err(ApiError::field(
             name,
-            "needs a picture, text, image_id or embedding to compare with",
+            "needs an image, text, image_id or embedding to compare with",
         ));
     }
-    let fields: Vec<_> = (!field.is_empty())
-        .then_some(pb::WeightedField {
+
+    let mut fields = Vec::new();
+    if !field.is_empty() {
+        fields.push(pb::WeightedField {
             name: field,
             weight: None,
-        })
-        .collect();
-    let min_relevance = min_relevance.or(min_score.is_none().then_some(ALIKE));
+        });
+    }
+    let min_relevance = min_relevance.or(min_score.is_none().then_some(DEFAULT_MIN_RELEVANCE));
     Ok(pb::Query {
         target,
         r#box,
@@ -266,8 +286,8 @@ fn query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiError>
     })
 }
 
-/// Lets an error of the [`query`] name the fields of the request.
-fn of_request(mut error: ApiError) -> ApiError {
+/// Rewrites a planner error, so that it refers to the fields of the subscription request instead of the query.
+fn translate_query_error(mut error: ApiError) -> ApiError {
     if error.reason == Reason::NotCalibrated {
         return ApiError::bad_field(
             error.reason,
@@ -275,13 +295,16 @@ fn of_request(mut error: ApiError) -> ApiError {
             "must be given instead of a relevance: the field is not calibrated for such a query",
         );
     }
-    let own = |text: &str| {
-        text.replacen(&format!("{QUERY}.fields[0].name"), "field", 1)
-            .replacen(&format!("{QUERY}."), "", 1)
+
+    let rewrite = |text: &str| {
+        text.replacen(&format!("{QUERY_PATH}.fields[0].name"), "field", 1)
+            .replacen(&format!("{QUERY_PATH}."), "", 1)
     };
-    error.fields.iter_mut().for_each(|(field, _)| *field = own(field));
+    for (field, _) in &mut error.fields {
+        *field = rewrite(field);
+    }
     ApiError {
-        message: own(&error.message),
+        message: rewrite(&error.message),
         ..error
     }
 }
@@ -296,23 +319,24 @@ pub(crate) async fn list(
     let after = pages::decode_token(&request.page_token)?;
     context.memory.reserve(
         map.subscriptions(uid)
-            .map(|entry| DECODED_BYTES * entry.given_filter.len())
+            .map(|entry| FILTER_EXPANSION_FACTOR * entry.given_filter.len())
             .sum(),
     )?;
-    let page = move || {
+
+    let build_page = move || {
         let entries: Vec<_> = map
             .subscriptions(uid)
             .filter(|entry| entry.id.to_be_bytes()[..] > after[..])
             .collect();
-        let mut subscriptions: Vec<_> = entries.iter().copied().map(shown).collect();
-        let is_cut = pages::truncate_to_fit(&mut subscriptions, MAX_PAGE_BYTES);
-        let token = is_cut.then(|| pages::encode_token(&entries[subscriptions.len() - 1].id.to_be_bytes()));
+        let mut subscriptions: Vec<_> = entries.iter().copied().map(to_public).collect();
+        let is_truncated = pages::truncate_to_fit(&mut subscriptions, MAX_PAGE_BYTES);
+        let token = is_truncated.then(|| pages::encode_token(&entries[subscriptions.len() - 1].id.to_be_bytes()));
         pb::ListSubscriptionsResponse {
             subscriptions,
             next_page_token: token.unwrap_or_default(),
         }
     };
-    context.compute(page).await
+    context.compute(build_page).await
 }
 
 pub(crate) async fn delete(
@@ -322,12 +346,13 @@ pub(crate) async fn delete(
 ) -> Result<pb::DeleteSubscriptionResponse, ApiError> {
     let identity = identity(&context, &*request, &request.request_id)?;
     validate::collection_name("subscription", &request.subscription)?;
+
     let delete = node::DeleteSubscription {
         collection_uid: collection.entry.uid,
         name: request.subscription.clone(),
     };
-    let done = propose(&context, Some(&identity), Command::DeleteSubscription(delete)).await?;
-    done.map_err(|rejection| error(rejection, &collection, &request.subscription))?;
+    let outcome = propose(&context, Some(&identity), Command::DeleteSubscription(delete)).await?;
+    outcome.map_err(|rejection| subscription_error(rejection, &collection, &request.subscription))?;
     refresh_map(&context).await;
     Ok(pb::DeleteSubscriptionResponse {})
 }
@@ -337,13 +362,18 @@ pub(crate) fn find<'a>(
     collection: &Collection,
     name: &str,
 ) -> Result<&'a SubscriptionEntry, ApiError> {
-    let has_name = |entry: &&SubscriptionEntry| entry.subscription.as_ref().is_some_and(|own| own.name == name);
-    let found = map.subscriptions(collection.entry.uid).find(has_name);
-    found.ok_or_else(|| error(MetadataRejection::SubscriptionNotFound, collection, name))
+    let has_name = |entry: &&SubscriptionEntry| {
+        entry
+            .subscription
+            .as_ref()
+            .is_some_and(|subscription| subscription.name == name)
+    };
+    let entry = map.subscriptions(collection.entry.uid).find(has_name);
+    entry.ok_or_else(|| subscription_error(MetadataRejection::SubscriptionNotFound, collection, name))
 }
 
-/// The error for a client who named a subscription.
-pub(crate) fn error(rejection: MetadataRejection, collection: &Collection, name: &str) -> ApiError {
+/// Returns the error for a rejected command on the subscription `name`.
+pub(crate) fn subscription_error(rejection: MetadataRejection, collection: &Collection, name: &str) -> ApiError {
     let collection = &collection.entry.name;
     let (reason, problem) = match rejection {
         MetadataRejection::SubscriptionNotFound => {
@@ -355,70 +385,79 @@ pub(crate) fn error(rejection: MetadataRejection, collection: &Collection, name:
         ),
         MetadataRejection::TooManySubscriptions => {
             let mib = MAX_SUBSCRIPTION_BYTES >> 20;
-            let limits = format!("it may have {MAX_SUBSCRIPTIONS} of {mib} MiB together");
-            let text =
-                format!("collection {collection:?} has no room for a subscription, so delete one first: {limits}");
-            return ApiError::new(Reason::QuotaExceeded, text).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
+            let message = format!(
+                "collection {collection:?} has reached the limit of {MAX_SUBSCRIPTIONS} subscriptions or {mib} MiB: \
+                 delete one first"
+            );
+            return ApiError::new(Reason::QuotaExceeded, message).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
         }
         other => return refused(other, collection),
     };
     ApiError::new(reason, format!("collection {collection:?} {problem}")).with("subscription", name)
 }
 
-/// Sends a request to the leader of each group, even of those without slots: they may still have events.
-pub(crate) async fn ask_all_groups<R: NodeRequest>(
+/// Sends a request to the leader of every group, including groups without slots, which may still hold events.
+pub(crate) async fn send_to_all_groups<R: NodeRequest>(
     context: &Context,
     request: impl Fn(GroupId) -> R,
 ) -> Result<Vec<(GroupId, R::Response)>, ApiError> {
-    let ask = |group: GroupId| {
+    let send = |group: GroupId| {
         let response = send_to_leader(context.cluster(), group, context.deadline, request(group));
         async move { Ok((group, response.await?)) }
     };
     retry_if_moved(context, 0, |map: Arc<ClusterMap>| {
-        try_join_all(map.groups.keys().copied().map(ask).collect::<Vec<_>>())
+        try_join_all(map.groups.keys().copied().map(send).collect::<Vec<_>>())
     })
     .await
 }
 
-/// Tells all groups of the schema, and of the subscriptions up to this id. From then on they compare each put with
-/// these.
+/// Notifies all groups of the current schema and of all subscriptions up to `subscription_id`. Every later upsert is
+/// matched against them.
 pub(crate) async fn announce(context: &Context, collection: &Collection, subscription_id: u64) -> Result<(), ApiError> {
     let request = |group| node::AnnounceRequest {
         header: Some(collection.header(group)),
         subscription_id,
     };
-    ask_all_groups(context, request).await.map(drop)
+    send_to_all_groups(context, request).await.map(drop)
 }
 
-/// Checks the definition of a subscription from a backup of `collection`.
-pub(crate) fn restored(path: &str, definition: &[u8], collection: &Collection) -> Result<SubscriptionEntry, ApiError> {
+/// Decodes and validates a subscription from a backup of `collection`.
+pub(crate) fn validate_restored_entry(
+    path: &str,
+    definition: &[u8],
+    collection: &Collection,
+) -> Result<SubscriptionEntry, ApiError> {
     validate::bytes_at_most(path, definition.len(), "subscription bytes", MAX_DEFINITION_BYTES)?;
-    let unreadable = || ApiError::field(path, "is not that of a subscription of this collection");
-    let mut entry = SubscriptionEntry::decode(definition).map_err(|_| unreadable())?;
-    let own = entry.subscription.as_mut().ok_or_else(unreadable)?;
-    entry.given_filter = own
-        .filter
-        .take()
-        .map_or(entry.given_filter, |given| given.encode_to_vec().into());
+    let invalid_definition = || ApiError::field(path, "is not a valid subscription of this collection");
+    let mut entry = SubscriptionEntry::decode(definition).map_err(|_| invalid_definition())?;
+    let subscription = entry.subscription.as_mut().ok_or_else(invalid_definition)?;
+    if let Some(filter) = subscription.filter.take() {
+        entry.given_filter = filter.encode_to_vec().into();
+    }
+
     validate::bytes_at_most(
         path,
         entry.given_filter.len(),
         "subscription filter bytes",
         MAX_FILTER_BYTES,
     )?;
-    let [given, parsed] = [&entry.given_filter, &entry.filter].map(|encoded| decode(encoded));
-    filter::read(path, given.as_ref())?;
-    validate::collection_name(path, &own.name)?;
-    let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| unreadable())?;
-    if !embedding.is_empty() || !own.field.is_empty() || parsed.is_none() {
-        validate::embedding(path, &mut embedding, collection.vector(path, &own.field)?)?;
+    let client_filter = decode(&entry.given_filter);
+    let parsed_filter = decode(&entry.filter);
+    filter::read(path, client_filter.as_ref())?;
+    validate::collection_name(path, &subscription.name)?;
+    let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| invalid_definition())?;
+    if !embedding.is_empty() || !subscription.field.is_empty() || parsed_filter.is_none() {
+        validate::embedding(path, &mut embedding, collection.vector(path, &subscription.field)?)?;
     }
-    let is_valid = RETENTION_SECONDS.contains(&own.retention.unwrap_or_default().seconds)
-        && [own.min_score, entry.baseline].iter().all(|score| score.is_finite())
+
+    let is_valid = RETENTION_SECONDS.contains(&subscription.retention.unwrap_or_default().seconds)
+        && [subscription.min_score, entry.baseline]
+            .iter()
+            .all(|score| score.is_finite())
         && entry
             .scale
             .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.match_threshold - scale.unrelated)))
-        && parsed.is_none() == entry.filter.is_empty()
-        && filter::read(path, parsed.as_ref())? == parsed;
-    if is_valid { Ok(entry) } else { Err(unreadable()) }
+        && parsed_filter.is_none() == entry.filter.is_empty()
+        && filter::read(path, parsed_filter.as_ref())? == parsed_filter;
+    if is_valid { Ok(entry) } else { Err(invalid_definition()) }
 }

@@ -90,7 +90,7 @@ impl Stage for DropHidden {
     }
 }
 
-/// Removes the duplicate state from all hits. Returns the content key that each marked hit refers to, by its id.
+/// Removes the duplicate state from all hits. Returns the content key that each marked hit refers to, by its ID.
 fn take_references(ranking: &mut Ranking) -> HashMap<String, i64> {
     let mut references = HashMap::new();
     for hit in ranking.hits.iter_mut().chain(&mut ranking.reserves) {

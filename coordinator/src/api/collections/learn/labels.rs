@@ -16,18 +16,19 @@ use crate::reads::{get, list};
 use crate::router::GroupReader;
 use crate::validate;
 
-/// Most images that are learned from, and most numbers in their embeddings.
+/// The maximum number of training images.
 const MAX_IMAGES: usize = 20_000;
-const MAX_NUMBERS: usize = 16 << 20;
-/// A class keeps so many of its images at least, even if other classes get no room then.
-const MIN_OF_CLASS: usize = 8;
-/// Most unknown ids in an answer.
-const MAX_NAMED: usize = 10;
+/// The maximum number of training images times their dimension.
+const MAX_TOTAL_DIMENSIONS: usize = 16 << 20;
+/// The minimum sample size of a class, even if that leaves no room for some other classes.
+const MIN_IMAGES_PER_CLASS: usize = 8;
+/// The maximum number of unknown IDs that the response lists.
+const MAX_REPORTED_IDS: usize = 10;
 
-/// The label of each image, by its id.
+/// The label of each image, by ID.
 type Labels = BTreeMap<String, String>;
 
-pub(super) fn check(request: &pb::LearnProjectionRequest) -> Result<(), ApiError> {
+pub(super) fn validate_request(request: &pb::LearnProjectionRequest) -> Result<(), ApiError> {
     validate::at_most("labels", ["has", "entries"], request.labels.len(), "labels", MAX_LABELS)?;
     for (id, label) in &request.labels {
         validate::image_id("labels", id)?;
@@ -39,29 +40,31 @@ pub(super) fn check(request: &pb::LearnProjectionRequest) -> Result<(), ApiError
             MAX_ID_BYTES,
         )?;
     }
+
     match (request.labels.is_empty(), request.label_attribute.is_empty()) {
         (true, false) => validate::attribute_name("label_attribute", &request.label_attribute),
         (false, true) => Ok(()),
         _ => Err(ApiError::field(
             "labels",
-            "must be given, or else label_attribute, but not both",
+            "or label_attribute must be given, but not both",
         )),
     }
 }
 
-/// The embeddings of each class, and an answer that says what was left out.
-pub(super) async fn read(
+/// Returns the embeddings of each class, and a response that reports which images were used or skipped.
+pub(super) async fn read_classes(
     reader: GroupReader<'_>,
     input: FieldView<'_>,
     request: &pb::LearnProjectionRequest,
 ) -> Result<(Vec<Vec<Vec<f32>>>, pb::LearnProjectionResponse), ApiError> {
     let (field, labels) = match request.label_attribute.as_str() {
         "" => ("labels", &request.labels),
-        attribute => ("label_attribute", &of_attribute(reader, attribute).await?),
+        attribute => ("label_attribute", &read_labels(reader, attribute).await?),
     };
-    let ids = sample(labels, MAX_IMAGES.min(MAX_NUMBERS / input.dimension()));
+    let ids = sample(labels, MAX_IMAGES.min(MAX_TOTAL_DIMENSIONS / input.dimension()));
     let mut embeddings = get::embeddings(reader, input, &ids.concat()).await?;
-    let unknown: Vec<&String> = ids
+
+    let unknown_ids: Vec<&String> = ids
         .iter()
         .flatten()
         .filter(|id| !embeddings.contains_key(*id))
@@ -69,58 +72,70 @@ pub(super) async fn read(
     let classes = ids
         .iter()
         .map(|ids| ids.iter().filter_map(|id| embeddings.remove(id)).collect::<Vec<_>>());
-    let (classes, singles): (Vec<_>, Vec<_>) = classes
+    let (classes, singletons): (Vec<_>, Vec<_>) = classes
         .filter(|class| !class.is_empty())
         .partition(|class| class.len() > 1);
+
     let response = pb::LearnProjectionResponse {
         input: input.name.clone(),
         image_count: classes.iter().map(Vec::len).sum::<usize>() as u32,
         class_count: classes.len() as u32,
-        unknown_count: unknown.len() as u32,
-        single_count: singles.len() as u32,
-        unknown_ids: unknown.into_iter().take(MAX_NAMED).cloned().collect(),
+        unknown_count: unknown_ids.len() as u32,
+        single_count: singletons.len() as u32,
+        unknown_ids: unknown_ids.into_iter().take(MAX_REPORTED_IDS).cloned().collect(),
         ..Default::default()
     };
-    too_few(&response).map_or(Ok((classes, response)), |problem| Err(ApiError::field(field, problem)))
+    if let Some(problem) = describe_shortage(&response) {
+        return Err(ApiError::field(field, problem));
+    }
+    Ok((classes, response))
 }
 
-/// Why there is too little to learn from, if that is so.
-fn too_few(found: &pb::LearnProjectionResponse) -> Option<String> {
-    let images = found.image_count as usize;
-    let classes = found.class_count as usize;
+/// Returns an error message if there are too few images or classes to learn from.
+fn describe_shortage(response: &pb::LearnProjectionResponse) -> Option<String> {
+    let images = response.image_count as usize;
+    let classes = response.class_count as usize;
+    if images >= MIN_IMAGES && classes >= MIN_CLASSES {
+        return None;
+    }
+
     let mut problem =
         format!("names {images} usable images in {classes} classes; learning needs {MIN_IMAGES} in {MIN_CLASSES}");
-    if let Some(first) = found.unknown_ids.first() {
+    if let Some(first) = response.unknown_ids.first() {
         problem += &format!(
-            ". {} ids, such as {first:.40?}, are of no image with the field {:?}",
-            found.unknown_count, found.input
+            ". {} IDs, such as {first:.40?}, match no image with the field {:?}",
+            response.unknown_count, response.input
         );
     }
-    if found.single_count > 0 {
-        problem += &format!(". {} classes have only one image", found.single_count);
+    if response.single_count > 0 {
+        problem += &format!(". {} classes have only one image", response.single_count);
     }
-    (images < MIN_IMAGES || classes < MIN_CLASSES).then_some(problem)
+    Some(problem)
 }
 
-/// The first [`MAX_LABELS`] values of an attribute.
-async fn of_attribute(reader: GroupReader<'_>, attribute: &str) -> Result<Labels, ApiError> {
+/// Reads labels from `attribute`, for the first [`MAX_LABELS`] images that have it.
+async fn read_labels(reader: GroupReader<'_>, attribute: &str) -> Result<Labels, ApiError> {
     let mut labels = Labels::new();
-    let mut listed = 0;
+    let mut scanned_count = 0;
     let label = |image: GroupImage| {
-        let (mut own, mut file) = values::own_and_file(&image.values);
-        let label = match own.remove(attribute).or_else(|| file.remove(attribute))?.kind? {
-            // Its hash is as good, and short.
+        let (mut attributes, mut file_attributes) = values::own_and_file(&image.values);
+        let label = match attributes
+            .remove(attribute)
+            .or_else(|| file_attributes.remove(attribute))?
+            .kind?
+        {
+            // Only equality matters, so a hash can replace a string of any length.
             Kind::StringValue(text) => blake3::hash(text.as_bytes()).to_hex().to_string(),
             Kind::IntegerValue(number) => number.to_string(),
-            Kind::BoolValue(is) => is.to_string(),
+            Kind::BoolValue(flag) => flag.to_string(),
             _ => return None,
         };
         Some((image.id, label))
     };
-    let take = |images: Vec<GroupImage>| {
-        listed += images.len();
+    let visit = |images: Vec<GroupImage>| {
+        scanned_count += images.len();
         labels.extend(images.into_iter().filter_map(label));
-        Ok(if listed < MAX_LABELS {
+        Ok(if scanned_count < MAX_LABELS {
             ControlFlow::Continue(())
         } else {
             ControlFlow::Break(())
@@ -130,36 +145,44 @@ async fn of_attribute(reader: GroupReader<'_>, attribute: &str) -> Result<Labels
         reader,
         exists(attribute),
         vec![built_in::ATTRIBUTES, built_in::FILE],
-        take,
+        visit,
     )
     .await?;
-    let none = || {
-        ApiError::field(
-            "label_attribute",
-            format!("is {attribute:?}, which no image has as a string, an integer or a bool"),
-        )
-    };
-    Some(labels).filter(|labels| !labels.is_empty()).ok_or_else(none)
+
+    if labels.is_empty() {
+        let problem = format!("is {attribute:?}, which no image has as a string, an integer or a bool");
+        return Err(ApiError::field("label_attribute", problem));
+    }
+    Ok(labels)
 }
 
-/// Up to `most` ids, by class. Their order is that of their hashes: names tell too much, such as which photos were
-/// taken in a row.
-fn sample(labels: &Labels, most: usize) -> Vec<Vec<String>> {
+/// Returns a stratified sample of up to `max_images` IDs, grouped by class. IDs are shuffled by hash, because their
+/// natural order is biased: consecutive photos often show the same scene.
+fn sample(labels: &Labels, max_images: usize) -> Vec<Vec<String>> {
     let mut classes = BTreeMap::<&str, Vec<String>>::new();
-    labels
-        .iter()
-        .filter(|(_, label)| !label.is_empty())
-        .for_each(|(id, label)| classes.entry(label).or_default().push(id.clone()));
+    for (id, label) in labels {
+        if !label.is_empty() {
+            classes.entry(label).or_default().push(id.clone());
+        }
+    }
+
     let hash = |id: &String| *blake3::hash(id.as_bytes()).as_bytes();
-    let mut room = most;
     let mut classes: Vec<Vec<String>> = classes.into_values().collect();
-    classes.iter_mut().for_each(|ids| ids.sort_by_cached_key(hash));
-    // Shuffles the classes by the hash of their greatest id: their least hash would put large classes first. Classes of
-    // one image come last, so that they take no room from others.
-    classes.sort_by_cached_key(|ids| (ids.len() == 1, ids.iter().max().map(hash)));
     for ids in &mut classes {
-        ids.truncate((ids.len() * most / labels.len()).max(MIN_OF_CLASS).min(room));
-        room -= ids.len();
+        ids.sort_by_cached_key(hash);
+    }
+    // Shuffle the classes by the hash of their greatest ID. Their smallest hash would favor large classes. Classes with
+    // a single image come last, so that they do not displace useful ones.
+    classes.sort_by_cached_key(|ids| (ids.len() == 1, ids.iter().max().map(hash)));
+
+    let mut remaining = max_images;
+    for ids in &mut classes {
+        ids.truncate(
+            (ids.len() * max_images / labels.len())
+                .max(MIN_IMAGES_PER_CLASS)
+                .min(remaining),
+        );
+        remaining -= ids.len();
     }
     classes
 }
@@ -172,8 +195,10 @@ mod tests {
     fn a_sample_keeps_the_shares_of_large_classes_and_all_of_small_ones() {
         let class = |i: usize| ["a", "b", "c"][usize::from(i >= 900) + usize::from(i >= 996)];
         let labels: Labels = (0..1000).map(|i| (i.to_string(), class(i).to_owned())).collect();
-        let sizes = |most| {
-            std::collections::BTreeSet::from_iter(sample(&labels, most).iter().map(Vec::len)).collect::<Vec<_>>()
+        let sizes = |max_images| {
+            let mut sizes: Vec<_> = sample(&labels, max_images).iter().map(Vec::len).collect();
+            sizes.sort_unstable();
+            sizes
         };
         assert_eq!(sizes(5000), [4, 96, 900]);
         assert!(

@@ -1,4 +1,4 @@
-//! Finds out what the name of a file says about its image.
+//! Extracts the meaningful words from a file name, to decide whether deleting a copy would lose information.
 //!
 //! Only words that cameras and programs are known to generate are ignored. Any other word counts as chosen by a person,
 //! so a gap in these lists sends a copy to review instead of losing its name.
@@ -10,8 +10,8 @@ use omma_common::words;
 // All words are in the form that keyword search uses: lowercase and without accents.
 
 /// The words that cameras, phones and apps put into names.
-const GENERATED_WORDS: &str = "am at bild capture cimg dji dsc dscf dscn fb file foto gopr image imagen img imgp mg mvimg photo \
-    pic pict picture pm pxl scan screen screenshot shot signal untitled vid wa whatsapp изображение фото";
+const GENERATED_WORDS: &str = "am at bild capture cimg dji dsc dscf dscn fb file foto gopr image imagen img imgp mg \
+    mvimg photo pic pict picture pm pxl scan screen screenshot shot signal untitled vid wa whatsapp изображение фото";
 /// The words that mark a copy.
 const COPY_WORDS: &str = "again backup copia copie copy dup duplicate kopia kopie kopya копия";
 /// The words that only name a version of a file, and the prepositions of "Copy of".
@@ -19,19 +19,19 @@ const VERSION_WORDS: &str = "de di downscaled half identical jpeg jpg large medi
     resized scaled small smaller thumb thumbnail von webp";
 /// The [`VERSION_WORDS`] that are also the sizes of products.
 const SIZE_WORDS: &str = "large medium small";
-/// The fewest digits of a name that is taken for an article number.
+/// The minimum number of digits for a numeric name to count as an article number.
 const MIN_ARTICLE_DIGITS: usize = 4;
 /// The marks of a copy in scripts that are written without spaces.
 const UNSPACED_COPY_MARKS: [&str; 7] = ["のコピー", "コピー", "副本", "拷贝", "拷貝", "복사본", "사본"];
-/// The words in the names of folders where files stay only for a while, or that hold copies.
+/// The words that identify folders for temporary files or backups.
 const TEMPORARY_FOLDER_WORDS: &str =
     "backup backups cache copies copy deleted desktop dl download downloads inbox old recycle temp tmp trash unsorted";
 
-/// What the id of an image says about its file.
+/// The information in the file name and path of an image ID.
 #[derive(Debug, Default)]
 pub(super) struct FileName {
     /// The words that a person chose, and the numbers beside them. Empty for a name such as `IMG_0001 (2).jpg`.
-    targets: BTreeSet<String>,
+    terms: BTreeSet<String>,
     /// What may tell two items of a series apart: the last word of `Boot A` or `Shirt small`, or the whole name `4711`.
     labels: BTreeSet<String>,
     /// The name contains a mark such as "copy" or "(1)".
@@ -41,7 +41,7 @@ pub(super) struct FileName {
 }
 
 impl FileName {
-    /// Analyzes an id. An id without a file extension is a key that an application chose, and has no terms.
+    /// Analyzes an ID. An ID without a file extension is a key that an application chose, and has no terms.
     pub(super) fn from_id(id: &str) -> Self {
         let path = ["#t=", "#page="]
             .iter()
@@ -63,7 +63,7 @@ impl FileName {
         }
         let mut is_marked_as_copy = text != stem;
 
-        let mut targets: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
+        let mut terms: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
         let mut numbers = Vec::new();
         let mut labels = BTreeSet::new();
         for word in words::asked(&without_machine_tokens(&text)) {
@@ -76,15 +76,15 @@ impl FileName {
             } else if word.chars().all(char::is_numeric) {
                 numbers.push(word);
             } else {
-                targets.insert(word);
+                terms.insert(word);
             }
         }
 
         // A number is information in "Invoice 4711", but not in "IMG_4711".
-        if targets.is_empty() {
+        if terms.is_empty() {
             labels.clear();
         } else {
-            targets.extend(numbers);
+            terms.extend(numbers);
         }
         if is_marked_as_copy {
             labels.clear();
@@ -93,7 +93,7 @@ impl FileName {
         }
 
         Self {
-            targets,
+            terms,
             labels,
             is_marked_as_copy,
             is_in_temporary_folder: false,
@@ -101,17 +101,17 @@ impl FileName {
     }
 
     pub(super) fn term_count(&self) -> usize {
-        self.targets.len()
+        self.terms.len()
     }
 
     /// Whether this name has a term that `other` lacks.
-    pub(super) fn says_more_than(&self, other: &Self) -> bool {
-        !self.targets.is_subset(&other.targets)
+    pub(super) fn has_terms_missing_from(&self, other: &Self) -> bool {
+        !self.terms.is_subset(&other.terms)
     }
 
     /// Whether the names seem to denote different items, as `Boot A` and `Boot B` do, but `Boot` and `Boot 2` do not.
     pub(super) fn names_other_item_than(&self, other: &Self) -> bool {
-        self.targets == other.targets && !self.labels.is_subset(&other.labels) && !other.labels.is_subset(&self.labels)
+        self.terms == other.terms && !self.labels.is_subset(&other.labels) && !other.labels.is_subset(&self.labels)
     }
 }
 
@@ -121,7 +121,7 @@ fn is_article_number(stem: &str) -> bool {
 }
 
 fn contains(word_list: &str, word: &str) -> bool {
-    word_list.split(' ').any(|listed| listed == word)
+    word_list.split(' ').any(|entry| entry == word)
 }
 
 /// Returns `name` without its file extension, or `None` if it has none.
@@ -181,7 +181,7 @@ fn is_emoji(c: char) -> bool {
 mod tests {
     use super::*;
 
-    const GENERATED: [&str; 10] = [
+    const GENERATED_NAMES: [&str; 10] = [
         "IMG_0001",
         "DSCF4711",
         "_MG_0815",
@@ -193,7 +193,7 @@ mod tests {
         "d41d8cd98f00b204e9800998ecf8427e",
         "17",
     ];
-    const CHOSEN: [&str; 13] = [
+    const CHOSEN_NAMES: [&str; 13] = [
         "Shoes for the wedding",
         "The old mill",
         "Jo",
@@ -230,26 +230,30 @@ mod tests {
     }
 
     #[test]
-    fn generated_names_say_nothing() {
-        for stem in GENERATED {
+    fn generated_names_have_no_terms() {
+        for stem in GENERATED_NAMES {
             assert_eq!(name(stem).term_count(), 0, "{stem}");
         }
     }
 
     #[test]
-    fn a_chosen_name_says_more_than_any_other_name() {
-        for chosen in CHOSEN {
-            for other in GENERATED.into_iter().chain(CHOSEN).filter(|other| *other != chosen) {
-                assert!(name(chosen).says_more_than(&name(other)), "{chosen}, {other}");
+    fn a_chosen_name_has_terms_that_other_names_lack() {
+        for chosen in CHOSEN_NAMES {
+            for other in GENERATED_NAMES
+                .into_iter()
+                .chain(CHOSEN_NAMES)
+                .filter(|other| *other != chosen)
+            {
+                assert!(name(chosen).has_terms_missing_from(&name(other)), "{chosen}, {other}");
             }
         }
     }
 
     #[test]
-    fn the_name_of_a_copy_says_the_same_as_the_original_one() {
-        for stem in GENERATED.into_iter().chain(CHOSEN) {
+    fn a_copy_has_the_same_terms_as_its_original() {
+        for stem in GENERATED_NAMES.into_iter().chain(CHOSEN_NAMES) {
             for copy in copies(stem) {
-                assert_eq!(copy.targets, name(stem).targets, "{stem}");
+                assert_eq!(copy.terms, name(stem).terms, "{stem}");
             }
         }
     }

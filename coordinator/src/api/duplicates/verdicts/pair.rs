@@ -1,4 +1,4 @@
-//! Decides whether anything is lost with a copy that differs from a kept image only in size and compression.
+//! Decides whether deleting a copy would lose anything, if it differs from a kept image only in size and compression.
 
 use omma_common::duplicates::{File, description_count, extras};
 use omma_common::file_attributes::{BOXES, FILE_DIGEST, LINK, MISSING};
@@ -19,7 +19,7 @@ pub(super) fn review(kept: &Candidate<'_>, reason: ReviewReason) -> DuplicateIma
     }
 }
 
-/// Returns the verdict on `copy`, given that `kept` stays.
+/// Returns the verdict for `copy`, assuming that `kept` is not deleted.
 pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateImage {
     let is_identical = has_identical_content(copy, kept);
     let has_same_pixels = is_identical || kept.quality.has_same_pixels(&copy.quality);
@@ -93,7 +93,9 @@ fn preference_among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepRe
         KeepReason::NotMissing
     } else if kept.decision == Decision::Kept {
         KeepReason::Decided
-    } else if description_count(kept.file()) > description_count(copy.file()) || kept.name.says_more_than(&copy.name) {
+    } else if description_count(kept.file()) > description_count(copy.file())
+        || kept.name.has_terms_missing_from(&copy.name)
+    {
         KeepReason::MoreMetadata
     } else {
         KeepReason::FirstId
@@ -120,7 +122,7 @@ fn losses(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec
         // The name of a missing file is usually the old name of a renamed one.
         (
             "name",
-            !copy.file().flag(MISSING) && (names_other_item || copy.name.says_more_than(&kept.name)),
+            !copy.file().flag(MISSING) && (names_other_item || copy.name.has_terms_missing_from(&kept.name)),
         ),
         ("lifetime", copy.expiry_seconds() > kept.expiry_seconds()),
     ];

@@ -8,13 +8,13 @@ use prost_types::Timestamp;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::api::duplicates::proposal::{self, repeats_its_files};
+use crate::api::duplicates::response::{build_group, is_implied_by_first_page};
 
 const EXPIRY_ATTRIBUTE: &str = "expires";
 
 /// Returns an image with these `changes` to its file attributes.
 ///
-/// The id `a` is the representative. Content 1 is 1,200 pixels wide, and each further content id is a smaller copy of
+/// The ID `a` is the representative. Content 1 is 1,200 pixels wide, and each further content ID is a smaller copy of
 /// it.
 fn member(id: &str, content_id: i64, changes: Value) -> Member {
     let side = 1200 / content_id;
@@ -53,7 +53,7 @@ fn member(id: &str, content_id: i64, changes: Value) -> Member {
     }
 }
 
-/// Returns two images with these ids and content ids. The first one is the representative.
+/// Returns two images with these IDs and content IDs. The first one is the representative.
 fn pair(first: (&str, i64), second: (&str, i64)) -> [Member; 2] {
     let representative = Member {
         id: first.0.into(),
@@ -63,13 +63,13 @@ fn pair(first: (&str, i64), second: (&str, i64)) -> [Member; 2] {
 }
 
 fn group(members: &[Member]) -> DuplicateGroup {
-    proposal::group(members, EXPIRY_ATTRIBUTE).unwrap()
+    build_group(members, EXPIRY_ATTRIBUTE).unwrap()
 }
 
-/// Returns the verdicts as sorted strings such as "b: Spare for a".
+/// Returns the verdicts as sorted strings such as "b: Redundant with a".
 fn summary(members: &[Member]) -> Vec<String> {
     let describe = |image: &DuplicateImage| match image.verdict() {
-        Verdict::Redundant => format!("{}: Spare for {}", image.id, image.preferred_id),
+        Verdict::Redundant => format!("{}: Redundant with {}", image.id, image.preferred_id),
         Verdict::Review => format!("{}: {:?} {}", image.id, image.review_reason(), image.extras.join(" "))
             .trim()
             .to_owned(),
@@ -84,30 +84,38 @@ fn summary(members: &[Member]) -> Vec<String> {
 fn a_copy_is_redundant_only_if_nothing_is_lost_with_it() {
     let taken = "2020-01-01";
     for (content_id, changes, expected) in [
-        (1, json!({ "taken": taken }), "b: Spare for a"),
-        (2, json!({ "software": "a script" }), "b: Spare for a"),
+        (1, json!({ "taken": taken }), "b: Redundant with a"),
+        (2, json!({ "software": "a script" }), "b: Redundant with a"),
         (
             2,
             json!({ "keywords": ["x"], "rating": 5 }),
-            "b: HasMore keywords rating",
+            "b: ExtraData keywords rating",
         ),
-        (2, json!({ "evidence.notes": ["caption=1"] }), "b: HasMore caption"),
-        (1, json!({ "boxes": ["0,0,0.5,0.5"] }), "b: HasMore boxes"),
-        (2, json!({ "traits": ["animation"] }), "b: HasMore animation"),
-        (2, json!({ "page": 1, "pages": 2 }), "b: HasMore pages"),
+        (2, json!({ "evidence.notes": ["caption=1"] }), "b: ExtraData caption"),
+        (1, json!({ "boxes": ["0,0,0.5,0.5"] }), "b: ExtraData boxes"),
+        (2, json!({ "traits": ["animation"] }), "b: ExtraData animation"),
+        (2, json!({ "page": 1, "pages": 2 }), "b: ExtraData pages"),
         (
             2,
             json!({ "width": 2400, "height": 2400, "evidence.spectrum": "10".repeat(16) }),
-            "b: HasMore pixels",
+            "b: ExtraData pixels",
         ),
         (2, json!({ "taken": taken, "software": "a script" }), "b: Edited"),
         (2, json!({ "traits": ["text"] }), "b: FineDetail"),
-        (2, json!({ "width": 1200, "height": 1200, "quality": 20 }), "b: Even"),
-        (2, json!({ "width": 1200, "height": 1200, "quality": 99 }), "b: Even"),
+        (
+            2,
+            json!({ "width": 1200, "height": 1200, "quality": 20 }),
+            "b: Ambiguous",
+        ),
+        (
+            2,
+            json!({ "width": 1200, "height": 1200, "quality": 99 }),
+            "b: Ambiguous",
+        ),
         (
             2,
             json!({ "width": 1200, "height": 1200, "traits": ["damage"] }),
-            "b: Even",
+            "b: Ambiguous",
         ),
         (1, json!({ "link": true }), "b: SameFile"),
         (1, json!({ "evidence.identity": 7 }), "b: SameFile"),
@@ -136,17 +144,17 @@ fn other_attributes_and_alterations_need_a_review() {
         .unwrap()
         .push_differences(Difference::Mirrored);
 
-    assert_eq!(summary(&members), ["a: Keep", "b: HasMore sku", "c: Edited"]);
+    assert_eq!(summary(&members), ["a: Keep", "b: ExtraData sku", "c: Edited"]);
 }
 
 #[test]
-fn of_identical_files_an_existing_and_well_described_one_stays() {
+fn the_existing_file_with_the_most_metadata_is_kept() {
     for (first, second) in [
         (json!({ "missing": true }), json!({})),
         (json!({}), json!({ "keywords": ["x"] })),
     ] {
         let members = [member("a", 1, first), member("long", 1, second)];
-        assert_eq!(summary(&members), ["a: Spare for long", "long: Keep"]);
+        assert_eq!(summary(&members), ["a: Redundant with long", "long: Keep"]);
     }
 
     let members = [
@@ -156,12 +164,12 @@ fn of_identical_files_an_existing_and_well_described_one_stays() {
     ];
     assert_eq!(
         summary(&members),
-        ["a: Spare for target", "b: SameFile", "target: Keep"]
+        ["a: Redundant with target", "b: SameFile", "target: Keep"]
     );
 }
 
 #[test]
-fn of_identical_files_the_best_named_one_stays() {
+fn the_identical_file_with_the_best_name_is_kept() {
     for (better, worse) in [
         ("Shoes for the wedding.jpg", "IMG_1.jpg"),
         ("The old mill.jpg", "mill.jpg"),
@@ -172,7 +180,10 @@ fn of_identical_files_the_best_named_one_stays() {
     ] {
         for members in [pair((better, 1), (worse, 1)), pair((worse, 1), (better, 1))] {
             let summary = summary(&members);
-            assert!(summary.contains(&format!("{worse}: Spare for {better}")), "{summary:?}");
+            assert!(
+                summary.contains(&format!("{worse}: Redundant with {better}")),
+                "{summary:?}"
+            );
         }
     }
 }
@@ -184,7 +195,7 @@ fn a_name_that_the_kept_file_lacks_needs_a_review() {
         ("IMG_1.jpg", "Wedding.jpg", 2),
         ("IMG_1.jpg", "Trash/Wedding.jpg", 1),
     ] {
-        let expected = [format!("{kept}: Keep"), format!("{copy}: HasMore name")];
+        let expected = [format!("{kept}: Keep"), format!("{copy}: ExtraData name")];
         assert_eq!(summary(&pair((kept, 1), (copy, content_id))), expected);
     }
 }
@@ -204,8 +215,8 @@ fn identical_files_that_are_named_after_different_items_need_a_review() {
         ("Boot A.jpg", "Boot A 2.jpg", false),
         ("Room 1.jpg", "Room 1 copy 2.jpg", false),
     ] {
-        let redundant = format!("{copy}: Spare for {kept}");
-        let review = format!("{copy}: HasMore name");
+        let redundant = format!("{copy}: Redundant with {kept}");
+        let review = format!("{copy}: ExtraData name");
 
         let identical = summary(&pair((kept, 1), (copy, 1)));
         let expected = if is_other_item { &review } else { &redundant };
@@ -217,12 +228,12 @@ fn identical_files_that_are_named_after_different_items_need_a_review() {
 }
 
 #[test]
-fn a_copy_is_never_redundant_beside_one_that_expires_earlier() {
+fn a_copy_is_not_redundant_if_the_kept_one_expires_earlier() {
     let expiry_times = [Some(100), Some(200), None];
     for (earlier, later) in [(0, 1), (0, 2), (1, 2)] {
         for (content_id, expected) in [
-            (1, ["a: Spare for b", "b: Keep"]),
-            (2, ["a: Keep", "b: HasMore lifetime"]),
+            (1, ["a: Redundant with b", "b: Keep"]),
+            (2, ["a: Keep", "b: ExtraData lifetime"]),
         ] {
             let mut members = pair(("a", 1), ("b", content_id));
             for (member, index) in members.iter_mut().zip([earlier, later]) {
@@ -258,7 +269,7 @@ fn pages_are_redundant_only_if_their_whole_files_are_identical() {
         let group = group(&[page_of("a", "x"), page_of("b", digest)]);
 
         assert_eq!(group.images[1].keep, !is_redundant);
-        assert_eq!(repeats_its_files(&group), is_redundant && page > 1);
+        assert_eq!(is_implied_by_first_page(&group), is_redundant && page > 1);
     }
 }
 

@@ -1,7 +1,7 @@
-//! The collection that a stream writes to. It stays the same, whatever happens to the name that the client gave.
+//! Pins an ingest stream to one collection, even if its alias is switched or its name is reused.
 //!
-//! This also holds if a stream through an alias is sent again. A shard group only knows the images that it got, so the
-//! metadata group notes the collection under the request id of the stream's first image.
+//! This also holds if the client retries a stream through an alias. A shard group only remembers the images that it
+//! received, so the metadata group records the collection under the request ID of the stream's first image.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,28 +12,28 @@ use omma_proto::v1 as pb;
 use tokio::sync::OnceCell;
 
 use crate::access::Scope;
-use crate::api::call::propose::note;
-use crate::api::call::request_id::identity;
+use crate::api::rpc::propose::remember_request;
+use crate::api::rpc::request_id::identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 
-/// Shared by the writes of one stream.
+/// The collection of a stream, shared by all of its writes.
 #[derive(Debug, Default)]
 pub(crate) struct Destination {
-    /// The name or alias that the client gave.
+    /// The collection name or alias in the request.
     pub(super) name: String,
-    /// The collection's uid; 0 until the first write has looked the name up.
+    /// The collection's UID, or 0 until the first write has resolved the name.
     uid: AtomicU64,
-    /// Whether the uid is final: the client gave it, or a shard group has answered a write.
+    /// Whether the UID is final, because the client specified it or a shard group has responded to a write.
     is_confirmed: AtomicBool,
-    /// The request id of the stream's first message, if that has one and leaves the uid open.
+    /// The request ID of the stream's first message, if it has one and does not specify a UID.
     first_request_id: Option<String>,
-    /// Set once the uid is that of earlier tries of the stream.
-    recalled: OnceCell<()>,
+    /// Initialized once [`Self::pin_alias`] has succeeded.
+    alias_pinned: OnceCell<()>,
 }
 
 impl Destination {
-    /// The destination of `message`, if it names another one than this.
+    /// Returns the destination of `message` if it differs from this one.
     pub(super) fn changed_by(&self, message: &pb::IngestImagesRequest) -> Option<Self> {
         let name = if message.collection.is_empty() {
             &self.name
@@ -48,7 +48,7 @@ impl Destination {
             uid: uid.into(),
             is_confirmed: (uid != 0).into(),
             first_request_id: may_be_retry.then(|| message.request_id.clone()),
-            recalled: OnceCell::new(),
+            alias_pinned: OnceCell::new(),
         })
     }
 
@@ -56,38 +56,41 @@ impl Destination {
         Scope::new(&self.name, self.uid.load(Ordering::SeqCst))
     }
 
-    /// The collection, if the caller has the right to it. Of concurrent first calls, the quickest decides.
+    /// Returns the collection, and checks the caller's access to it. The first write to resolve the name pins the UID.
     pub(super) async fn collection(&self, context: &Context) -> Result<Arc<Collection>, ApiError> {
         if let Some(request_id) = &self.first_request_id {
-            self.recalled
-                .get_or_try_init(|| self.recall(context, request_id))
+            self.alias_pinned
+                .get_or_try_init(|| self.pin_alias(context, request_id))
                 .await?;
         }
-        let found = context.collection(self.scope()).await?;
-        self.replace(context, 0, found).await
+        let collection = context.collection(self.scope()).await?;
+        self.swap_uid(context, 0, collection).await
     }
 
-    /// If the name is an alias, fixes the collection: that of the stream's first try, which may be this one.
-    async fn recall(&self, context: &Context, request_id: &str) -> Result<(), ApiError> {
+    /// If the name is an alias, pins the collection that the first attempt of this stream used.
+    async fn pin_alias(&self, context: &Context, request_id: &str) -> Result<(), ApiError> {
         if context.collection(self.scope()).await?.entry.name == self.name {
             return Ok(());
         }
-        // The note is final, so it must not name a collection that was just deleted.
+
+        // The record is permanent, so it must not refer to a collection that has just been deleted.
         context.cluster().fresh_map(context.deadline).await?;
         let collection_uid = context.collection(self.scope()).await?.entry.uid;
-        // Request ids of images only need to be unique for each name.
+        // Request IDs of images are only unique per collection name.
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
         let stream = identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
-        let first = note(context, &stream, RememberRequest { collection_uid }).await?;
+        let first_attempt = remember_request(context, &stream, RememberRequest { collection_uid }).await?;
+
         self.uid.store(
-            first.map_or(collection_uid, |first| first.collection_uid),
+            first_attempt.map_or(collection_uid, |first_attempt| first_attempt.collection_uid),
             Ordering::SeqCst,
         );
         self.confirm();
         Ok(())
     }
 
-    /// As [`Context::reload_collection`], as long as the stream has written nothing.
+    /// Like [`Context::reload_collection`], but only switches to a recreated collection if nothing has been written
+    /// yet.
     pub(super) async fn reload_collection(
         &self,
         context: &Context,
@@ -100,19 +103,21 @@ impl Destination {
         {
             return Err(error);
         }
+
         let new = context
             .reload_collection(Scope::CollectionOrAlias(&self.name), old, error)
             .await?;
-        self.replace(context, old.entry.uid, new).await
+        self.swap_uid(context, old.entry.uid, new).await
     }
 
-    /// Call this once a shard group has answered a write.
+    /// Makes the UID final. Call this once a shard group has responded to a write.
     pub(super) fn confirm(&self) {
         self.is_confirmed.store(true, Ordering::SeqCst);
     }
 
-    /// Changes the uid from `old` to that of `new`, unless another write has changed it. Returns its collection.
-    async fn replace(&self, context: &Context, old: u64, new: Arc<Collection>) -> Result<Arc<Collection>, ApiError> {
+    /// Changes the UID from `old` to that of `new`, unless another write changed it first. Returns the resulting
+    /// collection.
+    async fn swap_uid(&self, context: &Context, old: u64, new: Arc<Collection>) -> Result<Arc<Collection>, ApiError> {
         match self
             .uid
             .compare_exchange(old, new.entry.uid, Ordering::SeqCst, Ordering::SeqCst)

@@ -1,4 +1,4 @@
-//! Writes one image of a stream and builds its answer.
+//! Writes one image of an ingest stream, and builds its response.
 
 use std::sync::Arc;
 
@@ -10,24 +10,24 @@ use prost::Message;
 use tokio::sync::oneshot;
 use tonic::Status;
 
-use super::super::put;
+use super::super::upsert;
 use super::PreviousWrite;
 use super::destination::Destination;
 use crate::access::may_have_taken_effect;
-use crate::api::call::request_id::WriteId;
+use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
 use crate::error::with_field_path;
 use crate::validate;
 
-/// The error that ends the stream, if an image was refused because its collection does not exist.
+/// Returns the error that ends the stream if an image was rejected because its collection does not exist.
 pub(super) fn missing_collection(error: &RpcStatus, collection: &str) -> Option<ApiError> {
     (reason(error) == Some(Reason::CollectionNotFound)).then(|| unknown_collection(collection))
 }
 
-/// The reason for which it is unknown whether an image was stored, if it is.
-pub(super) fn maybe_stored(error: &RpcStatus) -> Option<Reason> {
+/// Returns the reason of `error` if the image may have been stored despite it.
+pub(super) fn unknown_outcome_reason(error: &RpcStatus) -> Option<Reason> {
     reason(error).filter(|reason| may_have_taken_effect(*reason))
 }
 
@@ -39,33 +39,34 @@ fn reason(error: &RpcStatus) -> Option<Reason> {
     ))
 }
 
-/// Copies the picture out of the stream's read buffer. That may be as large as the largest message, and even a small
-/// picture would keep it in memory.
-pub(super) fn copy_picture(message: &mut pb::IngestImagesRequest) {
-    if let Some(Data::Content(picture)) = message.image.as_mut().and_then(|image| image.data.as_mut()) {
-        *picture = Bytes::copy_from_slice(picture);
+/// Copies the image file out of the stream's read buffer. Otherwise, even a small file would keep the whole buffer
+/// alive, which can be as large as the largest message.
+pub(super) fn detach_content(message: &mut pb::IngestImagesRequest) {
+    if let Some(Data::Content(content)) = message.image.as_mut().and_then(|image| image.data.as_mut()) {
+        *content = Bytes::copy_from_slice(content);
     }
 }
 
-/// The answer to the write of one image, and the uid of its collection.
-pub(super) type Written = (pb::UpsertImagesResponse, u64);
+/// The response to the write of one image, and the UID of its collection.
+pub(super) type WriteOutput = (pb::UpsertImagesResponse, u64);
 
-/// Writes an image into its collection, after the previous write of the same id. The next one waits until
-/// `_ended` is dropped.
+/// Writes an image once the previous write of the same ID has ended. The next such write waits until
+/// `_completion_sender` is dropped.
 pub(super) async fn write_image(
     context: Context,
     destination: Arc<Destination>,
     message: pb::IngestImagesRequest,
-    before: Option<PreviousWrite>,
-    _ended: oneshot::Sender<()>,
-) -> Result<Written, ApiError> {
-    let (context, deadline) = (&context, context.deadline);
-    let put = async {
-        if let Some(before) = before {
+    previous_write: Option<PreviousWrite>,
+    _completion_sender: oneshot::Sender<()>,
+) -> Result<WriteOutput, ApiError> {
+    let context = &context;
+    let task = async {
+        if let Some(previous_write) = previous_write {
             // The sender is only ever dropped, so this is always an error.
-            let _ = before.await;
+            let _ = previous_write.await;
         }
-        let write = WriteId::of_put(
+
+        let write_id = WriteId::for_upsert(
             context,
             &destination.name,
             &message.request_id,
@@ -76,45 +77,47 @@ pub(super) async fn write_image(
             .image
             .as_ref()
             .ok_or_else(|| ApiError::field("image", "must be set"))?;
-        let _turn = context
+        let _permit = context
             .coordinator
             .limiters
-            .admit_fields(context.client, false, weight(image))
+            .admit_fields(context.client, false, write_cost(image))
             .await;
+
         let mut collection = destination.collection(context).await?;
-        let mut put = loop {
-            match put_into(context, &collection, image.clone(), &write).await {
-                Ok(put) => break put,
+        let mut response = loop {
+            match validate_and_upsert(context, &collection, image.clone(), &write_id).await {
+                Ok(response) => break response,
                 Err(error) => collection = destination.reload_collection(context, &collection, error).await?,
             }
         };
         destination.confirm();
-        for result in &mut put.results {
+
+        for result in &mut response.results {
             result.error = result.error.take().map(|error| with_field_path(error, "image"));
         }
-        Ok::<_, ApiError>((put, collection.entry.uid))
+        Ok::<_, ApiError>((response, collection.entry.uid))
     };
-    deadline.run("the write of an image", put).await.and_then(|put| put)
+    context.deadline.run("the write of an image", task).await.flatten()
 }
 
-/// What the write of one image costs, in fields of a request. So a client has at most 256 under way, in all its
-/// streams.
-fn weight(image: &pb::NewImage) -> usize {
-    const OF_CALL: usize = 512;
-    const OF_VALUE: usize = 8;
+/// Returns the cost of writing one image, in field permits. The base cost limits a client to 256 concurrent writes
+/// across all of its streams.
+fn write_cost(image: &pb::NewImage) -> usize {
+    const BASE_COST: usize = 512;
+    const COST_PER_ENTRY: usize = 8;
     const BYTES_PER_FIELD: usize = 64;
     let embedding_bytes: usize = image.embeddings.values().map(Message::encoded_len).sum();
-    OF_CALL + OF_VALUE * parts(image) + embedding_bytes / BYTES_PER_FIELD
+    BASE_COST + COST_PER_ENTRY * entry_count(image) + embedding_bytes / BYTES_PER_FIELD
 }
 
-/// Approximate memory of a decoded message, in bytes.
+/// Estimates the memory that a decoded message takes.
 pub(super) fn memory_bytes(message: &pb::IngestImagesRequest) -> usize {
-    const OF_PART: usize = 128;
-    message.encoded_len() + OF_PART * message.image.as_ref().map_or(0, parts)
+    const BYTES_PER_ENTRY: usize = 128;
+    message.encoded_len() + BYTES_PER_ENTRY * message.image.as_ref().map_or(0, entry_count)
 }
 
-/// The entries of all lists and maps of an image.
-fn parts(image: &pb::NewImage) -> usize {
+/// Counts the entries in all lists and maps of an image.
+fn entry_count(image: &pb::NewImage) -> usize {
     let values = image
         .attributes
         .values()
@@ -126,10 +129,13 @@ fn parts(image: &pb::NewImage) -> usize {
     values.sum::<usize>() + image.embeddings.len() + image.boxes.len() + image.update_mask.len()
 }
 
-/// Builds the answer for the client.
-pub(super) fn answered(sequence: u64, id: String, put: Result<Written, ApiError>) -> pb::IngestImagesResponse {
-    let (result, session_token, collection_uid) = match put {
-        Ok((mut put, uid)) => (put.results.pop().unwrap_or_default(), put.session_token, uid),
+pub(super) fn build_response(
+    sequence: u64,
+    id: String,
+    response: Result<WriteOutput, ApiError>,
+) -> pb::IngestImagesResponse {
+    let (result, session_token, collection_uid) = match response {
+        Ok((mut response, uid)) => (response.results.pop().unwrap_or_default(), response.session_token, uid),
         Err(error) => (
             pb::WriteResult {
                 error: Some(error.to_rpc_status()),
@@ -147,15 +153,15 @@ pub(super) fn answered(sequence: u64, id: String, put: Result<Written, ApiError>
     }
 }
 
-async fn put_into(
+async fn validate_and_upsert(
     context: &Context,
     collection: &Collection,
     mut image: pb::NewImage,
-    write: &WriteId,
+    write_id: &WriteId,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
     match validate::image("image", &mut image, collection, &context.coordinator.limits) {
-        Ok(()) => put::put(context, collection, &[image], write).await,
-        Err(rejection) => put::refused::unless_repeated(context, collection, &[image], write, rejection).await,
+        Ok(()) => upsert::write_images(context, collection, &[image], write_id).await,
+        Err(rejection) => upsert::replay::replay_or_reject(context, collection, &[image], write_id, rejection).await,
     }
 }
 
@@ -163,13 +169,18 @@ async fn put_into(
 #[cfg(any(test, fuzzing))]
 pub(crate) async fn ingest_one(
     context: Context,
-    into: Arc<Collection>,
-    m: Arc<pb::IngestImagesRequest>,
+    collection: Arc<Collection>,
+    message: Arc<pb::IngestImagesRequest>,
 ) -> Result<(), ApiError> {
-    let write = WriteId::new(&context, &m.collection, &m.request_id)?;
-    put_into(&context, &into, m.image.clone().unwrap_or_default(), &write)
-        .await
-        .map(drop)
+    let write_id = WriteId::new(&context, &message.collection, &message.request_id)?;
+    validate_and_upsert(
+        &context,
+        &collection,
+        message.image.clone().unwrap_or_default(),
+        &write_id,
+    )
+    .await
+    .map(drop)
 }
 
 #[cfg(test)]
@@ -177,19 +188,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_picture_does_not_keep_the_read_buffer_alive() {
-        let read = Bytes::from(vec![7; 1 << 20]);
+    fn an_image_does_not_keep_the_read_buffer_alive() {
+        let read_buffer = Bytes::from(vec![7; 1 << 20]);
         let image = pb::NewImage {
-            data: Some(Data::Content(read.slice(..9))),
+            data: Some(Data::Content(read_buffer.slice(..9))),
             ..Default::default()
         };
         let mut message = pb::IngestImagesRequest {
             image: Some(image),
             ..Default::default()
         };
-        assert!(!read.is_unique());
-        copy_picture(&mut message);
-        assert!(read.is_unique());
+        assert!(!read_buffer.is_unique());
+        detach_content(&mut message);
+        assert!(read_buffer.is_unique());
         assert_eq!(
             message.image.unwrap().data,
             Some(Data::Content(Bytes::from_static(&[7; 9])))
@@ -199,17 +210,17 @@ mod tests {
     #[test]
     fn an_error_becomes_the_result_of_its_image() {
         let error = |error: ApiError| {
-            let response = answered(7, "a".into(), Err(error));
+            let response = build_response(7, "a".into(), Err(error));
             let result = response.result.unwrap();
             assert_eq!((response.sequence, result.id.as_str()), (7, "a"));
             result.error.unwrap()
         };
-        let odd = error(ApiError::field("image.id", "is odd"));
-        assert_eq!(odd.code, tonic::Code::InvalidArgument as i32);
-        assert!(missing_collection(&odd, "c").is_none() && maybe_stored(&odd).is_none());
-        let missing = missing_collection(&error(unknown_collection("c")), "c").unwrap();
-        assert_eq!(missing.reason, Reason::CollectionNotFound);
-        let unknown = error(ApiError::new(Reason::OutcomeUnknown, "its leader is gone"));
-        assert_eq!(maybe_stored(&unknown), Some(Reason::OutcomeUnknown));
+        let invalid_id = error(ApiError::field("image.id", "is odd"));
+        assert_eq!(invalid_id.code, tonic::Code::InvalidArgument as i32);
+        assert!(missing_collection(&invalid_id, "c").is_none() && unknown_outcome_reason(&invalid_id).is_none());
+        let not_found = missing_collection(&error(unknown_collection("c")), "c").unwrap();
+        assert_eq!(not_found.reason, Reason::CollectionNotFound);
+        let unknown_outcome = error(ApiError::new(Reason::OutcomeUnknown, "its leader is gone"));
+        assert_eq!(unknown_outcome_reason(&unknown_outcome), Some(Reason::OutcomeUnknown));
     }
 }

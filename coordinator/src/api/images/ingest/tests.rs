@@ -1,25 +1,25 @@
 use super::*;
 
-/// Images at once, and the longest wait, with an encoder that takes `each` picture by itself.
-fn settled(each: Duration) -> (usize, Duration) {
-    let mut at_once = FIRST_AT_ONCE;
-    let mut longest = Duration::ZERO;
+/// Simulates an encoder that processes one image at a time. Returns the final window size and the highest latency.
+fn simulate(time_per_image: Duration) -> (usize, Duration) {
+    let mut window = INITIAL_WINDOW;
+    let mut max_latency = Duration::ZERO;
     for _ in 0..300 {
         // Each new image waits for all earlier ones.
-        let wait = each * at_once as u32;
-        longest = longest.max(wait);
-        at_once = paced(at_once, 64, wait);
+        let latency = time_per_image * window as u32;
+        max_latency = max_latency.max(latency);
+        window = adjust_window(window, 64, latency);
     }
-    (at_once, longest)
+    (window, max_latency)
 }
 
 #[test]
-fn a_slow_encoder_gets_few_at_once_and_a_quick_one_many() {
-    assert_eq!(settled(Duration::from_millis(10)).0, 64);
-    let (at_once, longest) = settled(Duration::from_secs(1));
+fn the_window_adapts_to_the_speed_of_the_encoder() {
+    assert_eq!(simulate(Duration::from_millis(10)).0, 64);
+    let (window, max_latency) = simulate(Duration::from_secs(1));
     assert!(
-        (2..=5).contains(&at_once) && longest < Duration::from_secs(10),
-        "{at_once} {longest:?}"
+        (2..=5).contains(&window) && max_latency < Duration::from_secs(10),
+        "{window} {max_latency:?}"
     );
-    assert_eq!(settled(Duration::from_secs(9)).0, 1);
+    assert_eq!(simulate(Duration::from_secs(9)).0, 1);
 }

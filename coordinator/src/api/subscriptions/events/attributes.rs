@@ -1,5 +1,5 @@
-//! Gives events the attributes of their images. Storing them in each event would multiply them by the number of
-//! subscriptions, and would keep them after their image is deleted.
+//! Adds the current attributes of each image to its events. Storing them with the events would duplicate them for every
+//! subscription, and would retain them after the image is deleted.
 
 use std::collections::HashMap;
 
@@ -15,12 +15,12 @@ use crate::reads::get;
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 
-/// Images that are read at once.
-const AT_ONCE: usize = 100;
-/// A page ends once its events have so many bytes, which keeps it below the 4 MiB that gRPC clients take.
-const PAGE_BYTES: usize = 3 << 20;
+/// The number of images to read at a time.
+const BATCH_SIZE: usize = 100;
+/// A page ends once it reaches this size, which keeps it below the default 4 MiB limit of gRPC clients.
+const MAX_PAGE_BYTES: usize = 3 << 20;
 
-/// May shorten the page.
+/// Adds attributes to the events of `page`. If the page gets too large, truncates it and moves its cursor back.
 pub(super) async fn add(
     context: &Context,
     collection: &Collection,
@@ -31,24 +31,25 @@ pub(super) async fn add(
         collection,
         freshness: &Freshness::linearizable(),
     };
-    let bare = std::mem::take(&mut page.events);
+    let all_events = std::mem::take(&mut page.events);
     let mut bytes = 0;
-    for events in bare.chunks(AT_ONCE) {
+    for events in all_events.chunks(BATCH_SIZE) {
         let ids: Vec<_> = events.iter().map(|event| event.image_id.clone()).collect();
         let images = get::images(reader, &ids, &[ATTRIBUTES]).await?;
         let images: HashMap<_, _> = images.into_iter().map(|image| (image.id, image.values)).collect();
+
         for event in events {
-            let own = images
+            let attributes = images
                 .get(&event.image_id)
-                .map(|own| values::attributes_value(own, ATTRIBUTES).attributes);
-            let whole = pb::Event {
-                image_deleted: own.is_none(),
-                attributes: own.unwrap_or_default(),
+                .map(|image_values| values::attributes_value(image_values, ATTRIBUTES).attributes);
+            let full_event = pb::Event {
+                image_deleted: attributes.is_none(),
+                attributes: attributes.unwrap_or_default(),
                 ..event.clone()
             };
-            bytes += whole.encoded_len();
-            page.events.push(whole);
-            if bytes >= PAGE_BYTES {
+            bytes += full_event.encoded_len();
+            page.events.push(full_event);
+            if bytes >= MAX_PAGE_BYTES {
                 page.cursor.clone_from(&event.cursor);
                 return Ok(());
             }

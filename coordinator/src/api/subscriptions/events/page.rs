@@ -1,7 +1,7 @@
-//! Merges the groups' events into a page, and moves the cursor. Pure.
+//! Merges the events of all shard groups into one page, and advances the cursor.
 //!
-//! A cursor has a position in the log of each origin. While one group takes over the events of another, both have some
-//! of them.
+//! An event's origin is the group that created it, and a cursor holds one position for each origin. While one group
+//! takes over the events of another, both may return the same events.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,11 +17,12 @@ use prost::Message;
 
 use crate::validate;
 
-/// Longest cursor. It has about 14 bytes for each origin.
+/// The maximum length of a cursor, which takes about 14 bytes per origin.
 const MAX_CURSOR_BYTES: usize = 16 << 10;
-/// Most bytes of an event without its attributes and its cursor, and of each origin in that.
-const EVENT_BYTES: usize = 512;
-const ORIGIN_BYTES: usize = 26;
+/// The maximum size of an event without its attributes and cursor.
+const MAX_EVENT_BYTES: usize = 512;
+/// The maximum size of one origin in an event's cursor.
+const MAX_ORIGIN_BYTES: usize = 26;
 
 /// Where a reader begins.
 #[derive(Debug)]
@@ -31,24 +32,25 @@ pub(super) enum Start {
     After(EventCursor),
 }
 
-/// `None` for an empty text.
-pub(super) fn read_cursor(text: &str) -> Result<Option<EventCursor>, ApiError> {
+/// Decodes a cursor. Returns `None` for an empty string.
+pub(super) fn decode_cursor(text: &str) -> Result<Option<EventCursor>, ApiError> {
     validate::bytes_at_most("cursor", text.len(), "cursor bytes", MAX_CURSOR_BYTES)?;
-    let read = || {
-        URL_SAFE_NO_PAD
-            .decode(text)
-            .ok()
-            .and_then(|bytes| EventCursor::decode(&bytes[..]).ok())
-    };
-    let wrong = || ApiError::field("cursor", "is not from an earlier answer or event");
-    (!text.is_empty()).then(|| read().ok_or_else(wrong)).transpose()
+    if text.is_empty() {
+        return Ok(None);
+    }
+
+    let bytes = URL_SAFE_NO_PAD.decode(text).ok();
+    let cursor = bytes.and_then(|bytes| EventCursor::decode(&bytes[..]).ok());
+    cursor
+        .map(Some)
+        .ok_or_else(|| ApiError::field("cursor", "is not from an earlier response or event"))
 }
 
-fn write_cursor(cursor: &EventCursor) -> String {
+fn encode_cursor(cursor: &EventCursor) -> String {
     URL_SAFE_NO_PAD.encode(cursor.encode_to_vec())
 }
 
-/// The first `count` of the events that the groups have found after `cursor`, and the cursor after them.
+/// Returns a page with the oldest `count` events after `cursor`, and the cursor of the next page.
 pub(super) fn merge(
     start: &Start,
     mut cursor: EventCursor,
@@ -62,63 +64,64 @@ pub(super) fn merge(
         .map(|(group, response)| (*group, response.last_key))
         .collect();
     for event in responses.into_iter().flat_map(|(_, response)| response.events) {
-        let place = event.place.unwrap_or_default();
-        let known = cursor.keys.entry(place.origin).or_default();
-        if place.key != 0 {
-            logs.entry(place.origin).or_default().insert(place.key, event);
-        } else if event.forgotten_key > *known {
-            (*known, missed) = (event.forgotten_key, matches!(start, Start::After(_)));
+        let position = event.place.unwrap_or_default();
+        let cursor_key = cursor.keys.entry(position.origin).or_default();
+        if position.key != 0 {
+            logs.entry(position.origin).or_default().insert(position.key, event);
+        } else if event.forgotten_key > *cursor_key {
+            // Key 0 is a marker that reports up to which key the origin's events have expired.
+            *cursor_key = event.forgotten_key;
+            missed = matches!(start, Start::After(_));
         }
     }
+
     if let Start::Now = start {
-        // An origin that has not answered is retired, and gets no more events.
-        cursor.keys.values_mut().for_each(|key| *key = u64::MAX);
+        // Origins that did not respond themselves have been removed, and will never have new events.
+        for key in cursor.keys.values_mut() {
+            *key = u64::MAX;
+        }
         cursor.keys.extend(last_keys);
     }
-    let unread = |(origin, log): (GroupId, BTreeMap<u64, StoredEvent>)| {
+
+    let unread_events = |(origin, log): (GroupId, BTreeMap<u64, StoredEvent>)| {
         log.into_iter()
             .filter(|(key, _)| *key > cursor.keys[&origin])
             .map(|(_, event)| event)
             .collect()
     };
-    let mut logs: Vec<VecDeque<StoredEvent>> = logs.into_iter().map(unread).collect();
+    let mut logs: Vec<VecDeque<StoredEvent>> = logs.into_iter().map(unread_events).collect();
     let mut events = Vec::new();
-    let oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
+    let pop_oldest = |logs: &mut Vec<VecDeque<StoredEvent>>| {
         logs.iter_mut()
             .filter(|log| !log.is_empty())
             .min_by_key(|log| log[0].write_micros)?
             .pop_front()
     };
-    // Each event has a cursor, which is long in a cluster of hundreds of groups.
-    let count = count.min(MAX_PAGE_BYTES / (EVENT_BYTES + ORIGIN_BYTES * cursor.keys.len()));
-    for StoredEvent {
-        place,
-        image_id,
-        score,
-        r#box,
-        write_micros,
-        ..
-    } in std::iter::from_fn(|| oldest(&mut logs)).take(count)
+
+    // Each event carries a cursor, which is long in a cluster with hundreds of groups.
+    let count = count.min(MAX_PAGE_BYTES / (MAX_EVENT_BYTES + MAX_ORIGIN_BYTES * cursor.keys.len()));
+    while events.len() < count
+        && let Some(event) = pop_oldest(&mut logs)
     {
-        cursor.keys.extend(place.map(|place| (place.origin, place.key)));
-        let time = Some(timestamp(write_micros));
+        if let Some(position) = event.place {
+            cursor.keys.insert(position.origin, position.key);
+        }
         events.push(pb::Event {
-            image_id,
-            score,
-            r#box,
-            time,
-            cursor: write_cursor(&cursor),
+            image_id: event.image_id,
+            score: event.score,
+            r#box: event.r#box,
+            time: Some(timestamp(event.write_micros)),
+            cursor: encode_cursor(&cursor),
             ..Default::default()
         });
     }
-    (
-        pb::ListEventsResponse {
-            events,
-            cursor: write_cursor(&cursor),
-            missed,
-        },
-        cursor,
-    )
+
+    let page = pb::ListEventsResponse {
+        events,
+        cursor: encode_cursor(&cursor),
+        missed,
+    };
+    (page, cursor)
 }
 
 #[cfg(test)]
@@ -127,8 +130,8 @@ mod tests {
 
     use super::*;
 
-    /// A group's answer. Each log is an origin, its forgotten key, and the keys of its events, which are their times,
-    /// too.
+    /// Builds a group's response. Each log has an origin, its last expired key, and the keys of its events, which also
+    /// serve as their timestamps.
     fn response(group: GroupId, logs: &[(GroupId, u64, &[u64])]) -> (GroupId, ListGroupEventsResponse) {
         let event = |origin, key: u64, forgotten_key| StoredEvent {
             place: Some(EventPlace {
@@ -141,8 +144,8 @@ mod tests {
             forgotten_key,
             ..Default::default()
         };
-        let log = |&(origin, forgotten, keys): &(GroupId, u64, &[u64])| {
-            [event(origin, 0, forgotten)]
+        let log = |&(origin, expired_key, keys): &(GroupId, u64, &[u64])| {
+            [event(origin, 0, expired_key)]
                 .into_iter()
                 .chain(keys.iter().map(|key| event(origin, *key, 0)))
                 .collect::<Vec<_>>()
@@ -157,7 +160,7 @@ mod tests {
     }
 
     fn read(start: Start, count: usize) -> (String, bool, Start) {
-        // Group 2 is taking over from group 3, and has all of the retired group 4.
+        // Group 2 is taking over the events of group 3, and has all events of the removed group 4.
         let responses = vec![
             response(2, &[(2, 2, &[4, 8]), (3, 0, &[3]), (4, 0, &[7])]),
             response(3, &[(3, 0, &[3, 5])]),
@@ -168,7 +171,7 @@ mod tests {
             EventCursor::default()
         };
         let (page, next) = merge(&start, cursor, responses, count);
-        assert_eq!(read_cursor(&page.cursor).unwrap().as_ref(), Some(&next));
+        assert_eq!(decode_cursor(&page.cursor).unwrap().as_ref(), Some(&next));
         assert!(page.events.last().is_none_or(|last| last.cursor == page.cursor));
         (
             page.events
@@ -182,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_a_very_large_cluster_fits_into_an_answer() {
+    fn a_page_of_a_very_large_cluster_fits_into_a_message() {
         let responses = (1..=400)
             .map(|group| response(group, &[(group, 1 << 60, &[1 << 61, 1 << 62])]))
             .collect();
@@ -192,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn each_event_comes_once_and_a_gap_is_told_once() {
+    fn events_and_gaps_are_reported_exactly_once() {
         let (first, missed, next) = read(Start::Oldest, 2);
         assert_eq!((first.as_str(), missed), ("3.3 2.4", false));
         assert!(matches!(read(next, 9), (rest, false, _) if rest == "3.5 4.7 2.8"));
@@ -204,7 +207,7 @@ mod tests {
             1,
         );
         assert!(missed && !read(next, 1).1);
-        let (none, missed, next) = read(Start::Now, 9);
-        assert!(none.is_empty() && !missed && read(next, 9).0.is_empty());
+        let (ids, missed, next) = read(Start::Now, 9);
+        assert!(ids.is_empty() && !missed && read(next, 9).0.is_empty());
     }
 }

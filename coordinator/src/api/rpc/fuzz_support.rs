@@ -1,4 +1,4 @@
-//! Runs a handler for the fuzzer, in a coordinator that knows no cluster.
+//! Runs handlers for the fuzzer, in a coordinator without any shard nodes.
 
 use std::sync::{Arc, LazyLock};
 
@@ -17,10 +17,10 @@ use crate::config::Limits;
 use crate::context::{Context, Coordinator};
 use crate::node_client::NodePool;
 
-pub(crate) type Checked = Result<(), ApiError>;
+pub(crate) type ValidationResult = Result<(), ApiError>;
 
-/// Gives the bytes of a message to the handler of its call.
-pub(crate) type Handler = Box<dyn Fn(&[u8]) -> Checked + Send + Sync>;
+/// Decodes a request message, and passes it to the handler of its RPC.
+pub(crate) type Handler = Box<dyn Fn(&[u8]) -> ValidationResult + Send + Sync>;
 
 pub(crate) fn handler<M: Message + Default + 'static, T, F>(handler: fn(Context, M) -> F) -> Handler
 where
@@ -41,9 +41,9 @@ where
     })
 }
 
-/// Returns the handler's error, unless the message was good and only the cluster is missing. The transport refuses
-/// bytes that do not decode.
-fn handle<M, T, F>(bytes: &[u8], handler: impl FnOnce(Context, M) -> F) -> Checked
+/// Runs `handler`, and returns its validation error, if any. A missing cluster is expected, and so are undecodable
+/// bytes, which tonic would reject.
+fn handle<M, T, F>(bytes: &[u8], handler: impl FnOnce(Context, M) -> F) -> ValidationResult
 where
     M: Message + Default,
     F: Future<Output = Result<T, ApiError>>,
@@ -54,18 +54,15 @@ where
             .build()
             .unwrap_or_else(|error| panic!("no runtime: {error}"))
     });
+
     let Ok(message) = M::decode(bytes) else { return Ok(()) };
-    let handled = RUNTIME.block_on(async { handler(context()?, message).await });
-    handled.map(drop).or_else(|error| {
-        if error.reason == Reason::ClusterForming {
-            Ok(())
-        } else {
-            Err(error)
-        }
-    })
+    match RUNTIME.block_on(async { handler(context()?, message).await }) {
+        Err(error) if error.reason != Reason::ClusterForming => Err(error),
+        _ => Ok(()),
+    }
 }
 
-/// A coordinator that knows no shard node, so that handlers end after their checks.
+/// Returns a coordinator without shard nodes, so that handlers fail right after their validation.
 pub(crate) fn coordinator() -> Arc<Coordinator> {
     let cluster = ClusterCache::new(vec![], NodePool::new(Dialer::default(), None));
     let access = Access::new(&AccessArgs::default()).unwrap_or_else(|error| panic!("{error}"));
@@ -76,9 +73,9 @@ pub(crate) fn coordinator() -> Arc<Coordinator> {
 fn context() -> Result<Context, ApiError> {
     static COORDINATOR: LazyLock<Arc<Coordinator>> = LazyLock::new(coordinator);
     let client = ClientId(0);
-    let clients = &COORDINATOR.limiters;
-    let memory = RequestMemory::new(clients, client);
-    let permit = Arc::new(clients.requests.guard(client.0));
+    let limiters = &COORDINATOR.limiters;
+    let memory = RequestMemory::new(limiters, client);
+    let permit = Arc::new(limiters.requests.guard(client.0));
     let mut request = Request::new(());
     request.extensions_mut().insert(AdmittedRequest {
         caller: Arc::new(Caller::unrestricted()),

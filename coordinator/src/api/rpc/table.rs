@@ -1,5 +1,5 @@
-//! What the table of calls is made of. A row finds its name, its service and its comment in the protocol, by the type
-//! of its handler's request.
+//! The types and the builder of the RPC table. The name, service and documentation of each RPC are looked up in the
+//! protobuf descriptors, by the request type of its handler.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -19,85 +19,88 @@ use tonic::server::Grpc;
 use tower::service_fn;
 
 use super::Api;
-use super::first_answer::{self, Change};
 #[cfg(any(test, fuzzing))]
-use super::fuzzed;
-use super::unary::{self, Rpc, ScopeOf};
+use super::fuzz_support;
+use super::idempotency::{self, IdempotentRequest};
+use super::unary::{self, Rpc, ScopeFn};
 use crate::access::Role;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::http::{Endpoint, Route};
 
-pub(crate) type Serve =
+pub(crate) type ServeFn =
     dyn Fn(Api, Rpc, Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> + Send + Sync;
 
-/// A request or an answer of the public API.
+/// A request or response message of the public API.
 pub(crate) trait ApiMessage: Message + Name + Default + JsonSchema + 'static {}
 impl<M: Message + Name + Default + JsonSchema + 'static> ApiMessage for M {}
 
-/// All calls, and their REST routes.
-pub(crate) struct Table {
-    pub(crate) rows: Vec<Row>,
+/// All RPCs and their REST routes.
+pub(crate) struct RpcTable {
+    pub(crate) entries: Vec<RpcEntry>,
     pub(crate) routes: Vec<Route>,
-    protocol: Vec<FileDescriptorProto>,
+    descriptors: Vec<FileDescriptorProto>,
 }
 
-/// One call.
-pub(crate) struct Row {
+/// One RPC in the table.
+pub(crate) struct RpcEntry {
     /// The gRPC path, such as `/omma.v1.SearchService/Search`.
     pub(crate) path: &'static str,
-    /// Any one of them is enough; the usual one comes first.
+    /// The roles that each grant access. Error messages mention the first one.
     pub(crate) roles: Vec<Role>,
     pub(crate) rpc: Rpc,
-    serve: Box<Serve>,
+    serve: Box<ServeFn>,
     #[cfg(any(test, fuzzing))]
-    pub(crate) fuzz: fuzzed::Handler,
+    pub(crate) fuzz: fuzz_support::Handler,
 }
 
-impl Row {
-    /// The name of the call's service, such as `omma.v1.SearchService`.
+impl RpcEntry {
+    /// Returns the name of the RPC's service, such as `omma.v1.SearchService`.
     pub(crate) fn service(&self) -> &'static str {
         self.path.split('/').nth(1).unwrap_or_default()
     }
 
-    /// Answers a gRPC request.
+    /// Serves a gRPC request.
     pub(crate) fn serve(&self, api: Api, request: Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> {
         (self.serve)(api, self.rpc, request)
     }
 }
 
-/// The row that was added last, for its routes.
-pub(crate) struct NewRow<'a, Req, Res> {
-    table: &'a mut Table,
-    /// The gRPC path, and the call's comment.
+/// Adds roles and REST routes to the RPC that was added last.
+pub(crate) struct RpcEntryBuilder<'a, Req, Res> {
+    table: &'a mut RpcTable,
+    /// The gRPC path and the documentation of the RPC.
     rpc: (&'static str, &'static str),
     messages: PhantomData<(Req, Res)>,
 }
 
-impl Table {
+impl RpcTable {
     pub(crate) fn new() -> Self {
-        let protocol = FileDescriptorSet::decode(omma_proto::DESCRIPTORS)
+        let descriptors = FileDescriptorSet::decode(omma_proto::DESCRIPTORS)
             .unwrap_or_default()
             .file;
         Self {
-            rows: Vec::new(),
+            entries: Vec::new(),
             routes: Vec::new(),
-            protocol,
+            descriptors,
         }
     }
 
-    /// The roles of which the call with this gRPC path needs one; `None` if there is no such call.
+    /// Returns the roles that grant access to the RPC at a gRPC path, or `None` if there is no such RPC.
     pub(crate) fn roles(&self, path: &str) -> Option<&[Role]> {
-        self.rows.iter().find(|row| row.path == path).map(|row| &row.roles[..])
+        self.entries
+            .iter()
+            .find(|entry| entry.path == path)
+            .map(|entry| &entry.roles[..])
     }
 
-    /// Adds a call with one request and one answer.
-    pub(crate) fn call<Req: ApiMessage, Res: ApiMessage, Fut>(
+    /// Adds a unary RPC.
+    pub(crate) fn unary<Req: ApiMessage, Res: ApiMessage, Fut>(
         &mut self,
         role: Role,
         handler: fn(Context, Req) -> Fut,
-        scope: ScopeOf<Req>,
-    ) -> NewRow<'_, Req, Res>
+        scope: ScopeFn<Req>,
+    ) -> RpcEntryBuilder<'_, Req, Res>
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
@@ -106,17 +109,17 @@ impl Table {
             role,
             serve,
             #[cfg(any(test, fuzzing))]
-            fuzzed::handler(handler),
+            fuzz_support::handler(handler),
         )
     }
 
-    /// Adds a call about the images of one collection. See [`unary::in_collection`].
+    /// Adds a unary RPC whose handler receives the resolved collection. See [`unary::in_collection`].
     pub(crate) fn in_collection<Req: ApiMessage, Res: ApiMessage, Fut>(
         &mut self,
         role: Role,
         handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
-        scope: ScopeOf<Req>,
-    ) -> NewRow<'_, Req, Res>
+        scope: ScopeFn<Req>,
+    ) -> RpcEntryBuilder<'_, Req, Res>
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
@@ -127,71 +130,72 @@ impl Table {
             role,
             serve,
             #[cfg(any(test, fuzzing))]
-            fuzzed::in_collection(handler),
+            fuzz_support::in_collection(handler),
         )
     }
 
-    /// As [`Table::call`], for a request whose retries get its [`first_answer`].
-    pub(crate) fn change<Req: ApiMessage + Change, Res: ApiMessage, Fut>(
+    /// Adds a unary RPC whose response is saved and replayed to retries. See [`idempotency`].
+    pub(crate) fn idempotent<Req: ApiMessage + IdempotentRequest, Res: ApiMessage, Fut>(
         &mut self,
         role: Role,
         handler: fn(Context, Req) -> Fut,
-        scope: ScopeOf<Req>,
-    ) -> NewRow<'_, Req, Res>
+        scope: ScopeFn<Req>,
+    ) -> RpcEntryBuilder<'_, Req, Res>
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
         self.add(
             role,
             serve_unary(scope, move |context, message| {
-                first_answer::or_else(context, message, handler)
+                idempotency::replay_or_run(context, message, handler)
             }),
             #[cfg(any(test, fuzzing))]
-            fuzzed::handler(handler),
+            fuzz_support::handler(handler),
         )
     }
 
-    /// As [`Table::in_collection`], for a request whose retries get its [`first_answer`].
-    pub(crate) fn change_in<Req: ApiMessage + Change, Res: ApiMessage, Fut>(
+    /// Combines [`Self::idempotent`] and [`Self::in_collection`].
+    pub(crate) fn idempotent_in_collection<Req: ApiMessage + IdempotentRequest, Res: ApiMessage, Fut>(
         &mut self,
         role: Role,
         handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
-        scope: ScopeOf<Req>,
-    ) -> NewRow<'_, Req, Res>
+        scope: ScopeFn<Req>,
+    ) -> RpcEntryBuilder<'_, Req, Res>
     where
         Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
     {
-        let first_try = move |context, message| unary::in_collection(context, message, scope, handler);
+        let run_handler = move |context, message| unary::in_collection(context, message, scope, handler);
         self.add(
             role,
             serve_unary(scope, move |context, message| {
-                first_answer::or_else(context, message, first_try)
+                idempotency::replay_or_run(context, message, run_handler)
             }),
             #[cfg(any(test, fuzzing))]
-            fuzzed::in_collection(handler),
+            fuzz_support::in_collection(handler),
         )
     }
 
-    /// Adds a call that `serve`s its requests itself.
+    /// Adds an RPC with a custom `serve` function, such as a streaming RPC.
     pub(crate) fn add<Req: Name, Res>(
         &mut self,
         role: Role,
-        serve: Box<Serve>,
-        #[cfg(any(test, fuzzing))] fuzz: fuzzed::Handler,
-    ) -> NewRow<'_, Req, Res> {
+        serve: Box<ServeFn>,
+        #[cfg(any(test, fuzzing))] fuzz: fuzz_support::Handler,
+    ) -> RpcEntryBuilder<'_, Req, Res> {
         let (path, comment) = self
-            .protocol
+            .descriptors
             .iter()
-            .find_map(|file| find(file, &Req::full_name()))
+            .find_map(|file| find_method(file, &Req::full_name()))
             .unwrap_or_default();
-        // The table is made once, and lives as long as the process.
+        // Leaking is fine, because the table is built once and lives as long as the process.
         let path: &str = path.leak();
         let comment: &str = comment.leak();
+
         let rpc = Rpc {
             name: Req::NAME.trim_end_matches("Request"),
             is_read: role == Role::Read,
         };
-        self.rows.push(Row {
+        self.entries.push(RpcEntry {
             path,
             roles: vec![role],
             rpc,
@@ -199,7 +203,7 @@ impl Table {
             #[cfg(any(test, fuzzing))]
             fuzz,
         });
-        NewRow {
+        RpcEntryBuilder {
             table: self,
             rpc: (path, comment),
             messages: PhantomData,
@@ -207,39 +211,36 @@ impl Table {
     }
 }
 
-impl<Req: ApiMessage, Res: ApiMessage> NewRow<'_, Req, Res> {
-    /// Marks a call that admins make in great numbers, to watch the cluster or to upload a file. The audit log treats
-    /// it as a read.
-    pub(crate) fn polled(self) -> Self {
-        self.table
-            .rows
-            .last_mut()
-            .into_iter()
-            .for_each(|row| row.rpc.is_read = true);
+impl<Req: ApiMessage, Res: ApiMessage> RpcEntryBuilder<'_, Req, Res> {
+    /// Marks an admin RPC that is sent very often, such as status polling or file uploads. The audit log and the
+    /// scheduler treat it as a read.
+    pub(crate) fn treat_as_read(self) -> Self {
+        if let Some(entry) = self.table.entries.last_mut() {
+            entry.rpc.is_read = true;
+        }
         self
     }
 
-    /// Allows the call to another role, too.
-    pub(crate) fn or(self, role: Role) -> Self {
-        self.table
-            .rows
-            .last_mut()
-            .into_iter()
-            .for_each(|row| row.roles.push(role));
+    /// Grants another role access to the RPC.
+    pub(crate) fn or_role(self, role: Role) -> Self {
+        if let Some(entry) = self.table.entries.last_mut() {
+            entry.roles.push(role);
+        }
         self
     }
 
-    /// Adds a REST route with code of its own.
+    /// Adds a REST route with a custom endpoint.
     pub(crate) fn route(self, method: Method, path: &'static str, endpoint: Endpoint) -> Self {
-        let is_read = self.table.rows.last().is_some_and(|row| row.rpc.is_read);
+        let is_read = self.table.entries.last().is_some_and(|entry| entry.rpc.is_read);
         self.table
             .routes
             .push(Route::new::<Req>(method, path, self.rpc, is_read, endpoint));
         self
     }
 
-    /// Adds a REST route that needs no code. A part of the path sets the field of its name.
-    pub(crate) fn plain(self, method: Method, path: &'static str) -> Self
+    /// Adds a REST route that maps JSON directly to the RPC's messages. Each path parameter sets the field of that
+    /// name.
+    pub(crate) fn json_route(self, method: Method, path: &'static str) -> Self
     where
         Req: DeserializeOwned,
         Res: Serialize,
@@ -250,9 +251,9 @@ impl<Req: ApiMessage, Res: ApiMessage> NewRow<'_, Req, Res> {
 }
 
 fn serve_unary<Req: ApiMessage, Res: ApiMessage, Fut>(
-    scope: ScopeOf<Req>,
+    scope: ScopeFn<Req>,
     handler: impl Fn(Context, Req) -> Fut + Copy + Send + Sync + 'static,
-) -> Box<Serve>
+) -> Box<ServeFn>
 where
     Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
 {
@@ -265,26 +266,29 @@ where
     })
 }
 
-/// The codec of a call, with the limits of messages.
+/// Returns a gRPC server codec that enforces the message limits.
 pub(crate) fn grpc<Req: ApiMessage, Res: ApiMessage>(api: &Api) -> Grpc<CheckedCodec<Res, Req>> {
     let grpc = Grpc::new(CheckedCodec::default()).max_encoding_message_size(MAX_MESSAGE_BYTES);
     grpc.max_decoding_message_size(api.0.limits.max_message_bytes)
 }
 
-/// The gRPC path and the comment of the call with this request, if `file` has it.
-fn find(file: &FileDescriptorProto, request: &str) -> Option<(String, String)> {
+/// Returns the gRPC path and the documentation of the RPC in `file` that takes `request_type`.
+fn find_method(file: &FileDescriptorProto, request_type: &str) -> Option<(String, String)> {
     let services = (0..).zip(&file.service);
-    let mut methods = services.flat_map(|(i, service)| (0..).zip(&service.method).map(move |m| (i, service, m)));
-    let (i, service, (j, method)) = methods.find(|(_, _, (_, m))| m.input_type().strip_prefix('.') == Some(request))?;
-    // The numbers of a file's services and of a service's methods in descriptor.proto.
+    let mut methods =
+        services.flat_map(|(index, service)| (0..).zip(&service.method).map(move |method| (index, service, method)));
+    let (service_index, service, (method_index, method)) =
+        methods.find(|(_, _, (_, method))| method.input_type().strip_prefix('.') == Some(request_type))?;
+
+    // 6 and 2 are the field numbers of `FileDescriptorProto.service` and `ServiceDescriptorProto.method`.
     let location = file
         .source_code_info
         .iter()
         .flat_map(|info| &info.location)
-        .find(|at| at.path == [6, i, 2, j]);
+        .find(|location| location.path == [6, service_index, 2, method_index]);
     let lines: Vec<_> = location
         .iter()
-        .flat_map(|at| at.leading_comments().lines())
+        .flat_map(|location| location.leading_comments().lines())
         .map(str::trim)
         .collect();
     Some((

@@ -1,4 +1,4 @@
-//! Finds the copies of one picture, and those of a collection's images in another collection.
+//! Finds the duplicates of one image, and compares the images of one collection with another collection.
 
 use std::sync::Arc;
 
@@ -25,14 +25,14 @@ pub(crate) async fn search_duplicates(
     collection: Arc<Collection>,
     request: Arc<pb::SearchDuplicatesRequest>,
 ) -> Result<pb::SearchDuplicatesResponse, ApiError> {
-    let picture = request.image.clone();
+    let content = request.image.clone();
     let id = &request.image_id;
-    let wanted = match (picture.is_empty(), id.is_empty()) {
+    let match_request = match (content.is_empty(), id.is_empty()) {
         (false, true) => {
-            validate::image_file("picture", &picture, &context.coordinator.limits)?;
-            validate::encodable("picture", collection.schema().added())?;
+            validate::image_file("image", &content, &context.coordinator.limits)?;
+            validate::encodable("image", collection.schema().added())?;
             MatchImagesRequest {
-                content: picture,
+                content,
                 ..Default::default()
             }
         }
@@ -52,16 +52,19 @@ pub(crate) async fn search_duplicates(
         }
         _ => {
             return Err(ApiError::field(
-                "picture",
+                "image",
                 "or image_id must be set, and only one of them",
             ));
         }
     };
 
-    let found = find(&context, &collection, wanted).await?.pop().unwrap_or_default();
+    let result = match_images(&context, &collection, match_request)
+        .await?
+        .pop()
+        .unwrap_or_default();
     Ok(pb::SearchDuplicatesResponse {
-        duplicates: found.duplicates,
-        incomplete: found.incomplete,
+        duplicates: result.duplicates,
+        incomplete: result.incomplete,
     })
 }
 
@@ -74,10 +77,11 @@ pub(crate) async fn compare_collections(
     let (reference_uid, page_token) = decode_token(&request)?;
     let scope = Scope::new(&request.reference, reference_uid);
     context.authorize(&scope)?;
-    // Nothing repeats the call if the reference has changed.
+    // Refresh the map, because the automatic retry for a stale collection does not cover the reference.
     context.cluster().fresh_map(context.deadline).await?;
     let reference = context.collection(scope).await?;
-    let wanted = pb::ListImagesRequest {
+
+    let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
         page_size: page_size(request.page_size, 32, 64)?,
         page_token,
@@ -88,18 +92,20 @@ pub(crate) async fn compare_collections(
         images,
         next_page_token,
         ..
-    } = list::page(&context, collection, &wanted, compared_fields).await?;
+    } = list::page(&context, collection, &list_request, compared_fields).await?;
+
     let checked_count = images.len() as u32;
     let images = images
         .into_iter()
-        .map(|image| with_fields_of(reference.schema(), image, collection.schema()))
+        .map(|image| remap_fields(reference.schema(), image, collection.schema()))
         .collect();
-    let wanted = MatchImagesRequest {
+    let match_request = MatchImagesRequest {
         images,
         are_stored: reference.entry.uid == collection.entry.uid,
         ..Default::default()
     };
-    let mut images = find(&context, &reference, wanted).await?;
+    let mut images = match_images(&context, &reference, match_request).await?;
+
     let skipped_count = images.iter().filter(|image| image.incomplete).count() as u32;
     images.retain(|image| !image.duplicates.is_empty());
     let next_page_token = encode_token(&request, &reference, &next_page_token);
@@ -111,72 +117,77 @@ pub(crate) async fn compare_collections(
     })
 }
 
-/// A token is the name that the request gives the reference, that collection's uid, and the token `of_list`, which pins
-/// the other one.
-fn encode_token(request: &pb::CompareCollectionsRequest, reference: &Collection, of_list: &str) -> String {
-    if of_list.is_empty() {
+/// Encodes a page token from the reference's name, its UID, and `list_token`, which identifies the other collection.
+fn encode_token(request: &pb::CompareCollectionsRequest, reference: &Collection, list_token: &str) -> String {
+    if list_token.is_empty() {
         String::new()
     } else {
-        format!("{}.{:x}.{of_list}", request.reference, reference.entry.uid)
+        format!("{}.{:x}.{list_token}", request.reference, reference.entry.uid)
     }
 }
 
-/// The uid of the reference, and the token of the list; 0 and none for the first page.
+/// Returns the reference's UID and the list token from a page token. For the first page, they are 0 and empty.
 fn decode_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String), ApiError> {
     validate::token("page_token", &request.page_token)?;
     if request.page_token.is_empty() {
         return Ok((0, String::new()));
     }
-    let read = || {
-        let (uid, of_list) = request
+
+    let parse = || {
+        let (uid, list_token) = request
             .page_token
             .strip_prefix(&request.reference)?
             .strip_prefix('.')?
             .split_once('.')?;
-        Some((u64::from_str_radix(uid, 16).ok()?, of_list.to_owned()))
+        Some((u64::from_str_radix(uid, 16).ok()?, list_token.to_owned()))
     };
-    read().ok_or_else(|| ApiError::field("page_token", "is not from an earlier page with the same reference"))
+    parse().ok_or_else(|| ApiError::field("page_token", "is not from an earlier page with the same reference"))
 }
 
-/// The fields by which an image is compared with others.
+/// Returns the fields that are needed to compare an image with others.
 fn compared_fields(schema: Schema) -> Vec<FieldId> {
     let vectors = schema.added().filter(|field| field.is_vector()).map(|field| field.id);
     [THUMBNAIL, FILE].into_iter().chain(vectors).collect()
 }
 
-/// An image of the schema `own`, with its values under the ids that their vector spaces have in `other`.
-fn with_fields_of(other: Schema, mut image: GroupImage, own: Schema) -> GroupImage {
+/// Converts an image from the `source` schema to the field IDs of the `target` schema, matching fields by vector space.
+fn remap_fields(target: Schema, mut image: GroupImage, source: Schema) -> GroupImage {
     let values = std::mem::take(&mut image.values);
-    for wanted in other.all() {
-        let fits =
-            |field: &FieldView| field.is_vector() && wanted.is_vector() && field.vector_space == wanted.vector_space;
-        // Two supplied fields of one collection may have one vector space.
-        let fitting = own
-            .named(&wanted.name)
-            .into_iter()
-            .chain(own.added())
-            .find(fits)
-            .map(|field| field.id);
-        let from = fitting.or([THUMBNAIL, FILE].contains(&wanted.id).then_some(wanted.id));
-        image
-            .values
-            .extend(from.and_then(|from| Some((wanted.id, values.get(&from)?.clone()))));
+    for target_field in target.all() {
+        let is_compatible = |field: &FieldView| {
+            field.is_vector() && target_field.is_vector() && field.vector_space == target_field.vector_space
+        };
+        let source_id = if [THUMBNAIL, FILE].contains(&target_field.id) {
+            Some(target_field.id)
+        } else {
+            // Prefer the field with the same name, because several supplied fields may share a vector space.
+            source
+                .named(&target_field.name)
+                .into_iter()
+                .chain(source.added())
+                .find(is_compatible)
+                .map(|field| field.id)
+        };
+
+        if let Some(value) = source_id.and_then(|id| values.get(&id)) {
+            image.values.insert(target_field.id, value.clone());
+        }
     }
     image
 }
 
-/// Lets the leader of any shard group do the work.
-async fn find(
+/// Sends the request to the leader of a random shard group, which searches the whole collection.
+async fn match_images(
     context: &Context,
     collection: &Collection,
-    wanted: MatchImagesRequest,
+    match_request: MatchImagesRequest,
 ) -> Result<Vec<pb::DuplicatesOfImage>, ApiError> {
     let send = |map: Arc<ClusterMap>| {
         let group = map.group_of(&uuid::Uuid::new_v4().to_string());
         let request = MatchImagesRequest {
             header: Some(collection.header(group)),
             client: context.client.0,
-            ..wanted.clone()
+            ..match_request.clone()
         };
         send_to_leader(context.cluster(), group, context.deadline, request)
     };

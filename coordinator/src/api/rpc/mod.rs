@@ -1,9 +1,9 @@
-//! What calls have in common: their table, what they go through before and after their handlers, and how writes are
-//! identified.
+//! The infrastructure that all RPCs share: the RPC table, the steps around each handler, idempotency and metadata
+//! proposals.
 
-mod first_answer;
 #[cfg(any(test, fuzzing))]
-pub(super) mod fuzzed;
+pub(super) mod fuzz_support;
+mod idempotency;
 pub(super) mod model_files;
 pub(super) mod propose;
 pub(super) mod rejections;
@@ -20,6 +20,6 @@ use crate::context::Coordinator;
 
 pub(super) type RpcResult<T> = Result<Response<T>, Status>;
 
-/// The state that all calls share.
+/// The state that all RPCs share.
 #[derive(Debug, Clone)]
 pub(crate) struct Api(pub(crate) Arc<Coordinator>);

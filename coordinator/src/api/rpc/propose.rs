@@ -1,4 +1,4 @@
-//! Changes the metadata by commands to its leader.
+//! Proposes commands to the metadata group.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
@@ -12,42 +12,47 @@ use super::rejections::{other_rejection, refused};
 use crate::cluster_map::send_to_leader;
 use crate::context::Context;
 
-/// A command that was executed, now or for an earlier call with the same request id.
+/// The result of a command that was applied, either now or by an earlier attempt with the same request ID.
 #[derive(Debug)]
-pub(crate) struct Done {
-    /// The collection that it changed, if any.
+pub(crate) struct AppliedCommand {
+    /// The collection that the command changed, if any.
     pub(crate) collection: pb::Collection,
-    /// The command of the earlier call, if there was one.
+    /// The command of the earlier attempt, if this was a retry.
     pub(crate) first_command: Option<Command>,
-    /// The job that it started or found; 0: none.
+    /// The ID of the job that the command started or found running, or 0.
     pub(crate) job_id: u64,
 }
 
-/// Replicates a command in the metadata group. Returns what it did, or why it had no effect. With `request`, it takes
-/// effect once however often it is proposed. Fails with `QUOTA_EXCEEDED` if a tenant would have too much.
+/// Proposes a command to the metadata group, and returns its result or its rejection. If `request` is set, the command
+/// is applied at most once.
+///
+/// # Errors
+/// Fails if the metadata leader is unavailable, or with `QUOTA_EXCEEDED` if the command would exceed a quota.
 pub(crate) async fn propose(
     context: &Context,
     request: Option<&RequestIdentity>,
     mut command: Command,
-) -> Result<Result<Done, MetadataRejection>, ApiError> {
+) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
     let projections = model_files::take_projections(&mut command);
     if projections.is_empty() {
         return send(context, request, command, false).await;
     }
-    // Weights are only stored for a command that will be accepted, which another one of the same client could still
-    // change.
-    let _turn = context
+
+    // Weights are only uploaded after a dry run has succeeded. The permit keeps other requests of this client from
+    // using up the quota in the meantime.
+    let _permit = context
         .coordinator
         .limiters
         .transfers
         .acquire(context.client.0, 1)
         .await;
     match send(context, request, command.clone(), true).await? {
-        Ok(Done {
+        Ok(AppliedCommand {
             first_command: None, ..
         }) => {}
-        refused_or_repeated => return Ok(refused_or_repeated),
+        rejection_or_replay => return Ok(rejection_or_replay),
     }
+
     for projection in &projections {
         Box::pin(model_files::store(context, projection)).await?;
     }
@@ -59,7 +64,7 @@ async fn send(
     request: Option<&RequestIdentity>,
     command: Command,
     dry_run: bool,
-) -> Result<Result<Done, MetadataRejection>, ApiError> {
+) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
     let quotas = node::Quotas {
         ignore_tenant_limits: context.caller.is_cluster_admin(),
         caller_collections: context.caller.named_collections(),
@@ -76,6 +81,7 @@ async fn send(
         dry_run,
     };
     let response = send_to_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
+
     let node::MetadataOutcome {
         outcome,
         first_command,
@@ -83,7 +89,7 @@ async fn send(
         ..
     } = response.outcome.unwrap_or_default();
     match outcome {
-        Some(Outcome::Done(collection)) => Ok(Ok(Done {
+        Some(Outcome::Done(collection)) => Ok(Ok(AppliedCommand {
             collection,
             job_id,
             first_command: first_command.and_then(|first| first.command),
@@ -97,53 +103,52 @@ async fn send(
         },
         None => Err(ApiError::new(
             Reason::Internal,
-            "the metadata leader answered without an outcome",
+            "the metadata leader's response has no outcome",
         )),
     }
 }
 
-/// Notes an operation that has many commands in the shard groups. Returns the earlier note of the same request, if
-/// there is one.
-pub(crate) async fn note(
+/// Records the start of an operation that spans several shard groups. If this is a retry, returns the record of the
+/// first attempt.
+pub(crate) async fn remember_request(
     context: &Context,
     request: &RequestIdentity,
-    note: RememberRequest,
+    record: RememberRequest,
 ) -> Result<Option<RememberRequest>, ApiError> {
-    match propose(context, Some(request), Command::RememberRequest(note))
-        .await?
-        .map(|done| done.first_command)
-    {
+    let outcome = propose(context, Some(request), Command::RememberRequest(record)).await?;
+    match outcome.map(|applied_command| applied_command.first_command) {
         Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
         Ok(_) => Ok(None),
         Err(rejection) => Err(other_rejection(rejection)),
     }
 }
 
-/// Call this after a change: requests through this coordinator see it from now on, others with their next poll.
+/// Refreshes the cluster map after a change, so that this coordinator sees it immediately. Other coordinators see it
+/// with their next poll.
 pub(crate) async fn refresh_map(context: &Context) {
     if let Err(error) = context.cluster().fresh_map(context.deadline).await {
-        tracing::debug!(%error, "a change of the metadata is not in the cache yet");
+        tracing::debug!(%error, "cannot refresh the cluster map after a metadata change");
     }
 }
 
-/// Proposes a change of the collection `name`.
+/// Proposes a change to the collection `name`, refreshes the cluster map, and converts a rejection into an error.
+// RENAME: change_collection
 pub(crate) async fn change(
     context: &Context,
     identity: &node::RequestIdentity,
     name: &str,
     command: Command,
-) -> Result<Done, ApiError> {
+) -> Result<AppliedCommand, ApiError> {
     let response = propose(context, Some(identity), command).await?;
     refresh_map(context).await;
+
     let is_alias = context.cluster().map().await?.aliases.contains_key(name);
     response.map_err(|rejection| {
-        refused(
-            if is_alias {
-                MetadataRejection::IsAlias
-            } else {
-                rejection
-            },
-            name,
-        )
+        let rejection = if is_alias {
+            MetadataRejection::IsAlias
+        } else {
+            rejection
+        };
+        refused(rejection, name)
     })
 }

@@ -1,0 +1,156 @@
+//! Chooses the kept copy that is shown in place of each hidden duplicate.
+
+use std::collections::BTreeMap;
+
+use omma_common::duplicates::state;
+use omma_common::file_attributes::MISSING;
+use omma_proto::internal::v1::DuplicateChange;
+use omma_proto::v1::Decision;
+
+use super::member::Member;
+
+/// Extends `changes`, so that each hidden image in `group` refers to a visible kept copy. This may add changes for
+/// other members.
+///
+/// # Errors
+/// Returns the ID of a hidden image if no visible image is left.
+pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateChange>) -> Result<(), String> {
+    let new_change = |id: &String, decision: Decision| DuplicateChange {
+        id: id.clone(),
+        decision: Some(decision.into()),
+        ..Default::default()
+    };
+
+    let mut updated_group = group.to_vec();
+    for member in &mut updated_group {
+        // Unhide orphans: they are visible already, and may be needed as kept copies.
+        if member.is_orphan(group) {
+            changes
+                .entry(member.id.clone())
+                .or_insert_with(|| new_change(&member.id, Decision::Unspecified));
+        }
+        if let Some(change) = changes.get(&member.id) {
+            member.state = state::changed(std::mem::take(&mut member.state), change);
+        }
+    }
+
+    let is_hidden = |content_key| {
+        updated_group
+            .iter()
+            .any(|member| member.state.decision() == Decision::Hidden && member.content_key() == Some(content_key))
+    };
+    for member in &updated_group {
+        // If its kept copy has left the group instead of being hidden, an image simply becomes visible again.
+        let needs_kept_copy =
+            member.is_orphan(&updated_group) && (member.state.kept_copy == 0 || is_hidden(member.state.kept_copy));
+        if !needs_kept_copy {
+            continue;
+        }
+
+        let kept_copy = updated_group
+            .iter()
+            .filter(|other| other.visible_content_key().is_some())
+            .min_by_key(|other| rank(other, member))
+            .and_then(Member::visible_content_key)
+            .ok_or_else(|| member.id.clone())?;
+        let change = changes
+            .entry(member.id.clone())
+            .or_insert_with(|| new_change(&member.id, Decision::Hidden));
+        change.kept_copy = kept_copy;
+    }
+    Ok(())
+}
+
+/// Returns a sort key that is lowest for the best kept copy of `hidden_image`. In order of priority, that copy has an
+/// existing file, has the same bytes, was chosen by the user, and is the representative or most similar to it.
+fn rank(candidate: &Member, hidden_image: &Member) -> impl Ord + use<> {
+    let kind = candidate
+        .state
+        .membership
+        .as_ref()
+        .and_then(|membership| membership.relation.as_ref())
+        .map(|relation| relation.kind);
+    (
+        candidate.file_attributes.contains_key(MISSING),
+        candidate.content_key() != hidden_image.content_key(),
+        candidate.state.decision() != Decision::Kept,
+        kind,
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use omma_proto::internal::v1::{DuplicateState, Membership};
+    use omma_proto::v1::{DuplicateKind, Relation};
+
+    use super::*;
+
+    /// Applies `decisions` to a group of the representative 1 and its copies 2 and 3, and returns each image's kept
+    /// copy. A kept copy of 0 means that the image is visible.
+    fn apply_decisions(kept_copies: [i64; 3], decisions: &[(i64, Decision)]) -> Result<Vec<i64>, String> {
+        let member = |(content_key, kept_copy): (i64, i64)| {
+            let relation = (content_key != 1).then(|| Relation {
+                kind: DuplicateKind::SameImage.into(),
+                ..Default::default()
+            });
+            let membership = Some(Membership {
+                group_id: "1".into(),
+                relation,
+                picture: content_key,
+                ..Default::default()
+            });
+            let decision = if kept_copy == 0 {
+                Decision::Unspecified
+            } else {
+                Decision::Hidden
+            }
+            .into();
+            Member {
+                id: content_key.to_string(),
+                state: DuplicateState {
+                    membership,
+                    decision,
+                    kept_copy,
+                    ..Default::default()
+                },
+                ..Default::default()
+            }
+        };
+        let group: Vec<_> = (1..).zip(kept_copies).map(member).collect();
+        let change = |(id, decision): &(i64, Decision)| {
+            (
+                id.to_string(),
+                DuplicateChange {
+                    decision: Some((*decision).into()),
+                    ..Default::default()
+                },
+            )
+        };
+        let mut changes = decisions.iter().map(change).collect();
+        assign(&group, &mut changes)?;
+        let new_kept_copy =
+            |member: Member| state::changed(member.state, &changes.remove(&member.id).unwrap_or_default()).kept_copy;
+        Ok(group.into_iter().map(new_kept_copy).collect())
+    }
+
+    #[test]
+    fn each_hidden_image_refers_to_one_that_is_shown() {
+        use Decision::{Hidden, Kept};
+        assert_eq!(apply_decisions([0, 0, 0], &[(3, Hidden)]).unwrap(), [0, 0, 1]);
+        assert_eq!(
+            apply_decisions([0, 0, 0], &[(3, Hidden), (2, Kept)]).unwrap(),
+            [0, 0, 2]
+        );
+        assert_eq!(
+            apply_decisions([0, 0, 1], &[(1, Hidden)]).unwrap(),
+            [2, 0, 2],
+            "the previous kept copy is now hidden"
+        );
+        assert_eq!(
+            apply_decisions([0, 9, 9], &[(1, Hidden)]).unwrap(),
+            [2, 0, 0],
+            "the previous kept copy was deleted"
+        );
+        assert!(apply_decisions([0, 1, 1], &[(1, Hidden)]).is_err());
+    }
+}

@@ -1,0 +1,115 @@
+//! Builds the public form of a duplicate group, with a verdict for each image.
+
+use std::collections::HashMap;
+
+use omma_common::duplicates::File;
+use omma_common::file_attributes::MISSING;
+use omma_proto::v1::{Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Relation, Verdict};
+
+use super::member::Member;
+use super::verdicts::{Candidate, verdicts};
+
+/// The file metadata that helps a user choose which copy to keep.
+const REPORTED_FILE_ATTRIBUTES: [&str; 10] = [
+    "bytes", "camera", "folder", "format", "height", MISSING, "page", "pages", "taken", "width",
+];
+
+/// Builds the group from its members. Returns `None` if the representative is missing, or is the only member.
+pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<DuplicateGroup> {
+    let candidates = Candidate::from_members(members, expiry_attribute);
+    let ranked_images = verdicts(&candidates);
+
+    // The ID of the best visible image with each content key.
+    let mut kept_copy_ids = HashMap::new();
+    for (candidate, _) in &ranked_images {
+        if candidate.decision != Decision::Hidden {
+            kept_copy_ids
+                .entry(candidate.membership.picture)
+                .or_insert(&candidate.member.id);
+        }
+    }
+
+    let mut has_representative = false;
+    let mut first_id_by_content = HashMap::new();
+    let mut images = Vec::new();
+    for (candidate, mut image) in ranked_images {
+        let Candidate {
+            member,
+            membership,
+            decision,
+            ..
+        } = candidate;
+        image.relation = membership.relation.clone();
+        if image.relation.is_none() {
+            // While the representative is being renamed, it exists twice. Report the second one as a copy.
+            if has_representative {
+                image.relation = Some(Relation {
+                    kind: DuplicateKind::Identical.into(),
+                    ..Relation::default()
+                });
+            }
+            has_representative = true;
+        }
+        link_identical(
+            &mut image,
+            first_id_by_content.entry(membership.picture).or_insert(&member.id),
+        );
+
+        image.file_attributes = member.file_attributes.clone();
+        image
+            .file_attributes
+            .retain(|name, _| REPORTED_FILE_ATTRIBUTES.contains(&name.as_str()));
+        image.set_decision(*decision);
+        image.keep = image.verdict() != Verdict::Redundant && *decision != Decision::Hidden;
+        if *decision == Decision::Hidden {
+            image.kept_copy_id = kept_copy_ids
+                .get(&member.state.kept_copy)
+                .map(|id| (*id).clone())
+                .unwrap_or_default();
+        }
+        if !image.keep && image.verdict() != Verdict::Redundant {
+            image.set_reason(KeepReason::Decided);
+        }
+        images.push(image);
+    }
+
+    images.sort_by_cached_key(|image| (image.relation.as_ref().map(Relation::kind), image.id.clone()));
+    let group_id = images
+        .first()
+        .filter(|first| first.relation.is_none() && images.len() > 1)?
+        .id
+        .clone();
+    Some(DuplicateGroup { group_id, images })
+}
+
+/// Marks `image` as identical to `first_id`, the best image with the same bytes. Only that one keeps its relation to
+/// the representative.
+fn link_identical(image: &mut DuplicateImage, first_id: &String) {
+    if let Some(relation) = &mut image.relation
+        && relation.kind() != DuplicateKind::Identical
+        && *first_id != image.id
+    {
+        *relation = Relation {
+            kind: DuplicateKind::Identical.into(),
+            transform: std::mem::take(&mut relation.transform),
+            ..Relation::default()
+        };
+        image.identical_to.clone_from(first_id);
+    }
+}
+
+/// Returns whether a group consists of later frames or pages of identical files. The group of their first page already
+/// reports these files.
+pub(super) fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
+    let is_identical = |image: &DuplicateImage| {
+        image
+            .relation
+            .as_ref()
+            .is_none_or(|relation| relation.kind() == DuplicateKind::Identical)
+    };
+    group
+        .images
+        .iter()
+        .all(|image| File(&image.file_attributes).is_further_part() && is_identical(image))
+        && group.images.iter().any(|image| image.verdict() == Verdict::Redundant)
+}

@@ -1,0 +1,25 @@
+//! Registers the ingest stream in the RPC table.
+
+use omma_proto::v1 as pb;
+use tower::service_fn;
+
+use crate::access::Role;
+use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc};
+
+/// Adds the `IngestImages` RPC, whose handler checks access to each collection itself.
+pub(crate) fn add_stream(
+    table: &mut RpcTable,
+    role: Role,
+) -> RpcEntryBuilder<'_, pb::IngestImagesRequest, pb::IngestImagesResponse> {
+    let serve: Box<ServeFn> = Box::new(|api, _, request| {
+        let mut grpc = grpc(&api);
+        let service = service_fn(move |request| std::future::ready(super::open(&api, request)));
+        Box::pin(async move { grpc.streaming(service, request).await })
+    });
+    table.add(
+        role,
+        serve,
+        #[cfg(any(test, fuzzing))]
+        crate::api::rpc::fuzz_support::in_collection(super::image::ingest_one),
+    )
+}

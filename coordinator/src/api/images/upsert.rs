@@ -1,0 +1,276 @@
+//! Upserts images. A request is split into batches by size and by shard group, which are sent concurrently. Each batch
+//! is retried with the same request ID until its outcome is known.
+
+pub(super) mod replay;
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use futures::future::join_all;
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::{GroupId, METADATA_GROUP};
+use omma_common::limits::MAX_REQUEST_ID_BYTES;
+use omma_common::session::Session;
+use omma_proto::internal::v1 as node;
+use omma_proto::v1::{self as pb, NewImage, WriteResult};
+use prost::Message;
+
+use crate::access::Role;
+use crate::api::rpc::request_id::WriteId;
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
+use crate::context::Context;
+use crate::error::with_field_path;
+use crate::router::moves::{Round, follow_moves};
+use crate::router::{outcome_unknown, slots_moved};
+use crate::validate;
+
+/// The maximum number of images in one batch.
+const MAX_BATCH_IMAGES: usize = 256;
+/// The maximum size of a batch, which leaves room for the other fields of a message. A single image may exceed it.
+const MAX_BATCH_BYTES: usize = 24 << 20;
+
+pub(crate) async fn upsert_images(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::UpsertImagesRequest>,
+) -> Result<pb::UpsertImagesResponse, ApiError> {
+    let limits = &context.coordinator.limits;
+    validate::image_count(&request.images, limits)?;
+    let write_id = WriteId::for_upsert(&context, &request.collection, &request.request_id, &request.images).await?;
+
+    let mut images = request.images.clone();
+    let mut response = match validate::images(&mut images, &collection, limits) {
+        Ok(()) => write_images(&context, &collection, &images, &write_id).await?,
+        Err(rejection) => {
+            replay::replay_or_reject(&context, &collection, &request.images, &write_id, rejection).await?
+        }
+    };
+
+    for (i, result) in response.results.iter_mut().enumerate() {
+        result.error = result
+            .error
+            .take()
+            .map(|error| with_field_path(error, &format!("images[{i}]")));
+    }
+    let errors = response.results.iter().map(|result| result.error.as_ref());
+    context
+        .delay_rejected_items(images.iter().map(Message::encoded_len).zip(errors))
+        .await;
+    Ok(response)
+}
+
+/// Upserts validated images. Errors are reported per image, unless all groups fail or the collection does not exist.
+pub(crate) async fn write_images(
+    context: &Context,
+    collection: &Collection,
+    images: &[NewImage],
+    write_id: &WriteId,
+) -> Result<pb::UpsertImagesResponse, ApiError> {
+    if images.iter().any(|image| image.find_duplicates) {
+        context.caller.check_role(Role::Read)?;
+    }
+    scatter(context, collection, images, write_id, |images| {
+        node::UpsertImagesRequest {
+            images,
+            ..Default::default()
+        }
+    })
+    .await
+}
+
+/// A write to one image: an upsert or an attribute update.
+pub(super) trait ImageWrite: Message + Clone {
+    fn id(&self) -> &str;
+}
+
+impl ImageWrite for NewImage {
+    fn id(&self) -> &str {
+        &self.id
+    }
+}
+
+/// Sends each write to its shard group. `build_request` creates the request for one batch, without its header.
+pub(super) async fn scatter<W: ImageWrite>(
+    context: &Context,
+    collection: &Collection,
+    images: &[W],
+    write_id: &WriteId,
+    build_request: impl Fn(Vec<W>) -> node::UpsertImagesRequest + Copy,
+) -> Result<pb::UpsertImagesResponse, ApiError> {
+    let cluster = context.cluster();
+    let deadline = context.deadline;
+    let send = |map: Arc<ClusterMap>, pending: Vec<usize>| async move {
+        let batches = split_into_batches(&map, images, &pending);
+        let responses = join_all(batches.iter().map(|batch| {
+            let writes = batch
+                .positions
+                .iter()
+                .map(|position| images[*position].clone())
+                .collect();
+            let request = node::UpsertImagesRequest {
+                header: Some(write_id.header(collection, batch.group)),
+                intents: batch
+                    .positions
+                    .iter()
+                    .filter_map(|position| write_id.intents.get(*position).cloned())
+                    .collect(),
+                request_id: part_id(&write_id.request_id, batch.part),
+                client: context.client.0,
+                ..build_request(writes)
+            };
+            send_to_leader(cluster, batch.group, deadline, request)
+        }))
+        .await;
+        batches.into_iter().zip(responses).collect::<Vec<_>>()
+    };
+
+    let mut outcomes = Vec::new();
+    let mut maybe_applied = false;
+    let epoch = follow_moves(context, 0, (0..images.len()).collect(), send, |round| {
+        let Round {
+            results,
+            epoch,
+            should_retry,
+        } = round;
+        let mut pending = Vec::new();
+        for (batch, result) in results {
+            match result {
+                Err(error) if should_retry && slots_moved(&error) => {
+                    maybe_applied |= error.reason == Reason::OutcomeUnknown;
+                    pending.extend(batch.positions);
+                }
+                Err(error) if maybe_applied => outcomes.push((batch, Err(outcome_unknown(error)))),
+                result => outcomes.push((batch, result)),
+            }
+        }
+
+        pending.sort_unstable();
+        if should_retry {
+            ControlFlow::Continue(pending)
+        } else {
+            ControlFlow::Break(Ok(epoch))
+        }
+    })
+    .await?;
+    merge_upsert(images, outcomes, epoch)
+}
+
+/// The images that are sent to one shard group together, as positions in the client's request.
+#[derive(Debug, PartialEq, Eq)]
+struct GroupBatch {
+    group: GroupId,
+    part: usize,
+    positions: Vec<usize>,
+}
+
+/// Splits a request into consecutive parts within the size limits, and then splits the `pending` images of each part by
+/// group. An image's part does not depend on the map, so its request ID stays the same while slots move.
+fn split_into_batches(map: &ClusterMap, images: &[impl ImageWrite], pending: &[usize]) -> Vec<GroupBatch> {
+    let mut batches: BTreeMap<(usize, GroupId), Vec<usize>> = BTreeMap::new();
+    let mut part = 0;
+    let mut count = 0;
+    let mut size = 0;
+    let mut pending = pending.iter().peekable();
+    for (position, image) in images.iter().enumerate() {
+        let bytes = image.encoded_len();
+        if count > 0 && (count == MAX_BATCH_IMAGES || size + bytes > MAX_BATCH_BYTES) {
+            part += 1;
+            count = 0;
+            size = 0;
+        }
+        count += 1;
+        size += bytes;
+
+        if pending.next_if(|next| **next == position).is_some() {
+            batches
+                .entry((part, map.group_of(image.id())))
+                .or_default()
+                .push(position);
+        }
+    }
+
+    batches
+        .into_iter()
+        .map(|((part, group), positions)| GroupBatch { group, part, positions })
+        .collect()
+}
+
+/// Derives the request ID of one part of a write. Each part is a separate command, so it needs a distinct ID that is
+/// the same in every retry.
+fn part_id(request_id: &str, part: usize) -> String {
+    if part == 0 {
+        return request_id.to_owned();
+    }
+    let mut hash = blake3::Hasher::new();
+    hash.update(&(part as u64).to_le_bytes()).update(request_id.as_bytes());
+    let mut id = hash.finalize().to_hex().to_string();
+    id.truncate(MAX_REQUEST_ID_BYTES);
+    id
+}
+
+/// Merges the results of all batches into request order. `epoch` is that of the last cluster map that was used.
+fn merge_upsert(
+    images: &[impl ImageWrite],
+    responses: Vec<(GroupBatch, Result<node::UpsertImagesResponse, ApiError>)>,
+    epoch: u64,
+) -> Result<pb::UpsertImagesResponse, ApiError> {
+    let mut results: Vec<_> = images
+        .iter()
+        .map(|image| WriteResult {
+            id: image.id().to_owned(),
+            ..Default::default()
+        })
+        .collect();
+    let mut session = Session::default();
+    session.require(METADATA_GROUP, epoch);
+
+    let mut has_success = false;
+    let mut failure = None;
+    for (GroupBatch { group, positions, .. }, response) in responses {
+        let response = response.and_then(|response| {
+            let result_count = response.results.len();
+            let image_count = positions.len();
+            if result_count != image_count {
+                let message = format!("shard group {group} returned {result_count} results for {image_count} images");
+                return Err(ApiError::new(Reason::Internal, message));
+            }
+            Ok(response)
+        });
+        match response {
+            Ok(response) => {
+                has_success = true;
+                session.require(group, response.applied_index);
+                for (position, result) in positions.into_iter().zip(response.results) {
+                    results[position] = WriteResult {
+                        id: std::mem::take(&mut results[position].id),
+                        ..result
+                    };
+                }
+            }
+            // The collection has been deleted, so the other groups' results no longer matter.
+            Err(error) if error.reason == Reason::CollectionNotFound => return Err(error),
+            Err(error) => {
+                let status = error.to_rpc_status();
+                for position in positions {
+                    results[position].error = Some(status.clone());
+                }
+                // If any group may have stored images, the outcome of the whole request is unknown.
+                if failure.is_none() || error.reason == Reason::OutcomeUnknown {
+                    failure = Some(error);
+                }
+            }
+        }
+    }
+
+    match failure {
+        Some(error) if !has_success => Err(error),
+        _ => Ok(pb::UpsertImagesResponse {
+            results,
+            session_token: Some(session.to_token()),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,93 @@
+//! Handles an upsert that fails validation but may be a retry. Its first attempt may have succeeded before a field was
+//! dropped or an alias was switched.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use omma_common::error::ApiError;
+use omma_common::schema::image::outline;
+use omma_proto::internal::v1 as node;
+use omma_proto::v1::{self as pb, NewImage, WriteResult};
+
+use super::{GroupBatch, merge_upsert, part_id, split_into_batches};
+use crate::api::rpc::request_id::WriteId;
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
+use crate::context::Context;
+use crate::router::moves::retry_if_moved;
+use crate::validate;
+
+/// How long to wait for the shard groups. This allows for an election, but most such requests are simply invalid.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the saved results of the `images` that an earlier attempt wrote, and `rejection` for the others. Fails with
+/// `rejection` if none were written.
+pub(crate) async fn replay_or_reject(
+    context: &Context,
+    collection: &Collection,
+    images: &[NewImage],
+    write_id: &WriteId,
+    rejection: ApiError,
+) -> Result<pb::UpsertImagesResponse, ApiError> {
+    if write_id.intents.len() != images.len() || images.iter().any(|image| validate::image_id("id", &image.id).is_err())
+    {
+        return Err(rejection);
+    }
+
+    let context = &context.with_deadline(context.deadline.within(REPLAY_TIMEOUT.min(context.deadline.left() / 2)));
+    let replay_batch = |batch: GroupBatch| async move {
+        let request = node::ReplayUpsertRequest {
+            header: Some(write_id.header(collection, batch.group)),
+            records: batch
+                .positions
+                .iter()
+                .map(|position| outline(&images[*position], &write_id.intents[*position]))
+                .collect(),
+            request_id: part_id(&write_id.request_id, batch.part),
+            client: context.client.0,
+        };
+        send_to_leader(context.cluster(), batch.group, context.deadline, request)
+            .await
+            .map(|response| (batch, response))
+    };
+    let replay_all = |map: Arc<ClusterMap>| async move {
+        let positions: Vec<_> = (0..images.len()).collect();
+        let pending: Vec<_> = split_into_batches(&map, images, &positions)
+            .into_iter()
+            .map(replay_batch)
+            .collect();
+        Ok((map.epoch, try_join_all(pending).await?))
+    };
+    let (epoch, responses) = Box::pin(retry_if_moved(context, 0, replay_all))
+        .await
+        .unwrap_or_default();
+    if responses.iter().all(|(_, response)| response.results.is_empty()) {
+        return Err(rejection);
+    }
+
+    // Drop the field paths, because they refer to the whole request rather than to one image.
+    let error = ApiError {
+        fields: Vec::new(),
+        ..rejection
+    };
+    let rejected_result = WriteResult {
+        error: Some(error.to_rpc_status()),
+        ..Default::default()
+    };
+    let fill_in_rejections = |(batch, mut replay): (GroupBatch, node::ReplayUpsertResponse)| {
+        let results = (0..batch.positions.len() as u32).map(|position| {
+            replay
+                .results
+                .remove(&position)
+                .unwrap_or_else(|| rejected_result.clone())
+        });
+        (
+            batch,
+            Ok(node::UpsertImagesResponse {
+                results: results.collect(),
+                applied_index: replay.applied_index,
+            }),
+        )
+    };
+    merge_upsert(images, responses.into_iter().map(fill_in_rejections).collect(), epoch)
+}

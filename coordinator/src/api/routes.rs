@@ -1,0 +1,414 @@
+//! The table of all RPCs of the public API. Each entry has the required role, the handler, the scope of the request,
+//! and the REST routes. Authorization, the audit log, the gRPC services, the OpenAPI document and the fuzzer are all
+//! derived from it. An RPC without an entry is denied.
+
+use std::sync::LazyLock;
+
+use axum::http::Method;
+
+use super::backup::{restore, snapshots};
+use super::cluster::{self, models, nodes};
+use super::collections::{aliases, fields, learn, manage as collections, projections};
+use super::images::{delete, ingest, matching, read, update, upsert};
+use super::rpc::table::RpcTable;
+use super::subscriptions::{events, manage as subscriptions};
+use super::{duplicates, jobs, search};
+use crate::access::Role::{Admin, Read, Write};
+use crate::access::Scope::{self, Cluster, Collection, CollectionOrAlias, Deferred};
+use crate::http;
+use crate::search::PageToken;
+
+const GET: Method = Method::GET;
+const PUT: Method = Method::PUT;
+const POST: Method = Method::POST;
+const PATCH: Method = Method::PATCH;
+const DELETE: Method = Method::DELETE;
+
+/// Prefer to add new RPCs at the end, because the fuzzer's corpus refers to them by position.
+// RENAME: RPC_TABLE
+pub(crate) static CALLS: LazyLock<RpcTable> = LazyLock::new(|| {
+    let mut table = RpcTable::new();
+    add_image_rpcs(&mut table);
+    add_backup_rpcs(&mut table);
+    add_cluster_rpcs(&mut table);
+    add_collection_rpcs(&mut table);
+    add_model_rpcs(&mut table);
+    add_field_and_job_rpcs(&mut table);
+    add_duplicate_rpcs(&mut table);
+    add_learning_rpcs(&mut table);
+    add_subscription_rpcs(&mut table);
+    add_update_rpcs(&mut table);
+    table
+});
+
+fn add_image_rpcs(table: &mut RpcTable) {
+    table
+        .in_collection(Read, search::search_one, |request| {
+            Scope::new(
+                &request.collection,
+                PageToken::parse_collection_uid(&request.page_token),
+            )
+        })
+        .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
+        .route(
+            GET,
+            "/v1/collections/{collection}/search",
+            http::search::by_parameters(),
+        );
+    table
+        .in_collection(Read, search::batch_search, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .route(POST, "/v1/collections/{collection}/search/batch", http::search::batch());
+    table
+        .in_collection(Write, upsert::upsert_images, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .route(POST, "/v1/collections/{collection}/images", http::images::put_many())
+        .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::put());
+    ingest::registration::add_stream(table, Write).route(
+        POST,
+        "/v1/collections/{collection}/ingest",
+        http::ingest::ingest(),
+    );
+    table
+        .in_collection(Read, read::get_image, |request| CollectionOrAlias(&request.collection))
+        .json_route(GET, "/v1/collections/{collection}/images/{id}")
+        .route(
+            GET,
+            "/v1/collections/{collection}/images/{id}/thumbnail",
+            http::images::thumbnail(),
+        )
+        .route(
+            GET,
+            "/v1/collections/{collection}/images/{id}/original",
+            http::originals::original(),
+        );
+    table
+        .in_collection(Read, read::batch_get_images, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .json_route(POST, "/v1/collections/{collection}/get");
+    table
+        .in_collection(Read, read::list_images, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .route(GET, "/v1/collections/{collection}/images", http::lists::by_parameters())
+        .route(POST, "/v1/collections/{collection}/list", http::lists::by_body());
+    table
+        .in_collection(Read, read::count_images, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .json_route(GET, "/v1/collections/{collection}/count")
+        .route(POST, "/v1/collections/{collection}/count", http::lists::count_by_body());
+    table
+        .in_collection(Write, delete::delete_images, |request| {
+            Scope::new(&request.collection, request.collection_uid)
+        })
+        .json_route(POST, "/v1/collections/{collection}/delete")
+        .route(
+            DELETE,
+            "/v1/collections/{collection}/images/{id}",
+            http::images::delete(),
+        );
+    table
+        .idempotent_in_collection(Write, matching::delete_matching_images, |request| {
+            Scope::new(&request.collection, request.collection_uid)
+        })
+        .json_route(POST, "/v1/collections/{collection}/delete-matching");
+}
+
+fn add_update_rpcs(table: &mut RpcTable) {
+    table
+        .in_collection(Write, update::update_attributes, |request| {
+            Scope::new(&request.collection, request.collection_uid)
+        })
+        .json_route(POST, "/v1/collections/{collection}/update")
+        .route(PATCH, "/v1/collections/{collection}/images/{id}", http::update::one());
+    table
+        .idempotent_in_collection(Write, matching::update_matching_images, |request| {
+            Scope::new(&request.collection, request.collection_uid)
+        })
+        .json_route(POST, "/v1/collections/{collection}/update-matching");
+}
+
+fn add_backup_rpcs(table: &mut RpcTable) {
+    table
+        .in_collection(Admin, snapshots::begin, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .json_route(POST, "/v1/collections/{collection}/backup");
+    table
+        .in_collection(Admin, snapshots::read, snapshots::read_scope)
+        .json_route(GET, "/v1/collections/{collection}/backup");
+    table
+        .in_collection(Admin, restore::images, |request| {
+            Scope::new(&request.collection, request.collection_uid)
+        })
+        .json_route(POST, "/v1/collections/{collection}/restore/images");
+    table
+        .idempotent(Admin, restore::collection, |request| Collection(&request.collection))
+        .json_route(POST, "/v1/collections/{collection}/restore");
+}
+
+fn add_cluster_rpcs(table: &mut RpcTable) {
+    table
+        .unary(Admin, cluster::cluster_status, |_| Cluster)
+        .treat_as_read()
+        .route(GET, "/v1/cluster", http::cluster::status());
+    table
+        .unary(Admin, nodes::list_moves, |_| Cluster)
+        .treat_as_read()
+        .json_route(GET, "/v1/cluster/moves");
+    table
+        .idempotent(Admin, nodes::pause, |_| Cluster)
+        .json_route(POST, "/v1/cluster/moves/pause");
+    table
+        .idempotent(Admin, nodes::resume, |_| Cluster)
+        .json_route(POST, "/v1/cluster/moves/resume");
+    table
+        .idempotent(Admin, nodes::set_group_count, |_| Cluster)
+        .json_route(PUT, "/v1/cluster/group-count");
+    table
+        .idempotent(Admin, nodes::drain, |_| Cluster)
+        .json_route(POST, "/v1/cluster/nodes/{node}/drain");
+    table
+        .idempotent(Admin, nodes::undrain, |_| Cluster)
+        .json_route(POST, "/v1/cluster/nodes/{node}/undrain");
+    table
+        .idempotent(Admin, nodes::remove, |_| Cluster)
+        .json_route(DELETE, "/v1/cluster/nodes/{node}");
+}
+
+/// RPCs that change a collection accept no aliases, because the name could race with a newly created collection.
+fn add_collection_rpcs(table: &mut RpcTable) {
+    table
+        .unary(Read, collections::list, |_| Deferred)
+        .json_route(GET, "/v1/collections");
+    table
+        .unary(Read, collections::get, |request| CollectionOrAlias(&request.collection))
+        .json_route(GET, "/v1/collections/{collection}");
+    table
+        .idempotent(Admin, collections::create, |request| Collection(&request.collection))
+        .json_route(PUT, "/v1/collections/{collection}");
+    table
+        .idempotent(Admin, collections::update, |request| Collection(&request.collection))
+        .json_route(PATCH, "/v1/collections/{collection}");
+    table
+        .idempotent(Admin, collections::delete, |request| Collection(&request.collection))
+        .json_route(DELETE, "/v1/collections/{collection}");
+    table
+        .unary(Read, aliases::list, |_| Deferred)
+        .json_route(GET, "/v1/aliases");
+    table
+        .idempotent(Admin, aliases::set, |request| Collection(&request.collection))
+        .json_route(PUT, "/v1/aliases/{alias}");
+    table
+        .idempotent(Admin, aliases::delete, |request| Collection(&request.alias))
+        .json_route(DELETE, "/v1/aliases/{alias}");
+    table
+        .unary(Read, aliases::get, |request| CollectionOrAlias(&request.alias))
+        .json_route(GET, "/v1/aliases/{alias}");
+}
+
+fn add_model_rpcs(table: &mut RpcTable) {
+    table
+        .unary(Read, models::list, |_| Deferred)
+        .or_role(Admin)
+        .json_route(GET, "/v1/models");
+    table
+        .unary(Admin, models::upload, |_| Cluster)
+        .treat_as_read()
+        .json_route(POST, "/v1/model-files");
+    table
+        .unary(Admin, models::load, |_| Cluster)
+        .json_route(PUT, "/v1/models/{model}");
+    table
+        .idempotent(Admin, models::delete, |_| Cluster)
+        .json_route(DELETE, "/v1/models/{model}");
+}
+
+/// Job handlers check access themselves, because a job's collection is only known from the metadata. Any role that can
+/// start a job can also monitor it.
+fn add_field_and_job_rpcs(table: &mut RpcTable) {
+    table
+        .idempotent(Admin, fields::add, |request| Collection(&request.collection))
+        .json_route(POST, "/v1/collections/{collection}/fields");
+    table
+        .idempotent(Admin, fields::drop, |request| Collection(&request.collection))
+        .json_route(DELETE, "/v1/collections/{collection}/fields/{field}");
+    table
+        .unary(Read, jobs::list, |_| Deferred)
+        .or_role(Write)
+        .or_role(Admin)
+        .json_route(GET, "/v1/jobs");
+    table
+        .unary(Read, jobs::get, |_| Deferred)
+        .or_role(Write)
+        .or_role(Admin)
+        .json_route(GET, "/v1/jobs/{job_id}");
+    table
+        .idempotent(Write, jobs::pause, |_| Deferred)
+        .or_role(Admin)
+        .json_route(POST, "/v1/jobs/{job_id}/pause");
+    table
+        .idempotent(Write, jobs::resume, |_| Deferred)
+        .or_role(Admin)
+        .json_route(POST, "/v1/jobs/{job_id}/resume");
+    table
+        .idempotent(Write, jobs::cancel, |_| Deferred)
+        .or_role(Admin)
+        .json_route(POST, "/v1/jobs/{job_id}/cancel");
+    table
+        .unary(Read, jobs::list_skipped, |_| Deferred)
+        .json_route(GET, "/v1/jobs/{job_id}/skipped");
+}
+
+fn add_duplicate_rpcs(table: &mut RpcTable) {
+    table
+        .idempotent_in_collection(Write, duplicates::find, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .or_role(Admin)
+        .json_route(POST, "/v1/collections/{collection}/duplicates");
+    table
+        .in_collection(Read, duplicates::list, |request| CollectionOrAlias(&request.collection))
+        .json_route(GET, "/v1/collections/{collection}/duplicates");
+    table
+        .idempotent_in_collection(Write, duplicates::decide, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .json_route(POST, "/v1/collections/{collection}/duplicates/decisions");
+    table
+        .in_collection(Read, duplicates::search_duplicates, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .route(
+            POST,
+            "/v1/collections/{collection}/duplicates/search",
+            http::duplicates::by_body(),
+        )
+        .route(
+            GET,
+            "/v1/collections/{collection}/duplicates/search",
+            http::duplicates::by_parameters(),
+        );
+    table
+        .in_collection(Read, duplicates::compare_collections, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .json_route(GET, "/v1/collections/{collection}/compare/{reference}");
+}
+
+fn add_learning_rpcs(table: &mut RpcTable) {
+    table
+        .in_collection(Read, search::recommend, |request| {
+            Scope::new(
+                &request.collection,
+                PageToken::parse_collection_uid(&request.page_token),
+            )
+        })
+        .json_route(POST, "/v1/collections/{collection}/recommend");
+    table
+        .idempotent(Admin, learn::learn, |request| Collection(&request.collection))
+        .json_route(POST, "/v1/collections/{collection}/learn");
+    table
+        .in_collection(Read, projections::get, |request| CollectionOrAlias(&request.collection))
+        .or_role(Admin)
+        .json_route(GET, "/v1/collections/{collection}/fields/{field}/projection");
+    table
+        .in_collection(Read, search::embed, |request| CollectionOrAlias(&request.collection))
+        .json_route(POST, "/v1/collections/{collection}/embed");
+}
+
+fn add_subscription_rpcs(table: &mut RpcTable) {
+    table
+        .idempotent_in_collection(Write, subscriptions::create, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .or_role(Admin)
+        .json_route(PUT, "/v1/collections/{collection}/subscriptions/{subscription}");
+    table
+        .in_collection(Read, subscriptions::list, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .or_role(Write)
+        .or_role(Admin)
+        .json_route(GET, "/v1/collections/{collection}/subscriptions");
+    table
+        .idempotent_in_collection(Write, subscriptions::delete, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .or_role(Admin)
+        .json_route(DELETE, "/v1/collections/{collection}/subscriptions/{subscription}");
+    table
+        .in_collection(Read, events::list, |request| CollectionOrAlias(&request.collection))
+        .json_route(GET, "/v1/collections/{collection}/subscriptions/{subscription}/events");
+    events::add_stream(table, Read).route(
+        GET,
+        "/v1/collections/{collection}/subscriptions/{subscription}/stream",
+        http::events::stream(),
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+    use prost_types::FileDescriptorSet;
+
+    use super::*;
+
+    #[test]
+    fn every_rpc_has_exactly_one_entry() {
+        let mut proto_paths = Vec::new();
+        for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap().file {
+            for service in file.service.iter().filter(|_| file.package() == "omma.v1") {
+                proto_paths.extend(
+                    service
+                        .method
+                        .iter()
+                        .map(|method| format!("/omma.v1.{}/{}", service.name(), method.name())),
+                );
+            }
+        }
+        let mut table_paths: Vec<_> = CALLS.entries.iter().map(|entry| entry.path).collect();
+        proto_paths.sort_unstable();
+        table_paths.sort_unstable();
+        assert_eq!(
+            proto_paths, table_paths,
+            "every RPC needs an entry with the least privileged role that suffices"
+        );
+    }
+
+    #[test]
+    fn the_read_role_only_grants_access_to_reads() {
+        for entry in &CALLS.entries {
+            let is_read = [
+                "Get",
+                "List",
+                "Count",
+                "Search",
+                "Recommend",
+                "Follow",
+                "Compare",
+                "Embed",
+            ]
+            .iter()
+            .any(|verb| entry.rpc.name.trim_start_matches("Batch").starts_with(verb));
+            let is_upload = entry.rpc.name == "UploadModelFile";
+            assert!(
+                (is_read || is_upload) == entry.rpc.is_read && (is_read || !entry.roles.contains(&Read)),
+                "{}",
+                entry.path
+            );
+        }
+        for path in [
+            "",
+            "/omma.v1.SearchService/",
+            "/omma.internal.v1.RaftService/Vote",
+            "/omma.v1.SearchService/search",
+        ] {
+            assert_eq!(CALLS.roles(path), None, "{path}");
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Makes metadata changes idempotent: a retry with the same request ID gets the response of the first attempt.
+//!
+//! The metadata group saves these responses, whereas shard groups save those of image writes. The lookup comes before
+//! any validation, because the first attempt may have made the request invalid.
+//!
+//! If an attempt fails after it has been applied but before its response is saved, the retry runs the handler again.
+//! The metadata group then recognizes the command, and does not apply it twice.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::METADATA_GROUP;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::{GetMetadataRequest, MetadataRejection, RequestIdentity, SavedResponse};
+use omma_proto::v1 as pb;
+use prost::{Message, Name};
+
+use super::propose::propose;
+use super::request_id::identity;
+use crate::cluster_map::send_to_leader;
+use crate::context::Context;
+
+/// How long to wait for a response to be saved. This is long enough for a leader election.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A request whose response the metadata group saves for retries.
+pub(crate) trait IdempotentRequest: Name {
+    fn request_id(&self) -> &str;
+}
+
+macro_rules! impl_idempotent_request {
+    ($($request:ident)*) => {
+        $(impl IdempotentRequest for pb::$request {
+            fn request_id(&self) -> &str {
+                &self.request_id
+            }
+        })*
+    };
+}
+
+impl_idempotent_request! {
+    CreateCollectionRequest UpdateCollectionRequest DeleteCollectionRequest RestoreCollectionRequest SetAliasRequest
+    DeleteAliasRequest AddFieldRequest DropFieldRequest LearnProjectionRequest DeleteModelRequest
+    UpdateMatchingImagesRequest
+    DeleteMatchingImagesRequest FindDuplicatesRequest DecideDuplicatesRequest PauseJobRequest ResumeJobRequest
+    CancelJobRequest CreateSubscriptionRequest DeleteSubscriptionRequest PauseMovesRequest ResumeMovesRequest
+    SetGroupCountRequest DrainNodeRequest UndrainNodeRequest RemoveNodeRequest
+}
+
+/// Returns the saved response to `request`, or otherwise runs `handler` and saves its response. Errors are not saved.
+pub(super) async fn replay_or_run<Req: IdempotentRequest, Res: Message + Default, Fut>(
+    context: Context,
+    request: Req,
+    handler: impl FnOnce(Context, Req) -> Fut,
+) -> Result<Res, ApiError>
+where
+    Fut: Future<Output = Result<Res, ApiError>>,
+{
+    if request.request_id().is_empty() {
+        return handler(context, request).await;
+    }
+
+    let identity = identity(&context, &request, request.request_id())?;
+    let response_bytes = match Box::pin(load_response(&context, &identity)).await? {
+        Some(response_bytes) => response_bytes,
+        None => {
+            let response_bytes = handler(context.clone(), request).await?.encode_to_vec();
+            Box::pin(save_response(&context, &identity, response_bytes.into())).await
+        }
+    };
+    Res::decode(response_bytes)
+        .map_err(|error| ApiError::new(Reason::Internal, format!("cannot decode the saved response: {error}")))
+}
+
+async fn load_response(context: &Context, identity: &RequestIdentity) -> Result<Option<Bytes>, ApiError> {
+    let request = GetMetadataRequest {
+        linearizable: true,
+        // Claim the newest version, so that the metadata itself is not sent.
+        known_version: u64::MAX,
+        saved_response_for: Some(identity.clone()),
+        ..Default::default()
+    };
+    let response = send_to_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
+    Ok(response.answer)
+}
+
+/// Saves and returns `response`, or returns the response that a concurrent attempt saved first. Errors are ignored,
+/// because the request has already been applied.
+async fn save_response(context: &Context, request: &RequestIdentity, response: Bytes) -> Bytes {
+    let context = &context.with_deadline(context.deadline.within(SAVE_TIMEOUT.min(context.deadline.left() / 2)));
+    let saved_response = SavedResponse {
+        request: Some(request.clone()),
+        response: response.clone(),
+    };
+    match propose(context, None, Command::SaveResponse(saved_response)).await {
+        Ok(Err(MetadataRejection::StaleEpoch)) => {
+            load_response(context, request).await.ok().flatten().unwrap_or(response)
+        }
+        _ => response,
+    }
+}

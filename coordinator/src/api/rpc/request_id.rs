@@ -1,0 +1,112 @@
+//! Identifies writes by request ID, so that retries are idempotent. Request IDs are scoped to the caller.
+
+use bytes::Bytes;
+use omma_common::error::ApiError;
+use omma_common::ids::GroupId;
+use omma_proto::internal::v1::{GroupRequestHeader, RequestIdentity};
+use omma_proto::v1::NewImage;
+use omma_proto::v1::new_image::Data;
+use prost::{Message, Name};
+
+use crate::cluster_map::Collection;
+use crate::context::Context;
+use crate::validate;
+
+/// Returns the client's request ID, or generates one, so that the coordinator's internal retries are idempotent too.
+pub(crate) fn request_id_or_new(request_id: &str) -> String {
+    if request_id.is_empty() {
+        uuid::Uuid::new_v4().to_string()
+    } else {
+        request_id.to_owned()
+    }
+}
+
+/// Identifies a write of images, so that shard groups can recognize a retry.
+#[derive(Debug)]
+pub(crate) struct WriteId {
+    pub(crate) request_id: String,
+    /// A hash of the caller and the collection name in the request. It does not use the UID, because an alias may point
+    /// to another collection by the time of a retry.
+    scope: u64,
+    /// A digest of each image as the client sent it, independent of the schema. Only set for upserts with a request ID.
+    pub(crate) intents: Vec<Bytes>,
+}
+
+impl WriteId {
+    /// Validates `request_id`, and identifies a write to the collection or alias `name`.
+    pub(crate) fn new(context: &Context, name: &str, request_id: &str) -> Result<Self, ApiError> {
+        validate::request_id(request_id)?;
+        // Collection UIDs are used as scopes too. They never have the top bit set, so the two cannot collide.
+        let scope = context.caller.stable_hash(name) | 1 << 63;
+        Ok(Self {
+            request_id: request_id_or_new(request_id),
+            scope,
+            intents: Vec::new(),
+        })
+    }
+
+    /// Identifies an upsert of `images`, which need not have been validated.
+    pub(crate) async fn for_upsert(
+        context: &Context,
+        name: &str,
+        request_id: &str,
+        images: &[NewImage],
+    ) -> Result<Self, ApiError> {
+        /// Hashing more than this would block the async worker for too long.
+        const MAX_INLINE_HASH_BYTES: usize = 256 << 10;
+
+        let write_id = Self::new(context, name, request_id)?;
+        if request_id.is_empty() {
+            return Ok(write_id);
+        }
+
+        let total_bytes: usize = images.iter().map(Message::encoded_len).sum();
+        let intents = if total_bytes <= MAX_INLINE_HASH_BYTES {
+            images.iter().map(image_digest).collect()
+        } else {
+            let images = images.to_vec();
+            context
+                .compute(move || images.iter().map(image_digest).collect())
+                .await?
+        };
+        Ok(Self { intents, ..write_id })
+    }
+
+    /// Returns the header for this write's request to `group`.
+    pub(crate) fn header(&self, collection: &Collection, group: GroupId) -> GroupRequestHeader {
+        GroupRequestHeader {
+            request_scope: self.scope,
+            ..collection.header(group)
+        }
+    }
+}
+
+fn image_digest(image: &NewImage) -> Bytes {
+    let mut image = image.clone();
+    // Hash the content separately, because encoding the message would copy it.
+    let content = if let Some(Data::Content(content)) = &mut image.data {
+        std::mem::take(content)
+    } else {
+        Bytes::new()
+    };
+    let hash = blake3::Hasher::new()
+        .update(&image.encode_length_delimited_to_vec())
+        .update(&content)
+        .finalize();
+    Bytes::copy_from_slice(&hash.as_bytes()[..16])
+}
+
+/// Validates `request_id`, and returns the identity by which the metadata group recognizes retries of `request`.
+// RENAME: request_identity
+pub(crate) fn identity<R: Name>(context: &Context, request: &R, request_id: &str) -> Result<RequestIdentity, ApiError> {
+    validate::request_id(request_id)?;
+    let hash = blake3::Hasher::new()
+        .update(R::NAME.as_bytes())
+        .update(&request.encode_to_vec())
+        .finalize();
+    Ok(RequestIdentity {
+        caller: context.caller.stable_hash(""),
+        request_id: request_id_or_new(request_id),
+        fingerprint: hash.as_bytes()[..16].to_vec().into(),
+    })
+}
