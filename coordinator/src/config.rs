@@ -42,9 +42,8 @@ pub struct Args {
     #[arg(long, value_name = "HOST:PORT", env = "OMMA_HTTP")]
     pub http: Option<String>,
     /// The hosts and origins that the HTTP port accepts.
-    // RENAME: http_allowlist
     #[command(flatten)]
-    pub allowed: HttpArgs,
+    pub http_allowlist: HttpArgs,
     /// Shard nodes to contact at startup. One reachable node is enough to discover the others.
     #[arg(
         long,
@@ -176,7 +175,8 @@ pub struct Limits {
     #[arg(long, value_name = "QUERIES", default_value_t = MAX_QUERIES, value_parser = within(1, MAX_QUERIES))]
     pub max_queries: usize,
     /// Maximum number of images per UpsertImages request.
-    #[arg(long, value_name = "IMAGES", default_value_t = MAX_UPSERT_IMAGES, value_parser = within(1, MAX_UPSERT_IMAGES))]
+    #[arg(long, value_name = "IMAGES", default_value_t = MAX_UPSERT_IMAGES,
+          value_parser = within(1, MAX_UPSERT_IMAGES))]
     pub max_upsert_images: usize,
     /// Maximum length of a new image's ID.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ID_BYTES, value_parser = within(1, MAX_ID_BYTES))]

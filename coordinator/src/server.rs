@@ -115,7 +115,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             incoming,
             &CALLS.routes,
             gateway,
-            args.allowed.clone(),
+            args.http_allowlist.clone(),
             page_config,
             shutdown.clone(),
         )
@@ -166,7 +166,8 @@ fn build_coordinator(
         if !access.requires_credentials() && !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
-                    "anyone who can reach this port can read, write and delete all data: use --api-keys FILE to require keys"
+                    "anyone who can reach this port can read, write and delete all data: \
+                     use --api-keys FILE to require keys"
             );
         }
     }

@@ -95,7 +95,7 @@ impl JwtConfig {
         if let Some(problem) = first_problem {
             let file = self.jwks.display();
             let ignored = count - keys.len();
-            tracing::warn!(%file, ignored, total = count, "ignored some keys of the key set; the first of them {problem}");
+            tracing::warn!(%file, ignored, total = count, "ignored some keys of the key set; the first {problem}");
         }
         Ok(TokenValidator {
             config: self.clone(),

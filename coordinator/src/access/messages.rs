@@ -188,7 +188,8 @@ mod tests {
     proptest! {
         #[test]
         fn the_largest_message_counts_for_any_frame_sizes(
-            sizes in prop::collection::vec(prop_oneof![0usize..9, MIN_COUNTED_BYTES + 1..99_999], 1..9), piece in 1usize..70_000,
+            sizes in prop::collection::vec(prop_oneof![0usize..9, MIN_COUNTED_BYTES + 1..99_999], 1..9),
+            piece in 1usize..70_000,
         ) {
             let input: Vec<u8> = sizes.iter().flat_map(|bytes| message(*bytes)).collect();
             let actual = reserved_bytes(&limits(), input.chunks(piece).map(<[u8]>::to_vec).collect()).unwrap();

@@ -305,11 +305,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_id_belongs_to_the_group_that_owns_its_slot(split_points in prop::collection::vec(1u32..4096, 0..8), id in ".{1,40}") {
+        fn every_id_belongs_to_the_group_that_owns_its_slot(
+            split_points in prop::collection::vec(1u32..4096, 0..8), id in ".{1,40}",
+        ) {
             let metadata = metadata(&split_points);
             let map = ClusterMap::from_metadata(metadata.clone()).unwrap();
             let slot = u32::from(slot_of(&id));
-            let owner = metadata.groups.iter().find(|group| group.slots.iter().any(|range| range.first <= slot && slot <= range.last)).unwrap();
+            let has_slot = |range: &SlotRange| range.first <= slot && slot <= range.last;
+            let owner = metadata.groups.iter().find(|group| group.slots.iter().any(has_slot)).unwrap();
             prop_assert_eq!(map.group_of(&id), owner.group_id);
             prop_assert_eq!(map.groups.values().map(|group| slot_count(&group.slots)).sum::<u32>(), u32::from(SLOTS));
         }

@@ -272,13 +272,15 @@ mod tests {
             let mut listed_ids = Vec::new();
             loop {
                 let pages = (0..groups.len()).map(|group| {
-                    let remaining: Vec<_> = ids_in(group).filter(|id| id.to_be_bytes().as_slice() > &after[..]).collect();
+                    let remaining: Vec<_> =
+                        ids_in(group).filter(|id| id.to_be_bytes().as_slice() > &after[..]).collect();
                     let page_len = remaining.len().min(count).min(group_page_size);
                     let images = remaining[..page_len].iter().map(|id| node::ListedImage {
                         image: Some(GroupImage { id: id.to_string(), ..Default::default() }),
                         sort_key: id.to_be_bytes().to_vec().into(),
                     });
-                    node::ListGroupResponse { images: images.collect(), more: page_len < remaining.len(), ..Default::default() }
+                    let more = page_len < remaining.len();
+                    node::ListGroupResponse { images: images.collect(), more, ..Default::default() }
                 });
                 let (images, next) = merge_pages(pages.collect(), count);
                 prop_assert!(images.len() <= count);

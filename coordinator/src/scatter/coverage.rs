@@ -38,7 +38,7 @@ pub(crate) fn coverage(total_groups: usize, failures: &[(GroupId, ApiError)]) ->
 }
 
 /// Succeeds if all groups responded, or if `allow_partial` is set and at least one did.
-// RENAME: check
+// RENAME: check_coverage
 pub(crate) fn accept(
     total_groups: usize,
     failures: &[(GroupId, ApiError)],

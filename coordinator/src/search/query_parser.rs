@@ -207,9 +207,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_filter_can_be_parsed(text in "((in|before|to|may|no|-|é|\"|[0-9]{1,2}|(19|20)[0-9]{2}(-[0-9]{2}){0,2})[ ,]? ?){0,6}") {
+        fn every_filter_can_be_parsed(
+            text in "((in|before|to|may|no|-|é|\"|[0-9]{1,2}|(19|20)[0-9]{2}(-[0-9]{2}){0,2})[ ,]? ?){0,6}",
+        ) {
             let ParsedQuery { date, filter, .. } = parse_text(&text);
-            prop_assert!(date.is_empty() == filter.is_empty() && (filter.is_empty() || parse(&filter).is_ok()), "{filter}");
+            prop_assert_eq!(date.is_empty(), filter.is_empty());
+            prop_assert!(filter.is_empty() || parse(&filter).is_ok(), "{filter}");
         }
     }
 }

@@ -28,9 +28,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn relevance_means_the_same_on_every_scale(unrelated in -0.5f32..0.5, span in 0.01f32..0.5, expected in 0.01f32..0.99) {
+        fn relevance_means_the_same_on_every_scale(
+            unrelated in -0.5f32..0.5, span in 0.01f32..0.5, expected in 0.01f32..0.99,
+        ) {
             let scale = ScoreScale { unrelated, match_threshold: unrelated + span };
-            prop_assert_eq!((relevance(scale, scale.match_threshold), score_for_relevance(scale, 0.5)), (0.5, scale.match_threshold));
+            prop_assert_eq!(relevance(scale, scale.match_threshold), 0.5);
+            prop_assert_eq!(score_for_relevance(scale, 0.5), scale.match_threshold);
             prop_assert!((relevance(scale, unrelated) - 0.05).abs() < 0.005);
             prop_assert!((relevance(scale, score_for_relevance(scale, expected)) - expected).abs() < 1e-4);
             prop_assert!(score_for_relevance(scale, 0.0) < -1.0 && score_for_relevance(scale, 1.0) > 1.0);

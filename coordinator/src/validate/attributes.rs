@@ -45,7 +45,8 @@ fn check_expiry_time(
     };
 
     let problem = format!(
-        "is the expiry check_value and must be a time, not {actual_type}: send {{\"time\": \"2030-01-31T12:00:00Z\"}} in JSON, \
+        "is the expiry attribute and must be a time, not {actual_type}: \
+         send {{\"time\": \"2030-01-31T12:00:00Z\"}} in JSON, \
          2030-01-31T12:00:00Z on the command line, timestamp_value in gRPC, or a datetime or Date in a client library"
     );
     Err(ApiError::field(format!("{field}[{expiry_attribute:?}]"), problem))

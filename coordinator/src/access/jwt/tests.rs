@@ -35,7 +35,10 @@ impl Issuer {
 
     fn jwk(&self) -> Value {
         let point = self.pair.der_bytes();
-        json!({ "kty": "EC", "crv": "P-256", "kid": self.kid, "use": "sig", "x": b64(&point[1..33]), "y": b64(&point[33..]) })
+        json!({
+            "kty": "EC", "crv": "P-256", "kid": self.kid, "use": "sig",
+            "x": b64(&point[1..33]), "y": b64(&point[33..]),
+        })
     }
 
     fn sign(&self, claims: &Value) -> String {

@@ -18,7 +18,7 @@ const MAX_LAG_ENTRIES: u64 = 1_000;
 pub(crate) fn replica_moves(map: &ClusterMap, responses: &NodeStatuses, now: SystemTime) -> Vec<pb::Move> {
     map.groups
         .values()
-        .filter_map(|group| Some(replica_move_progress(responses, group, group.replica#move.as_ref()?, now)))
+        .filter_map(|group| Some(replica_move_progress(responses, group, group.r#move.as_ref()?, now)))
         .collect()
 }
 
@@ -35,12 +35,16 @@ fn replica_move_progress(responses: &NodeStatuses, group: &Group, current: &Repl
     let old_replicas = || group.replicas.iter().filter_map(status);
     let total = old_replicas().map(|status| status.image_count).max().unwrap_or(0);
     let committed_index = old_replicas().map(|status| status.committed_index).max().unwrap_or(0);
-    let done = new_replica.map_or(0, |status| status.image_count.max(status.received_count)).min(total);
+    let done = new_replica
+        .map_or(0, |status| status.image_count.max(status.received_count))
+        .min(total);
 
     let phase = match new_replica {
         None => pb::MovePhase::Waiting,
-// A replica has no digest until it has received the whole snapshot.
-        Some(status) if status.digest.is_empty() || status.applied_index + MAX_LAG_ENTRIES < committed_index || done < total => {
+        // A replica has no digest until it has received the whole snapshot.
+        Some(status)
+            if status.digest.is_empty() || status.applied_index + MAX_LAG_ENTRIES < committed_index || done < total =>
+        {
             pb::MovePhase::Copying
         }
         Some(_) => pb::MovePhase::Switching,
@@ -67,10 +71,17 @@ pub(crate) fn slot_moves(map: &ClusterMap, responses: &NodeStatuses, now: System
         .collect()
 }
 
-fn slot_move_progress(map: &ClusterMap, responses: &NodeStatuses, active_move: &SlotMove, now: SystemTime) -> pb::SlotMove {
+fn slot_move_progress(
+    map: &ClusterMap,
+    responses: &NodeStatuses,
+    active_move: &SlotMove,
+    now: SystemTime,
+) -> pb::SlotMove {
     let states = |group: GroupId| {
         let replicas = map.replicas(group).iter().filter_map(move |id| responses.get(id));
-        replicas.flat_map(|response| &response.replicas).filter(move |replica| replica.group_id == group)
+        replicas
+            .flat_map(|response| &response.replicas)
+            .filter(move |replica| replica.group_id == group)
     };
     let latest_state = |group| {
         let moves = states(group)
@@ -117,7 +128,12 @@ fn slot_move_progress(map: &ClusterMap, responses: &NodeStatuses, active_move: &
 }
 
 /// Returns the elapsed time, and the remaining time at the rate so far. The latter is `None` until something is copied.
-fn estimate_times(start_time: Option<Timestamp>, now: SystemTime, done: u64, total: u64) -> [Option<prost_types::Duration>; 2] {
+fn estimate_times(
+    start_time: Option<Timestamp>,
+    now: SystemTime,
+    done: u64,
+    total: u64,
+) -> [Option<prost_types::Duration>; 2] {
     let elapsed = start_time.and_then(|start_time| now.duration_since(start_time.try_into().ok()?).ok());
     let remaining_images = total.saturating_sub(done) as f64;
     let remaining = elapsed
@@ -146,7 +162,7 @@ mod tests {
             group_id,
             slots: vec![node::SlotRange { first, last }],
             replicas: vec![1, 2],
-            replica#move: active_move,
+            r#move: active_move,
             ..Default::default()
         };
         ClusterMap::from_metadata(node::Metadata {
@@ -163,7 +179,12 @@ mod tests {
         .unwrap()
     }
 
-    fn response(image_count: u64, received_count: u64, applied_index: u64, is_complete: bool) -> node::GetNodeStatusResponse {
+    fn response(
+        image_count: u64,
+        received_count: u64,
+        applied_index: u64,
+        is_complete: bool,
+    ) -> node::GetNodeStatusResponse {
         let digest = if is_complete { vec![1] } else { vec![] };
         let committed_index = applied_index;
         let status = pb::ReplicaStatus {
@@ -197,17 +218,25 @@ mod tests {
     fn the_phase_depends_on_the_new_replica() {
         let progress = progress_with(None);
         assert_eq!(
-            (progress.group_id, progress.from_node_id, progress.to_node_id, progress.phase()),
+            (
+                progress.group_id,
+                progress.from_node_id,
+                progress.to_node_id,
+                progress.phase()
+            ),
             (2, 1, 3, pb::MovePhase::Waiting)
         );
         assert_eq!((progress.total, progress.remaining), (400, None));
         let progress = progress_with(Some(response(0, 100, 0, false)));
         assert_eq!((progress.phase(), progress.done), (pb::MovePhase::Copying, 100));
-        assert_eq!((progress.elapsed.unwrap().seconds, progress.remaining.unwrap().seconds), (30, 90));
+        assert_eq!(
+            (progress.elapsed.unwrap().seconds, progress.remaining.unwrap().seconds),
+            (30, 90)
+        );
         assert_eq!(
             progress_with(Some(response(400, 0, 100, true))).phase(),
             pb::MovePhase::Copying,
-"the new replica has not caught up with the log"
+            "the new replica has not caught up with the log"
         );
         assert_eq!(
             progress_with(Some(response(400, 0, 4990, true))).phase(),
@@ -236,17 +265,24 @@ mod tests {
                 copied,
                 ..Default::default()
             };
-node_status.replicas[0].group_id = group_id;
-node_status.replicas[0].slot_move = Some(current);
+            node_status.replicas[0].group_id = group_id;
+            node_status.replicas[0].slot_move = Some(current);
             node_status
         };
         let progress_with = |map: &ClusterMap, responses| {
             slot_moves(map, &responses, SystemTime::UNIX_EPOCH + Duration::from_secs(30)).remove(0)
         };
         map.slot_moves = vec![active_move(false)];
-        assert_eq!(progress_with(&map, NodeStatuses::new()).phase(), pb::SlotMovePhase::Waiting);
-        let responses =
-            |state, copied| NodeStatuses::from([(1, status_with(2, state, 0)), (2, status_with(1, SlotState::Arriving, copied))]);
+        assert_eq!(
+            progress_with(&map, NodeStatuses::new()).phase(),
+            pb::SlotMovePhase::Waiting
+        );
+        let responses = |state, copied| {
+            NodeStatuses::from([
+                (1, status_with(2, state, 0)),
+                (2, status_with(1, SlotState::Arriving, copied)),
+            ])
+        };
         let progress = progress_with(&map, responses(SlotState::Leaving, 25));
         assert_eq!(
             (progress.phase(), progress.slot_count, progress.done, progress.total),

@@ -43,11 +43,13 @@ proptest! {
 
     #[test]
     fn the_hits_do_not_depend_on_the_groups(
-        all_images in images(), groups in 1usize..6, limit in 1u32..12, max_hits in prop::option::weighted(0.8, 1u32..4),
+        all_images in images(), groups in 1usize..6, limit in 1u32..12,
+        max_hits in prop::option::weighted(0.8, 1u32..4),
         excluded_id in 0usize..80,
     ) {
         let collapse = max_hits.map(|max_hits| Collapse { attribute: "tags".to_owned(), max_hits });
-        let query = GroupQuery { limit, collapse, excluded_ids: vec![excluded_id.to_string()], ..GroupQuery::default() };
+        let excluded_ids = vec![excluded_id.to_string()];
+        let query = GroupQuery { limit, collapse, excluded_ids, ..GroupQuery::default() };
         let mut merge = Merge::new(query.clone());
         let mut rounds = 0;
         while !merge.is_complete() {

@@ -15,8 +15,8 @@ const GENERATED_WORDS: &str = "am at bild capture cimg dji dsc dscf dscn fb file
 /// The words that mark a copy.
 const COPY_WORDS: &str = "again backup copia copie copy dup duplicate kopia kopie kopya копия";
 /// The words that only name a version of a file, and the prepositions of "Copy of".
-const VERSION_WORDS: &str = "de di downscaled half identical jpeg jpg large medium of orig original png preview px quarter \
-    resized scaled small smaller thumb thumbnail von webp";
+const VERSION_WORDS: &str = "de di downscaled half identical jpeg jpg large medium of orig original png preview px \
+    quarter resized scaled small smaller thumb thumbnail von webp";
 /// The [`VERSION_WORDS`] that are also the sizes of products.
 const SIZE_WORDS: &str = "large medium small";
 /// The minimum number of digits for a numeric name to count as an article number.

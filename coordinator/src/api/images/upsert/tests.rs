@@ -47,7 +47,9 @@ fn image(id: usize, bytes: usize) -> NewImage {
 
 proptest! {
     #[test]
-    fn each_image_is_in_one_batch_of_its_group(sizes in prop::collection::vec(0usize..3000, 0..400), groups in 1u32..5) {
+    fn each_image_is_in_one_batch_of_its_group(
+        sizes in prop::collection::vec(0usize..3000, 0..400), groups in 1u32..5,
+    ) {
         let map = map(groups);
         let images: Vec<_> = sizes.iter().enumerate().map(|(i, size)| image(i, *size)).collect();
         let pending: Vec<usize> = (0..images.len()).collect();
