@@ -12,8 +12,8 @@ use crate::router::GroupReader;
 
 /// Rewrites the filter of a read, so that its conditions on the hidden mark match only images that have a kept copy.
 ///
-/// `requirements` describes what else limits the read, such as an id prefix or the words of a search. A condition that excludes
-/// hidden images excludes only those whose kept copy meets these requirements.
+/// `requirements` describes what else limits the read, such as an ID prefix or the words of a search. A condition that
+/// excludes hidden images excludes only those whose kept copy meets these requirements.
 ///
 /// # Errors
 /// Fails if a shard group does not respond.
@@ -30,17 +30,17 @@ pub(crate) async fn resolve(
         return Ok(Some(filter));
     }
 
-    for found in hidden_conditions(&mut filter) {
+    for occurrence in hidden_conditions(&mut filter) {
         let mut request = GetKeptCopiesRequest::default();
-        if found.is_negated {
+        if occurrence.is_negated {
             request.clone_from(requirements);
-            let conditions: Vec<Filter> = request.filter.take().into_iter().chain(found.scope).collect();
+            let conditions: Vec<Filter> = request.filter.take().into_iter().chain(occurrence.scope).collect();
             request.filter = (!conditions.is_empty()).then(|| all_of(conditions));
         }
 
         let orphans = Box::pin(find_orphans(reader, &request)).await?;
         reader.context.memory.reserve(orphans.filter_bytes())?;
-        orphans.restrict(found.condition);
+        orphans.restrict(occurrence.condition);
     }
     Ok(Some(filter))
 }

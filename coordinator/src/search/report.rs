@@ -1,4 +1,4 @@
-//! Tracks what a search has learned about the shard groups: which ones failed, what they lack, and how long they took.
+//! Tracks the shard groups' part in a search: their failures, their missing field values and their latency.
 
 use std::time::Duration;
 
@@ -7,12 +7,13 @@ use omma_common::ids::GroupId;
 use omma_proto::internal::v1::{GroupHits, SearchGroupResponse};
 use omma_proto::v1::Coverage;
 
-use crate::metrics::PARTIAL;
+use crate::metrics::PARTIAL_SEARCHES;
 use crate::reads::missing::MissingCounts;
-use crate::router::Answers;
+use crate::router::GroupResults;
 use crate::scatter::coverage::{accept, coverage};
 
-/// Every fan-out of a search passes its results through one report, so a group that fails in any round appears in the coverage.
+/// Every fan-out of a search passes its results through one report, so a group that fails in any round appears in the
+/// coverage.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Report {
     allow_partial: bool,
@@ -40,7 +41,7 @@ impl Report {
     ///
     /// # Errors
     /// Fails if any group has failed, unless the request allows partial results and some group has responded.
-    pub(super) fn record<T>(&mut self, results: Answers<T>) -> Result<Vec<T>, ApiError> {
+    pub(super) fn record<T>(&mut self, results: GroupResults<T>) -> Result<Vec<T>, ApiError> {
         let group_count = results.len();
         let mut responses = Vec::new();
         let mut failures = Vec::new();
@@ -52,23 +53,24 @@ impl Report {
         }
 
         if self.failures.is_empty() && !failures.is_empty() {
-            PARTIAL.inc();
+            PARTIAL_SEARCHES.inc();
         }
         accept(group_count, &failures, self.allow_partial)?;
 
-        failures.retain(|(group, _)| self.failures.iter().all(|(known, _)| known != group));
+        failures.retain(|(group, _)| self.failures.iter().all(|(failed_group, _)| failed_group != group));
         self.failures.extend(failures);
         self.group_count = self.group_count.max(group_count).max(self.failures.len());
         Ok(responses)
     }
 
-    /// Records one round of retrieval with `query_count` queries. Returns the hits of each group, in the order of the queries.
+    /// Records one round of retrieval with `query_count` queries. Returns the hits of each group, in the order of the
+    /// queries.
     ///
     /// # Errors
     /// Fails like [`Report::record`]. A response with the wrong number of results counts as a failure.
     pub(super) fn record_hits(
         &mut self,
-        mut results: Answers<SearchGroupResponse>,
+        mut results: GroupResults<SearchGroupResponse>,
         query_count: usize,
     ) -> Result<Vec<Vec<GroupHits>>, ApiError> {
         for (group, result) in &mut results {

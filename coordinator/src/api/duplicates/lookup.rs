@@ -1,0 +1,195 @@
+//! Finds the duplicates of one image, and compares the images of one collection with another collection.
+
+use std::sync::Arc;
+
+use omma_common::error::ApiError;
+use omma_common::ids::FieldId;
+use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::{FieldView, Schema};
+use omma_proto::internal::v1::{GroupImage, MatchImagesRequest};
+use omma_proto::v1 as pb;
+
+use super::page_size;
+use crate::access::Scope;
+use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
+use crate::context::Context;
+use crate::reads::get;
+use crate::reads::list::{self, Page};
+use crate::router::GroupReader;
+use crate::router::moves::retry_if_moved;
+use crate::scatter::freshness::Freshness;
+use crate::validate;
+
+pub(crate) async fn search_duplicates(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::SearchDuplicatesRequest>,
+) -> Result<pb::SearchDuplicatesResponse, ApiError> {
+    let content = request.image.clone();
+    let id = &request.image_id;
+    let match_request = match (content.is_empty(), id.is_empty()) {
+        (false, true) => {
+            validate::image_file("image", &content, &context.coordinator.limits)?;
+            validate::encodable("image", collection.schema().added())?;
+            MatchImagesRequest {
+                content,
+                ..Default::default()
+            }
+        }
+        (true, false) => {
+            validate::image_id("image_id", id)?;
+            let reader = GroupReader {
+                context: &context,
+                collection: &collection,
+                freshness: &Freshness::linearizable(),
+            };
+            let image = get::image(reader, id, &compared_fields(collection.schema())).await?;
+            MatchImagesRequest {
+                images: vec![image],
+                are_stored: true,
+                ..Default::default()
+            }
+        }
+        _ => {
+            return Err(ApiError::field(
+                "image",
+                "or image_id must be set, and only one of them",
+            ));
+        }
+    };
+
+    let result = match_images(&context, &collection, match_request)
+        .await?
+        .pop()
+        .unwrap_or_default();
+    Ok(pb::SearchDuplicatesResponse {
+        duplicates: result.duplicates,
+        incomplete: result.incomplete,
+    })
+}
+
+pub(crate) async fn compare_collections(
+    context: Context,
+    collection: Arc<Collection>,
+    request: Arc<pb::CompareCollectionsRequest>,
+) -> Result<pb::CompareCollectionsResponse, ApiError> {
+    validate::collection_name("reference", &request.reference)?;
+    let (reference_uid, page_token) = decode_token(&request)?;
+    let scope = Scope::new(&request.reference, reference_uid);
+    context.authorize(&scope)?;
+    // Refresh the map, because the automatic retry for a stale collection does not cover the reference.
+    context.cluster().fresh_map(context.deadline).await?;
+    let reference = context.collection(scope).await?;
+
+    let list_request = pb::ListImagesRequest {
+        collection: request.collection.clone(),
+        page_size: page_size(request.page_size, 32, 64)?,
+        page_token,
+        ..Default::default()
+    };
+    let Page {
+        collection,
+        images,
+        next_page_token,
+        ..
+    } = list::page(&context, collection, &list_request, compared_fields).await?;
+
+    let checked_count = images.len() as u32;
+    let images = images
+        .into_iter()
+        .map(|image| remap_fields(reference.schema(), image, collection.schema()))
+        .collect();
+    let match_request = MatchImagesRequest {
+        images,
+        are_stored: reference.entry.uid == collection.entry.uid,
+        ..Default::default()
+    };
+    let mut images = match_images(&context, &reference, match_request).await?;
+
+    let skipped_count = images.iter().filter(|image| image.incomplete).count() as u32;
+    images.retain(|image| !image.duplicates.is_empty());
+    let next_page_token = encode_token(&request, &reference, &next_page_token);
+    Ok(pb::CompareCollectionsResponse {
+        images,
+        next_page_token,
+        checked_count,
+        skipped_count,
+    })
+}
+
+/// Encodes a page token from the reference's name, its UID, and `list_token`, which identifies the other collection.
+fn encode_token(request: &pb::CompareCollectionsRequest, reference: &Collection, list_token: &str) -> String {
+    if list_token.is_empty() {
+        String::new()
+    } else {
+        format!("{}.{:x}.{list_token}", request.reference, reference.entry.uid)
+    }
+}
+
+/// Returns the reference's UID and the list token from a page token. For the first page, they are 0 and empty.
+fn decode_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String), ApiError> {
+    validate::token("page_token", &request.page_token)?;
+    if request.page_token.is_empty() {
+        return Ok((0, String::new()));
+    }
+
+    let parse = || {
+        let (uid, list_token) = request
+            .page_token
+            .strip_prefix(&request.reference)?
+            .strip_prefix('.')?
+            .split_once('.')?;
+        Some((u64::from_str_radix(uid, 16).ok()?, list_token.to_owned()))
+    };
+    parse().ok_or_else(|| ApiError::field("page_token", "is not from an earlier page with the same reference"))
+}
+
+/// Returns the fields that are needed to compare an image with others.
+fn compared_fields(schema: Schema) -> Vec<FieldId> {
+    let vectors = schema.added().filter(|field| field.is_vector()).map(|field| field.id);
+    [THUMBNAIL, FILE].into_iter().chain(vectors).collect()
+}
+
+/// Converts an image from the `source` schema to the field IDs of the `target` schema, matching fields by vector space.
+fn remap_fields(target: Schema, mut image: GroupImage, source: Schema) -> GroupImage {
+    let values = std::mem::take(&mut image.values);
+    for target_field in target.all() {
+        let is_compatible = |field: &FieldView| {
+            field.is_vector() && target_field.is_vector() && field.vector_space == target_field.vector_space
+        };
+        let source_id = if [THUMBNAIL, FILE].contains(&target_field.id) {
+            Some(target_field.id)
+        } else {
+            // Prefer the field with the same name, because several supplied fields may share a vector space.
+            source
+                .named(&target_field.name)
+                .into_iter()
+                .chain(source.added())
+                .find(is_compatible)
+                .map(|field| field.id)
+        };
+
+        if let Some(value) = source_id.and_then(|id| values.get(&id)) {
+            image.values.insert(target_field.id, value.clone());
+        }
+    }
+    image
+}
+
+/// Sends the request to the leader of a random shard group, which searches the whole collection.
+async fn match_images(
+    context: &Context,
+    collection: &Collection,
+    match_request: MatchImagesRequest,
+) -> Result<Vec<pb::DuplicatesOfImage>, ApiError> {
+    let send = |map: Arc<ClusterMap>| {
+        let group = map.group_of(&uuid::Uuid::new_v4().to_string());
+        let request = MatchImagesRequest {
+            header: Some(collection.header(group)),
+            client: context.client.0,
+            ..match_request.clone()
+        };
+        send_to_leader(context.cluster(), group, context.deadline, request)
+    };
+    Ok(retry_if_moved(context, 0, send).await?.found)
+}

@@ -1,0 +1,25 @@
+//! The infrastructure that all RPCs share: the RPC table, the steps around each handler, idempotency and metadata
+//! proposals.
+
+#[cfg(any(test, fuzzing))]
+pub(super) mod fuzz_support;
+mod idempotency;
+pub(super) mod model_files;
+pub(super) mod propose;
+pub(super) mod rejections;
+pub(super) mod request_id;
+pub(super) mod table;
+pub(crate) mod transport_errors;
+pub(super) mod unary;
+
+use std::sync::Arc;
+
+use tonic::{Response, Status};
+
+use crate::context::Coordinator;
+
+pub(super) type RpcResult<T> = Result<Response<T>, Status>;
+
+/// The state that all RPCs share.
+#[derive(Debug, Clone)]
+pub(crate) struct Api(pub(crate) Arc<Coordinator>);

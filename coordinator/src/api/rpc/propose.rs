@@ -1,0 +1,154 @@
+//! Proposes commands to the metadata group.
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::ids::METADATA_GROUP;
+use omma_proto::internal::v1::metadata_command::Command;
+use omma_proto::internal::v1::metadata_outcome::Outcome;
+use omma_proto::internal::v1::{self as node, MetadataCommand, MetadataRejection, RememberRequest, RequestIdentity};
+use omma_proto::v1 as pb;
+
+use super::model_files;
+use super::rejections::{other_rejection, refused};
+use crate::cluster_map::send_to_leader;
+use crate::context::Context;
+
+/// The result of a command that was applied, either now or by an earlier attempt with the same request ID.
+#[derive(Debug)]
+pub(crate) struct AppliedCommand {
+    /// The collection that the command changed, if any.
+    pub(crate) collection: pb::Collection,
+    /// The command of the earlier attempt, if this was a retry.
+    pub(crate) first_command: Option<Command>,
+    /// The ID of the job that the command started or found running, or 0.
+    pub(crate) job_id: u64,
+}
+
+/// Proposes a command to the metadata group, and returns its result or its rejection. If `request` is set, the command
+/// is applied at most once.
+///
+/// # Errors
+/// Fails if the metadata leader is unavailable, or with `QUOTA_EXCEEDED` if the command would exceed a quota.
+pub(crate) async fn propose(
+    context: &Context,
+    request: Option<&RequestIdentity>,
+    mut command: Command,
+) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
+    let projections = model_files::take_projections(&mut command);
+    if projections.is_empty() {
+        return send(context, request, command, false).await;
+    }
+
+    // Weights are only uploaded after a dry run has succeeded. The permit keeps other requests of this client from
+    // using up the quota in the meantime.
+    let _permit = context
+        .coordinator
+        .limiters
+        .transfers
+        .acquire(context.client.0, 1)
+        .await;
+    match send(context, request, command.clone(), true).await? {
+        Ok(AppliedCommand {
+            first_command: None, ..
+        }) => {}
+        rejection_or_replay => return Ok(rejection_or_replay),
+    }
+
+    for projection in &projections {
+        Box::pin(model_files::store(context, projection)).await?;
+    }
+    send(context, request, command, false).await
+}
+
+async fn send(
+    context: &Context,
+    request: Option<&RequestIdentity>,
+    command: Command,
+    dry_run: bool,
+) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
+    let quotas = node::Quotas {
+        ignore_tenant_limits: context.caller.is_cluster_admin(),
+        caller_collections: context.caller.named_collections(),
+        ..node::Quotas::from(context.coordinator.limits.quotas)
+    };
+    let command = Some(MetadataCommand {
+        command: Some(command),
+        request: request.cloned(),
+    });
+    let request = node::ProposeMetadataRequest {
+        command,
+        quotas: Some(quotas),
+        client: context.client.0,
+        dry_run,
+    };
+    let response = send_to_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
+
+    let node::MetadataOutcome {
+        outcome,
+        first_command,
+        job_id,
+        ..
+    } = response.outcome.unwrap_or_default();
+    match outcome {
+        Some(Outcome::Done(collection)) => Ok(Ok(AppliedCommand {
+            collection,
+            job_id,
+            first_command: first_command.and_then(|first| first.command),
+        })),
+        Some(Outcome::Rejection(rejection)) => match MetadataRejection::try_from(rejection).unwrap_or_default() {
+            MetadataRejection::RequestIdReused => Err(ApiError::field(
+                "request_id",
+                "was used for another request: give each request a new one",
+            )),
+            rejection => Ok(Err(rejection)),
+        },
+        None => Err(ApiError::new(
+            Reason::Internal,
+            "the metadata leader's response has no outcome",
+        )),
+    }
+}
+
+/// Records the start of an operation that spans several shard groups. If this is a retry, returns the record of the
+/// first attempt.
+pub(crate) async fn remember_request(
+    context: &Context,
+    request: &RequestIdentity,
+    record: RememberRequest,
+) -> Result<Option<RememberRequest>, ApiError> {
+    let outcome = propose(context, Some(request), Command::RememberRequest(record)).await?;
+    match outcome.map(|applied_command| applied_command.first_command) {
+        Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
+        Ok(_) => Ok(None),
+        Err(rejection) => Err(other_rejection(rejection)),
+    }
+}
+
+/// Refreshes the cluster map after a change, so that this coordinator sees it immediately. Other coordinators see it
+/// with their next poll.
+pub(crate) async fn refresh_map(context: &Context) {
+    if let Err(error) = context.cluster().fresh_map(context.deadline).await {
+        tracing::debug!(%error, "cannot refresh the cluster map after a metadata change");
+    }
+}
+
+/// Proposes a change to the collection `name`, refreshes the cluster map, and converts a rejection into an error.
+// RENAME: change_collection
+pub(crate) async fn change(
+    context: &Context,
+    identity: &node::RequestIdentity,
+    name: &str,
+    command: Command,
+) -> Result<AppliedCommand, ApiError> {
+    let response = propose(context, Some(identity), command).await?;
+    refresh_map(context).await;
+
+    let is_alias = context.cluster().map().await?.aliases.contains_key(name);
+    response.map_err(|rejection| {
+        let rejection = if is_alias {
+            MetadataRejection::IsAlias
+        } else {
+            rejection
+        };
+        refused(rejection, name)
+    })
+}

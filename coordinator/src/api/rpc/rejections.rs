@@ -1,0 +1,95 @@
+//! Converts the metadata group's rejections into API errors.
+
+use omma_common::error::{ApiError, Reason};
+use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
+use omma_proto::internal::v1::MetadataRejection;
+
+use crate::cluster_map::cache::unknown_collection;
+
+/// Returns the error for a rejected command on `collection`.
+// RENAME: collection_error
+pub(crate) fn refused(rejection: MetadataRejection, collection: &str) -> ApiError {
+    let (reason, message) = match rejection {
+        MetadataRejection::CollectionExists => (Reason::CollectionExists, format!("collection {collection:?} exists")),
+        MetadataRejection::CollectionNotFound => return unknown_collection(collection),
+        MetadataRejection::CollectionDeleting => (
+            Reason::CollectionDeleting,
+            format!("collection {collection:?} is still being deleted"),
+        ),
+        MetadataRejection::IsAlias => {
+            let problem = "is an alias; this request needs the collection's own name";
+            return ApiError::field("collection", problem).with("collection", collection);
+        }
+        MetadataRejection::Invalid => (
+            Reason::InvalidArgument,
+            format!("the metadata leader rejected collection {collection:?} as invalid"),
+        ),
+        other => return field_error(other, collection),
+    };
+    ApiError::new(reason, message).with("collection", collection)
+}
+
+/// Returns the error for a rejected change to the fields of `collection`.
+fn field_error(rejection: MetadataRejection, collection: &str) -> ApiError {
+    let (reason, problem) = match rejection {
+        MetadataRejection::FieldNotFound => (
+            Reason::FieldNotFound,
+            "has no field of this name, or none that supports this operation",
+        ),
+        MetadataRejection::FieldExists => (
+            Reason::FieldExists,
+            "already has a field with this name or model, but with other settings: see `omma collection get`",
+        ),
+        MetadataRejection::FieldInUse => (
+            Reason::FieldInUse,
+            "searches this field by default, and no other field is ready to replace it: \
+             wait for its job, or choose another default",
+        ),
+        MetadataRejection::FieldNeeded => (
+            Reason::FieldInUse,
+            "has another field or a subscription that needs this one: drop that first \
+             (`omma collection get` and `omma subscription list` show them)",
+        ),
+        MetadataRejection::TooManyProjections => {
+            let max_bytes = MAX_PROJECTION_BYTES_OF_COLLECTION;
+            let message = format!(
+                "the weights of a collection may take at most {} MiB: drop a tags, map or learned field",
+                max_bytes >> 20
+            );
+            return ApiError::new(Reason::QuotaExceeded, message).with_limit("projection bytes", max_bytes);
+        }
+        MetadataRejection::ModelNotFound => (
+            Reason::ModelNotFound,
+            "cannot use the model, which has just been deleted",
+        ),
+        MetadataRejection::TooManyFields => {
+            let problem = format!(
+                "exceeds the limit: a collection has at most {MAX_FIELDS}, and {MAX_VECTOR_FIELDS} with embeddings"
+            );
+            return ApiError::field("field", problem).with_limit("fields", MAX_FIELDS);
+        }
+        other => return other_rejection(other),
+    };
+    ApiError::new(reason, format!("collection {collection:?} {problem}")).with("collection", collection)
+}
+
+/// Returns the error for a rejection that the handler has no specific message for.
+pub(crate) fn other_rejection(rejection: MetadataRejection) -> ApiError {
+    if rejection == MetadataRejection::NoCluster {
+        return ApiError::new(Reason::ClusterForming, "the cluster is not formed yet");
+    }
+    let message = format!("the metadata leader rejected the command for an unexpected reason: {rejection:?}");
+    ApiError::new(Reason::Internal, message)
+}
+
+/// Returns the error for a rejected creation of the collection `name`.
+pub(crate) fn creation_error(rejection: MetadataRejection, name: &str) -> ApiError {
+    match rejection {
+        MetadataRejection::IsAlias => ApiError::new(
+            Reason::CollectionExists,
+            format!("{name:?} is an alias of a collection"),
+        )
+        .with("collection", name),
+        other => refused(other, name),
+    }
+}

@@ -1,0 +1,298 @@
+//! The types and the builder of the RPC table. The name, service and documentation of each RPC are looked up in the
+//! protobuf descriptors, by the request type of its handler.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{Method, Request, Response};
+use futures::future::BoxFuture;
+use omma_common::error::ApiError;
+use omma_common::limits::MAX_MESSAGE_BYTES;
+use omma_proto::codec::CheckedCodec;
+use prost::{Message, Name};
+use prost_types::{FileDescriptorProto, FileDescriptorSet};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tonic::server::Grpc;
+use tower::service_fn;
+
+use super::Api;
+#[cfg(any(test, fuzzing))]
+use super::fuzz_support;
+use super::idempotency::{self, IdempotentRequest};
+use super::unary::{self, Rpc, ScopeFn};
+use crate::access::Role;
+use crate::cluster_map::Collection;
+use crate::context::Context;
+use crate::http::{Endpoint, Route};
+
+pub(crate) type ServeFn =
+    dyn Fn(Api, Rpc, Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> + Send + Sync;
+
+/// A request or response message of the public API.
+pub(crate) trait ApiMessage: Message + Name + Default + JsonSchema + 'static {}
+impl<M: Message + Name + Default + JsonSchema + 'static> ApiMessage for M {}
+
+/// All RPCs and their REST routes.
+pub(crate) struct RpcTable {
+    pub(crate) entries: Vec<RpcEntry>,
+    pub(crate) routes: Vec<Route>,
+    descriptors: Vec<FileDescriptorProto>,
+}
+
+/// One RPC in the table.
+pub(crate) struct RpcEntry {
+    /// The gRPC path, such as `/omma.v1.SearchService/Search`.
+    pub(crate) path: &'static str,
+    /// The roles that each grant access. Error messages mention the first one.
+    pub(crate) roles: Vec<Role>,
+    pub(crate) rpc: Rpc,
+    serve: Box<ServeFn>,
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fuzz: fuzz_support::Handler,
+}
+
+impl RpcEntry {
+    /// Returns the name of the RPC's service, such as `omma.v1.SearchService`.
+    pub(crate) fn service(&self) -> &'static str {
+        self.path.split('/').nth(1).unwrap_or_default()
+    }
+
+    /// Serves a gRPC request.
+    pub(crate) fn serve(&self, api: Api, request: Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> {
+        (self.serve)(api, self.rpc, request)
+    }
+}
+
+/// Adds roles and REST routes to the RPC that was added last.
+pub(crate) struct RpcEntryBuilder<'a, Req, Res> {
+    table: &'a mut RpcTable,
+    /// The gRPC path and the documentation of the RPC.
+    rpc: (&'static str, &'static str),
+    messages: PhantomData<(Req, Res)>,
+}
+
+impl RpcTable {
+    pub(crate) fn new() -> Self {
+        let descriptors = FileDescriptorSet::decode(omma_proto::DESCRIPTORS)
+            .unwrap_or_default()
+            .file;
+        Self {
+            entries: Vec::new(),
+            routes: Vec::new(),
+            descriptors,
+        }
+    }
+
+    /// Returns the roles that grant access to the RPC at a gRPC path, or `None` if there is no such RPC.
+    pub(crate) fn roles(&self, path: &str) -> Option<&[Role]> {
+        self.entries
+            .iter()
+            .find(|entry| entry.path == path)
+            .map(|entry| &entry.roles[..])
+    }
+
+    /// Adds a unary RPC.
+    pub(crate) fn unary<Req: ApiMessage, Res: ApiMessage, Fut>(
+        &mut self,
+        role: Role,
+        handler: fn(Context, Req) -> Fut,
+        scope: ScopeFn<Req>,
+    ) -> RpcEntryBuilder<'_, Req, Res>
+    where
+        Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
+    {
+        let serve = serve_unary(scope, handler);
+        self.add(
+            role,
+            serve,
+            #[cfg(any(test, fuzzing))]
+            fuzz_support::handler(handler),
+        )
+    }
+
+    /// Adds a unary RPC whose handler receives the resolved collection. See [`unary::in_collection`].
+    pub(crate) fn in_collection<Req: ApiMessage, Res: ApiMessage, Fut>(
+        &mut self,
+        role: Role,
+        handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
+        scope: ScopeFn<Req>,
+    ) -> RpcEntryBuilder<'_, Req, Res>
+    where
+        Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
+    {
+        let serve = serve_unary(scope, move |context, message| {
+            unary::in_collection(context, message, scope, handler)
+        });
+        self.add(
+            role,
+            serve,
+            #[cfg(any(test, fuzzing))]
+            fuzz_support::in_collection(handler),
+        )
+    }
+
+    /// Adds a unary RPC whose response is saved and replayed to retries. See [`idempotency`].
+    pub(crate) fn idempotent<Req: ApiMessage + IdempotentRequest, Res: ApiMessage, Fut>(
+        &mut self,
+        role: Role,
+        handler: fn(Context, Req) -> Fut,
+        scope: ScopeFn<Req>,
+    ) -> RpcEntryBuilder<'_, Req, Res>
+    where
+        Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
+    {
+        self.add(
+            role,
+            serve_unary(scope, move |context, message| {
+                idempotency::replay_or_run(context, message, handler)
+            }),
+            #[cfg(any(test, fuzzing))]
+            fuzz_support::handler(handler),
+        )
+    }
+
+    /// Combines [`Self::idempotent`] and [`Self::in_collection`].
+    pub(crate) fn idempotent_in_collection<Req: ApiMessage + IdempotentRequest, Res: ApiMessage, Fut>(
+        &mut self,
+        role: Role,
+        handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
+        scope: ScopeFn<Req>,
+    ) -> RpcEntryBuilder<'_, Req, Res>
+    where
+        Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
+    {
+        let run_handler = move |context, message| unary::in_collection(context, message, scope, handler);
+        self.add(
+            role,
+            serve_unary(scope, move |context, message| {
+                idempotency::replay_or_run(context, message, run_handler)
+            }),
+            #[cfg(any(test, fuzzing))]
+            fuzz_support::in_collection(handler),
+        )
+    }
+
+    /// Adds an RPC with a custom `serve` function, such as a streaming RPC.
+    pub(crate) fn add<Req: Name, Res>(
+        &mut self,
+        role: Role,
+        serve: Box<ServeFn>,
+        #[cfg(any(test, fuzzing))] fuzz: fuzz_support::Handler,
+    ) -> RpcEntryBuilder<'_, Req, Res> {
+        let (path, comment) = self
+            .descriptors
+            .iter()
+            .find_map(|file| find_method(file, &Req::full_name()))
+            .unwrap_or_default();
+        // Leaking is fine, because the table is built once and lives as long as the process.
+        let path: &str = path.leak();
+        let comment: &str = comment.leak();
+
+        let rpc = Rpc {
+            name: Req::NAME.trim_end_matches("Request"),
+            is_read: role == Role::Read,
+        };
+        self.entries.push(RpcEntry {
+            path,
+            roles: vec![role],
+            rpc,
+            serve,
+            #[cfg(any(test, fuzzing))]
+            fuzz,
+        });
+        RpcEntryBuilder {
+            table: self,
+            rpc: (path, comment),
+            messages: PhantomData,
+        }
+    }
+}
+
+impl<Req: ApiMessage, Res: ApiMessage> RpcEntryBuilder<'_, Req, Res> {
+    /// Marks an admin RPC that is sent very often, such as status polling or file uploads. The audit log and the
+    /// scheduler treat it as a read.
+    pub(crate) fn treat_as_read(self) -> Self {
+        if let Some(entry) = self.table.entries.last_mut() {
+            entry.rpc.is_read = true;
+        }
+        self
+    }
+
+    /// Grants another role access to the RPC.
+    pub(crate) fn or_role(self, role: Role) -> Self {
+        if let Some(entry) = self.table.entries.last_mut() {
+            entry.roles.push(role);
+        }
+        self
+    }
+
+    /// Adds a REST route with a custom endpoint.
+    pub(crate) fn route(self, method: Method, path: &'static str, endpoint: Endpoint) -> Self {
+        let is_read = self.table.entries.last().is_some_and(|entry| entry.rpc.is_read);
+        self.table
+            .routes
+            .push(Route::new::<Req>(method, path, self.rpc, is_read, endpoint));
+        self
+    }
+
+    /// Adds a REST route that maps JSON directly to the RPC's messages. Each path parameter sets the field of that
+    /// name.
+    pub(crate) fn json_route(self, method: Method, path: &'static str) -> Self
+    where
+        Req: DeserializeOwned,
+        Res: Serialize,
+    {
+        let endpoint = Endpoint::plain::<Req, Res>(&method);
+        self.route(method, path, endpoint)
+    }
+}
+
+fn serve_unary<Req: ApiMessage, Res: ApiMessage, Fut>(
+    scope: ScopeFn<Req>,
+    handler: impl Fn(Context, Req) -> Fut + Copy + Send + Sync + 'static,
+) -> Box<ServeFn>
+where
+    Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
+{
+    Box::new(move |api, rpc, request| {
+        let mut grpc = grpc(&api);
+        let service = service_fn(move |request| -> BoxFuture<'static, _> {
+            Box::pin(unary::serve(api.clone(), rpc, request, scope, handler))
+        });
+        Box::pin(async move { grpc.unary(service, request).await })
+    })
+}
+
+/// Returns a gRPC server codec that enforces the message limits.
+pub(crate) fn grpc<Req: ApiMessage, Res: ApiMessage>(api: &Api) -> Grpc<CheckedCodec<Res, Req>> {
+    let grpc = Grpc::new(CheckedCodec::default()).max_encoding_message_size(MAX_MESSAGE_BYTES);
+    grpc.max_decoding_message_size(api.0.limits.max_message_bytes)
+}
+
+/// Returns the gRPC path and the documentation of the RPC in `file` that takes `request_type`.
+fn find_method(file: &FileDescriptorProto, request_type: &str) -> Option<(String, String)> {
+    let services = (0..).zip(&file.service);
+    let mut methods =
+        services.flat_map(|(index, service)| (0..).zip(&service.method).map(move |method| (index, service, method)));
+    let (service_index, service, (method_index, method)) =
+        methods.find(|(_, _, (_, method))| method.input_type().strip_prefix('.') == Some(request_type))?;
+
+    // 6 and 2 are the field numbers of `FileDescriptorProto.service` and `ServiceDescriptorProto.method`.
+    let location = file
+        .source_code_info
+        .iter()
+        .flat_map(|info| &info.location)
+        .find(|location| location.path == [6, service_index, 2, method_index]);
+    let lines: Vec<_> = location
+        .iter()
+        .flat_map(|location| location.leading_comments().lines())
+        .map(str::trim)
+        .collect();
+    Some((
+        format!("/{}.{}/{}", file.package(), service.name(), method.name()),
+        lines.join(" "),
+    ))
+}
