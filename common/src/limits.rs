@@ -19,8 +19,10 @@ pub const MAX_PROJECTION_BYTES: u64 = 128 << 20;
 /// The maximum size of the weights of one collection. Together with its subscriptions, they must fit into the message
 /// that restores the collection.
 pub const MAX_PROJECTION_BYTES_OF_COLLECTION: u64 = 24 << 20;
-/// Most words of a field, and the most bytes of each. Each request to a shard group has them.
-pub const MAX_FIELD_WORDS: (usize, usize) = (256, 64);
+/// The maximum number of tags in a field, or of clusters in a map. Every request to a shard group includes their names.
+pub const MAX_CLASS_NAMES: usize = 256;
+/// The maximum length of the name of a tag or a map cluster, in bytes.
+pub const MAX_CLASS_NAME_BYTES: usize = 64;
 /// The number of rows in the projection matrix of an embedding map.
 pub const MAP_ROWS: usize = 64;
 /// The maximum number of labels per request.
@@ -87,9 +89,10 @@ pub const MAX_EXTRACTED_TEXT_BYTES: usize = 8 << 10;
 pub const MAX_TEXT_LINES: usize = 512;
 /// The maximum length of the prefix in a `begins with` condition.
 pub const MAX_PREFIX_BYTES: usize = 128;
-/// The maximum number of additional attributes that keyword search covers, and the maximum length of each name in
-/// bytes.
-pub const MAX_TEXT_ATTRIBUTES: (usize, usize) = (8, 64);
+/// The maximum number of additional attributes that keyword search covers.
+pub const MAX_TEXT_ATTRIBUTES: usize = 8;
+/// The maximum length of the name of an additional keyword search attribute, in bytes.
+pub const MAX_TEXT_ATTRIBUTE_NAME_BYTES: usize = 64;
 /// The valid range of a collection's target recall.
 pub const TARGET_RECALLS: std::ops::RangeInclusive<f64> = 0.5..=0.999;
 /// The default target recall of a collection.

@@ -16,7 +16,7 @@ use std::any::Any;
 
 use omma_common::error::ApiError;
 use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name, check_image_id, check_request_id};
-use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES, MAX_TEXT_ATTRIBUTES};
+use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES, MAX_TEXT_ATTRIBUTE_NAME_BYTES, MAX_TEXT_ATTRIBUTES};
 use omma_proto::v1 as pb;
 
 pub(crate) use self::derived::weighed_input;

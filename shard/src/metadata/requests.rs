@@ -187,7 +187,6 @@ mod tests {
                 },
             }
         };
-        let (max_text_attributes, max_text_attribute_bytes) = MAX_TEXT_ATTRIBUTES;
 
         Collection {
             embedding_field: field(0).name,
@@ -197,7 +196,7 @@ mod tests {
             without_thumbnails: true,
             keep_gps: true,
             target_recall: Some(0.9),
-            text_attributes: vec![padded_name("t", number, max_text_attribute_bytes); max_text_attributes],
+            text_attributes: vec![padded_name("t", number, MAX_TEXT_ATTRIBUTE_NAME_BYTES); MAX_TEXT_ATTRIBUTES],
             image_url: padded_name("u", number, MAX_IMAGE_URL_BYTES),
             expiry_attribute: padded_name("e", number, MAX_ATTRIBUTE_NAME_BYTES),
             ..testing::collection_of(name, (0..MAX_FIELDS).map(field).collect())

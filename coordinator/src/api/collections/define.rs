@@ -29,7 +29,12 @@ impl Means {
             .iter()
             .any(|field| !field.source.is_empty() || uses_ocr_model(&map, field))
         {
-            let _permit = context.coordinator.transfers.acquire(context.client.0, 1).await;
+            let _permit = context
+                .coordinator
+                .limiters
+                .transfers
+                .acquire(context.client.0, 1)
+                .await;
             sources = context.cluster().read_metadata(0, context.deadline).await?.sources;
         }
         Ok(Self { map, sources })

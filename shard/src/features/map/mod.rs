@@ -1,4 +1,5 @@
-//! The place of an image on the map. The coordinator has laid out a sample, the *landmarks*; each image goes beside the nearest of them.
+//! Places images on the embedding map. The coordinator has laid out a sample of the collection, the *landmarks*, and
+//! each image is placed next to its nearest landmarks.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAP_ROWS;
@@ -8,22 +9,22 @@ use omma_proto::attributes::{float, string};
 use omma_proto::v1::FieldKind;
 
 use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, attributes_of};
-use super::projection::products;
+use super::projection::centered_products;
 
 pub(super) const SOURCE: Source = Source {
     attributes: &["x", "y", "cluster"],
-    ..Source::new(source::MAP, &Placer).addable(FieldKind::Attributes, "a place among alike images")
+    ..Source::new(source::MAP, &MapDeriver).addable(FieldKind::Attributes, "the position on a map of similar images")
 };
 
-/// Landmarks that pull at an image.
+/// The number of nearest landmarks that determine an image's position.
 const NEIGHBORS: usize = 8;
-/// A landmark pulls half as much from so far away. The whole map has a side of 1.
-const REACH: f32 = 0.003;
-const STEPS: usize = 8;
+/// The distance on the map at which the mean shift kernel falls to one half. The map is a unit square.
+const KERNEL_BANDWIDTH: f32 = 0.003;
+const MEAN_SHIFT_STEPS: usize = 8;
 
-struct Placer;
+struct MapDeriver;
 
-impl Deriver for Placer {
+impl Deriver for MapDeriver {
     fn input(&self) -> Input {
         Input::Field
     }
@@ -35,15 +36,19 @@ impl Deriver for Placer {
                 .node
                 .models
                 .projections
-                .get(&field.projection.clone().unwrap_or_default())
+                .get(&field.weights().cloned().unwrap_or_default())
                 .await?;
             let placed = image
                 .node
                 .compute(image.flow.client, move || place(&weights, &embedding))
                 .await;
-            let ([x, y], cluster) =
-                placed.ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its map"))?;
-            let cluster = field.words.get(cluster).map(string);
+            let ([x, y], cluster) = placed.ok_or_else(|| {
+                ApiError::new(
+                    Reason::Internal,
+                    "an embedding does not match the shape of the map's layout",
+                )
+            })?;
+            let cluster = field.class_names().get(cluster).map(string);
             Ok(attributes_of(
                 field,
                 [Some(float(x.into())), Some(float(y.into())), cluster],
@@ -52,49 +57,79 @@ impl Deriver for Placer {
     }
 }
 
-/// The place and the cluster of an embedding. For the `weights`, see `Projection.weights`.
-fn place(weights: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
-    let (projection, landmarks) = weights.split_at_checked(embedding.len() * (1 + MAP_ROWS))?;
-    let own = products(projection, embedding)?;
-    let mut near = Vec::<(f32, [f32; 2], usize)>::new();
-    let own_squares = dot(&own, &own);
-    for [row @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_ROWS + 3 }>().0 {
-        let squares = own_squares - 2.0 * dot(&own, row) + dot(row, row);
-        if near.get(NEIGHBORS - 1).is_none_or(|(worst, ..)| squares < *worst) {
-            near.insert(
-                near.partition_point(|(other, ..)| *other <= squares),
-                (squares, [*x, *y], *cluster as usize),
-            );
-            near.truncate(NEIGHBORS);
-        }
-    }
-    // A landmark's own image has next to no distance, and so gets its place.
-    let pulls = Vec::from_iter(near.iter().map(|(squares, at, _)| (squares.max(1e-6).powi(-2), *at)));
-    let at = mode(&pulls)?;
-    let nearest = near
-        .iter()
-        .min_by(|a, b| squared_distance(a.1, at).total_cmp(&squared_distance(b.1, at)))?;
-    Some((
-        at.map(|side| if side.is_finite() { side.clamp(0.0, 1.0) } else { 0.0 }),
-        nearest.2,
-    ))
+/// A landmark that is close to an image in the projected embedding space.
+struct Neighbor {
+    squared_distance: f32,
+    position: [f32; 2],
+    cluster: usize,
 }
 
-/// Where weighted places are densest, by mean shift (Cheng, 1995). Their mean could lie in the gap between two clusters.
-fn mode(places: &[(f32, [f32; 2])]) -> Option<[f32; 2]> {
-    let pulls = |at: [f32; 2]| {
-        places
-            .iter()
-            .map(move |(weight, other)| (weight / (1.0 + squared_distance(*other, at) / (REACH * REACH)), *other))
-    };
-    let density = |at: &[f32; 2]| pulls(*at).map(|(pull, _)| pull).sum::<f32>();
-    let first = places
+/// Returns the position and the cluster index of an embedding, or `None` if `layout` does not have the shape that
+/// `MapSettings.layout` specifies.
+fn place(layout: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
+    let (projection, landmarks) = layout.split_at_checked(embedding.len() * (1 + MAP_ROWS))?;
+    let projected = centered_products(projection, embedding)?;
+    let neighbors = nearest_landmarks(landmarks, &projected);
+
+    // With inverse distance weighting, an image that is itself a landmark gets that landmark's position.
+    let weighted_positions: Vec<_> = neighbors
         .iter()
-        .map(|(_, at)| *at)
-        .max_by(|a, b| density(a).total_cmp(&density(b)))?;
-    let shift =
-        |at, _| [0, 1].map(|side| pulls(at).map(|(pull, other)| pull * other[side]).sum::<f32>() / density(&at));
-    Some((0..STEPS).fold(first, shift))
+        .map(|neighbor| (neighbor.squared_distance.max(1e-6).powi(-2), neighbor.position))
+        .collect();
+    let position = find_mode(&weighted_positions)?;
+
+    let map_distance = |neighbor: &Neighbor| squared_distance(neighbor.position, position);
+    let closest = neighbors
+        .iter()
+        .min_by(|a, b| map_distance(a).total_cmp(&map_distance(b)))?;
+    let clamped = position.map(|value| if value.is_finite() { value.clamp(0.0, 1.0) } else { 0.0 });
+    Some((clamped, closest.cluster))
+}
+
+/// Returns the [`NEIGHBORS`] landmarks that are nearest to a projected embedding, in ascending order of distance.
+fn nearest_landmarks(landmarks: &[f32], projected: &[f32]) -> Vec<Neighbor> {
+    let squared_norm = dot(projected, projected);
+    let mut nearest = Vec::<Neighbor>::new();
+    for [landmark @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_ROWS + 3 }>().0 {
+        let squared_distance = squared_norm - 2.0 * dot(projected, landmark) + dot(landmark, landmark);
+        if nearest
+            .get(NEIGHBORS - 1)
+            .is_none_or(|farthest| squared_distance < farthest.squared_distance)
+        {
+            let rank = nearest.partition_point(|other| other.squared_distance <= squared_distance);
+            let neighbor = Neighbor {
+                squared_distance,
+                position: [*x, *y],
+                cluster: *cluster as usize,
+            };
+            nearest.insert(rank, neighbor);
+            nearest.truncate(NEIGHBORS);
+        }
+    }
+    nearest
+}
+
+/// Finds the mode of weighted points by mean shift (Cheng, 1995). Their mean could lie in the gap between two clusters.
+fn find_mode(points: &[(f32, [f32; 2])]) -> Option<[f32; 2]> {
+    let kernel_weights = |center: [f32; 2]| {
+        points.iter().map(move |&(weight, point)| {
+            let falloff = 1.0 + squared_distance(point, center) / (KERNEL_BANDWIDTH * KERNEL_BANDWIDTH);
+            (weight / falloff, point)
+        })
+    };
+    let density = |center: [f32; 2]| kernel_weights(center).map(|(weight, _)| weight).sum::<f32>();
+
+    let mut center = points
+        .iter()
+        .map(|&(_, point)| point)
+        .max_by(|a, b| density(*a).total_cmp(&density(*b)))?;
+    for _ in 0..MEAN_SHIFT_STEPS {
+        center = [0, 1].map(|axis| {
+            let weighted_sum: f32 = kernel_weights(center).map(|(weight, point)| weight * point[axis]).sum();
+            weighted_sum / density(center)
+        });
+    }
+    Some(center)
 }
 
 fn squared_distance([ax, ay]: [f32; 2], [bx, by]: [f32; 2]) -> f32 {
@@ -105,13 +140,13 @@ fn squared_distance([ax, ay]: [f32; 2], [bx, by]: [f32; 2]) -> f32 {
 mod tests {
     use super::*;
 
-    /// A map of embeddings with one number.
+    /// Builds the layout of a map for one-dimensional embeddings.
     fn map(landmarks: &[(f32, [f32; 3])]) -> Vec<f32> {
         let row = |first: f32| (0..MAP_ROWS).map(move |at| if at == 0 { first } else { 0.0 });
         [0.0]
             .into_iter()
             .chain(row(1.0))
-            .chain(landmarks.iter().flat_map(|(own, rest)| row(*own).chain(*rest)))
+            .chain(landmarks.iter().flat_map(|(value, rest)| row(*value).chain(*rest)))
             .collect()
     }
 

@@ -1,11 +1,11 @@
-//! A linear map of the embeddings of another field, which was learned from labels.
+//! Applies a learned linear projection to another field's embeddings.
 
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::{FieldView, source};
 use omma_common::vector;
 use omma_index::dot;
-use omma_proto::v1::Projection;
+use omma_proto::v1::Weights;
 
 use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
 use crate::node::Node;
@@ -21,59 +21,59 @@ impl Deriver for Projector {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let unfit = |problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}"));
-            let input = Embeddings::from_value(&image.values.get(&field.base().id).cloned().unwrap_or_default())
-                .map_err(unfit)?;
-            Ok(project(
-                image.node,
-                image.flow.client,
-                &field.projection.clone().unwrap_or_default(),
-                input,
-            )
-            .await?
-            .to_value())
+            let value = image.values.get(&field.base().id).cloned().unwrap_or_default();
+            let input = Embeddings::from_value(&value)
+                .map_err(|problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}")))?;
+
+            let reference = field.weights().cloned().unwrap_or_default();
+            let projected = project(image.node, image.flow.client, &reference, input).await?;
+            Ok(projected.to_value())
         })
     }
 }
 
-/// Projects embeddings, and keeps their boxes.
+/// Projects all embeddings of an image with the weights that `reference` identifies. Bounding boxes are unchanged.
 pub(crate) async fn project(
     node: &Node,
     client: u64,
-    projection: &Projection,
+    reference: &Weights,
     input: Embeddings,
 ) -> Result<Embeddings, ApiError> {
-    let weights = node.models.projections.get(projection).await?;
+    let weights = node.models.projections.get(reference).await?;
     let projected = node.compute(client, move || {
         let parts = input
             .parts
             .iter()
-            .map(|(place, numbers)| Some((*place, apply(&weights, numbers)?)));
+            .map(|(region, embedding)| Some((*region, apply(&weights, embedding)?)));
         Some(Embeddings {
             whole: apply(&weights, &input.whole)?,
             parts: parts.collect::<Option<_>>()?,
         })
     });
-    projected
-        .await
-        .ok_or_else(|| ApiError::new(Reason::Internal, "an embedding does not fit its projection"))
+    projected.await.ok_or_else(|| {
+        ApiError::new(
+            Reason::Internal,
+            "an embedding does not match the projection's input dimension",
+        )
+    })
 }
 
-/// The product of each row of `Projection.weights` with an embedding less the center. `None` if they are not for one of this length.
-pub(super) fn products(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
+/// Subtracts the first row of `weights` from an embedding, and returns its dot product with each remaining row.
+/// Returns `None` if the dimensions do not match.
+pub(super) fn centered_products(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
     let dimension = embedding.len();
     let (center, rows) = weights
         .split_at_checked(dimension)
         .filter(|(_, rows)| dimension > 0 && rows.len() % dimension == 0)?;
-    let centered: Vec<f32> = embedding.iter().zip(center).map(|(own, mean)| own - mean).collect();
+    let centered: Vec<f32> = embedding.iter().zip(center).map(|(value, mean)| value - mean).collect();
     Some(rows.chunks_exact(dimension).map(|row| dot(row, &centered)).collect())
 }
 
-/// These products, with unit length.
+/// Projects an embedding, and normalizes it to unit length.
 fn apply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
-    let mut projected = products(weights, embedding)?;
+    let mut projected = centered_products(weights, embedding)?;
     let rows = projected.len();
-    // The center itself has no direction, but its image must be stored.
+    // An embedding that equals the center projects to zero, but its image still needs a valid vector.
     if vector::normalise(&mut projected, rows).is_err() {
         projected.fill((1.0 / rows as f32).sqrt());
     }

@@ -1,14 +1,14 @@
-//! Zero-shot classification: the word whose embedding is nearest to that of the image (Radford et al., 2021).
+//! Zero-shot classification: assigns the tag whose embedding is most similar to the image's (Radford et al., 2021).
 
 use omma_common::schema::{FieldView, source, values};
 use omma_proto::attributes::strings;
 use omma_proto::v1::FieldKind;
 
 use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
-use super::projection::products;
+use super::projection::centered_products;
 
 pub(super) const SOURCE: Source =
-    Source::new(source::TAGS, &Tagger).addable(FieldKind::Keywords, "the one of some words that fits best");
+    Source::new(source::TAGS, &Tagger).addable(FieldKind::Keywords, "the best match among a list of tags");
 
 struct Tagger;
 
@@ -19,23 +19,26 @@ impl Deriver for Tagger {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
-            let projection = field.projection.clone().unwrap_or_default();
+            let reference = field.weights().cloned().unwrap_or_default();
             let embedding = image.input_embedding(field)?;
-            let weights = image.node.models.projections.get(&projection).await?;
+            let weights = image.node.models.projections.get(&reference).await?;
             let scores = image
                 .node
-                .compute(image.flow.client, move || products(&weights, &embedding))
+                .compute(image.flow.client, move || centered_products(&weights, &embedding))
                 .await;
-            let word = best(&scores.unwrap_or_default(), projection.match_threshold).and_then(|at| field.words.get(at));
-            Ok(values::of_scalar(&strings(word.map(String::as_str))))
+
+            let min_score = field.tags.as_ref().map_or(0.0, |tags| tags.min_score());
+            let tag =
+                best_index(&scores.unwrap_or_default(), min_score).and_then(|index| field.class_names().get(index));
+            Ok(values::of_scalar(&strings(tag.map(String::as_str))))
         })
     }
 }
 
-/// The position of the highest score, unless that is below the `threshold`. Of equal ones the first wins.
-fn best(scores: &[f32], threshold: f32) -> Option<usize> {
+/// Returns the index of the highest score that reaches `threshold`. The first one wins a tie.
+fn best_index(scores: &[f32], threshold: f32) -> Option<usize> {
     (0..scores.len())
-        .filter(|at| scores[*at] >= threshold)
+        .filter(|index| scores[*index] >= threshold)
         .min_by(|a, b| scores[*b].total_cmp(&scores[*a]))
 }
 
@@ -44,10 +47,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_best_word_wins_if_it_fits() {
+    fn the_best_tag_wins_if_it_reaches_the_threshold() {
         let scores = [0.1, 0.3, 0.2, 0.3];
         assert_eq!(
-            [best(&scores, 0.15), best(&scores, 0.31), best(&[], -1.0)],
+            [
+                best_index(&scores, 0.15),
+                best_index(&scores, 0.31),
+                best_index(&[], -1.0)
+            ],
             [Some(1), None, None]
         );
     }

@@ -1,5 +1,5 @@
 use omma_common::filter;
-use omma_common::limits::{MAX_FIELD_WORDS, MAX_PROJECTION_BYTES};
+use omma_common::limits::{MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_BYTES};
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
 use omma_proto::internal::v1::{MarkCollectionDeleting, RestoreCollection, SetAlias};
@@ -182,9 +182,11 @@ fn a_cluster_admin_can_restore_whatever_was_accepted_in_any_order() {
 
 #[test]
 fn the_quota_on_weights_also_bounds_the_words_in_the_metadata() {
-    let (max_words, max_word_bytes) = MAX_FIELD_WORDS;
     let field = Field {
-        words: vec!["w".repeat(max_word_bytes); max_words],
+        tags: Some(Box::new(omma_proto::v1::TagSettings {
+            names: vec!["w".repeat(MAX_CLASS_NAME_BYTES); MAX_CLASS_NAMES],
+            ..Default::default()
+        })),
         ..Field::default()
     };
     let metadata_bytes = field.encoded_len();

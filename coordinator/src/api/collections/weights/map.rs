@@ -31,7 +31,7 @@ pub(super) async fn build(
     candidates: &[String],
 ) -> Result<pb::MapSettings, ApiError> {
     let context = reader.context;
-    let Some(permit) = context.coordinator.learning.acquire(context.client.0).await else {
+    let Some(permit) = context.coordinator.limiters.training.acquire(context.client.0).await else {
         return Err(ApiError::new(
             Reason::Overloaded,
             "this client has too many queued training requests: send fewer at once",
