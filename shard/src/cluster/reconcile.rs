@@ -193,6 +193,7 @@ fn is_confirmed_non_member(leader: &ObservedReplica, node: NodeId) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
 
     #[test]
     fn only_committed_members_count() {

@@ -315,7 +315,7 @@ impl SlotMover {
         let batch = export.batch.ok_or("an export without a batch")?;
         let next_cursor = batch.to.unwrap_or_default();
 
-        if cursor.deadline == 0 {
+        if cursor.until == 0 {
             self.changes = Some(0);
         }
         let batch_changes = batch.removed_ids.len() + batch.records.len() + batch.outcomes.len();
@@ -337,7 +337,7 @@ impl SlotMover {
             import.map_err(|error| self.target.fail_over(&error))?;
         }
 
-        if next_cursor.deadline == 0 {
+        if next_cursor.until == 0 {
             self.passes += 1;
             let is_final_pass = |changes: usize| changes <= MAX_LAST_PASS_CHANGES || self.passes >= MAX_PASSES;
             self.caught_up = self.changes.is_some_and(is_final_pass);

@@ -122,7 +122,7 @@ impl Snapshot {
         let options = SearchOptions {
             accuracy,
             share: self.share,
-            min_score,
+            least: min_score,
             max_ties,
             left_out,
             ..defaults

@@ -159,6 +159,6 @@ fn measure_recall(has_codes: bool) {
             ..Default::default()
         }),
     );
-    apply(&state, 3, upsert(&[("new".to_owned(), answered.query.clone())]));
+    apply(&state, 3, upsert(&[("new".to_owned(), sample.query.clone())]));
     assert_eq!(measured(&sample), Recall { expected: 9, found: 9 });
 }
