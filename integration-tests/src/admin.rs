@@ -7,38 +7,35 @@ use anyhow::{Context, Result, bail};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Sends a GET request; returns status and body.
-///
-/// # Errors
-/// If there is no HTTP response within seconds.
+/// Sends a GET request, and returns the status code and the body.
 pub async fn get(address: &str, path: &str) -> Result<(u16, String)> {
     let exchange = async {
         let mut stream = TcpStream::connect(address).await?;
         stream
             .write_all(format!("GET {path} HTTP/1.0\r\nhost: {address}\r\n\r\n").as_bytes())
             .await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        anyhow::Ok(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        anyhow::Ok(response)
     };
-    let answer = tokio::time::timeout(PATIENCE, exchange)
+    let response = tokio::time::timeout(TIMEOUT, exchange)
         .await
-        .with_context(|| format!("{path} hung"))??;
-    let (head, body) = answer.split_once("\r\n\r\n").context("not an answer in HTTP")?;
+        .with_context(|| format!("{path} timed out"))??;
+    let (head, body) = response.split_once("\r\n\r\n").context("invalid HTTP response")?;
     let status = head
         .split(' ')
         .nth(1)
-        .and_then(|s| s.parse().ok())
-        .context("no status in the answer")?;
+        .and_then(|sample| sample.parse().ok())
+        .context("no status in the response")?;
     Ok((status, body.to_owned()))
 }
 
 /// A sample of a metric.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Sample {
-    /// Name; for a part of a histogram it ends in `_bucket`, `_sum` or `_count`.
+    /// The metric name. For histograms, it ends in `_bucket`, `_sum` or `_count`.
     pub name: String,
     /// Labels by name.
     pub labels: BTreeMap<String, String>,
@@ -46,14 +43,11 @@ pub struct Sample {
     pub value: f64,
 }
 
-/// Reads all metrics of the server with the admin port `address`.
-///
-/// # Errors
-/// If the server does not answer in Prometheus's text format.
+/// Scrapes all metrics from the admin port at `address`.
 pub async fn metrics(address: &str) -> Result<Vec<Sample>> {
     let (status, body) = get(address, "/metrics").await?;
     if status != 200 {
-        bail!("/metrics answered {status}: {body}");
+        bail!("/metrics returned {status}: {body}");
     }
     body.lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
@@ -61,30 +55,30 @@ pub async fn metrics(address: &str) -> Result<Vec<Sample>> {
         .collect()
 }
 
-/// The sum of all samples with this name and these labels; `None` if there are none.
+/// Returns the sum of all samples with this name and these labels, or `None` if there are none.
 pub fn sum(samples: &[Sample], name: &str, labels: &[(&str, &str)]) -> Option<f64> {
-    let matches = |s: &&Sample| {
+    let matches = |sample: &&Sample| {
         labels
             .iter()
-            .all(|(name, value)| s.labels.get(*name).is_some_and(|v| v == value))
+            .all(|(name, value)| sample.labels.get(*name).is_some_and(|v| v == value))
     };
     samples
         .iter()
-        .filter(|s| s.name == name)
+        .filter(|sample| sample.name == name)
         .filter(matches)
-        .map(|s| s.value)
+        .map(|sample| sample.value)
         .reduce(|a, b| a + b)
 }
 
 fn parse(line: &str) -> Result<Sample> {
     let (series, value) = line.rsplit_once(' ').with_context(|| format!("no value: {line}"))?;
-    let value = value.parse().with_context(|| format!("no number: {line}"))?;
+    let value = value.parse().with_context(|| format!("invalid value: {line}"))?;
     let (name, labels) = match series.split_once('{') {
         None => (series, BTreeMap::new()),
         Some((name, rest)) => {
-            let inside = rest
+            let label_list = rest
                 .strip_suffix('}')
-                .with_context(|| format!("labels without end: {line}"))?;
+                .with_context(|| format!("unterminated labels: {line}"))?;
             // No label value of Omma contains a comma or a quote.
             let pair = |pair: &str| {
                 let (name, value) = pair.split_once('=').with_context(|| format!("no label: {line}"))?;
@@ -92,7 +86,7 @@ fn parse(line: &str) -> Result<Sample> {
             };
             (
                 name,
-                inside
+                label_list
                     .split(',')
                     .filter(|p| !p.is_empty())
                     .map(pair)

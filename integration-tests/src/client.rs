@@ -1,4 +1,4 @@
-//! A client for tests of the public API. It only uses the generated code.
+//! A test client for the public API, built directly on the generated gRPC clients.
 
 mod jobs;
 
@@ -24,10 +24,11 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-/// Time after which a call counts as hung.
+/// The time after which a request is considered hung.
+// RENAME: REQUEST_TIMEOUT
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sends an API key with each call, if there is one.
+/// An interceptor that adds an optional API key to each request.
 #[derive(Debug, Clone, Default)]
 pub struct Credentials(Option<MetadataValue<Ascii>>);
 
@@ -41,6 +42,7 @@ impl Interceptor for Credentials {
 }
 
 /// The channel that the generated clients use.
+// RENAME: AuthenticatedChannel
 pub type Link = InterceptedService<Channel, Credentials>;
 
 /// A client of one coordinator. Cheap to clone.
@@ -50,10 +52,7 @@ pub struct Client {
     credentials: Credentials,
 }
 
-/// A channel to `address` (host:port). It connects when it is first used, and reconnects when necessary.
-///
-/// # Errors
-/// If `address` is invalid.
+/// Creates a channel to `address` (host:port). It connects on first use, and reconnects when necessary.
 pub fn channel(address: &str) -> Result<Channel> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
     Ok(endpoint
@@ -63,10 +62,8 @@ pub fn channel(address: &str) -> Result<Channel> {
 }
 
 impl Client {
-    /// A client of the coordinator at `address`. It connects with the first call.
-    ///
-    /// # Errors
-    /// If `address` is invalid.
+    /// Creates a client for the coordinator at `address`. It connects on first use.
+    // RENAME: new
     pub fn to(address: &str) -> Result<Self> {
         Ok(Self {
             channel: channel(address)?,
@@ -74,12 +71,10 @@ impl Client {
         })
     }
 
-    /// Like [`Client::to`], from another address of this machine. Servers without API keys see it as another client.
-    ///
-    /// # Errors
-    /// If `address` is invalid.
-    pub fn from(own: IpAddr, address: &str) -> Result<Self> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))?.local_address(Some(own));
+    /// Creates a client that connects from `source_ip`. Without API keys, servers treat each address as a separate client.
+    // RENAME: with_source_ip
+    pub fn from(source_ip: IpAddr, address: &str) -> Result<Self> {
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))?.local_address(Some(source_ip));
         let channel = endpoint
             .connect_timeout(Duration::from_secs(2))
             .timeout(CALL_TIMEOUT)
@@ -90,10 +85,7 @@ impl Client {
         })
     }
 
-    /// A client with an API key and its own channel.
-    ///
-    /// # Errors
-    /// If the key is not a valid header.
+    /// Creates a client that authenticates with an API key.
     pub fn with_key(channel: Channel, key: &str) -> Result<Self> {
         Ok(Self {
             channel,
@@ -101,55 +93,53 @@ impl Client {
         })
     }
 
-    /// A connection with this client's credentials, for any service.
+    /// Returns a channel that sends this client's credentials.
+    // RENAME: authenticated_channel
     pub fn link(&self) -> Link {
         InterceptedService::new(self.channel(), self.credentials.clone())
     }
 
-    /// The channel of this client.
+    /// Returns the underlying channel, without credentials.
     pub fn channel(&self) -> Channel {
         self.channel.clone()
     }
 
-    /// Generated client.
+    /// Returns a client for the collection service.
     pub fn collections(&self) -> CollectionServiceClient<Link> {
         CollectionServiceClient::new(self.link())
     }
 
-    /// Generated client.
+    /// Returns a client for the model service.
     pub fn models(&self) -> ModelServiceClient<Link> {
         ModelServiceClient::new(self.link())
     }
 
-    /// Generated client.
+    /// Returns a client for the image service.
     pub fn images(&self) -> ImageServiceClient<Link> {
-        // Larger than the server's limit, so that the server refuses and not this client.
+        // Exceed the server's limit, so that tests can send oversized requests.
         ImageServiceClient::new(self.link())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(4 * MAX_MESSAGE_BYTES)
     }
 
-    /// Generated client.
+    /// Returns a client for the search service.
     pub fn searches(&self) -> SearchServiceClient<Link> {
         SearchServiceClient::new(self.link())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(4 * MAX_MESSAGE_BYTES)
     }
 
-    /// Generated client.
+    /// Returns a client for the cluster service.
     pub fn cluster(&self) -> ClusterServiceClient<Link> {
         ClusterServiceClient::new(self.link())
     }
 
-    /// Generated client.
+    /// Returns a client for the subscription service.
     pub fn subscriptions(&self) -> SubscriptionServiceClient<Link> {
         SubscriptionServiceClient::new(self.link())
     }
 
-    /// State of the cluster.
-    ///
-    /// # Errors
-    /// If the call fails.
+    /// Returns the status of the cluster.
     pub async fn status(&self) -> Result<GetClusterStatusResponse, Status> {
         Ok(self
             .cluster()
@@ -158,10 +148,7 @@ impl Client {
             .into_inner())
     }
 
-    /// Creates a collection: for pictures if `dimension` is `None`, else for embeddings. Retries temporary errors.
-    ///
-    /// # Errors
-    /// If the call fails for another reason.
+    /// Creates a collection for client-supplied embeddings of `dimension`, or for image files if it is `None`. Retries transient errors.
     pub async fn create(&self, name: &str, dimension: Option<u32>) -> Result<Collection> {
         let request = CreateCollectionRequest {
             collection: name.to_owned(),
@@ -172,40 +159,35 @@ impl Client {
             request_id: request_id(),
             ..CreateCollectionRequest::default()
         };
-        let answer = retrying("CreateCollection", CALL_TIMEOUT, || {
+        let response = retrying("CreateCollection", CALL_TIMEOUT, || {
             let mut client = self.collections();
             let request = request.clone();
             async move { client.create_collection(request).await }
         });
-        answer
+        response
             .await?
             .into_inner()
             .collection
-            .context("CreateCollection answered without a collection")
+            .context("CreateCollection returned no collection")
     }
 
-    /// Number of images in a collection.
-    ///
-    /// # Errors
-    /// If the call fails.
+    /// Returns the number of images in a collection.
     pub async fn count(&self, name: &str) -> Result<u64> {
-        let answer = self
+        let response = self
             .collections()
             .get_collection(GetCollectionRequest {
                 collection: name.to_owned(),
             })
             .await?;
-        Ok(answer
+        Ok(response
             .into_inner()
             .collection
-            .context("GetCollection answered without a collection")?
+            .context("GetCollection returned no collection")?
             .image_count())
     }
 
-    /// Stores images with one call, without retries.
-    ///
-    /// # Errors
-    /// If the call fails.
+    /// Upserts images in one request, without retries.
+    // RENAME: upsert
     pub async fn put(&self, collection: &str, images: Vec<NewImage>) -> Result<UpsertImagesResponse, Status> {
         let request = UpsertImagesRequest {
             collection: collection.to_owned(),
@@ -215,58 +197,49 @@ impl Client {
         Ok(self.images().upsert_images(request).await?.into_inner())
     }
 
-    /// Stores images, all of which must succeed. Retries with the same request id for the time `patience`.
-    ///
-    /// # Errors
-    /// If an image is refused, or no attempt succeeds in time.
+    /// Upserts images, and fails if any of them is rejected. Retries transient errors with the same request ID until `timeout` expires.
     pub async fn store(
         &self,
         collection: &str,
         images: Vec<NewImage>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<UpsertImagesResponse> {
         let request = UpsertImagesRequest {
             collection: collection.to_owned(),
             images,
             request_id: request_id(),
         };
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let answer = retrying("UpsertImages", left, || {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let response = retrying("UpsertImages", remaining, || {
                 let mut client = self.images();
                 let request = request.clone();
                 async move { client.upsert_images(request).await }
             });
-            let answer = answer.await?.into_inner();
-            let refused: Vec<_> = answer
+            let response = response.await?.into_inner();
+            let errors: Vec<_> = response
                 .results
                 .iter()
-                .filter_map(|r| r.error.as_ref())
-                .filter(|e| e.code != 0)
+                .filter_map(|result| result.error.as_ref())
+                .filter(|error| error.code != 0)
                 .collect();
-            match refused.first() {
-                None => return Ok(answer),
-                Some(e) if is_retryable(Code::from(e.code)) && Instant::now() < deadline => {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+            match errors.first() {
+                None => return Ok(response),
+                Some(error) if is_retryable(Code::from(error.code)) && Instant::now() < deadline => {
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
-                Some(e) => bail!("an image was refused: {e:?}"),
+                Some(error) => bail!("an image was rejected: {error:?}"),
             }
         }
     }
 
     /// Searches for the images nearest to `target`, linearizably.
-    ///
-    /// # Errors
-    /// If the call fails.
     pub async fn search(&self, collection: &str, target: Target, k: u32) -> Result<SearchResponse, Status> {
         self.search_where(collection, target, k, None).await
     }
 
-    /// Like [`Client::search`], only among images that satisfy `filter`.
-    ///
-    /// # Errors
-    /// If the call fails.
+    /// Searches for the images nearest to `target` that match `filter`.
     pub async fn search_where(
         &self,
         collection: &str,
@@ -291,9 +264,6 @@ impl Client {
     }
 
     /// Reads an image with its embedding, linearizably; `None` if it does not exist.
-    ///
-    /// # Errors
-    /// If the call fails for another reason than `NOT_FOUND`.
     pub async fn get(&self, collection: &str, id: &str) -> Result<Option<Image>, Status> {
         let request = GetImageRequest {
             collection: collection.to_owned(),
@@ -302,16 +272,13 @@ impl Client {
             ..Default::default()
         };
         match self.images().get_image(request).await {
-            Ok(answer) => Ok(answer.into_inner().image),
+            Ok(response) => Ok(response.into_inner().image),
             Err(status) if status.code() == Code::NotFound => Ok(None),
             Err(status) => Err(status),
         }
     }
 
     /// Deletes images, without retries.
-    ///
-    /// # Errors
-    /// If the call fails.
     pub async fn delete(&self, collection: &str, ids: &[&str]) -> Result<DeleteImagesResponse, Status> {
         let ids = ids.iter().map(|&i| i.to_owned()).collect();
         let request = DeleteImagesRequest {
@@ -324,9 +291,9 @@ impl Client {
     }
 }
 
-const RETRY_PAUSE: Duration = Duration::from_millis(30);
+const RETRY_INTERVAL: Duration = Duration::from_millis(30);
 
-/// Whether a retry may help after this error.
+/// Returns whether a retry may succeed after this error.
 pub fn is_retryable(code: Code) -> bool {
     matches!(
         code,
@@ -334,60 +301,56 @@ pub fn is_retryable(code: Code) -> bool {
     )
 }
 
-/// Repeats a call until it succeeds, fails for good, or the time `patience` has passed.
-///
-/// # Errors
-/// The error of the last attempt.
-pub async fn retrying<T, F, W>(what: &str, patience: Duration, mut call: F) -> Result<T>
+/// Retries `call` until it succeeds, fails permanently, or `timeout` expires. `rpc` names it in errors.
+pub async fn retrying<T, F, W>(rpc: &str, timeout: Duration, mut call: F) -> Result<T>
 where
     F: FnMut() -> W,
     W: Future<Output = Result<T, Status>>,
 {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         match tokio::time::timeout_at(deadline + CALL_TIMEOUT, call()).await {
-            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Ok(response)) => return Ok(response),
             Ok(Err(status)) if is_retryable(status.code()) && Instant::now() < deadline => {
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
-            Ok(Err(status)) => return Err(status).with_context(|| format!("{what}, tried for {patience:?}")),
-            Err(_) => bail!("{what} hung"),
+            Ok(Err(status)) => return Err(status).with_context(|| format!("{rpc}, tried for {timeout:?}")),
+            Err(_) => bail!("{rpc} hung"),
         }
     }
 }
 
-/// A new request id.
+/// Generates a random request ID.
 pub fn request_id() -> String {
     uuid::Uuid::new_v4().to_string()
 }
 
-/// An image with a picture.
-pub fn image_with_content(id: &str, picture: Bytes) -> NewImage {
+/// Builds an image from an image file.
+pub fn image_with_content(id: &str, content: Bytes) -> NewImage {
     NewImage {
         id: id.to_owned(),
-        data: Some(Data::Content(picture)),
+        data: Some(Data::Content(content)),
         ..NewImage::default()
     }
 }
 
-/// An image with an embedding.
+/// Builds an image from an embedding.
 pub fn vector_image(id: &str, values: Vec<f32>) -> NewImage {
-    let content = Some(Data::Embedding(Embedding { values }));
     NewImage {
         id: id.to_owned(),
-        data: content,
+        data: Some(Data::Embedding(Embedding { values })),
         ..NewImage::default()
     }
 }
 
-/// A query by an embedding.
+/// Builds a query target from an embedding.
 pub fn by_vector(values: &[f32]) -> Target {
     Target::Embedding(Embedding {
         values: values.to_vec(),
     })
 }
 
-/// The ids of the hits, best first.
-pub fn ids(answer: &SearchResponse) -> Vec<&str> {
-    answer.hits.iter().map(|h| h.id.as_str()).collect()
+/// Returns the IDs of the hits, best first.
+pub fn ids(response: &SearchResponse) -> Vec<&str> {
+    response.hits.iter().map(|h| h.id.as_str()).collect()
 }

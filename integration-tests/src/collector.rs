@@ -22,11 +22,11 @@ pub struct Span {
     pub service: String,
     /// Name of the span.
     pub name: String,
-    /// Id of the trace, hexadecimal.
+    /// ID of the trace, hexadecimal.
     pub trace: String,
-    /// Id of the span within its trace.
+    /// ID of the span within its trace.
     pub id: Vec<u8>,
-    /// Id of the parent span; empty for the first span of a trace.
+    /// ID of the parent span; empty for the first span of a trace.
     pub parent: Vec<u8>,
     /// Start, in nanoseconds since 1970.
     pub start: u64,
@@ -40,7 +40,7 @@ pub struct Span {
 
 type Spans = Arc<Mutex<Vec<Span>>>;
 
-/// A collector on loopback. It ends when dropped.
+/// A collector that listens on loopback until it is dropped.
 #[derive(Debug)]
 pub struct Collector {
     endpoint: String,
@@ -75,7 +75,7 @@ impl TraceService for Service {
         &self,
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut spans = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for resource in request.into_inner().resource_spans {
             let attributes = resource.resource.map(|r| r.attributes).unwrap_or_default();
             let service = attributes
@@ -84,7 +84,7 @@ impl TraceService for Service {
                 .map(|a| text(a.value));
             for span in resource.scope_spans.into_iter().flat_map(|scope| scope.spans) {
                 let attribute = |KeyValue { key, value, .. }| (key, text(value));
-                kept.push(Span {
+                spans.push(Span {
                     service: service.clone().unwrap_or_default(),
                     name: span.name,
                     trace: hex(&span.trace_id),
@@ -103,9 +103,6 @@ impl TraceService for Service {
 
 impl Collector {
     /// Starts a collector on a free port.
-    ///
-    /// # Errors
-    /// If there is no free port.
     pub async fn start() -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let endpoint = format!("http://{}", listener.local_addr()?);
@@ -126,34 +123,31 @@ impl Collector {
         })
     }
 
-    /// Value for `--otlp-endpoint`.
+    /// Returns the value for `--otlp-endpoint`.
     pub fn endpoint(&self) -> &str {
         &self.endpoint
     }
 
-    /// All spans so far.
+    /// Returns all spans received so far.
     pub fn spans(&self) -> Vec<Span> {
         self.spans.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Waits until `check` accepts the spans. Servers send them every few seconds.
-    ///
-    /// # Errors
-    /// The last error of `check`, after the time `patience`.
-    pub async fn wait(&self, patience: Duration, check: impl Fn(&[Span]) -> Result<()>) -> Result<Vec<Span>> {
-        let begin = Instant::now();
+    pub async fn wait(&self, timeout: Duration, check: impl Fn(&[Span]) -> Result<()>) -> Result<Vec<Span>> {
+        let started_at = Instant::now();
         loop {
             let spans = self.spans();
             match check(&spans) {
                 Ok(()) => return Ok(spans),
-                Err(why) if begin.elapsed() > patience => bail!("after {patience:?}: {why:#}\n{}", tree(&spans)),
+                Err(error) if started_at.elapsed() > timeout => bail!("after {timeout:?}: {error:#}\n{}", tree(&spans)),
                 Err(_) => tokio::time::sleep(Duration::from_millis(200)).await,
             }
         }
     }
 }
 
-/// The children of `parent` with this name.
+/// Returns the children of `parent` with the given name.
 pub fn children<'s>(spans: &'s [Span], parent: &Span, name: &str) -> Vec<&'s Span> {
     spans
         .iter()
@@ -161,32 +155,31 @@ pub fn children<'s>(spans: &'s [Span], parent: &Span, name: &str) -> Vec<&'s Spa
         .collect()
 }
 
-/// All traces as indented text. Each span has its start, relative to the first one of its trace, and its duration in
-/// milliseconds.
+/// Formats all traces as indented trees, with each span's start offset and duration in milliseconds.
 pub fn tree(spans: &[Span]) -> String {
-    let known = |s: &Span| spans.iter().any(|other| other.trace == s.trace && other.id == s.parent);
-    let mut roots: Vec<&Span> = spans.iter().filter(|s| !known(s)).collect();
+    let has_parent = |s: &Span| spans.iter().any(|other| other.trace == s.trace && other.id == s.parent);
+    let mut roots: Vec<&Span> = spans.iter().filter(|s| !has_parent(s)).collect();
     roots.sort_by_key(|s| s.start);
     let mut text = String::new();
-    roots
-        .iter()
-        .for_each(|root| branch(spans, root, root.start, 0, &mut text));
+    for root in roots {
+        format_subtree(spans, root, root.start, 0, &mut text);
+    }
     text
 }
 
-fn branch(spans: &[Span], span: &Span, zero: u64, depth: usize, text: &mut String) {
+fn format_subtree(spans: &[Span], span: &Span, trace_start: u64, depth: usize, text: &mut String) {
     let millis = |nanos: u64| nanos as f64 / 1e6;
     let indent = "  ".repeat(depth);
     let label = format!("{} ({})", span.name, span.service);
-    let start = millis(span.start.saturating_sub(zero));
-    let took = millis(span.end.saturating_sub(span.start));
-    text.push_str(&format!("{start:9.2} {took:9.2}  {indent}{label}\n"));
-    let mut below: Vec<&Span> = spans
+    let start = millis(span.start.saturating_sub(trace_start));
+    let duration = millis(span.end.saturating_sub(span.start));
+    text.push_str(&format!("{start:9.2} {duration:9.2}  {indent}{label}\n"));
+    let mut children: Vec<&Span> = spans
         .iter()
         .filter(|s| s.trace == span.trace && s.parent == span.id)
         .collect();
-    below.sort_by_key(|s| s.start);
-    below
-        .iter()
-        .for_each(|child| branch(spans, child, zero, depth + 1, text));
+    children.sort_by_key(|s| s.start);
+    for child in children {
+        format_subtree(spans, child, trace_start, depth + 1, text);
+    }
 }

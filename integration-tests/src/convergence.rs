@@ -14,46 +14,45 @@ pub struct Shape {
 }
 
 fn shard_groups(status: &GetClusterStatusResponse) -> impl Iterator<Item = &GroupStatus> {
-    status.groups.iter().filter(|g| g.group_id != 0)
+    status.groups.iter().filter(|group| group.group_id != 0)
 }
 
-/// Why the cluster is not ready; `None` if all groups exist and have leaders.
+/// Returns why the cluster is not ready, or `None` if all groups exist and have leaders.
 pub fn not_ready(status: &GetClusterStatusResponse, shape: Shape) -> Option<String> {
     let groups = shard_groups(status).count();
     if groups != shape.groups {
         return Some(format!("{groups} of {} shard groups", shape.groups));
     }
-    let leaderless = status.groups.iter().find(|g| g.leader_node_id == 0)?;
+    let leaderless = status.groups.iter().find(|group| group.leader_node_id == 0)?;
     Some(format!("group {} has no leader", leaderless.group_id))
 }
 
-/// Describes a replica that is unreachable or more than `most` entries behind; `None` if there is none. Ignores the digests.
-pub fn not_caught_up(status: &GetClusterStatusResponse, shape: Shape, most: u64) -> Option<String> {
+/// Describes a replica that is unreachable or lags by more than `max_lag` entries, if any. Ignores digests.
+pub fn not_caught_up(status: &GetClusterStatusResponse, shape: Shape, max_lag: u64) -> Option<String> {
     not_ready(status, shape).or_else(|| {
-        status.groups.iter().find_map(|g| {
-            let away = g.replicas.iter().find(|r| !r.reachable);
-            let applied = || g.replicas.iter().map(|r| r.applied_index);
+        status.groups.iter().find_map(|group| {
+            let unreachable = group.replicas.iter().find(|replica| !replica.reachable);
+            let applied = || group.replicas.iter().map(|replica| replica.applied_index);
             let lag = applied().max().unwrap_or(0) - applied().min().unwrap_or(0);
-            match away {
-                Some(r) => Some(format!(
+            match unreachable {
+                Some(replica) => Some(format!(
                     "group {}: replica on node {:x} is not reachable",
-                    g.group_id, r.node_id
+                    group.group_id, replica.node_id
                 )),
-                None => (lag > most).then(|| format!("group {}: a replica is {lag} entries behind", g.group_id)),
+                None => (lag > max_lag).then(|| format!("group {}: a replica is {lag} entries behind", group.group_id)),
             }
         })
     })
 }
 
-/// Why the replicas are not equal; `None` if every replica of every group exists, is reachable, and has the same applied
-/// index and digest as the others.
+/// Returns why the cluster has not converged, or `None` if all replicas of each group are reachable and have the same applied index and digest.
 pub fn not_converged(status: &GetClusterStatusResponse, shape: Shape) -> Option<String> {
     not_ready(status, shape)
         .or_else(|| {
             let reachable = status.nodes.iter().filter(|n| n.reachable).count();
             (reachable != shape.nodes).then(|| format!("{reachable} of {} nodes reachable", shape.nodes))
         })
-        .or_else(|| status.groups.iter().find_map(|g| group_not_converged(g, shape)))
+        .or_else(|| status.groups.iter().find_map(|group| group_not_converged(group, shape)))
 }
 
 fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
@@ -69,39 +68,42 @@ fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
             group.replicas.len()
         ));
     }
-    if let Some(r) = group.replicas.iter().find(|r| !r.reachable) {
-        return Some(format!("group {id}: replica on node {:x} is not reachable", r.node_id));
+    if let Some(replica) = group.replicas.iter().find(|replica| !replica.reachable) {
+        return Some(format!(
+            "group {id}: replica on node {:x} is not reachable",
+            replica.node_id
+        ));
     }
     let first = group.replicas.first()?;
-    for r in &group.replicas {
-        if r.applied_index != first.applied_index {
+    for replica in &group.replicas {
+        if replica.applied_index != first.applied_index {
             return Some(format!(
                 "group {id}: applied {} and {}",
-                r.applied_index, first.applied_index
+                replica.applied_index, first.applied_index
             ));
         }
-        if (&r.digest, r.image_count) != (&first.digest, first.image_count) {
+        if (&replica.digest, replica.image_count) != (&first.digest, first.image_count) {
             return Some(format!(
                 "group {id}: DIGESTS DIFFER at applied index {}: {} and {} images",
-                r.applied_index, r.image_count, first.image_count
+                replica.applied_index, replica.image_count, first.image_count
             ));
         }
     }
-    (group.agreement() != SyncState::InSync).then(|| format!("group {id}: agreement is {:?}", group.agreement()))
+    (group.agreement() != SyncState::InSync).then(|| format!("group {id}: sync state is {:?}", group.agreement()))
 }
 
-/// Number of images in all shard groups, according to each group's first replica.
+/// Returns the total number of images, according to each shard group's first replica.
 pub fn image_count(status: &GetClusterStatusResponse) -> u64 {
     shard_groups(status)
-        .filter_map(|g| g.replicas.first())
-        .map(|r| r.image_count)
+        .filter_map(|group| group.replicas.first())
+        .map(|replica| replica.image_count)
         .sum()
 }
 
-/// Id and digest of each shard group, according to its first replica.
+/// Returns the ID and digest of each shard group, according to its first replica.
 pub fn digests(status: &GetClusterStatusResponse) -> Vec<(u32, Vec<u8>)> {
     shard_groups(status)
-        .filter_map(|g| Some((g.group_id, g.replicas.first()?.digest.clone())))
+        .filter_map(|group| Some((group.group_id, group.replicas.first()?.digest.clone())))
         .collect()
 }
 
@@ -116,7 +118,7 @@ mod tests {
         replication: 2,
     };
 
-    fn equal() -> GetClusterStatusResponse {
+    fn converged_status() -> GetClusterStatusResponse {
         let replica = |node_id| ReplicaStatus {
             node_id,
             reachable: true,
@@ -145,14 +147,14 @@ mod tests {
 
     #[test]
     fn equal_replicas_have_converged() {
-        assert_eq!(not_converged(&equal(), SHAPE), None);
-        assert_eq!(image_count(&equal()), 4);
-        assert_eq!(digests(&equal()), [(1, vec![1, 2])]);
+        assert_eq!(not_converged(&converged_status(), SHAPE), None);
+        assert_eq!(image_count(&converged_status()), 4);
+        assert_eq!(digests(&converged_status()), [(1, vec![1, 2])]);
     }
 
     #[test]
-    fn near_is_a_matter_of_entries() {
-        let mut status = equal();
+    fn caught_up_requires_reachable_replicas_with_bounded_lag() {
+        let mut status = converged_status();
         status.groups[1].replicas[0].applied_index = 12;
         assert_eq!(not_caught_up(&status, SHAPE, 3), None);
         assert!(not_caught_up(&status, SHAPE, 2).is_some());
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn every_difference_counts() {
+    fn any_difference_prevents_convergence() {
         let changes: [fn(&mut GetClusterStatusResponse); 8] = [
             |s| s.groups[1].leader_node_id = 0,
             |s| s.groups[1].replicas[1].reachable = false,
@@ -173,7 +175,7 @@ mod tests {
             |s| s.groups[1].sync_state = SyncState::CatchingUp.into(),
         ];
         for (i, change) in changes.iter().enumerate() {
-            let mut status = equal();
+            let mut status = converged_status();
             change(&mut status);
             assert!(not_converged(&status, SHAPE).is_some(), "change {i}");
         }

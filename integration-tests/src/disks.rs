@@ -19,7 +19,7 @@ pub struct Disk {
     image: Option<PathBuf>,
 }
 
-/// Whether file systems can be mounted. Calls [`skip`] if not.
+/// Returns whether file systems can be mounted. Calls [`skip`] if not.
 pub fn can_mount() -> bool {
     let folder = std::env::temp_dir().join(format!("omma-mount-{}", std::process::id()));
     let mounted = std::fs::create_dir_all(&folder).is_ok()
@@ -37,79 +37,62 @@ pub fn can_mount() -> bool {
 }
 
 impl Disk {
-    /// Mounts a disk in memory with this size over `folder`, and moves the folder's content onto it.
-    ///
-    /// # Errors
-    /// If the disk cannot be mounted, or the content does not fit.
+    /// Mounts a tmpfs of the given size over `folder`, and moves the folder's content onto it.
     pub fn in_memory(folder: &Path, bytes: u64) -> Result<Self> {
         let size = format!("size={bytes}");
-        Self::over(folder, None, &["-t", "tmpfs", "-o", &size, "tmpfs"])
+        Self::mount_over(folder, None, &["-t", "tmpfs", "-o", &size, "tmpfs"])
     }
 
     /// Mounts a disk that can lose power over `folder`, and moves the folder's content onto it. The file `image` contains
     /// the disk.
-    ///
-    /// # Errors
-    /// If the disk cannot be created or mounted, or the content does not fit.
     pub fn with_power_switch(folder: &Path, image: &Path, bytes: u64) -> Result<Self> {
         std::fs::File::create(image)?.set_len(bytes)?;
         run(Command::new("mkfs.ext4").arg("-q").arg(image))?;
         let file = image.display().to_string();
-        Self::over(folder, Some(image.to_owned()), &["-t", "ext4", "-o", "loop", &file])
+        Self::mount_over(folder, Some(image.to_owned()), &["-t", "ext4", "-o", "loop", &file])
     }
 
-    fn over(folder: &Path, image: Option<PathBuf>, mount: &[&str]) -> Result<Self> {
-        let aside = folder.with_extension("aside");
-        std::fs::rename(folder, &aside)?;
+    fn mount_over(folder: &Path, image: Option<PathBuf>, mount: &[&str]) -> Result<Self> {
+        let staging = folder.with_extension("aside");
+        std::fs::rename(folder, &staging)?;
         std::fs::create_dir(folder)?;
         run(Command::new("mount").args(mount).arg(folder))?;
         let disk = Self {
             folder: folder.to_owned(),
             image,
         };
-        run(Command::new("cp").arg("-a").arg(aside.join(".")).arg(folder))?;
+        run(Command::new("cp").arg("-a").arg(staging.join(".")).arg(folder))?;
         run(Command::new("sync").arg("-f").arg(folder))?;
-        std::fs::remove_dir_all(&aside)?;
+        std::fs::remove_dir_all(&staging)?;
         Ok(disk)
     }
 
-    /// Changes the size of a disk in memory.
-    ///
-    /// # Errors
-    /// If the disk cannot be remounted.
+    /// Resizes an in-memory disk.
     pub fn resize(&self, bytes: u64) -> Result<()> {
         let size = format!("remount,size={bytes}");
         run(Command::new("mount").args(["-o", &size]).arg(&self.folder))
     }
 
-    /// Bytes in use.
-    ///
-    /// # Errors
-    /// If `df` fails.
+    /// Returns the number of bytes in use.
     pub fn used(&self) -> Result<u64> {
         let output = Command::new("df")
             .args(["-B1", "--output=used"])
             .arg(&self.folder)
             .output()?;
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        said.lines()
+        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+        stdout
+            .lines()
             .nth(1)
             .and_then(|line| line.trim().parse().ok())
-            .with_context(|| format!("df said {said:?}"))
+            .with_context(|| format!("unexpected output of df: {stdout:?}"))
     }
 
     /// Simulates a power failure: unsynced data is lost. Kill the node afterwards, then call [`Disk::power_on`].
-    ///
-    /// # Errors
-    /// If the disk is in memory.
     pub fn power_off(&self) -> Result<()> {
         run(Command::new("python3").args(["-c", POWER_OFF]).arg(&self.folder))
     }
 
     /// Mounts the disk again, with the data that is left.
-    ///
-    /// # Errors
-    /// If a process still uses the disk, or it cannot be mounted.
     pub fn power_on(&self) -> Result<()> {
         let image = self.image.as_ref().context("a disk in memory has no power switch")?;
         run(Command::new("umount").arg(&self.folder))?;
@@ -134,8 +117,8 @@ impl Drop for Disk {
 
 fn run(command: &mut Command) -> Result<()> {
     let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?}: {}: {said}", output.status);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?}: {}: {stderr}", output.status);
     Ok(())
 }
 
@@ -146,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_power_failure_loses_what_was_not_synced_and_only_that() {
+    fn power_failure_loses_only_unsynced_data() {
         if !can_mount() {
             return;
         }
@@ -159,7 +142,7 @@ mod tests {
         synced.write_all(b"kept").unwrap();
         synced.sync_all().unwrap();
         drop(synced);
-        // The system writes everything now and then, and `sync` in any process does: then it is kept.
+        // Periodic writeback, or a `sync` in another process, can persist the file, so try several times.
         let is_lost = |attempt: usize| {
             let unsynced = folder.join(format!("not-synced-{attempt}"));
             std::fs::write(&unsynced, "lost").unwrap();
@@ -176,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_in_memory_is_full_when_it_is_full() {
+    fn in_memory_disk_enforces_its_size() {
         if !can_mount() {
             return;
         }

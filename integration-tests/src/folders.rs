@@ -1,16 +1,13 @@
-//! Finds the binaries under test, the target folder, and the shared test pictures.
+//! Finds the binaries under test, the target folder, and the shared test images.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 pub use omma_test_support::{repository, shared_data};
 
-/// The folder `target/<profile>` of the running test, which has the workspace's binaries.
-///
-/// # Errors
-/// If the running executable is not in a Cargo target folder.
+/// Returns the `target/<profile>` folder of the running test, which contains the workspace's binaries.
 pub fn profile_folder() -> Result<PathBuf> {
-    let exe = std::env::current_exe().context("where is the running test?")?;
+    let exe = std::env::current_exe().context("cannot locate the test executable")?;
     // target/<profile>/deps/<test>-<hash>
     let folder = exe
         .parent()
@@ -19,10 +16,7 @@ pub fn profile_folder() -> Result<PathBuf> {
     Ok(folder.to_owned())
 }
 
-/// The `target` folder of the running test.
-///
-/// # Errors
-/// Like [`profile_folder`].
+/// Returns the `target` folder of the running test.
 pub fn target_folder() -> Result<PathBuf> {
     Ok(profile_folder()?
         .parent()
@@ -30,10 +24,7 @@ pub fn target_folder() -> Result<PathBuf> {
         .to_owned())
 }
 
-/// Flags with which `cargo build` writes to [`profile_folder`].
-///
-/// # Errors
-/// Like [`profile_folder`].
+/// Returns the flags that make `cargo build` write to [`profile_folder`].
 pub fn build_flags() -> Result<Vec<String>> {
     let mut flags = vec!["--target-dir".to_owned(), target_folder()?.display().to_string()];
     if profile_folder()?.ends_with("release") {
@@ -42,10 +33,7 @@ pub fn build_flags() -> Result<Vec<String>> {
     Ok(flags)
 }
 
-/// Path of a binary of this workspace.
-///
-/// # Errors
-/// If the binary was not built.
+/// Returns the path of a workspace binary, which must already be built.
 pub fn binary(name: &str) -> Result<PathBuf> {
     let path = profile_folder()?.join(name);
     if !path.is_file() {
@@ -62,13 +50,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_binary_is_told_how_to_build() {
+    fn missing_binary_error_explains_how_to_build_it() {
         let message = binary("omma-no-such-thing").unwrap_err().to_string();
         assert!(message.contains("cargo test --workspace"), "{message}");
     }
 
     #[test]
-    fn the_repository_has_the_protocol() {
+    fn finds_repository_root() {
         assert!(repository().join("proto/omma/v1/types.proto").is_file());
     }
 }

@@ -11,38 +11,39 @@ use tokio::time::Instant;
 use crate::client::{Client, vector_image};
 use crate::vectors::{generator, unit_vector};
 
-/// Longest time until a write is acknowledged. Longer than any fault of a test.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout of a write, including retries. It outlasts any injected fault.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An acknowledged write.
 #[derive(Debug, Clone)]
+// RENAME: AcknowledgedWrite
 pub struct Acknowledged {
-    /// Image id.
+    /// Image ID.
     pub id: String,
     /// The stored embedding.
     pub vector: Vec<f32>,
-    /// Time of the acknowledgement.
+    /// Time of the acknowledgment.
     pub at: Instant,
 }
 
-/// Writers that store random embeddings, one image per call. Each write is retried with the same request id until it is
+/// Writers that store random embeddings, one image per request. Each write is retried with the same request ID until it is
 /// acknowledged.
 #[derive(Debug)]
 pub struct Ingest {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     writers: JoinSet<Result<()>>,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct SharedState {
     stop: AtomicBool,
     count: AtomicU64,
     acknowledged: Mutex<Vec<Acknowledged>>,
     /// The error that ended a writer.
-    refused: OnceLock<String>,
+    first_error: OnceLock<String>,
 }
 
-impl Shared {
+impl SharedState {
     fn take(&self) -> Vec<Acknowledged> {
         std::mem::take(&mut self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner))
     }
@@ -62,59 +63,63 @@ pub struct IngestOptions {
 }
 
 impl Ingest {
-    /// Starts to write.
+    /// Starts the writers.
+    // RENAME: start
     pub fn begin(client: &Client, options: &IngestOptions) -> Self {
         Self::begin_named(client, options, "")
     }
 
-    /// Starts to write images with this prefix of their ids.
+    /// Starts the writers, which prefix all image IDs with `prefix`.
+    // RENAME: start_with_prefix
     pub fn begin_named(client: &Client, options: &IngestOptions, prefix: &str) -> Self {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(SharedState::default());
         let mut writers = JoinSet::new();
         for writer in 0..options.writers {
-            let ids = format!("{prefix}w{writer}");
-            let written = write(client.clone(), options.clone(), writer as u64, ids, shared.clone());
+            let id_prefix = format!("{prefix}w{writer}");
+            let task = write(
+                client.clone(),
+                options.clone(),
+                writer as u64,
+                id_prefix,
+                shared.clone(),
+            );
             let shared = shared.clone();
             writers.spawn(async move {
-                written
-                    .await
-                    .inspect_err(|error| drop(shared.refused.set(format!("{error:#}"))))
+                task.await
+                    .inspect_err(|error| drop(shared.first_error.set(format!("{error:#}"))))
             });
         }
         Self { shared, writers }
     }
 
-    /// Number of acknowledged writes so far.
+    /// Returns the number of acknowledged writes so far.
     pub fn count(&self) -> u64 {
         self.shared.count.load(Ordering::Relaxed)
     }
 
-    /// Waits for `more` further acknowledgements, however slowly they come.
-    ///
-    /// # Errors
-    /// If none comes for the time `patience`, or a write was refused.
-    pub async fn wait_for(&self, more: u64, patience: Duration) -> Result<()> {
+    /// Waits for `additional` more acknowledgments. Fails if a write is rejected, or if there is no progress for `timeout`.
+    pub async fn wait_for(&self, additional: u64, timeout: Duration) -> Result<()> {
         let mut count = self.count();
-        let mut since = Instant::now();
-        let target = count + more;
+        let mut last_progress = Instant::now();
+        let target = count + additional;
         while count < target {
-            if let Some(error) = self.shared.refused.get() {
-                bail!("a write was refused: {error}");
+            if let Some(error) = self.shared.first_error.get() {
+                bail!("a write was rejected: {error}");
             }
             if self.count() > count {
-                (count, since) = (self.count(), Instant::now());
+                count = self.count();
+                last_progress = Instant::now();
             }
-            ensure!(since.elapsed() < patience, "no write was acknowledged for {patience:?}");
+            ensure!(
+                last_progress.elapsed() < timeout,
+                "no write was acknowledged for {timeout:?}"
+            );
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         Ok(())
     }
 
-    /// Lets every writer finish its current write, and returns all acknowledged ones. These are all writes that were ever
-    /// begun, because no writer gives up.
-    ///
-    /// # Errors
-    /// If a write was refused, or not acknowledged within a minute.
+    /// Lets every writer finish its current write, and returns all writes. Writers retry until they succeed, so no write has an unknown outcome.
     pub async fn finish(mut self) -> Result<Vec<Acknowledged>> {
         self.shared.stop.store(true, Ordering::Relaxed);
         while let Some(writer) = self.writers.join_next().await {
@@ -123,23 +128,29 @@ impl Ingest {
         Ok(self.shared.take())
     }
 
-    /// Stops the writers at once, and returns the ids of acknowledged images. Other images may be stored as well.
+    /// Stops the writers at once, and returns the IDs of acknowledged images. Other images may be stored as well.
     pub async fn abandon(mut self) -> Vec<String> {
         self.writers.shutdown().await;
         self.shared.take().into_iter().map(|a| a.id).collect()
     }
 }
 
-async fn write(client: Client, options: IngestOptions, writer: u64, ids: String, shared: Arc<Shared>) -> Result<()> {
+async fn write(
+    client: Client,
+    options: IngestOptions,
+    writer: u64,
+    id_prefix: String,
+    shared: Arc<SharedState>,
+) -> Result<()> {
     let mut rng = generator(options.seed, writer);
     for number in 0.. {
         if shared.stop.load(Ordering::Relaxed) {
             break;
         }
-        let id = format!("{ids}-{number}");
+        let id = format!("{id_prefix}-{number}");
         let vector = unit_vector(&mut rng, options.dimension);
         client
-            .store(&options.collection, vec![vector_image(&id, vector.clone())], PATIENCE)
+            .store(&options.collection, vec![vector_image(&id, vector.clone())], TIMEOUT)
             .await?;
         shared.count.fetch_add(1, Ordering::Relaxed);
         let acknowledged = Acknowledged {
@@ -156,7 +167,7 @@ async fn write(client: Client, options: IngestOptions, writer: u64, ids: String,
     Ok(())
 }
 
-/// The longest time between two acknowledgements of any writers.
+/// Returns the longest interval between two consecutive acknowledgments.
 pub fn longest_gap(acknowledged: &[Acknowledged]) -> Duration {
     let mut times: Vec<Instant> = acknowledged.iter().map(|a| a.at).collect();
     times.sort_unstable();

@@ -13,7 +13,7 @@ use crate::admin;
 pub struct Probe {
     path: &'static str,
     period: Duration,
-    patience: Duration,
+    timeout: Duration,
     /// Consecutive failures that trigger a reaction.
     threshold: u32,
 }
@@ -27,22 +27,22 @@ const STARTUP: Probe = Probe {
 const LIVENESS: Probe = Probe {
     path: "/livez",
     period: SECOND.saturating_mul(10),
-    patience: SECOND.saturating_mul(5),
+    timeout: SECOND.saturating_mul(5),
     threshold: 6,
 };
 const READINESS: Probe = Probe {
     path: "/readyz",
     period: SECOND.saturating_mul(3),
-    patience: SECOND.saturating_mul(3),
+    timeout: SECOND.saturating_mul(3),
     threshold: 2,
 };
 
 impl Probe {
-    /// Schedule of the calls. A slow call does not delay the next one.
-    fn turns(self) -> Interval {
-        let mut turns = interval(self.period);
-        turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        turns
+    /// Returns the timer of the probe. A slow probe does not shift the schedule.
+    fn timer(self) -> Interval {
+        let mut timer = interval(self.period);
+        timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        timer
     }
 }
 
@@ -61,11 +61,11 @@ pub enum KubeletEvent {
 
 /// Counts consecutive failures of a probe.
 #[derive(Debug, Default)]
-struct Count(u32);
+struct FailureCount(u32);
 
-impl Count {
+impl FailureCount {
     /// Counts a failure. Returns whether this reaches the threshold.
-    fn failed(&mut self, threshold: u32) -> bool {
+    fn increment(&mut self, threshold: u32) -> bool {
         self.0 += 1;
         self.0 == threshold
     }
@@ -74,50 +74,56 @@ impl Count {
 /// Watches one process, until it is dropped.
 #[derive(Debug)]
 pub struct Kubelet {
-    seen: Arc<Mutex<Vec<(Duration, KubeletEvent)>>>,
+    events: Arc<Mutex<Vec<(Duration, KubeletEvent)>>>,
     task: JoinHandle<()>,
 }
 
 impl Kubelet {
-    /// Starts to call the admin port at `address`, as for a new container.
+    /// Starts probing the admin port at `address`, as for a new container.
     pub fn watch(address: &str) -> Self {
-        let seen = Arc::new(Mutex::new(Vec::new()));
+        let events = Arc::new(Mutex::new(Vec::new()));
         let address = address.to_owned();
-        let log = seen.clone();
-        let begun = Instant::now();
-        let note = move |what| {
+        let log = events.clone();
+        let started_at = Instant::now();
+        let record = move |event| {
             log.lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .push((begun.elapsed(), what))
+                .push((started_at.elapsed(), event))
         };
         let task = tokio::spawn(async move {
-            let mut turns = STARTUP.turns();
+            let mut timer = STARTUP.timer();
             loop {
-                turns.tick().await;
-                if ask(&address, STARTUP).await.is_ok() {
+                timer.tick().await;
+                if run_probe(&address, STARTUP).await.is_ok() {
                     break;
                 }
             }
-            note(KubeletEvent::Started);
-            tokio::join!(live(&address, &note), ready(&address, &note));
+            record(KubeletEvent::Started);
+            tokio::join!(watch_liveness(&address, &record), watch_readiness(&address, &record));
         });
-        Self { seen, task }
+        Self { events, task }
     }
 
     /// Whether the process receives traffic.
+    // RENAME: is_ready
     pub fn ready(&self) -> bool {
-        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        let traffic = |what: &KubeletEvent| match what {
+        let events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
+        let readiness = |event: &KubeletEvent| match event {
             KubeletEvent::Ready => Some(true),
             KubeletEvent::NotReady(_) => Some(false),
             KubeletEvent::Started | KubeletEvent::Killed(_) => None,
         };
-        seen.iter().rev().find_map(|(_, what)| traffic(what)).unwrap_or(false)
+        events
+            .iter()
+            .rev()
+            .find_map(|(_, event)| readiness(event))
+            .unwrap_or(false)
     }
 
-    /// All reactions so far, with the time since the start.
+    /// Returns all events so far, each with its time since the start.
+    // RENAME: events
     pub fn seen(&self) -> Vec<(Duration, KubeletEvent)> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.events.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -127,45 +133,45 @@ impl Drop for Kubelet {
     }
 }
 
-/// Calls a probe. Returns the reason if the answer is not 200 in time.
-async fn ask(address: &str, probe: Probe) -> Result<(), String> {
-    match timeout(probe.patience, admin::get(address, probe.path)).await {
+/// Runs a probe once. Fails unless it returns HTTP 200 within its timeout.
+async fn run_probe(address: &str, probe: Probe) -> Result<(), String> {
+    match timeout(probe.timeout, admin::get(address, probe.path)).await {
         Ok(Ok((200, _))) => Ok(()),
         Ok(Ok((status, body))) => Err(format!("{status}: {}", body.trim())),
         Ok(Err(error)) => Err(format!("{error:#}")),
-        Err(_) => Err(format!("no answer in {:?}", probe.patience)),
+        Err(_) => Err(format!("no response in {:?}", probe.timeout)),
     }
 }
 
-async fn live(address: &str, note: &impl Fn(KubeletEvent)) {
-    let mut failures = Count::default();
-    let mut turns = LIVENESS.turns();
+async fn watch_liveness(address: &str, record: &impl Fn(KubeletEvent)) {
+    let mut failures = FailureCount::default();
+    let mut timer = LIVENESS.timer();
     loop {
-        turns.tick().await;
-        match ask(address, LIVENESS).await {
-            Ok(()) => failures = Count::default(),
-            Err(why) if failures.failed(LIVENESS.threshold) => note(KubeletEvent::Killed(why)),
+        timer.tick().await;
+        match run_probe(address, LIVENESS).await {
+            Ok(()) => failures = FailureCount::default(),
+            Err(reason) if failures.increment(LIVENESS.threshold) => record(KubeletEvent::Killed(reason)),
             Err(_) => {}
         }
     }
 }
 
-async fn ready(address: &str, note: &impl Fn(KubeletEvent)) {
-    let mut failures = Count::default();
+async fn watch_readiness(address: &str, record: &impl Fn(KubeletEvent)) {
+    let mut failures = FailureCount::default();
     let mut ready = false;
-    let mut turns = READINESS.turns();
+    let mut timer = READINESS.timer();
     loop {
-        turns.tick().await;
-        match ask(address, READINESS).await {
+        timer.tick().await;
+        match run_probe(address, READINESS).await {
             Ok(()) => {
-                failures = Count::default();
+                failures = FailureCount::default();
                 if !std::mem::replace(&mut ready, true) {
-                    note(KubeletEvent::Ready);
+                    record(KubeletEvent::Ready);
                 }
             }
-            Err(why) => {
-                if failures.failed(READINESS.threshold) && std::mem::take(&mut ready) {
-                    note(KubeletEvent::NotReady(why));
+            Err(reason) => {
+                if failures.increment(READINESS.threshold) && std::mem::take(&mut ready) {
+                    record(KubeletEvent::NotReady(reason));
                 }
             }
         }
@@ -178,16 +184,16 @@ mod tests {
     use crate::folders::repository;
 
     #[test]
-    fn asks_as_the_chart_says() {
+    fn probe_settings_match_helm_chart() {
         let chart = std::fs::read_to_string(repository().join("helm/templates/_pods.tpl")).unwrap();
         for (name, probe) in [("livenessProbe", LIVENESS), ("readinessProbe", READINESS)] {
             let path = probe.path;
             let period = probe.period.as_secs();
-            let patience = probe.patience.as_secs();
+            let timeout = probe.timeout.as_secs();
             let threshold = probe.threshold;
             let block = format!(
                 "{name}:\n  httpGet: {{path: {path}, port: admin}}\n  periodSeconds: {period}\n  \
-                 timeoutSeconds: {patience}\n  failureThreshold: {threshold}\n"
+                 timeoutSeconds: {timeout}\n  failureThreshold: {threshold}\n"
             );
             assert!(chart.contains(&block), "not in the chart:\n{block}");
         }
@@ -195,9 +201,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_there_is_never_started() {
-        let nobody = Kubelet::watch("127.0.0.1:1");
+    async fn unreachable_process_never_starts() {
+        let kubelet = Kubelet::watch("127.0.0.1:1");
         tokio::time::sleep(SECOND / 5).await;
-        assert_eq!((nobody.seen(), nobody.ready()), (vec![], false));
+        assert_eq!((kubelet.seen(), kubelet.ready()), (vec![], false));
     }
 }

@@ -1,17 +1,29 @@
-//! Test harness with clusters of real processes.
+//! A test harness that runs clusters of real processes.
 //!
-//! [`cluster`] starts `omma-shard` and `omma-coordinator` as processes on loopback and injects faults. [`client`] calls the
-//! public API through the generated code, and [`replicas`] reads from single replicas without a coordinator. [`ingest`]
-//! writes during faults. [`pictures`] and [`vectors`] make the data. [`admin`] reads metrics and probes, [`kubelet`] calls
-//! the probes like Kubernetes, [`collector`] is a trace collector, and [`object_store`] an object store.
+//! - [`cluster`] starts `omma-shard` and `omma-coordinator` on loopback, and kills, pauses and restarts them.
+//! - [`client`] uses the public API, and [`replicas`] reads from individual replicas.
+//! - [`images`] and [`vectors`] generate test data, and [`ingest`] writes it in the background.
+//! - [`network`], [`rpc_faults`] and [`disks`] inject network, RPC and disk faults.
+//! - [`chaos`] injects random faults under load, and [`history`] checks the results for linearizability.
+//! - [`admin`] reads metrics and probes.
+//! - [`kubelet`], [`collector`] and [`object_store`] simulate Kubernetes probes, a trace collector and S3.
 //!
-//! [`storm`] injects random faults from a seed while clients work. [`network`] cuts and slows links, and [`rpc_faults`] fails single requests.
-//! [`history`] checks what
-//! the clients saw.
+//! ```no_run
+//! use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+//!
+//! # async fn example() -> anyhow::Result<()> {
+//! let cluster = Cluster::start(ClusterOptions::named("example")).await?;
+//! cluster.kill(0)?;
+//! cluster.client()?.create("photos", None).await?;
+//! # Ok(())
+//! # }
+//! ```
 
 #![forbid(unsafe_code)]
+#![allow(clippy::missing_errors_doc, reason = "in test code, any error fails the test")]
 
 pub mod admin;
+pub mod chaos;
 pub mod client;
 pub mod cluster;
 pub mod collector;
@@ -19,15 +31,15 @@ pub mod convergence;
 pub mod disks;
 pub mod folders;
 pub mod history;
+pub mod hostile_profiles;
+pub mod images;
 pub mod ingest;
 pub mod kubelet;
 pub mod metric_names;
 pub mod models;
-pub mod nested;
 pub mod network;
 pub mod notes;
 pub mod object_store;
-pub mod pictures;
 pub mod placement;
 pub mod ports;
 pub mod power;
@@ -36,7 +48,6 @@ pub mod rejection;
 pub mod replicas;
 pub mod rpc_faults;
 pub mod runtime;
-pub mod secured;
-pub mod storm;
+pub mod secrets;
 pub mod vectors;
 pub mod watchdog;

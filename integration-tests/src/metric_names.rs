@@ -1,4 +1,4 @@
-//! Collects the names of metrics from servers and documents.
+//! Collects metric names from servers and from the documentation.
 
 use std::collections::BTreeSet;
 
@@ -7,38 +7,35 @@ use anyhow::Result;
 use crate::admin::get;
 use crate::folders::repository;
 
-/// Names of the metrics that a server exposes, each once.
-///
-/// # Errors
-/// If the server does not answer.
+/// Returns the names of the metrics that a server exposes.
+// RENAME: exposed_names
 pub async fn exposed(address: &str) -> Result<BTreeSet<String>> {
     let (_, body) = get(address, "/metrics").await?;
-    let typed = body.lines().filter_map(|line| line.strip_prefix("# TYPE "));
-    Ok(typed
+    let type_lines = body.lines().filter_map(|line| line.strip_prefix("# TYPE "));
+    Ok(type_lines
         .filter_map(|line| line.split(' ').next())
         .map(str::to_owned)
         .collect())
 }
 
-/// Name of the metric that `name` belongs to, which may be a part of a histogram.
+/// Returns the name of the metric family, without any histogram suffix.
+// RENAME: family_name
 pub fn whole(name: &str) -> &str {
     ["_bucket", "_sum", "_count"]
         .iter()
-        .find_map(|end| name.strip_suffix(end))
+        .find_map(|suffix| name.strip_suffix(suffix))
         .unwrap_or(name)
 }
 
-/// Names in a text that begin with `omma_`. Parts of histograms are replaced by the histogram's name.
+/// Returns the `omma_` metric families that `text` mentions.
 pub fn mentioned_names(text: &str) -> BTreeSet<String> {
     let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     let words = text.split(|c| !is_name(c)).filter(|word| word.starts_with("omma_"));
     words.map(|word| whole(word).to_owned()).collect()
 }
 
-/// Names in the first column of the tables in `docs/operations/monitoring.md`.
-///
-/// # Errors
-/// If the file cannot be read.
+/// Returns the metric names in the first column of the tables in `docs/operations/monitoring.md`.
+// RENAME: documented_names
 pub fn documented() -> Result<BTreeSet<String>> {
     let text = std::fs::read_to_string(repository().join("docs/operations/monitoring.md"))?;
     let rows = text

@@ -1,4 +1,4 @@
-//! Hands models to a cluster.
+//! Loads test models into a cluster.
 
 use std::path::{Path, PathBuf};
 
@@ -6,17 +6,14 @@ use anyhow::{Context, Result};
 use omma_client::{ModelFolder, Omma};
 use omma_proto::v1::Model;
 
-/// The folder of a model with a few thousand random weights: `siglip` and `clip` have text towers, `dinov2` has none.
+/// Returns the folder of a tiny model with random weights. `siglip` and `clip` have a text encoder, but `dinov2` does not.
 pub fn tiny(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../shard/encoder/models/fixtures/publishers")
         .join(name)
 }
 
-/// All files that are directly in `folder`, with their digests.
-///
-/// # Errors
-/// If they cannot be read.
+/// Lists the files directly in `folder`, and computes their digests.
 pub fn files(folder: &Path) -> Result<ModelFolder> {
     let names = std::fs::read_dir(folder).with_context(|| format!("reading {}", folder.display()))?;
     Ok(ModelFolder::read(
@@ -25,10 +22,7 @@ pub fn files(folder: &Path) -> Result<ModelFolder> {
     )?)
 }
 
-/// Uploads the model in `folder`, and waits until the cluster has it as `name`.
-///
-/// # Errors
-/// If the cluster refuses it.
+/// Uploads the model in `folder`, and waits until the cluster has loaded it as `name`.
 pub async fn load(omma: &Omma, name: &str, folder: &Path) -> Result<Model> {
     let model = files(folder)?;
     omma.upload_model(&model, |_| {}).await?;

@@ -11,9 +11,9 @@ use omma_common::tls::issue::Authority;
 use crate::folders::{build_flags, profile_folder, repository};
 
 const DAY: Duration = Duration::from_secs(86_400);
-const START: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A server with one bucket. It ends when dropped.
+/// A server with one bucket. It stops when dropped.
 #[derive(Debug)]
 pub struct ObjectStore {
     folder: PathBuf,
@@ -34,9 +34,6 @@ impl ObjectStore {
     pub const BUCKET: &'static str = "backups";
 
     /// Serves `folder` on loopback, over plain HTTP or TLS. With TLS, `ca.pem` in the folder has the certificate authority.
-    ///
-    /// # Errors
-    /// If the server was not built or does not start.
     pub async fn start(folder: &Path, tls: bool) -> Result<Self> {
         std::fs::create_dir_all(folder.join(Self::BUCKET))?;
         if tls {
@@ -60,12 +57,12 @@ impl ObjectStore {
             build_flags()?.join(" ")
         );
         let process = Command::new(&binary).arg(folder).stdin(Stdio::piped()).spawn()?;
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let address = loop {
             if let Ok(address) = std::fs::read_to_string(folder.join("address")) {
                 break address;
             }
-            ensure!(begun.elapsed() < START, "the object store does not start");
+            ensure!(started_at.elapsed() < START_TIMEOUT, "the object store does not start");
             tokio::time::sleep(Duration::from_millis(20)).await;
         };
         let endpoint = format!("{}://{address}", if tls { "https" } else { "http" });
@@ -76,12 +73,12 @@ impl ObjectStore {
         })
     }
 
-    /// Folder with the objects under `prefix`.
+    /// Returns the folder that holds the objects under `prefix`.
     pub fn folder(&self, prefix: &str) -> PathBuf {
         self.folder.join(Self::BUCKET).join(prefix)
     }
 
-    /// Environment variables that give a program access.
+    /// Returns the environment variables that point an S3 client at this server.
     pub fn environment(&self) -> Vec<(String, String)> {
         let mut variables = vec![
             ("AWS_ENDPOINT_URL", self.endpoint.clone()),
@@ -98,30 +95,27 @@ impl ObjectStore {
             .collect()
     }
 
-    fn number(&self, name: &str) -> Option<usize> {
+    fn read_counter(&self, name: &str) -> Option<usize> {
         std::fs::read_to_string(self.folder.join(name)).ok()?.parse().ok()
     }
 
-    /// Answers this many more requests, and leaves later ones unanswered until [`Self::go_on`].
-    ///
-    /// # Errors
-    /// If the folder cannot be written.
+    /// Serves `requests` more requests. Later ones hang, until [`Self::resume`] is called.
+    // RENAME: stall_after
     pub fn stop_after(&self, requests: usize) -> Result<()> {
-        let answered = self.number("requests").unwrap_or(0) + requests;
-        std::fs::write(self.folder.join("answered"), answered.to_string()).context("answered")
+        let limit = self.read_counter("requests").unwrap_or(0) + requests;
+        std::fs::write(self.folder.join("request-limit"), limit.to_string()).context("cannot change the request limit")
     }
 
-    /// Whether a request is waiting for an answer.
+    /// Returns whether a request is hanging because of [`Self::stall_after`].
+    // RENAME: is_stalled
     pub fn holds_requests(&self) -> bool {
-        self.number("answered")
-            .is_some_and(|answered| self.number("requests").unwrap_or(0) > answered)
+        self.read_counter("request-limit")
+            .is_some_and(|limit| self.read_counter("requests").unwrap_or(0) > limit)
     }
 
-    /// Answers all requests from now on.
-    ///
-    /// # Errors
-    /// If the folder cannot be written.
+    /// Serves all new requests again.
+    // RENAME: resume
     pub fn go_on(&self) -> Result<()> {
-        std::fs::remove_file(self.folder.join("answered")).context("answered")
+        std::fs::remove_file(self.folder.join("request-limit")).context("cannot change the request limit")
     }
 }

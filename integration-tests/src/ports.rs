@@ -1,5 +1,4 @@
-//! Free ports below the ephemeral range. The kernel may use ephemeral ports for outgoing connections, but the port of a
-//! killed node must stay free until the node restarts.
+//! Allocates ports below the ephemeral range. A killed node's port must stay free until the node restarts, but the kernel could assign an ephemeral port to an outgoing connection.
 
 use std::collections::HashSet;
 use std::net::{Ipv4Addr, TcpListener};
@@ -8,28 +7,26 @@ use std::sync::Mutex;
 use anyhow::{Context, Result};
 use rand::RngExt;
 
-const FIRST: u16 = 12_000;
-const LAST: u16 = 31_999;
-const TRIES: usize = 1_000;
+const FIRST_PORT: u16 = 12_000;
+const LAST_PORT: u16 = 31_999;
+const MAX_ATTEMPTS: usize = 1_000;
 
 /// Ports that this process has already returned.
-static TAKEN: Mutex<Option<HashSet<u16>>> = Mutex::new(None);
+static ALLOCATED_PORTS: Mutex<Option<HashSet<u16>>> = Mutex::new(None);
 
-/// A free port on loopback that this function has not returned before.
-///
-/// # Errors
-/// If a thousand random ports are in use.
+/// Returns a free loopback port that this function has not returned before.
 pub fn free_port() -> Result<u16> {
-    let mut guard = TAKEN.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-    let taken = guard.get_or_insert_with(HashSet::new);
+    let mut guard = ALLOCATED_PORTS
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    let allocated = guard.get_or_insert_with(HashSet::new);
     let mut rng = rand::rng();
-    (0..TRIES)
-        .map(|_| rng.random_range(FIRST..=LAST))
-        .find(|&port| !taken.contains(&port) && is_free(port))
-        .inspect(|&port| {
-            taken.insert(port);
-        })
-        .context("found no free port on loopback")
+    let port = (0..MAX_ATTEMPTS)
+        .map(|_| rng.random_range(FIRST_PORT..=LAST_PORT))
+        .find(|&port| !allocated.contains(&port) && is_free(port))
+        .context("found no free port on loopback")?;
+    allocated.insert(port);
+    Ok(port)
 }
 
 fn is_free(port: u16) -> bool {

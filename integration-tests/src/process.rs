@@ -24,7 +24,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Prepares a process without starting it. `log` receives the output of all runs. The pid is written to `run_folder` for
+    /// Prepares a process without starting it. `log` receives the output of all runs. The PID is written to `run_folder` for
     /// the watchdog.
     pub fn new(name: String, binary: PathBuf, arguments: Vec<String>, log: PathBuf, run_folder: &Path) -> Self {
         let pid_file = run_folder.join(format!("{name}.pid"));
@@ -45,12 +45,12 @@ impl Process {
 
     /// Adds environment variables.
     #[must_use]
-    pub fn environment(mut self, more: &[(String, String)]) -> Self {
-        self.environment.extend_from_slice(more);
+    pub fn environment(mut self, extra: &[(String, String)]) -> Self {
+        self.environment.extend_from_slice(extra);
         self
     }
 
-    /// Name, such as "shard-0".
+    /// Returns the name, such as "shard-0".
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -60,26 +60,20 @@ impl Process {
     }
 
     /// Starts the process.
-    ///
-    /// # Errors
-    /// If the process runs already or cannot be started.
     pub fn start(&self) -> Result<()> {
         self.start_with(&[])
     }
 
-    /// Starts the process with `more` arguments, this once.
-    ///
-    /// # Errors
-    /// As [`Process::start`].
-    pub fn start_with(&self, more: &[&str]) -> Result<()> {
+    /// Starts the process with `extra` arguments, which apply to this run only.
+    pub fn start_with(&self, extra: &[&str]) -> Result<()> {
         let mut child = self.child();
         if child.is_some() {
-            bail!("{} runs already", self.name);
+            bail!("{} is already running", self.name);
         }
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
-        let started = Command::new(&self.binary)
+        let new_child = Command::new(&self.binary)
             .args(&self.arguments)
-            .args(more)
+            .args(extra)
             // The default would be the same port for all processes. Flags can set another one.
             .env("OMMA_ADMIN_LISTEN", "off")
             .envs(self.environment.iter().map(|(name, value)| (name, value)))
@@ -88,27 +82,28 @@ impl Process {
             .stderr(log)
             .spawn()
             .with_context(|| format!("cannot start {}", self.binary.display()))?;
-        std::fs::write(&self.pid_file, started.id().to_string())?;
-        *child = Some(started);
+        std::fs::write(&self.pid_file, new_child.id().to_string())?;
+        *child = Some(new_child);
         Ok(())
     }
 
-    /// Process id, while it runs.
+    /// Returns the process ID, if the process has been started and not killed.
     pub fn pid(&self) -> Option<u32> {
         self.child().as_ref().map(Child::id)
     }
 
-    /// Exit status, if the process has ended by itself.
+    /// Returns the exit status, if the process has exited on its own.
+    // RENAME: exit_status
     pub fn ended(&self) -> Option<ExitStatus> {
         self.child().as_mut().and_then(|c| c.try_wait().ok().flatten())
     }
 
-    /// Number of runs that [`Process::kill`] has ended.
+    /// Returns how many times the process was killed.
     pub fn kills(&self) -> usize {
         self.kills.load(Ordering::Relaxed)
     }
 
-    /// Sends SIGKILL and waits for the end. Does nothing if the process does not run.
+    /// Sends SIGKILL and waits for the process to exit. Does nothing if it is not running.
     pub fn kill(&self) {
         if let Some(mut child) = self.child().take() {
             self.kills.fetch_add(1, Ordering::Relaxed);
@@ -118,14 +113,11 @@ impl Process {
         }
     }
 
-    /// Sends SIGTERM and waits for the end.
-    ///
-    /// # Errors
-    /// If the process does not run, does not end within `patience`, or ends with an error.
-    pub fn terminate(&self, patience: Duration) -> Result<()> {
+    /// Sends SIGTERM, and fails unless the process exits successfully within `timeout`.
+    pub fn terminate(&self, timeout: Duration) -> Result<()> {
         self.signal("TERM")?;
-        let begin = Instant::now();
-        while begin.elapsed() < patience {
+        let started_at = Instant::now();
+        while started_at.elapsed() < timeout {
             if let Some(status) = self.ended() {
                 self.kill();
                 return if status.success() {
@@ -136,23 +128,17 @@ impl Process {
             }
             std::thread::sleep(Duration::from_millis(10));
         }
-        bail!("{} still runs {patience:?} after SIGTERM", self.name)
+        bail!("{} still runs {timeout:?} after SIGTERM", self.name)
     }
 
-    /// The whole log.
-    ///
-    /// # Errors
-    /// If the log cannot be read.
+    /// Reads the whole log.
     pub fn log(&self) -> Result<String> {
         Ok(String::from_utf8_lossy(&std::fs::read(&self.log)?).into_owned())
     }
 
     /// Sends a signal by name ("STOP", "CONT", "TERM").
-    ///
-    /// # Errors
-    /// If the process does not run or the signal cannot be sent.
     pub fn signal(&self, signal: &str) -> Result<()> {
-        let pid = self.pid().with_context(|| format!("{} does not run", self.name))?;
+        let pid = self.pid().with_context(|| format!("{} is not running", self.name))?;
         // Uses the shell's `kill`: std can only send SIGKILL, and this crate forbids unsafe code.
         let status = Command::new("sh")
             .args(["-c", "kill -s \"$0\" \"$1\"", signal, &pid.to_string()])
@@ -163,17 +149,14 @@ impl Process {
         Ok(())
     }
 
-    /// Current and peak resident memory. Linux only.
-    ///
-    /// # Errors
-    /// If the process does not run or there is no `/proc`.
+    /// Returns the current and peak resident memory. Linux only.
     pub fn memory(&self) -> Result<Memory> {
-        let pid = self.pid().with_context(|| format!("{} does not run", self.name))?;
+        let pid = self.pid().with_context(|| format!("{} is not running", self.name))?;
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
         parse_memory(&status).context("/proc/PID/status has no VmRSS")
     }
 
-    /// The last `bytes` bytes of the log.
+    /// Reads the last `bytes` bytes of the log.
     pub fn log_tail(&self, bytes: u64) -> String {
         let read = || -> std::io::Result<String> {
             let mut file = std::fs::File::open(&self.log)?;
@@ -197,6 +180,7 @@ impl Drop for Process {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Memory {
     /// Current memory.
+    // RENAME: current
     pub now: u64,
     /// Peak memory.
     pub peak: u64,
@@ -246,21 +230,21 @@ mod tests {
     #[test]
     fn starts_pauses_kills_and_starts_again() {
         let folder = std::env::temp_dir().join(format!("omma-process-{}", std::process::id()));
-        let p = process(&["-c", "echo begun; exec sleep 60"], &folder);
+        let process = process(&["-c", "echo begun; exec sleep 60"], &folder);
         for _ in 0..2 {
-            p.start().unwrap();
-            assert!(p.start().is_err(), "it runs already");
-            p.signal("STOP").unwrap();
-            p.signal("CONT").unwrap();
-            assert!(p.ended().is_none());
-            assert!(p.memory().unwrap().now > 0);
-            while !p.log_tail(100).ends_with("begun\n") {
+            process.start().unwrap();
+            assert!(process.start().is_err(), "it is already running");
+            process.signal("STOP").unwrap();
+            process.signal("CONT").unwrap();
+            assert!(process.ended().is_none());
+            assert!(process.memory().unwrap().now > 0);
+            while !process.log_tail(100).ends_with("begun\n") {
                 std::thread::sleep(std::time::Duration::from_millis(5));
             }
-            p.kill();
-            assert_eq!(p.pid(), None);
+            process.kill();
+            assert_eq!(process.pid(), None);
         }
-        assert!(p.signal("STOP").is_err());
+        assert!(process.signal("STOP").is_err());
         std::fs::remove_dir_all(folder).unwrap();
     }
 }

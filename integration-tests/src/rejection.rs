@@ -1,4 +1,4 @@
-//! Reads the errors that clients receive: gRPC code, `ErrorInfo.reason`, and wrong fields.
+//! Parses the errors that clients receive: the gRPC code, `ErrorInfo.reason`, and field violations.
 
 use anyhow::{Context, Result, bail, ensure};
 use omma_common::error::{DOMAIN, Reason};
@@ -6,7 +6,7 @@ use omma_proto::RpcStatus;
 use tonic::{Code, Status};
 use tonic_types::{RpcStatusExt, StatusExt};
 
-/// An error from the status of a call, or from the outcome of one image or query.
+/// The error of a whole request, or of one image or query in a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rejection {
     /// The gRPC code.
@@ -18,14 +18,13 @@ pub struct Rejection {
     /// Message for developers.
     pub message: String,
     /// Whether it has `RetryInfo`.
+    // RENAME: has_retry_info
     pub retry: bool,
 }
 
 impl Rejection {
-    /// Reads the error of a whole call.
-    ///
-    /// # Errors
-    /// If the status has no `ErrorInfo` from Omma.
+    /// Parses the status of a failed request. Fails if it has no `ErrorInfo` from Omma.
+    // RENAME: from_status
     pub fn of(status: &Status) -> Result<Self> {
         let info = status
             .get_details_error_info()
@@ -48,12 +47,10 @@ impl Rejection {
         })
     }
 
-    /// Reads the error of one image or query in a larger answer.
-    ///
-    /// # Errors
-    /// If there is no error, or it has no `ErrorInfo` from Omma.
+    /// Parses the error of one image or query in a batch response. Fails if the item succeeded.
+    // RENAME: from_item
     pub fn of_part(error: Option<&RpcStatus>) -> Result<Self> {
-        let error = error.filter(|e| e.code != 0).context("was not refused")?;
+        let error = error.filter(|e| e.code != 0).context("was not rejected")?;
         let info = error
             .get_details_error_info()
             .with_context(|| format!("no ErrorInfo in {error:?}"))?;
@@ -75,22 +72,17 @@ impl Rejection {
         })
     }
 
-    /// Reads the error of a call that must fail.
-    ///
-    /// # Errors
-    /// If the call succeeded, or its error has no `ErrorInfo` from Omma.
+    /// Parses the error of a request that is expected to fail.
+    // RENAME: from_result
     pub fn of_call<T: std::fmt::Debug>(outcome: Result<T, Status>) -> Result<Self> {
         match outcome {
-            Ok(answer) => bail!("was not refused: {answer:?}"),
+            Ok(response) => bail!("was not rejected: {response:?}"),
             Err(status) => Self::of(&status),
         }
     }
 
-    /// Checks the reason, its gRPC code, that there is a message, and that the path of a wrong field contains `field`. An
-    /// empty `field` skips the last check.
-    ///
-    /// # Errors
-    /// If a check fails.
+    /// Checks that the error has the given reason, the matching gRPC code, and a message. Unless `field` is empty, the path of a field violation must contain it.
+    // RENAME: check
     pub fn is(&self, reason: Reason, field: &str) -> Result<()> {
         ensure!(self.reason == reason.name(), "{} expected: {self:?}", reason.name());
         ensure!(
@@ -98,9 +90,9 @@ impl Rejection {
             "code {:?} expected: {self:?}",
             reason.code()
         );
-        ensure!(self.message.len() > 8, "the message says nothing: {self:?}");
-        let blamed = field.is_empty() || self.fields.iter().any(|f| f.contains(field));
-        ensure!(blamed, "field {field:?} should be blamed: {self:?}");
+        ensure!(self.message.len() > 8, "the message is too short: {self:?}");
+        let names_field = field.is_empty() || self.fields.iter().any(|f| f.contains(field));
+        ensure!(names_field, "expected a violation of field {field:?}: {self:?}");
         Ok(())
     }
 }
@@ -111,14 +103,14 @@ mod tests {
     use omma_common::error::ApiError;
 
     #[test]
-    fn reads_both_kinds_and_tells_them_from_foreign_errors() {
+    fn parses_request_and_item_errors_from_omma_only() {
         let error = ApiError::field("query.k", "must be at most 1000");
-        let of_call = Rejection::of(&error.to_status()).unwrap();
-        let of_part = Rejection::of_part(Some(&error.to_rpc_status())).unwrap();
-        assert_eq!(of_call, of_part);
-        of_call.is(Reason::InvalidArgument, "k").unwrap();
-        assert!(of_call.is(Reason::InvalidArgument, "id").is_err());
-        assert!(of_call.is(Reason::InvalidImage, "k").is_err());
+        let rejection = Rejection::of(&error.to_status()).unwrap();
+        let item_rejection = Rejection::of_part(Some(&error.to_rpc_status())).unwrap();
+        assert_eq!(rejection, item_rejection);
+        rejection.is(Reason::InvalidArgument, "k").unwrap();
+        assert!(rejection.is(Reason::InvalidArgument, "id").is_err());
+        assert!(rejection.is(Reason::InvalidImage, "k").is_err());
         assert!(Rejection::of(&Status::unavailable("tcp")).is_err());
         assert!(Rejection::of_part(None).is_err());
         assert!(Rejection::of_part(Some(&RpcStatus::default())).is_err());

@@ -17,54 +17,45 @@ use crate::client::channel;
 use crate::cluster::Cluster;
 use crate::placement::group_of;
 
-/// Ids per request.
-const BATCH: usize = 500;
+/// IDs per request.
+const BATCH_SIZE: usize = 500;
 
-/// The state of a node and its replicas, as the metadata leader sees it.
-///
-/// # Errors
-/// If the call fails.
+/// Returns the state that a node reports to the metadata leader.
+// RENAME: observe_node
 pub async fn observed(cluster: &Cluster, node: usize) -> Result<ObserveNodeResponse> {
     let mut client = PlacementServiceClient::new(channel(cluster.shard_address(node)?)?);
     Ok(client.observe_node(ObserveNodeRequest {}).await?.into_inner())
 }
 
-/// The part of the status about node `node`.
-///
-/// # Errors
-/// If the status does not have the node.
+/// Returns the entry of shard node `node` in the cluster status.
 pub fn node_status(cluster: &Cluster, status: &GetClusterStatusResponse, node: usize) -> Result<NodeStatus> {
     let address = cluster.shard_address(node)?;
     // A replaced node stays in the list for a while, with the same address.
-    let at = |n: &&NodeStatus| n.address == address && n.state() != NodeState::Replaced;
+    let is_match = |n: &&NodeStatus| n.address == address && n.state() != NodeState::Replaced;
     status
         .nodes
         .iter()
-        .find(at)
+        .find(is_match)
         .cloned()
         .with_context(|| format!("{address} is not in the status"))
 }
 
-/// A node's copy of the metadata.
-///
-/// # Errors
-/// If the call fails.
+/// Fetches a node's copy of the metadata.
+// RENAME: node_metadata
 pub async fn metadata_of(cluster: &Cluster, node: usize) -> Result<Metadata> {
     let mut client = MetadataServiceClient::new(channel(cluster.shard_address(node)?)?);
-    let answer = client.get_metadata(GetMetadataRequest::default()).await?.into_inner();
-    answer
+    let response = client.get_metadata(GetMetadataRequest::default()).await?.into_inner();
+    response
         .metadata
         .with_context(|| format!("shard node {node} has no metadata"))
 }
 
-/// Those of `ids` that at least one replica lacks. Asks every replica of every group for what it has applied.
-///
-/// # Errors
-/// If a replica does not answer, or the collection does not exist.
+/// Looks up `ids` on every running replica, and returns a description of each missing copy.
+// RENAME: find_missing
 pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Result<Vec<String>> {
     let running = (0..cluster.nodes()).filter(|n| cluster.shard_process(*n).is_ok_and(|p| p.pid().is_some()));
     let metadata = metadata_of(cluster, running.clone().next().context("no node runs")?).await?;
-    let by_group = grouped(&metadata, ids)?;
+    let by_group = ids_by_group(&metadata, ids)?;
     let mut lost = Vec::new();
     for node in running {
         let node_id = metadata
@@ -84,21 +75,19 @@ pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Res
                 continue;
             }
             let header = header(&metadata, collection, group_id)?;
-            let has = held_by(cluster, node, &header, ids).await?;
-            let gone = ids.iter().filter(|id| !has.contains(id.as_str()));
-            lost.extend(gone.map(|id| format!("{id} (group {group_id}, shard node {node})")));
+            let present = stored_ids(cluster, node, &header, ids).await?;
+            let absent = ids.iter().filter(|id| !present.contains(id.as_str()));
+            lost.extend(absent.map(|id| format!("{id} (group {group_id}, shard node {node})")));
         }
     }
     Ok(lost)
 }
 
-/// What the replica of each shard group on `node` answers to a query.
-///
-/// # Errors
-/// If the node does not have all groups, or the collection does not exist.
+/// Runs `query` on the replica of each shard group on `node`, which must host all groups.
+// RENAME: search_replicas
 pub async fn answers(cluster: &Cluster, node: usize, collection: &str, query: &GroupQuery) -> Result<Vec<GroupHits>> {
     let metadata = metadata_of(cluster, node).await?;
-    let mut all = Vec::new();
+    let mut hits = Vec::new();
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
     for group in metadata.groups.iter().filter(|group| group.group_id != 0) {
         let header = Some(header(&metadata, collection, group.group_id)?);
@@ -109,12 +98,12 @@ pub async fn answers(cluster: &Cluster, node: usize, collection: &str, query: &G
             consistency: Consistency::Any.into(),
             ..Default::default()
         };
-        all.extend(client.search_group(request).await?.into_inner().hits);
+        hits.extend(client.search_group(request).await?.into_inner().hits);
     }
-    Ok(all)
+    Ok(hits)
 }
 
-fn grouped<'i>(metadata: &Metadata, ids: &'i [String]) -> Result<BTreeMap<u32, Vec<&'i String>>> {
+fn ids_by_group<'i>(metadata: &Metadata, ids: &'i [String]) -> Result<BTreeMap<u32, Vec<&'i String>>> {
     let mut groups: BTreeMap<u32, Vec<&String>> = BTreeMap::new();
     for id in ids {
         groups.entry(group_of(metadata, id)?.group_id).or_default().push(id);
@@ -138,15 +127,15 @@ fn header(metadata: &Metadata, collection: &str, group_id: u32) -> Result<GroupR
     })
 }
 
-async fn held_by(
+async fn stored_ids(
     cluster: &Cluster,
     node: usize,
     header: &GroupRequestHeader,
     ids: &[&String],
 ) -> Result<HashSet<String>> {
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
-    let mut has = HashSet::new();
-    for batch in ids.chunks(BATCH) {
+    let mut present = HashSet::new();
+    for batch in ids.chunks(BATCH_SIZE) {
         let request = GetImagesRequest {
             header: Some(header.clone()),
             ids: batch.iter().map(|&id| id.clone()).collect(),
@@ -154,22 +143,23 @@ async fn held_by(
             consistency: Consistency::Any.into(),
             ..GetImagesRequest::default()
         };
-        let answer = client
+        let response = client
             .get_images(request)
             .await
-            .with_context(|| format!("asking shard node {node}"))?;
-        for image in answer.into_inner().images {
+            .with_context(|| format!("querying shard node {node}"))?;
+        for image in response.into_inner().images {
             for field in Schema::from(header).added().filter(|field| field.is_vector()) {
-                let numbers = schema::values::whole_embedding(&image.values, field.id).map(|embedding| embedding.len());
+                let dimension =
+                    schema::values::whole_embedding(&image.values, field.id).map(|embedding| embedding.len());
                 ensure!(
-                    numbers == Some(field.dimension()),
-                    "{} has an embedding of {numbers:?} numbers for {}",
+                    dimension == Some(field.dimension()),
+                    "{} has an embedding of {dimension:?} dimensions for {}",
                     image.id,
                     field.name
                 );
             }
-            has.insert(image.id);
+            present.insert(image.id);
         }
     }
-    Ok(has)
+    Ok(present)
 }

@@ -65,9 +65,6 @@ impl RpcFaults {
     }
 
     /// Starts the proxy of shard node `node` at `address`. It runs until the test's runtime ends.
-    ///
-    /// # Errors
-    /// Fails if an address is invalid, or if `address` is in use.
     pub(crate) fn start_proxy(&self, node: usize, address: &str, upstream: &str) -> Result<()> {
         let incoming = TcpIncoming::bind(address.parse()?)?.with_nodelay(Some(true));
         let upstream = channel(upstream)?;

@@ -6,19 +6,16 @@ use anyhow::{Context, Result};
 use omma_common::fetch;
 
 /// Environment variable with the path of an existing library.
-const VARIABLE: &str = "OMMA_ONNXRUNTIME";
+const LIBRARY_VARIABLE: &str = "OMMA_ONNXRUNTIME";
 
-/// Path of the library: that in `OMMA_ONNXRUNTIME`, or the pinned one in the cache folder, which is downloaded if missing.
-///
-/// # Errors
-/// If the library cannot be downloaded.
+/// Returns the path in `OMMA_ONNXRUNTIME` if it is set. Otherwise returns the pinned library in the cache folder, and downloads it if necessary.
 pub async fn onnxruntime() -> Result<PathBuf> {
-    if let Some(given) = std::env::var_os(VARIABLE) {
-        return Ok(given.into());
+    if let Some(path) = std::env::var_os(LIBRARY_VARIABLE) {
+        return Ok(path.into());
     }
     // May take minutes, because pip downloads it.
-    let fetched = tokio::task::spawn_blocking(fetch::onnxruntime)
+    let result = tokio::task::spawn_blocking(fetch::onnxruntime)
         .await
         .context("fetching panicked")?;
-    fetched.context("the ONNX Runtime library")
+    result.context("cannot download the ONNX Runtime library")
 }

@@ -1,4 +1,4 @@
-//! Random embeddings from a seed that every test prints.
+//! Seeds and random embeddings for reproducible tests.
 
 use crate::note;
 use rand::rngs::StdRng;
@@ -7,20 +7,20 @@ use rand::{RngExt, SeedableRng};
 /// Environment variable with a seed, to repeat a run.
 pub const SEED_VARIABLE: &str = "OMMA_TEST_SEED";
 
-/// Seed of this run: `OMMA_TEST_SEED`, or a random one. Printed, so that a failure can be repeated.
+/// Returns the seed in `OMMA_TEST_SEED`, or a random one. Prints it, so that a failure can be reproduced.
 pub fn seed(test: &str) -> u64 {
-    let given = std::env::var(SEED_VARIABLE).ok().and_then(|v| v.parse().ok());
-    let seed = given.unwrap_or_else(|| rand::rng().random());
+    let fixed_seed = std::env::var(SEED_VARIABLE).ok().and_then(|v| v.parse().ok());
+    let seed = fixed_seed.unwrap_or_else(|| rand::rng().random());
     note!("{test}: {SEED_VARIABLE}={seed}");
     seed
 }
 
-/// A random generator for one part of a run. Parts are independent of each other.
-pub fn generator(seed: u64, part: u64) -> StdRng {
-    StdRng::seed_from_u64(seed ^ part.wrapping_mul(0x9E37_79B9_7F4A_7C15))
+/// Creates a random number generator. Different streams of the same seed are independent.
+pub fn generator(seed: u64, stream: u64) -> StdRng {
+    StdRng::seed_from_u64(seed ^ stream.wrapping_mul(0x9E37_79B9_7F4A_7C15))
 }
 
-/// A vector of `dimension` numbers, uniform on the unit sphere.
+/// Samples a vector uniformly from the unit sphere.
 pub fn unit_vector(rng: &mut StdRng, dimension: usize) -> Vec<f32> {
     loop {
         let v: Vec<f32> = (0..dimension).map(|_| normal(rng)).collect();
@@ -31,7 +31,7 @@ pub fn unit_vector(rng: &mut StdRng, dimension: usize) -> Vec<f32> {
     }
 }
 
-/// Standard normal, by Box and Muller.
+/// Samples the standard normal distribution with the Box-Muller transform.
 fn normal(rng: &mut StdRng) -> f32 {
     let u: f32 = rng.random_range(f32::EPSILON..1.0);
     let v: f32 = rng.random();

@@ -1,7 +1,7 @@
 //! Kills all processes of a cluster, however the test ends: by a panic, an abort, Ctrl-C or SIGKILL.
 //!
 //! A shell waits on a pipe that only the test process holds open. When the test process ends, the pipe closes. The shell
-//! then kills every process with a pid file in the cluster's folder, and deletes that folder.
+//! then kills every process with a PID file in the cluster's folder, and deletes that folder.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -23,9 +23,7 @@ pub struct Watchdog(Child);
 
 impl Watchdog {
     /// Starts to watch `folder`.
-    ///
-    /// # Errors
-    /// If `sh` cannot be started.
+    // RENAME: start
     pub fn over(folder: &Path) -> Result<Self> {
         let child = Command::new("sh")
             .arg("-c")
@@ -52,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kills_what_is_named_and_deletes_the_folder() {
+    fn kills_registered_processes_and_deletes_the_folder() {
         let folder = std::env::temp_dir().join(format!("omma-watchdog-{}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
         let mut sleeper = Command::new("sleep").arg("60").spawn().unwrap();

@@ -1,4 +1,4 @@
-//! The attribute index of a checkpoint.
+//! Fuzzes loading the attribute index from a checkpoint.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! The graph of a checkpoint, into the engine.
+//! Fuzzes loading an HNSW graph from a checkpoint.
 
 #![no_main]
 

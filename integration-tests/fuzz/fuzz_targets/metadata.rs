@@ -1,4 +1,4 @@
-//! Commands of the metadata group.
+//! Fuzzes the commands of the metadata state machine.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! Bytes of a picture, to the numbers that the model gets.
+//! Fuzzes image decoding and preprocessing, from the file to the model's input tensor.
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(init: omma_fuzz::forgive_decoders(), |bytes: &[u8]| omma_shard::fuzzing::picture(bytes));
+libfuzzer_sys::fuzz_target!(init: omma_fuzz::ignore_decoder_panics(), |bytes: &[u8]| omma_shard::fuzzing::picture(bytes));

@@ -1,4 +1,4 @@
-//! Messages between replicas, and records of their log.
+//! Fuzzes the decoding of Raft messages and log entries.
 
 #![no_main]
 

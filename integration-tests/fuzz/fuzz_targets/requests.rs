@@ -1,4 +1,4 @@
-//! Messages of the public API, through validation.
+//! Fuzzes the validation of public API requests.
 
 #![no_main]
 

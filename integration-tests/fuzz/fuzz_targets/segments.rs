@@ -1,4 +1,4 @@
-//! Segments of the Raft logs.
+//! Fuzzes reading the segment files of the write-ahead log.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! The snapshot of a shard group, into the store.
+//! Fuzzes installing a shard group's snapshot into the store.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! Records of the store, and manifests of checkpoints.
+//! Fuzzes the decoding of stored records and checkpoint manifests.
 
 #![no_main]
 

@@ -1,4 +1,4 @@
-//! What the fuzz targets share.
+//! Helpers for the fuzz targets.
 
 #![forbid(unsafe_code)]
 
@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use omma_shard::store::Store;
 
-/// One store for all runs of a process, in a folder that is removed by whoever set `TMPDIR`.
+/// Calls `work` with a store that all runs in this process share. The store is created in `TMPDIR`, which the script that starts the fuzzer must clean up.
 pub fn with_store(work: impl FnOnce(&Store)) {
     static STORE: LazyLock<Store> = LazyLock::new(|| {
         let folder = std::env::temp_dir().join(format!("omma-fuzz-{}", std::process::id()));
@@ -15,14 +15,16 @@ pub fn with_store(work: impl FnOnce(&Store)) {
     work(&STORE);
 }
 
-/// A panic of a decoder is caught and costs its picture an error, so it is no finding; every other panic is one, caught or
-/// not. To be called once the fuzzer has set its hook, which ends the process.
-pub fn forgive_decoders() {
-    let end = std::panic::take_hook();
+/// Ignores panics in third-party decoders, which Omma catches and reports as an invalid image. Any panic in Omma's own code remains a finding, even if it is caught. Call this after libFuzzer has installed its panic hook, which aborts the process.
+pub fn ignore_decoder_panics() {
+    let fuzzer_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        // What is fuzzed of our own is no package of a registry.
-        if panic.location().is_none_or(|at| !at.file().contains("/registry/src/")) {
-            end(panic);
+        // Third-party crates are compiled from Cargo's registry directory.
+        if panic
+            .location()
+            .is_none_or(|location| !location.file().contains("/registry/src/"))
+        {
+            fuzzer_hook(panic);
         }
     }));
 }

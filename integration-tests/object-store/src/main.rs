@@ -1,12 +1,11 @@
-//! `omma-test-object-store FOLDER`: an object store that speaks S3's protocol, over a folder: each object is a file of it.
-//! `omma_integration_tests::object_store` starts it and talks to it through files of that folder:
+//! `omma-test-object-store FOLDER`: an S3-compatible server that stores each object as a file in the folder. `omma_integration_tests::object_store` starts it, and controls it through these files in the folder:
 //!
-//! - `server.pem` and `server.key`: if they are there, it serves HTTPS.
-//! - `address`: where it listens, on loopback.
-//! - `requests`: how many requests came.
-//! - `answered`: how many of them are answered; those after them wait for ever. All, if it is not there.
+//! - `server.pem` and `server.key`: if they exist, the server uses HTTPS.
+//! - `address`: the loopback address on which the server listens.
+//! - `requests`: the number of requests received so far.
+//! - `request-limit`: if it exists, the total number of requests to serve. Later requests hang forever.
 //!
-//! It ends with its standard input.
+//! The server exits when its standard input is closed.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -56,7 +55,7 @@ async fn main() -> Result<()> {
         None
     };
     let listener = TcpListener::bind("127.0.0.1:0").await?;
-    // Renamed, so that nobody reads half of it.
+    // Rename the file into place, so that the test never reads a partial address.
     std::fs::write(folder.join("address.new"), listener.local_addr()?.to_string())?;
     std::fs::rename(folder.join("address.new"), folder.join("address"))?;
     loop {
@@ -93,28 +92,28 @@ fn acceptor(folder: &Path) -> Result<TlsAcceptor> {
 
 impl Server {
     async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) {
-        let answer = service_fn(move |request| {
+        let handler = service_fn(move |request| {
             let server = self.clone();
             async move {
-                if !server.answers() {
+                if !server.admit_request() {
                     std::future::pending::<()>().await;
                 }
                 Service::call(&server.service, request).await
             }
         });
-        // Clients go away as they like.
+        // Clients may disconnect at any time.
         let _ = hyper::server::conn::http1::Builder::new()
-            .serve_connection(TokioIo::new(stream), answer)
+            .serve_connection(TokioIo::new(stream), handler)
             .await;
     }
 
-    /// Whether the request that has just come is answered.
-    fn answers(&self) -> bool {
-        let came = self.requests.fetch_add(1, Ordering::SeqCst) + 1;
-        let _ = std::fs::write(self.folder.join("requests"), came.to_string());
-        let answered = std::fs::read_to_string(self.folder.join("answered"))
+    /// Counts a new request, and returns whether it is within the request limit.
+    fn admit_request(&self) -> bool {
+        let request_count = self.requests.fetch_add(1, Ordering::SeqCst) + 1;
+        let _ = std::fs::write(self.folder.join("requests"), request_count.to_string());
+        let limit = std::fs::read_to_string(self.folder.join("request-limit"))
             .ok()
             .and_then(|n| n.parse().ok());
-        came <= answered.unwrap_or(usize::MAX)
+        request_count <= limit.unwrap_or(usize::MAX)
     }
 }

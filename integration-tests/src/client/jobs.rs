@@ -1,4 +1,4 @@
-//! Calls about fields and jobs, which are repeated until they have an outcome.
+//! Client methods for fields and jobs. They retry transient errors.
 
 use std::time::Duration;
 
@@ -7,21 +7,18 @@ use omma_proto::v1::job_service_client::JobServiceClient;
 use omma_proto::v1::*;
 use tokio::time::Instant;
 
-use super::{Client, Link, RETRY_PAUSE, request_id, retrying};
+use super::{Client, Link, RETRY_INTERVAL, request_id, retrying};
 
-/// Long enough for any fault of a storm to end.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// The retry timeout, which outlasts any fault of a chaos test.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Client {
-    /// The job service.
+    /// Returns a client for the job service.
     pub fn jobs(&self) -> JobServiceClient<Link> {
         JobServiceClient::new(self.link())
     }
 
-    /// Adds the field of one of the cluster's models. Returns the id of its job.
-    ///
-    /// # Errors
-    /// If that is refused.
+    /// Adds an embedding field for a loaded model. Returns the ID of the backfill job.
     pub async fn add_model(&self, collection: &str, model: &str, background: bool) -> Result<u64> {
         let field = Some(Field {
             model: model.to_owned(),
@@ -33,23 +30,20 @@ impl Client {
             field,
             request_id: request_id(),
         };
-        let answer = retrying("AddField", PATIENCE, || async {
+        let response = retrying("AddField", TIMEOUT, || async {
             self.collections().add_field(request.clone()).await
         });
-        Ok(answer.await?.into_inner().job_id)
+        Ok(response.await?.into_inner().job_id)
     }
 
     /// Drops a field.
-    ///
-    /// # Errors
-    /// If that is refused.
     pub async fn drop_field(&self, collection: &str, field: &str) -> Result<()> {
         let request = DropFieldRequest {
             collection: collection.into(),
             field: field.into(),
             request_id: request_id(),
         };
-        retrying("DropField", PATIENCE, || async {
+        retrying("DropField", TIMEOUT, || async {
             self.collections().drop_field(request.clone()).await
         })
         .await
@@ -57,31 +51,25 @@ impl Client {
     }
 
     /// Waits until a job is neither queued nor running.
-    ///
-    /// # Errors
-    /// If that takes longer than `patience`.
-    pub async fn wait_for_job(&self, job_id: u64, patience: Duration) -> Result<Job> {
-        let deadline = Instant::now() + patience;
+    pub async fn wait_for_job(&self, job_id: u64, timeout: Duration) -> Result<Job> {
+        let deadline = Instant::now() + timeout;
         loop {
-            let answer = retrying("GetJob", patience, || async {
+            let response = retrying("GetJob", timeout, || async {
                 self.jobs().get_job(GetJobRequest { job_id }).await
             });
-            let job = answer.await?.into_inner().job.unwrap_or_default();
+            let job = response.await?.into_inner().job.unwrap_or_default();
             if !matches!(job.state(), JobState::Queued | JobState::Running) {
                 return Ok(job);
             }
             ensure!(
                 Instant::now() < deadline,
-                "the job still runs after {patience:?}: {job:?}"
+                "the job still runs after {timeout:?}: {job:?}"
             );
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
-    /// All images of a collection, with their embeddings.
-    ///
-    /// # Errors
-    /// If a page cannot be read.
+    /// Lists all images of a collection, with their embeddings.
     pub async fn all_images(&self, collection: &str) -> Result<Vec<Image>> {
         let collection = collection.to_owned();
         let mut request = ListImagesRequest {
@@ -92,7 +80,7 @@ impl Client {
         };
         let mut images = Vec::new();
         loop {
-            let page = retrying("ListImages", PATIENCE, || async {
+            let page = retrying("ListImages", TIMEOUT, || async {
                 self.images().list_images(request.clone()).await
             });
             let page = page.await?.into_inner();

@@ -17,10 +17,10 @@ use crate::client::Client;
 use crate::convergence::Shape;
 use crate::network::Network;
 use crate::process::Process;
-use crate::secured::Secured;
+use crate::secrets::Secured;
 use crate::watchdog::Watchdog;
 
-/// A running cluster. Dropping it kills its processes and deletes its data. The logs stay.
+/// A running cluster. Dropping it kills its processes and deletes its data, but keeps the logs.
 #[derive(Debug)]
 pub struct Cluster {
     options: ClusterOptions,
@@ -28,7 +28,7 @@ pub struct Cluster {
     coordinators: Vec<Coordinator>,
     network: Option<Network>,
     paths: ClusterPaths,
-    secured: Option<Secured>,
+    secrets: Option<Secured>,
     // Dropped after the processes.
     _watchdog: Watchdog,
 }
@@ -36,7 +36,7 @@ pub struct Cluster {
 /// Folders and flags that the processes share.
 #[derive(Debug)]
 struct ClusterPaths {
-    /// Data folders and pid files.
+    /// Data folders and PID files.
     run: PathBuf,
     logs: PathBuf,
     runtime: PathBuf,
@@ -65,8 +65,8 @@ impl Cluster {
     fn processes(&self) -> impl Iterator<Item = &Process> {
         self.shards
             .iter()
-            .map(|s| &s.process)
-            .chain(self.coordinators.iter().map(|c| &c.process))
+            .map(|shard| &shard.process)
+            .chain(self.coordinators.iter().map(|coordinator| &coordinator.process))
     }
 
     fn shard(&self, node: usize) -> Result<&Shard> {
@@ -81,142 +81,108 @@ impl Cluster {
             .with_context(|| format!("there is no coordinator {i}"))
     }
 
-    /// Address of coordinator `i` (host:port).
-    ///
-    /// # Errors
-    /// If the coordinator does not exist.
+    /// Returns the address (host:port) of coordinator `i`.
     pub fn coordinator_address(&self, i: usize) -> Result<&str> {
         Ok(&self.coordinator(i)?.address)
     }
 
-    /// The process of coordinator `i`.
-    ///
-    /// # Errors
-    /// If the coordinator does not exist.
+    /// Returns the process of coordinator `i`.
     pub fn coordinator_process(&self, i: usize) -> Result<&Process> {
         Ok(&self.coordinator(i)?.process)
     }
 
-    /// Admin ports of the shard nodes, then of the coordinators.
+    /// Returns the admin addresses of the shard nodes, followed by those of the coordinators.
     pub fn admin_ports(&self) -> Vec<&str> {
-        let coordinators = self.coordinators.iter().map(|c| c.admin.as_str());
+        let coordinators = self.coordinators.iter().map(|coordinator| coordinator.admin.as_str());
         self.shards
             .iter()
-            .map(|s| s.admin.as_str())
+            .map(|shard| shard.admin.as_str())
             .chain(coordinators)
             .collect()
     }
 
-    /// The expected number of nodes, groups and replicas.
+    /// Returns the expected numbers of nodes, groups and replicas.
     pub fn shape(&self) -> Shape {
-        let o = &self.options;
+        let options = &self.options;
         Shape {
-            nodes: o.shard_nodes,
-            groups: o.groups,
-            replication: o.replication,
+            nodes: options.shard_nodes,
+            groups: options.groups,
+            replication: options.replication,
         }
     }
 
-    /// The proxies between the processes, which can inject network faults.
-    ///
-    /// # Errors
-    /// If the cluster was not started with `proxied`.
+    /// Returns the proxies that inject network faults. Requires [`ClusterOptions::proxied`].
     pub fn network(&self) -> Result<&Network> {
         self.network
             .as_ref()
-            .context("the cluster was started without a network that can be harmed")
+            .context("the cluster was started without network proxies")
     }
 
-    /// Number of coordinators.
+    /// Returns the number of coordinators.
     pub fn coordinators(&self) -> usize {
         self.coordinators.len()
     }
 
-    /// How often shard nodes were killed while they ran.
+    /// Returns how many times a running shard node was killed.
     pub fn kills(&self) -> usize {
         self.shards.iter().map(|shard| shard.process.kills()).sum()
     }
 
-    /// Number of shard nodes.
+    /// Returns the number of shard nodes.
     pub fn nodes(&self) -> usize {
         self.shards.len()
     }
 
-    /// Address of shard node `node` (host:port).
-    ///
-    /// # Errors
-    /// If the node does not exist.
+    /// Returns the address (host:port) of a shard node.
     pub fn shard_address(&self, node: usize) -> Result<&str> {
         Ok(&self.shard(node)?.address)
     }
 
-    /// The process of shard node `node`.
-    ///
-    /// # Errors
-    /// If the node does not exist.
+    /// Returns the process of a shard node.
     pub fn shard_process(&self, node: usize) -> Result<&Process> {
         Ok(&self.shard(node)?.process)
     }
 
-    /// The data folder of shard node `node`.
-    ///
-    /// # Errors
-    /// If the node does not exist.
+    /// Returns the data folder of a shard node.
     pub fn data_folder(&self, node: usize) -> Result<&Path> {
         Ok(&self.shard(node)?.data)
     }
 
-    /// Address of the first coordinator (host:port).
-    ///
-    /// # Errors
-    /// If there is no coordinator.
+    /// Returns the address (host:port) of the first coordinator.
     pub fn address(&self) -> Result<&str> {
         Ok(&self.coordinator(0)?.address)
     }
 
-    /// A new client of the first coordinator.
-    ///
-    /// # Errors
-    /// If there is no coordinator.
+    /// Creates a client for the first coordinator.
     pub fn client(&self) -> Result<Client> {
         self.connect(self.address()?)
     }
 
     fn connect(&self, address: &str) -> Result<Client> {
-        match &self.secured {
-            Some(secured) => Client::with_key(secured.channel(address)?, secured.key()),
+        match &self.secrets {
+            Some(secrets) => Client::with_key(secrets.channel(address)?, secrets.key()),
             None => Client::to(address),
         }
     }
 
-    /// Certificates and keys of a secured cluster.
-    ///
-    /// # Errors
-    /// If the cluster is not secured.
+    /// Returns the certificates and API keys. Requires [`ClusterOptions::secured`].
+    // RENAME: secrets
     pub fn secured(&self) -> Result<&Secured> {
-        self.secured.as_ref().context("the cluster is not secured")
+        self.secrets.as_ref().context("the cluster is not secured")
     }
 
-    /// A new client of coordinator `i`.
-    ///
-    /// # Errors
-    /// If the coordinator does not exist.
+    /// Creates a client for coordinator `i`.
+    // RENAME: coordinator_client
     pub fn client_of(&self, i: usize) -> Result<Client> {
         self.connect(&self.coordinator(i)?.address)
     }
 
-    /// The cluster's status, as the first coordinator sees it.
-    ///
-    /// # Errors
-    /// If the call fails.
+    /// Fetches the cluster status from the first coordinator.
     pub async fn status(&self) -> Result<GetClusterStatusResponse> {
         Ok(self.client()?.status().await?)
     }
 
-    /// Index of the node in this cluster, from its id.
-    ///
-    /// # Errors
-    /// If the status has no node with this id.
+    /// Returns the index of the shard node with the ID `node_id`.
     pub fn node_by_id(&self, status: &GetClusterStatusResponse, node_id: u64) -> Result<usize> {
         let node = status.nodes.iter().find(|n| n.node_id == node_id);
         let address = &node
@@ -224,7 +190,7 @@ impl Cluster {
             .address;
         self.shards
             .iter()
-            .position(|s| s.address == *address)
-            .with_context(|| format!("{address} is not ours"))
+            .position(|shard| shard.address == *address)
+            .with_context(|| format!("{address} is not part of this cluster"))
     }
 }

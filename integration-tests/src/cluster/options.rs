@@ -15,24 +15,24 @@ pub struct ClusterOptions {
     pub groups: usize,
     /// Replicas of each group.
     pub replication: usize,
-    /// More flags for `omma-shard`.
+    /// Additional flags for `omma-shard`.
     pub shard_flags: Vec<String>,
-    /// Whether all calls to shard nodes go through proxies that can inject network faults: see [`Network`].
+    /// Whether all requests to shard nodes go through proxies that can inject network faults: see [`Network`].
     pub proxied: bool,
     /// If set, requests to shard nodes go through gRPC proxies that fail them as this plan says. Needs plaintext, and not `proxied`.
     pub rpc_faults: Option<RpcFaults>,
-    /// Program of the shard nodes: `omma-shard`, or a build of it with a deliberate bug.
+    /// The binary that shard nodes run: `omma-shard`, or a build of it with a deliberate bug.
     pub shard_binary: String,
-    /// More environment variables for shard nodes.
+    /// Additional environment variables for shard nodes.
     pub environment: Vec<(String, String)>,
-    /// More flags for `omma-coordinator`.
+    /// Additional flags for `omma-coordinator`.
     pub coordinator_flags: Vec<String>,
     /// Whether all ports use TLS, and clients need API keys.
     pub secured: bool,
 }
 
 impl ClusterOptions {
-    /// Three shard nodes, three groups, replication three, one coordinator.
+    /// Returns the default options: three shard nodes, three groups with three replicas each, and one coordinator.
     pub fn named(name: &str) -> Self {
         let name = name.to_owned();
         Self {
@@ -51,7 +51,7 @@ impl ClusterOptions {
         }
     }
 
-    /// A cluster with one node.
+    /// Returns the options of a single-node cluster.
     pub fn single(name: &str) -> Self {
         Self {
             shard_nodes: 1,

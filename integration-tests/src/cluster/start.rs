@@ -14,11 +14,11 @@ use crate::network::{Network, Party};
 use crate::ports::free_port;
 use crate::process::Process;
 use crate::runtime::onnxruntime;
-use crate::secured::Secured;
+use crate::secrets::Secured;
 use crate::watchdog::Watchdog;
 
-/// Longest time until a new cluster is ready.
-const READY: Duration = Duration::from_secs(60);
+/// The maximum time for a new cluster to become ready.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of CPU cores.
 fn core_count() -> u32 {
@@ -40,48 +40,36 @@ async fn reserve_cores(count: u32) -> Result<()> {
 
 impl Cluster {
     /// Starts a cluster and waits until it is ready.
-    ///
-    /// # Errors
-    /// If a binary or the runtime library is missing, or the cluster is not ready within a minute. The error includes the
-    /// ends of the logs.
     pub async fn start(options: ClusterOptions) -> Result<Self> {
         reserve_cores(1).await?;
         let cluster = Self::spawn(options, &onnxruntime().await?)?;
-        cluster.wait_ready(READY).await?;
+        cluster.wait_ready(READY_TIMEOUT).await?;
         Ok(cluster)
     }
 
     /// Starts a cluster that will grow or be loaded so much that it needs two CPU cores instead of one.
-    ///
-    /// # Errors
-    /// Fails like [`Cluster::start`].
     pub async fn start_large(options: ClusterOptions) -> Result<Self> {
         reserve_cores(2).await?;
         Self::start(options).await
     }
 
-    /// The cluster that all tests without faults share: three nodes, three groups, replication three. Each test uses its own
-    /// collections. It stops when the last test that has asked for it ends, because even an idle one takes a third of a core without
-    /// optimisation.
-    ///
-    /// # Errors
-    /// Like [`Cluster::start`].
+    /// Returns the default cluster that tests without faults share. Each test must use its own collections. The cluster stops when the last test that uses it ends, because even an idle debug build takes a third of a core.
     pub async fn shared() -> Result<Arc<Self>> {
         static SHARED: Mutex<(Weak<Cluster>, usize)> = Mutex::const_new((Weak::new(), 0));
-        // Each test has a thread of its own.
-        thread_local!(static OF_THIS_TEST: Cell<Option<Arc<Cluster>>> = const { Cell::new(None) });
+        // Keeps the cluster alive until the test ends. Each test runs on its own thread.
+        thread_local!(static KEEP_ALIVE: Cell<Option<Arc<Cluster>>> = const { Cell::new(None) });
 
         reserve_cores(1).await?;
-        let (running, starts) = &mut *SHARED.lock().await;
+        let (running, start_count) = &mut *SHARED.lock().await;
         let cluster = match running.upgrade() {
             Some(cluster) => cluster,
             None => {
-                *starts += 1;
-                Arc::new(Self::start(ClusterOptions::named(&format!("shared-{starts}"))).await?)
+                *start_count += 1;
+                Arc::new(Self::start(ClusterOptions::named(&format!("shared-{start_count}"))).await?)
             }
         };
         *running = Arc::downgrade(&cluster);
-        OF_THIS_TEST.set(Some(Arc::clone(&cluster)));
+        KEEP_ALIVE.set(Some(Arc::clone(&cluster)));
         Ok(cluster)
     }
 
@@ -97,21 +85,21 @@ impl Cluster {
             .join(format!("{}-{}", options.name, std::process::id()));
         std::fs::create_dir_all(&run)?;
         let watchdog = Watchdog::over(&run)?;
-        let secured = options.secured.then(|| Secured::new(&run)).transpose()?;
+        let secrets = options.secured.then(|| Secured::new(&run)).transpose()?;
 
         let addresses: Vec<String> = addresses(options.shard_nodes)?;
         let peers = addresses.join(",");
         let mut network = options.proxied.then(|| Network::new(&run));
-        let tls = secured.iter().flat_map(|s| s.peer_flags("shard")).collect();
+        let tls = secrets.iter().flat_map(|s| s.peer_flags("shard")).collect();
         let runtime = runtime.to_owned();
-        let peers_of_first_boot = peers.clone();
         let paths = ClusterPaths {
             run: run.clone(),
             logs: logs.clone(),
             runtime,
-            peers: peers_of_first_boot,
+            peers: peers.clone(),
             tls,
         };
+
         let mut shards = Vec::new();
         for (i, address) in addresses.iter().enumerate() {
             shards.push(shard(&options, &paths, network.as_mut(), i, address)?);
@@ -126,7 +114,7 @@ impl Cluster {
             ]);
             arguments.extend(options.coordinator_flags.iter().cloned());
             arguments.extend(
-                secured
+                secrets
                     .iter()
                     .flat_map(|s| [s.peer_flags("coordinator"), s.public_flags()].concat()),
             );
@@ -145,7 +133,7 @@ impl Cluster {
             coordinators,
             network,
             paths,
-            secured,
+            secrets,
             _watchdog: watchdog,
         };
         for process in cluster.processes() {
@@ -155,9 +143,6 @@ impl Cluster {
     }
 
     /// Starts one more node, which joins the cluster; returns its index.
-    ///
-    /// # Errors
-    /// If the node cannot be started.
     pub fn add_node(&mut self) -> Result<usize> {
         let node = self.shards.len();
         let address = addresses(1)?.remove(0);
@@ -167,10 +152,7 @@ impl Cluster {
         Ok(node)
     }
 
-    /// Starts encoder node `i`. `gpu` is what its `OMMA_SIMULATED_GPU` says; empty for none. It ends when it is dropped.
-    ///
-    /// # Errors
-    /// If the node cannot be started.
+    /// Starts encoder node `i`, which runs until it is dropped. `gpu` is the value of `OMMA_SIMULATED_GPU`, or empty for no GPU.
     pub fn start_encoder(&self, i: usize, gpu: &str) -> Result<Process> {
         let ClusterPaths {
             run,
@@ -182,18 +164,19 @@ impl Cluster {
         let name = Party::Encoder(i).to_string();
         let data = run.join(&name).display().to_string();
         let runtime = runtime.display().to_string();
-        let own = flags(&[
+        let encoder_flags = flags(&[
             ("--peers", peers),
             ("--name", &name),
             ("--data", &data),
             ("--onnxruntime", &runtime),
         ]);
-        let tls = self.secured.iter().flat_map(|secured| secured.peer_flags("encoder"));
-        let arguments = std::iter::once("encoder".into()).chain(own).chain(tls);
+        let tls = self.secrets.iter().flat_map(|secrets| secrets.peer_flags("encoder"));
+        let arguments = std::iter::once("encoder".into()).chain(encoder_flags).chain(tls);
         let log = logs.join(format!("{name}.log"));
         let process = Process::new(name, binary("omma-shard")?, arguments.collect(), log, run);
         let process = process.environment(&[("OMMA_SIMULATED_GPU".to_owned(), gpu.to_owned())]);
-        process.start().map(|()| process)
+        process.start()?;
+        Ok(process)
     }
 }
 

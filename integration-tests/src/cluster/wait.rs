@@ -1,4 +1,4 @@
-//! Waits until a cluster reaches a state.
+//! Waits until a cluster reaches a state. A wait fails on timeout or if a process exits, and its error includes the tail of each log.
 
 use std::time::Duration;
 
@@ -12,100 +12,87 @@ use tonic_health::pb::health_client::HealthClient;
 use super::{Cluster, Coordinator};
 use crate::convergence::{not_caught_up, not_converged, not_ready};
 
-const POLL: Duration = Duration::from_millis(100);
-/// Most log entries between the replicas of a group that counts as near.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum number of log entries by which a replica may lag and still count as caught up.
 const MAX_LAG: u64 = 100;
-const LOG_TAIL: u64 = 4_000;
+const LOG_TAIL_BYTES: u64 = 4_000;
 
 impl Cluster {
     /// Waits until the coordinators are healthy and every group has a leader.
-    ///
-    /// # Errors
-    /// If that takes longer than `patience`, or a process has ended. The error includes the ends of the logs.
-    pub async fn wait_ready(&self, patience: Duration) -> Result<()> {
-        self.wait("ready", patience, async |cluster: &Self| {
+    pub async fn wait_ready(&self, timeout: Duration) -> Result<()> {
+        self.wait("ready", timeout, async |cluster: &Self| {
             for Coordinator { address, .. } in &cluster.coordinators {
                 let mut health = HealthClient::new(cluster.connect(address)?.channel());
-                let answer = health.check(HealthCheckRequest::default()).await?.into_inner();
-                if answer.status() != ServingStatus::Serving {
-                    bail!("{address} is {:?}", answer.status());
+                let response = health.check(HealthCheckRequest::default()).await?.into_inner();
+                if response.status() != ServingStatus::Serving {
+                    bail!("{address} is {:?}", response.status());
                 }
             }
-            not_ready(&cluster.status().await?, cluster.shape()).map_or(Ok(()), |why| Err(anyhow!(why)))
+            not_ready(&cluster.status().await?, cluster.shape()).map_or(Ok(()), |reason| Err(anyhow!(reason)))
         })
         .await
     }
 
-    /// Waits until all nodes answer and all replicas of every group are equal; returns that status.
-    ///
-    /// # Errors
-    /// If that takes longer than `patience`, or a process has ended. The error includes the ends of the logs.
-    pub async fn wait_converged(&self, patience: Duration) -> Result<GetClusterStatusResponse> {
-        self.wait("converged", patience, async |cluster: &Self| {
+    /// Waits until all nodes are reachable and the replicas of every group are identical. Returns the final status.
+    pub async fn wait_converged(&self, timeout: Duration) -> Result<GetClusterStatusResponse> {
+        self.wait("converged", timeout, async |cluster: &Self| {
             let status = cluster.status().await?;
-            not_converged(&status, cluster.shape()).map_or(Ok(status), |why| Err(anyhow!(why)))
+            not_converged(&status, cluster.shape()).map_or(Ok(status), |reason| Err(anyhow!(reason)))
         })
         .await
     }
 
-    /// Waits until all replicas are reachable and none is more than [`MAX_LAG`] entries behind. During writes they cannot be
-    /// closer to equal.
-    ///
-    /// # Errors
-    /// If that takes longer than `patience`, or a process has ended. The error includes the ends of the logs.
-    pub async fn wait_caught_up(&self, patience: Duration) -> Result<GetClusterStatusResponse> {
-        self.wait("near", patience, async |cluster: &Self| {
+    /// Waits until all replicas are reachable and none lags by more than [`MAX_LAG`] entries. Use this while writes continue, when replicas never fully converge.
+    pub async fn wait_caught_up(&self, timeout: Duration) -> Result<GetClusterStatusResponse> {
+        self.wait("caught up", timeout, async |cluster: &Self| {
             let status = cluster.status().await?;
-            not_caught_up(&status, cluster.shape(), MAX_LAG).map_or(Ok(status), |why| Err(anyhow!(why)))
+            not_caught_up(&status, cluster.shape(), MAX_LAG).map_or(Ok(status), |reason| Err(anyhow!(reason)))
         })
         .await
     }
 
     /// Calls `check` with the status until it passes.
-    ///
-    /// # Errors
-    /// If that takes longer than `patience`, or a process has ended. The error includes the ends of the logs.
     pub async fn wait_until<T>(
         &self,
-        what: &str,
-        patience: Duration,
+        condition: &str,
+        timeout: Duration,
         check: impl AsyncFn(&Self, GetClusterStatusResponse) -> Result<T>,
     ) -> Result<T> {
-        self.wait(what, patience, async |cluster: &Self| {
+        self.wait(condition, timeout, async |cluster: &Self| {
             check(cluster, cluster.status().await?).await
         })
         .await
     }
 
     /// Calls `check` until it passes.
-    async fn wait<T>(&self, what: &str, patience: Duration, check: impl AsyncFn(&Self) -> Result<T>) -> Result<T> {
-        let begin = Instant::now();
+    async fn wait<T>(&self, condition: &str, timeout: Duration, check: impl AsyncFn(&Self) -> Result<T>) -> Result<T> {
+        let started_at = Instant::now();
         loop {
             let outcome = match tokio::time::timeout(Duration::from_secs(10), check(self)).await {
                 Ok(outcome) => outcome,
                 Err(_) => Err(anyhow!("the check hung")),
             };
-            let why = match outcome {
-                Ok(found) => return Ok(found),
-                Err(why) => why,
+            let reason = match outcome {
+                Ok(value) => return Ok(value),
+                Err(reason) => reason,
             };
-            if let Some((process, status)) = self.processes().find_map(|p| Some((p, p.ended()?))) {
+            if let Some((process, status)) = self.processes().find_map(|process| Some((process, process.ended()?))) {
                 bail!(
-                    "{} ended by itself ({status}) while waiting until {what}{}",
+                    "{} exited unexpectedly ({status}) while waiting until {condition}{}",
                     process.name(),
                     self.log_tails()
                 );
             }
-            if begin.elapsed() > patience {
-                bail!("not {what} after {patience:?}: {why:#}{}", self.log_tails());
+            if started_at.elapsed() > timeout {
+                bail!("not {condition} after {timeout:?}: {reason:#}{}", self.log_tails());
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     fn log_tails(&self) -> String {
         self.processes()
-            .map(|p| format!("\n--- {}\n{}", p.name(), p.log_tail(LOG_TAIL)))
+            .map(|process| format!("\n--- {}\n{}", process.name(), process.log_tail(LOG_TAIL_BYTES)))
             .collect()
     }
 }

@@ -1,9 +1,7 @@
 //! Checks whether the operations on one image are linearizable, with the algorithm of Wing and Gong and Lowe's cache of
 //! configurations.
 //!
-//! A configuration is a set of operations that are already ordered, and the resulting state. The search continues with any
-//! operation that began before every other remaining one was answered, if the state explains its answer. Operations with an
-//! unknown outcome have no end and fit any answer. The order may omit them.
+//! A configuration is a set of linearized operations together with the resulting state. The search extends it with any operation that started before all other remaining ones ended, provided that the model produces the recorded output. An operation with an unknown outcome never ends, matches any output, and may be left out.
 
 use std::collections::HashSet;
 
@@ -17,26 +15,26 @@ pub enum Verdict {
     Linearizable,
     /// There is no valid order.
     Violation {
-        /// Most answered operations that could be ordered.
+        /// The largest number of completed operations that could be linearized.
         explained: usize,
     },
     /// The check needs more configurations than allowed.
-    TooHard,
+    Inconclusive,
 }
 
-type Set = Box<[u64]>;
+type BitSet = Box<[u64]>;
 
-fn contains(set: &Set, i: usize) -> bool {
+fn contains(set: &BitSet, i: usize) -> bool {
     set[i / 64] >> (i % 64) & 1 == 1
 }
 
-fn with(set: &Set, i: usize) -> Set {
+fn with_bit(set: &BitSet, i: usize) -> BitSet {
     let mut set = set.clone();
     set[i / 64] |= 1 << (i % 64);
     set
 }
 
-/// Latest possible end of the operation.
+/// Returns the latest time at which the operation can take effect.
 fn end(operation: &Operation) -> u64 {
     match operation.outcome {
         Outcome::Done { end, .. } => end,
@@ -44,66 +42,66 @@ fn end(operation: &Operation) -> u64 {
     }
 }
 
-/// Removes operations that say nothing: failed ones have no effect, and a read without an answer gives no information.
+/// Drops failed operations and reads without a response, which constrain nothing. Sorts the rest by start time.
 fn relevant(operations: &[Operation]) -> Vec<Operation> {
-    let matters = |o: &&Operation| match o.outcome {
+    let is_relevant = |operation: &&Operation| match operation.outcome {
         Outcome::Done { .. } => true,
         Outcome::Failed => false,
-        Outcome::Unknown => !o.call.is_read(),
+        Outcome::Unknown => !operation.input.is_read(),
     };
-    let mut kept: Vec<Operation> = operations.iter().filter(matters).copied().collect();
-    kept.sort_by_key(|o| o.start);
-    kept
+    let mut relevant: Vec<Operation> = operations.iter().filter(is_relevant).copied().collect();
+    relevant.sort_by_key(|operation| operation.start);
+    relevant
 }
 
-/// Checks the operations on one image, which does not exist at first. Examines at most `most` configurations.
-pub fn check(operations: &[Operation], most: usize) -> Verdict {
+/// Checks the operations on one image, which initially does not exist. Gives up after `max_configurations`.
+pub fn check(operations: &[Operation], max_configurations: usize) -> Verdict {
     let operations = relevant(operations);
-    let answered = operations.iter().filter(|o| end(o) != u64::MAX).count();
-    let empty: Set = vec![0; operations.len().div_ceil(64)].into();
-    let mut seen: HashSet<(Set, State)> = HashSet::new();
-    let mut open = vec![(empty, None, 0)];
+    let completed = operations.iter().filter(|operation| end(operation) != u64::MAX).count();
+    let empty: BitSet = vec![0; operations.len().div_ceil(64)].into();
+    let mut visited: HashSet<(BitSet, State)> = HashSet::new();
+    let mut stack = vec![(empty, None, 0)];
     let mut explained = 0;
-    while let Some((set, state, done)) = open.pop() {
-        if done == answered {
+    while let Some((set, state, done)) = stack.pop() {
+        if done == completed {
             return Verdict::Linearizable;
         }
-        if seen.len() >= most {
-            return Verdict::TooHard;
+        if visited.len() >= max_configurations {
+            return Verdict::Inconclusive;
         }
         explained = explained.max(done);
         // Pushed in reverse order, so that the earliest operation is tried first.
         for i in candidates(&operations, &set).into_iter().rev() {
             let operation = &operations[i];
-            let (next, given) = step(state, operation.call);
-            let (fits, more) = match operation.outcome {
-                Outcome::Done { answer, .. } => (answer == given, 1),
+            let (next, expected) = step(state, operation.input);
+            let (matches, increment) = match operation.outcome {
+                Outcome::Done { output, .. } => (output == expected, 1),
                 Outcome::Failed | Outcome::Unknown => (true, 0),
             };
-            let set = with(&set, i);
-            if fits && seen.insert((set.clone(), next)) {
-                open.push((set, next, done + more));
+            let set = with_bit(&set, i);
+            if matches && visited.insert((set.clone(), next)) {
+                stack.push((set, next, done + increment));
             }
         }
     }
     Verdict::Violation { explained }
 }
 
-/// Operations that may come next: not ordered yet, and begun before the end of any other remaining one.
-fn candidates(operations: &[Operation], set: &Set) -> Vec<usize> {
+/// Returns the remaining operations that may come next, because they started before any other remaining one ended.
+fn candidates(operations: &[Operation], set: &BitSet) -> Vec<usize> {
     let mut first_end = u64::MAX;
-    let mut found = Vec::new();
+    let mut indexes = Vec::new();
     for (i, operation) in operations.iter().enumerate() {
         if operation.start > first_end {
             break;
         }
         if !contains(set, i) {
             first_end = first_end.min(end(operation));
-            found.push(i);
+            indexes.push(i);
         }
     }
-    found.retain(|&i| operations[i].start <= first_end);
-    found
+    indexes.retain(|&i| operations[i].start <= first_end);
+    indexes
 }
 
 #[cfg(test)]

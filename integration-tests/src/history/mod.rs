@@ -1,7 +1,6 @@
-//! Records the operations of clients on images, and checks whether a single copy could have given the same answers.
+//! Records client operations on images, and checks that they are linearizable.
 //!
-//! [`model`] defines the effect of one operation on one image. [`check`] searches for an order of the operations that fits
-//! their answers and times.
+//! [`model`] is the sequential specification of one image. [`check`] searches for an order of the operations that is consistent with their outputs and timing.
 
 pub mod check;
 pub mod model;
@@ -13,22 +12,22 @@ use std::time::Instant;
 use anyhow::{Result, bail};
 
 use check::Verdict;
-use model::{Answer, Call};
+use model::{Input, Output};
 
-/// Most configurations per image. They take minutes, and no valid history needs that many.
-const MOST_CONFIGURATIONS: usize = 2_000_000;
+/// The search limit per image. Reaching it takes minutes, and no valid history comes close.
+const MAX_CONFIGURATIONS: usize = 2_000_000;
 
 /// Outcome of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// The operation was answered.
+    /// The operation completed.
     Done {
-        /// Time of the answer, in microseconds since the beginning of the history.
+        /// Time of the response, in microseconds since the beginning of the history.
         end: u64,
-        /// The answer.
-        answer: Answer,
+        /// The response.
+        output: Output,
     },
-    /// The operation was refused, with the promise that it had no effect.
+    /// The operation failed, and is guaranteed to have had no effect.
     Failed,
     /// The operation may have taken effect, may do so later, or never.
     Unknown,
@@ -40,7 +39,7 @@ pub struct Operation {
     /// Number of the client.
     pub client: usize,
     /// The request.
-    pub call: Call,
+    pub input: Input,
     /// Start, in microseconds since the beginning of the history.
     pub start: u64,
     /// The outcome.
@@ -50,7 +49,7 @@ pub struct Operation {
 /// Operations by image. Many clients record them concurrently.
 #[derive(Debug)]
 pub struct History {
-    begin: Instant,
+    started_at: Instant,
     by_image: Mutex<BTreeMap<String, Vec<Operation>>>,
 }
 
@@ -59,9 +58,9 @@ pub struct History {
 pub struct Tally {
     /// Number of images.
     pub images: usize,
-    /// Answered operations.
+    /// Completed operations.
     pub done: usize,
-    /// Refused operations.
+    /// Rejected operations.
     pub failed: usize,
     /// Operations with an unknown outcome.
     pub unknown: usize,
@@ -70,16 +69,16 @@ pub struct Tally {
 impl Default for History {
     fn default() -> Self {
         Self {
-            begin: Instant::now(),
+            started_at: Instant::now(),
             by_image: Mutex::default(),
         }
     }
 }
 
 impl History {
-    /// Time since the beginning of the history, in microseconds.
+    /// Returns the time since the start of the history, in microseconds.
     pub fn now(&self) -> u64 {
-        u64::try_from(self.begin.elapsed().as_micros()).unwrap_or(u64::MAX)
+        u64::try_from(self.started_at.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
     /// Records an operation on `image`.
@@ -88,7 +87,7 @@ impl History {
         by_image.entry(image.to_owned()).or_default().push(operation);
     }
 
-    /// Ids of all images with operations.
+    /// Returns the IDs of all images in the history.
     pub fn images(&self) -> Vec<String> {
         self.by_image
             .lock()
@@ -98,15 +97,15 @@ impl History {
             .collect()
     }
 
-    /// Operations on `image`, ordered by their start.
-    pub fn of(&self, image: &str) -> Vec<Operation> {
+    /// Returns the operations on `image`, in order of start time.
+    pub fn operations(&self, image: &str) -> Vec<Operation> {
         let by_image = self.by_image.lock().unwrap_or_else(PoisonError::into_inner);
         let mut operations = by_image.get(image).cloned().unwrap_or_default();
         operations.sort_by_key(|o| o.start);
         operations
     }
 
-    /// Number of operations by outcome.
+    /// Counts the operations by outcome.
     pub fn tally(&self) -> Tally {
         let by_image = self.by_image.lock().unwrap_or_else(PoisonError::into_inner);
         let mut tally = Tally {
@@ -123,22 +122,19 @@ impl History {
         tally
     }
 
-    /// Checks each image separately. This is enough: if each object is linearizable, so is the whole.
-    ///
-    /// # Errors
-    /// With the operations of the first image that has no valid order, or whose check takes too long.
+    /// Checks that the history is linearizable. Linearizability is compositional, so each image is checked separately. An error lists the operations on the first image that fails.
     pub fn check(&self) -> Result<()> {
         for image in self.images() {
-            let operations = self.of(&image);
-            let why = match check::check(&operations, MOST_CONFIGURATIONS) {
+            let operations = self.operations(&image);
+            let reason = match check::check(&operations, MAX_CONFIGURATIONS) {
                 Verdict::Linearizable => continue,
                 Verdict::Violation { explained } => {
                     format!("no order explains more than {explained} of its operations")
                 }
-                Verdict::TooHard => format!("undecided after {MOST_CONFIGURATIONS} configurations"),
+                Verdict::Inconclusive => format!("undecided after {MAX_CONFIGURATIONS} configurations"),
             };
-            let told: String = operations.iter().map(|o| format!("\n  {o}")).collect();
-            bail!("image {image:?}: {why}:{told}");
+            let listing: String = operations.iter().map(|o| format!("\n  {o}")).collect();
+            bail!("image {image:?}: {reason}:{listing}");
         }
         Ok(())
     }
@@ -152,10 +148,10 @@ impl std::fmt::Display for Operation {
             "{:>10.1} ms  client {:<3} {:<22}",
             millis(self.start),
             self.client,
-            format!("{:?}", self.call)
+            format!("{:?}", self.input)
         )?;
         match self.outcome {
-            Outcome::Done { end, answer } => write!(f, " -> {answer:?} at {:.1} ms", millis(end)),
+            Outcome::Done { end, output } => write!(f, " -> {output:?} at {:.1} ms", millis(end)),
             other => write!(f, " -> {other:?}"),
         }
     }

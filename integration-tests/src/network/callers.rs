@@ -5,27 +5,29 @@ use std::path::Path;
 use super::Party;
 use super::sockets::inode;
 
-/// The process that connected from `port` to `our_port`, both on 127.0.0.1. `run_folder` has the pid files.
+/// Returns the process that connected from `port` to `our_port` on 127.0.0.1. `run_folder` contains the PID files.
 pub(super) fn caller(run_folder: &Path, port: u16, our_port: u16) -> Option<Party> {
     let inode = inode(port, our_port)?;
     let files = std::fs::read_dir(run_folder).ok()?.flatten().filter_map(|entry| {
         let name = entry.file_name().into_string().ok()?;
-        let party = Party::named(name.strip_suffix(".pid")?)?;
+        let party = Party::from_name(name.strip_suffix(".pid")?)?;
         let pid = std::fs::read_to_string(entry.path()).ok()?.trim().parse().ok()?;
         Some((party, pid))
     });
     let mut parties = std::iter::once((Party::Test, std::process::id())).chain(files);
-    parties.find(|(_, pid)| owns(*pid, inode)).map(|(party, _)| party)
+    parties
+        .find(|(_, pid)| owns_socket(*pid, inode))
+        .map(|(party, _)| party)
 }
 
-fn owns(pid: u32, inode: u64) -> bool {
-    let wanted = format!("socket:[{inode}]");
+fn owns_socket(pid: u32, inode: u64) -> bool {
+    let socket_link = format!("socket:[{inode}]");
     let Ok(files) = std::fs::read_dir(format!("/proc/{pid}/fd")) else {
         return false;
     };
     files
         .flatten()
-        .any(|file| std::fs::read_link(file.path()).is_ok_and(|to| to.as_os_str() == wanted.as_str()))
+        .any(|file| std::fs::read_link(file.path()).is_ok_and(|to| to.as_os_str() == socket_link.as_str()))
 }
 
 #[cfg(test)]
@@ -33,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_ourselves() {
+    fn identifies_the_test_process() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let client = std::net::TcpStream::connect(("127.0.0.1", port)).unwrap();

@@ -45,8 +45,8 @@ impl fmt::Display for Party {
 }
 
 impl Party {
-    /// The party with this process name.
-    fn named(name: &str) -> Option<Self> {
+    /// Parses a process name such as "shard-0".
+    fn from_name(name: &str) -> Option<Self> {
         let (kind, number) = name.rsplit_once('-')?;
         let number = number.parse().ok()?;
         match kind {
@@ -73,18 +73,18 @@ pub enum Link {
 /// Proxies and links of one cluster. Dropping it closes all connections.
 #[derive(Debug)]
 pub struct Network {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     proxies: JoinSet<()>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct SharedState {
     run_folder: PathBuf,
     links: Mutex<HashMap<(Party, Party), watch::Sender<Link>>>,
 }
 
-impl Shared {
-    fn with<T>(&self, from: Party, to: Party, work: impl FnOnce(&watch::Sender<Link>) -> T) -> T {
+impl SharedState {
+    fn with_link<T>(&self, from: Party, to: Party, work: impl FnOnce(&watch::Sender<Link>) -> T) -> T {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         work(
             links
@@ -94,14 +94,14 @@ impl Shared {
     }
 
     fn watch(&self, from: Party, to: Party) -> watch::Receiver<Link> {
-        self.with(from, to, watch::Sender::subscribe)
+        self.with_link(from, to, watch::Sender::subscribe)
     }
 }
 
 impl Network {
-    /// A network without proxies. `run_folder` has the pid files of the cluster's processes.
+    /// Creates a network without proxies. `run_folder` contains the PID files of the cluster's processes.
     pub fn new(run_folder: &Path) -> Self {
-        let shared = Shared {
+        let shared = SharedState {
             run_folder: run_folder.to_owned(),
             links: Mutex::default(),
         };
@@ -112,9 +112,6 @@ impl Network {
     }
 
     /// Opens a proxy at `address` for `callee`, which listens at `upstream`.
-    ///
-    /// # Errors
-    /// If the address is not available.
     pub fn proxy(&mut self, callee: Party, address: &str, upstream: &str) -> Result<()> {
         let listener = std::net::TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
         listener.set_nonblocking(true)?;
@@ -127,7 +124,7 @@ impl Network {
 
     /// Sets the state of the link from `from` to `to`. The other direction does not change.
     pub fn set(&self, from: Party, to: Party, link: Link) {
-        self.shared.with(from, to, |sender| sender.send_replace(link));
+        self.shared.with_link(from, to, |sender| sender.send_replace(link));
     }
 
     /// Opens all links.
@@ -139,7 +136,7 @@ impl Network {
     }
 }
 
-async fn serve(shared: Arc<Shared>, callee: Party, listener: TcpListener, upstream: SocketAddr) {
+async fn serve(shared: Arc<SharedState>, callee: Party, listener: TcpListener, upstream: SocketAddr) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -154,30 +151,31 @@ async fn serve(shared: Arc<Shared>, callee: Party, listener: TcpListener, upstre
 }
 
 /// Serves one connection. Closes it if the caller does not belong to the cluster or has gone.
-async fn connection(shared: Arc<Shared>, callee: Party, stream: TcpStream, upstream: SocketAddr) {
-    let (Ok(peer), Ok(here)) = (stream.peer_addr(), stream.local_addr()) else {
+async fn connection(shared: Arc<SharedState>, callee: Party, stream: TcpStream, upstream: SocketAddr) {
+    let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
     let folder = shared.run_folder.clone();
-    let found = tokio::task::spawn_blocking(move || callers::caller(&folder, peer.port(), here.port())).await;
-    let Ok(Some(caller)) = found else { return };
-    let there = shared.watch(caller, callee);
-    let back = shared.watch(callee, caller);
+    let lookup = tokio::task::spawn_blocking(move || callers::caller(&folder, peer.port(), local.port())).await;
+    let Ok(Some(caller)) = lookup else { return };
+    let forward_link = shared.watch(caller, callee);
+    let return_link = shared.watch(callee, caller);
     // A handshake needs both directions.
-    for direction in [&there, &back] {
+    for direction in [&forward_link, &return_link] {
         if direction.clone().wait_for(|link| *link != Link::Cut).await.is_err() {
             return;
         }
     }
-    let Ok(onward) = TcpStream::connect(upstream).await else {
+    let Ok(upstream_stream) = TcpStream::connect(upstream).await else {
         return;
     };
-    let (_, _) = (stream.set_nodelay(true), onward.set_nodelay(true));
+    let _ = stream.set_nodelay(true);
+    let _ = upstream_stream.set_nodelay(true);
     let (from_caller, to_caller) = stream.into_split();
-    let (from_callee, to_callee) = onward.into_split();
+    let (from_callee, to_callee) = upstream_stream.into_split();
     tokio::join!(
-        pump::pump(from_caller, to_callee, there),
-        pump::pump(from_callee, to_caller, back)
+        pump::pump(from_caller, to_callee, forward_link),
+        pump::pump(from_callee, to_caller, return_link)
     );
 }
 
@@ -187,19 +185,19 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::time::timeout;
 
-    const SHORT: Duration = Duration::from_millis(100);
-    const LONG: Duration = Duration::from_secs(10);
+    const SHORT_WAIT: Duration = Duration::from_millis(100);
+    const LONG_WAIT: Duration = Duration::from_secs(10);
 
     #[test]
     fn parties_have_the_names_of_their_processes() {
         for party in [Party::Shard(2), Party::Coordinator(0)] {
-            assert_eq!(Party::named(&party.to_string()), Some(party));
+            assert_eq!(Party::from_name(&party.to_string()), Some(party));
         }
-        assert_eq!(Party::named("shard-x"), None);
-        assert_eq!(Party::named("other-1"), None);
+        assert_eq!(Party::from_name("shard-x"), None);
+        assert_eq!(Party::from_name("other-1"), None);
     }
 
-    /// An echo server behind a proxy, and a connection to it.
+    /// Starts an echo server behind a proxy, and connects to it.
     async fn echo() -> (Network, TcpStream) {
         let echo = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let upstream = echo.local_addr().unwrap().to_string();
@@ -219,34 +217,34 @@ mod tests {
         (network, stream)
     }
 
-    async fn read(stream: &mut TcpStream, patience: Duration) -> Option<u8> {
-        timeout(patience, stream.read_u8()).await.ok().map(Result::unwrap)
+    async fn read(stream: &mut TcpStream, limit: Duration) -> Option<u8> {
+        timeout(limit, stream.read_u8()).await.ok().map(Result::unwrap)
     }
 
     #[tokio::test]
-    async fn each_direction_is_cut_alone_and_nothing_is_lost() {
+    async fn directions_are_cut_independently_without_data_loss() {
         let (network, mut stream) = echo().await;
         stream.write_u8(1).await.unwrap();
-        assert_eq!(read(&mut stream, LONG).await, Some(1));
+        assert_eq!(read(&mut stream, LONG_WAIT).await, Some(1));
         for (from, to) in [(Party::Test, Party::Shard(0)), (Party::Shard(0), Party::Test)] {
             network.set(from, to, Link::Cut);
             stream.write_u8(2).await.unwrap();
-            assert_eq!(read(&mut stream, SHORT).await, None, "from {from} to {to}");
+            assert_eq!(read(&mut stream, SHORT_WAIT).await, None, "from {from} to {to}");
             network.heal();
-            assert_eq!(read(&mut stream, LONG).await, Some(2));
+            assert_eq!(read(&mut stream, LONG_WAIT).await, Some(2));
         }
         network.set(Party::Coordinator(0), Party::Shard(0), Link::Cut);
         stream.write_u8(3).await.unwrap();
-        assert_eq!(read(&mut stream, LONG).await, Some(3), "another party's link");
+        assert_eq!(read(&mut stream, LONG_WAIT).await, Some(3), "another party's link");
     }
 
     #[tokio::test]
-    async fn slow_links_take_their_time() {
+    async fn slow_link_delays_traffic() {
         let (network, mut stream) = echo().await;
-        network.set(Party::Test, Party::Shard(0), Link::Slow(SHORT));
-        let begin = tokio::time::Instant::now();
+        network.set(Party::Test, Party::Shard(0), Link::Slow(SHORT_WAIT));
+        let started_at = tokio::time::Instant::now();
         stream.write_u8(1).await.unwrap();
-        assert_eq!(read(&mut stream, LONG).await, Some(1));
-        assert!(begin.elapsed() >= SHORT);
+        assert_eq!(read(&mut stream, LONG_WAIT).await, Some(1));
+        assert!(started_at.elapsed() >= SHORT_WAIT);
     }
 }

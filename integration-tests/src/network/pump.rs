@@ -9,22 +9,22 @@ use tokio::time::{Instant, sleep_until};
 use super::Link;
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// Most chunks in flight. When there are more, the sender's own buffers fill, as in a real network.
-const CHUNKS: usize = 64;
+/// The maximum number of buffered chunks. Beyond it, the sender sees backpressure, as in a real network.
+const MAX_BUFFERED_CHUNKS: usize = 64;
 
-/// Copies bytes until one end closes. Bytes that were read before still arrive.
+/// Copies bytes until one end closes. Bytes that were already read are still delivered.
 pub(super) async fn pump(from: OwnedReadHalf, mut to: OwnedWriteHalf, mut link: watch::Receiver<Link>) {
-    let (sender, mut queue) = mpsc::channel(CHUNKS);
+    let (sender, mut queue) = mpsc::channel(MAX_BUFFERED_CHUNKS);
     let writing = async {
-        while let Some((arrived, chunk)) = queue.recv().await {
-            pass(&mut link, arrived).await;
+        while let Some((received_at, chunk)) = queue.recv().await {
+            wait_for_delivery(&mut link, received_at).await;
             let chunk: Bytes = chunk;
             if to.write_all(&chunk).await.is_err() {
                 return;
             }
         }
         // The end of the stream is delayed, too.
-        pass(&mut link, Instant::now()).await;
+        wait_for_delivery(&mut link, Instant::now()).await;
         let _ = to.shutdown().await;
     };
     tokio::pin!(writing);
@@ -48,12 +48,12 @@ async fn read(mut from: OwnedReadHalf, sender: mpsc::Sender<(Instant, Bytes)>) {
     }
 }
 
-/// Returns when bytes that arrived at `arrived` may pass.
-async fn pass(link: &mut watch::Receiver<Link>, arrived: Instant) {
+/// Waits until the link may deliver bytes that were received at `received_at`.
+async fn wait_for_delivery(link: &mut watch::Receiver<Link>, received_at: Instant) {
     loop {
         let state = *link.borrow_and_update();
         tokio::select! {
-            () = sleep_until(arrived + delay(state)), if state != Link::Cut => return,
+            () = sleep_until(received_at + delay(state)), if state != Link::Cut => return,
             changed = link.changed() => if changed.is_err() {
                 return;
             }

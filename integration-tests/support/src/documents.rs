@@ -1,7 +1,6 @@
-//! Small PDFs.
+//! Generates small PDF files for tests.
 
-/// A PDF with the title "Bills" and a page of 200 x 100 points for each of `contents`. They have the font `/F`, and the form `/Loop`, which
-/// draws itself twice.
+/// Builds a PDF with the title "Bills" and one page of 200 x 100 points for each content stream in `contents`. Pages can use the font `/F`, and the recursive form `/Loop`, which draws itself twice.
 pub fn pdf(contents: &[&str]) -> Vec<u8> {
     let stream = |entries: &str, content: &str| {
         format!(
@@ -10,7 +9,9 @@ pub fn pdf(contents: &[&str]) -> Vec<u8> {
         )
     };
     let resources = "/Resources << /Font << /F 3 0 R >> /XObject << /Loop 5 0 R >> >>";
-    let kids = String::from_iter((0..contents.len()).map(|page| format!("{} 0 R ", 6 + 2 * page)));
+    let kids: String = (0..contents.len())
+        .map(|page| format!("{} 0 R ", 6 + 2 * page))
+        .collect();
     let mut objects = vec![
         "<< /Type /Catalog /Pages 2 0 R >>".to_owned(),
         format!(

@@ -1,71 +1,70 @@
-//! What the tests of all crates share: skipping, the test pictures, and small documents.
+//! Helpers for the tests of all crates: skipping tests, locating test data, and generating small PDFs.
 
 #![forbid(unsafe_code)]
+#![allow(clippy::missing_errors_doc, reason = "in test code, any error fails the test")]
 
 pub mod documents;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The repository's root.
+/// Returns the root directory of the repository.
 pub fn repository() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    // Without "..", which messages would show.
-    here.ancestors().nth(2).unwrap_or(here).to_owned()
+    let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+    // Joining "../.." would clutter the paths in error messages.
+    manifest_dir.ancestors().nth(2).unwrap_or(manifest_dir).to_owned()
 }
 
-/// Tells the user that the running test leaves something out for lack of `need`, a name in `scripts/skip`. The test runner
-/// does not hide this, because it does not capture the output of a child process.
+/// Reports that the current test is skipped because `requirement`, a name listed in `scripts/skip`, is missing. A child process prints the message, so the test runner does not capture it.
 ///
 /// # Panics
-/// Under CI, unless `OMMA_ALLOWED_SKIPS` names the need.
+/// Panics in CI, unless `OMMA_ALLOWED_SKIPS` lists the requirement.
 #[track_caller]
-pub fn skip(need: &str) {
-    skip_part(need, "");
+pub fn skip(requirement: &str) {
+    skip_with_detail(requirement, "");
 }
 
 #[track_caller]
-fn skip_part(need: &str, part: &str) {
-    let status = skip_command(need, part).status();
+fn skip_with_detail(requirement: &str, detail: &str) {
+    let status = skip_command(requirement, detail).status();
     assert!(
         status.as_ref().is_ok_and(|status| status.success()),
-        "this test needs {need}: {status:?}"
+        "this test needs {requirement}: {status:?}"
     );
 }
 
-fn skip_command(need: &str, part: &str) -> Command {
+fn skip_command(requirement: &str, detail: &str) -> Command {
     let mut command = Command::new(repository().join("scripts/skip"));
     // The test runner names each thread after its test.
     command
-        .arg(need)
-        .arg(format!("{}{part}", std::thread::current().name().unwrap_or("a test")));
+        .arg(requirement)
+        .arg(format!("{}{detail}", std::thread::current().name().unwrap_or("a test")));
     command
 }
 
-/// Path of a shared test file: in the folder `OMMA_TEST_DATA`, else in `shared/data` beside the repository or above it. Calls
-/// [`skip`] if it does not exist.
+/// Returns the path of a test data file. Looks in `OMMA_TEST_DATA` if it is set, and otherwise in `shared/data` under the repository and each of its ancestors. Calls [`skip`] and returns `None` if the file does not exist.
 #[track_caller]
 pub fn shared_data(relative: &str) -> Option<PathBuf> {
-    let found = match std::env::var_os("OMMA_TEST_DATA") {
-        Some(folder) => Some(PathBuf::from(folder).join(relative)).filter(|p| p.exists()),
+    let path = match std::env::var_os("OMMA_TEST_DATA") {
+        Some(folder) => Some(PathBuf::from(folder).join(relative)).filter(|path| path.exists()),
         None => repository()
             .ancestors()
-            .map(|a| a.join("shared/data").join(relative))
-            .find(|p| p.exists()),
+            .map(|ancestor| ancestor.join("shared/data").join(relative))
+            .find(|path| path.exists()),
     };
-    if found.is_none() {
-        skip_part("test-data", &format!(", which reads shared/data/{relative},"));
+    if path.is_none() {
+        skip_with_detail("test-data", &format!(", which reads shared/data/{relative},"));
     }
-    found
+    path
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Whether the test would pass, and what the user is told.
-    fn skipped(need: &str, ci: &str, allowed: &str) -> (bool, String) {
-        let mut command = skip_command(need, "");
+    /// Runs the skip script. Returns whether the test would pass, and the printed message.
+    fn run_skip_script(requirement: &str, ci: &str, allowed: &str) -> (bool, String) {
+        let mut command = skip_command(requirement, "");
         let output = command
             .envs([("CI", ci), ("OMMA_ALLOWED_SKIPS", allowed), ("OMMA_TEST_NOTES", "")])
             .output();
@@ -76,8 +75,8 @@ mod tests {
 
     #[test]
     fn a_skip_names_the_test_and_what_to_install() {
-        let told = "SKIPPED (ffmpeg): tests::a_skip_names_the_test_and_what_to_install needs ffmpeg (apt-get install ffmpeg)\n";
-        assert_eq!(skipped("ffmpeg", "", ""), (true, told.to_owned()));
+        let expected = "SKIPPED (ffmpeg): tests::a_skip_names_the_test_and_what_to_install needs ffmpeg (apt-get install ffmpeg)\n";
+        assert_eq!(run_skip_script("ffmpeg", "", ""), (true, expected.to_owned()));
     }
 
     #[test]
@@ -88,18 +87,18 @@ mod tests {
             ("hubs no-hub", false),
             ("nginx hub", true),
         ] {
-            assert_eq!(skipped("hub", "true", allowed).0, passes, "{allowed}");
+            assert_eq!(run_skip_script("hub", "true", allowed).0, passes, "{allowed}");
         }
     }
 
     #[test]
-    fn an_unknown_need_always_fails() {
-        assert!(!skipped("luck", "", "luck").0);
+    fn unknown_requirement_always_fails() {
+        assert!(!run_skip_script("luck", "", "luck").0);
     }
 
     #[test]
     #[should_panic = "this test needs luck"]
-    fn a_refused_skip_fails_its_test() {
+    fn disallowed_skip_fails_the_test() {
         skip("luck");
     }
 }

@@ -1,78 +1,82 @@
-//! The checker accepts possible histories and rejects impossible ones, even if they differ little.
+//! Tests that the checker accepts linearizable histories and rejects subtly invalid ones.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::history::model::{Answer, Call, Effect};
+use crate::history::model::{Effect, Input, Output};
 
-const MOST: usize = 100_000;
+const MAX_CONFIGURATIONS: usize = 100_000;
 
-fn done(start: u64, end: u64, call: Call, answer: Answer) -> Operation {
+fn done(start: u64, end: u64, input: Input, output: Output) -> Operation {
     Operation {
         client: 0,
-        call,
+        input,
         start,
-        outcome: Outcome::Done { end, answer },
+        outcome: Outcome::Done { end, output },
     }
 }
 
-fn put(start: u64, end: u64, value: u64, effect: Effect) -> Operation {
-    done(start, end, Call::Put(value), Answer::Put(effect))
+fn upsert(start: u64, end: u64, value: u64, effect: Effect) -> Operation {
+    done(start, end, Input::Upsert(value), Output::Upsert(effect))
 }
 
 fn get(start: u64, end: u64, state: State) -> Operation {
-    done(start, end, Call::Get, Answer::Got(state))
+    done(start, end, Input::Get, Output::Read(state))
 }
 
 fn delete(start: u64, end: u64, existed: bool) -> Operation {
-    done(start, end, Call::Delete, Answer::Deleted(existed))
+    done(start, end, Input::Delete, Output::Deleted(existed))
 }
 
 fn find(start: u64, end: u64, value: u64, found: bool) -> Operation {
-    done(start, end, Call::Find(value), Answer::Found(found))
+    done(start, end, Input::Find(value), Output::Found(found))
 }
 
-fn unknown(start: u64, call: Call) -> Operation {
+fn unknown(start: u64, input: Input) -> Operation {
     Operation {
         client: 0,
-        call,
+        input,
         start,
         outcome: Outcome::Unknown,
     }
 }
 
-fn failed(start: u64, call: Call) -> Operation {
+fn failed(start: u64, input: Input) -> Operation {
     Operation {
         client: 0,
-        call,
+        input,
         start,
         outcome: Outcome::Failed,
     }
 }
 
-fn accepted(operations: &[Operation]) -> bool {
-    match check(operations, MOST) {
+fn is_linearizable(operations: &[Operation]) -> bool {
+    match check(operations, MAX_CONFIGURATIONS) {
         Verdict::Linearizable => true,
         Verdict::Violation { .. } => false,
-        Verdict::TooHard => panic!("too hard: {operations:?}"),
+        Verdict::Inconclusive => panic!("too hard: {operations:?}"),
     }
 }
 
-use Effect::{Created, Replaced, Unchanged};
+use Effect::{Created, Unchanged, Updated};
 
 #[test]
 fn an_empty_history_and_an_absent_image_are_fine() {
-    assert!(accepted(&[]));
-    assert!(accepted(&[get(0, 1, None), find(2, 3, 7, false), delete(4, 5, false)]));
+    assert!(is_linearizable(&[]));
+    assert!(is_linearizable(&[
+        get(0, 1, None),
+        find(2, 3, 7, false),
+        delete(4, 5, false)
+    ]));
 }
 
 #[test]
 fn a_lost_write_is_rejected() {
-    assert!(!accepted(&[put(0, 1, 7, Created), get(2, 3, None)]));
-    assert!(!accepted(&[put(0, 1, 7, Created), find(2, 3, 7, false)]));
-    assert!(accepted(&[
-        put(0, 1, 7, Created),
+    assert!(!is_linearizable(&[upsert(0, 1, 7, Created), get(2, 3, None)]));
+    assert!(!is_linearizable(&[upsert(0, 1, 7, Created), find(2, 3, 7, false)]));
+    assert!(is_linearizable(&[
+        upsert(0, 1, 7, Created),
         get(2, 3, Some(7)),
         find(4, 5, 7, true)
     ]));
@@ -82,104 +86,115 @@ fn a_lost_write_is_rejected() {
 fn a_stale_read_is_rejected_but_a_concurrent_one_is_not() {
     let history = |read| {
         [
-            put(0, 1, 7, Created),
-            put(2, 5, 8, Replaced),
+            upsert(0, 1, 7, Created),
+            upsert(2, 5, 8, Updated),
             get(read, read + 1, Some(7)),
         ]
     };
-    assert!(accepted(&history(3)));
-    assert!(accepted(&history(5)), "times that touch overlap");
-    assert!(!accepted(&history(6)));
+    assert!(is_linearizable(&history(3)));
+    assert!(
+        is_linearizable(&history(5)),
+        "intervals that share an endpoint are concurrent"
+    );
+    assert!(!is_linearizable(&history(6)));
 }
 
 #[test]
-fn reads_never_go_back() {
-    let during = [
-        put(0, 1, 7, Created),
-        put(2, 9, 8, Replaced),
+fn reads_are_monotonic() {
+    let history = [
+        upsert(0, 1, 7, Created),
+        upsert(2, 9, 8, Updated),
         get(3, 4, Some(8)),
         get(5, 6, Some(7)),
     ];
-    assert!(!accepted(&during));
+    assert!(!is_linearizable(&history));
 }
 
 #[test]
 fn a_deleted_image_never_returns() {
-    assert!(accepted(&[
-        put(0, 1, 7, Created),
+    assert!(is_linearizable(&[
+        upsert(0, 1, 7, Created),
         delete(2, 3, true),
         find(4, 5, 7, false)
     ]));
-    assert!(!accepted(&[
-        put(0, 1, 7, Created),
+    assert!(!is_linearizable(&[
+        upsert(0, 1, 7, Created),
         delete(2, 3, true),
         find(4, 5, 7, true)
     ]));
-    assert!(!accepted(&[
-        put(0, 1, 7, Created),
+    assert!(!is_linearizable(&[
+        upsert(0, 1, 7, Created),
         delete(2, 3, true),
         get(4, 5, Some(7))
     ]));
 }
 
 #[test]
-fn a_second_effect_of_one_put_is_rejected() {
-    let once = [put(0, 1, 7, Created), put(2, 3, 8, Replaced)];
+fn write_applied_twice_is_rejected() {
+    let once = [upsert(0, 1, 7, Created), upsert(2, 3, 8, Updated)];
     assert!(
-        !accepted(&[once[0], once[1], get(4, 5, Some(7))]),
+        !is_linearizable(&[once[0], once[1], get(4, 5, Some(7))]),
         "a retry applied again"
     );
     assert!(
-        !accepted(&[put(0, 1, 7, Created), delete(2, 3, true), put(4, 5, 8, Replaced)]),
-        "it came back between"
+        !is_linearizable(&[upsert(0, 1, 7, Created), delete(2, 3, true), upsert(4, 5, 8, Updated)]),
+        "the deleted image reappeared"
     );
-    assert!(!accepted(&[
-        put(0, 1, 7, Created),
+    assert!(!is_linearizable(&[
+        upsert(0, 1, 7, Created),
         delete(2, 3, true),
         delete(4, 5, true)
     ]));
 }
 
 #[test]
-fn effects_must_fit() {
-    assert!(!accepted(&[put(0, 1, 7, Replaced)]));
-    assert!(!accepted(&[put(0, 1, 7, Created), put(2, 3, 8, Created)]));
-    assert!(accepted(&[put(0, 1, 7, Created), put(2, 3, 7, Unchanged)]));
-    assert!(!accepted(&[put(0, 1, 7, Created), put(2, 3, 7, Replaced)]));
+fn effects_must_match_the_state() {
+    assert!(!is_linearizable(&[upsert(0, 1, 7, Updated)]));
+    assert!(!is_linearizable(&[upsert(0, 1, 7, Created), upsert(2, 3, 8, Created)]));
+    assert!(is_linearizable(&[upsert(0, 1, 7, Created), upsert(2, 3, 7, Unchanged)]));
+    assert!(!is_linearizable(&[upsert(0, 1, 7, Created), upsert(2, 3, 7, Updated)]));
 }
 
 #[test]
 fn unknown_operations_may_happen_once_at_any_later_time_or_never() {
-    let base = [put(0, 1, 7, Created), unknown(2, Call::Put(8))];
-    let then = |reads: &[Operation]| accepted(&[&base[..], reads].concat());
-    assert!(then(&[get(3, 4, Some(7))]));
-    assert!(then(&[get(3, 4, Some(8))]));
-    assert!(then(&[get(3, 4, Some(7)), get(100, 101, Some(8))]));
-    assert!(!then(&[get(3, 4, Some(8)), get(5, 6, Some(7))]));
-    assert!(!then(&[put(3, 4, 9, Replaced), get(5, 6, Some(8)), get(7, 8, Some(9))]));
+    let base = [upsert(0, 1, 7, Created), unknown(2, Input::Upsert(8))];
+    let is_valid_with = |reads: &[Operation]| is_linearizable(&[&base[..], reads].concat());
+    assert!(is_valid_with(&[get(3, 4, Some(7))]));
+    assert!(is_valid_with(&[get(3, 4, Some(8))]));
+    assert!(is_valid_with(&[get(3, 4, Some(7)), get(100, 101, Some(8))]));
+    assert!(!is_valid_with(&[get(3, 4, Some(8)), get(5, 6, Some(7))]));
+    assert!(!is_valid_with(&[
+        upsert(3, 4, 9, Updated),
+        get(5, 6, Some(8)),
+        get(7, 8, Some(9))
+    ]));
     assert!(
-        !accepted(&[get(0, 1, Some(8)), unknown(2, Call::Put(8))]),
-        "before it began"
+        !is_linearizable(&[get(0, 1, Some(8)), unknown(2, Input::Upsert(8))]),
+        "a write took effect before it started"
     );
 }
 
 #[test]
 fn failed_operations_have_no_effect() {
-    let base = [put(0, 1, 7, Created), failed(2, Call::Put(8)), failed(3, Call::Delete)];
-    assert!(accepted(&[&base[..], &[get(4, 5, Some(7))]].concat()));
-    assert!(!accepted(&[&base[..], &[get(4, 5, Some(8))]].concat()));
-    assert!(!accepted(&[&base[..], &[get(4, 5, None)]].concat()));
+    let base = [
+        upsert(0, 1, 7, Created),
+        failed(2, Input::Upsert(8)),
+        failed(3, Input::Delete),
+    ];
+    assert!(is_linearizable(&[&base[..], &[get(4, 5, Some(7))]].concat()));
+    assert!(!is_linearizable(&[&base[..], &[get(4, 5, Some(8))]].concat()));
+    assert!(!is_linearizable(&[&base[..], &[get(4, 5, None)]].concat()));
 }
 
 #[test]
-fn too_many_configurations_are_given_up() {
-    let mut operations: Vec<_> = (0..20).map(|v| unknown(0, Call::Put(v))).collect();
+fn gives_up_after_too_many_configurations() {
+    let mut operations: Vec<_> = (0..20).map(|v| unknown(0, Input::Upsert(v))).collect();
     operations.push(get(1, 2, Some(99)));
-    assert_eq!(check(&operations, 1000), Verdict::TooHard);
+    assert_eq!(check(&operations, 1000), Verdict::Inconclusive);
 }
 
-/// A history that a single copy could produce: each operation takes effect at a time between its start and its end.
-fn honest(rng: &mut StdRng) -> Vec<Operation> {
+/// Generates a linearizable history, in which each operation takes effect between its start and its end.
+fn random_valid_history(rng: &mut StdRng) -> Vec<Operation> {
     let n = rng.random_range(1..40);
     let mut moments: Vec<u64> = (0..n).map(|_| rng.random_range(0..2000)).collect();
     moments.sort_unstable();
@@ -188,26 +203,26 @@ fn honest(rng: &mut StdRng) -> Vec<Operation> {
     for (i, at) in moments.into_iter().enumerate() {
         let start = at.saturating_sub(rng.random_range(0..200));
         let end = at + rng.random_range(0..200);
-        let call = match rng.random_range(0..5) {
-            0 | 1 => Call::Put(i as u64),
-            2 => Call::Delete,
-            3 => Call::Get,
-            _ => Call::Find(rng.random_range(0..=i as u64)),
+        let input = match rng.random_range(0..5) {
+            0 | 1 => Input::Upsert(i as u64),
+            2 => Input::Delete,
+            3 => Input::Get,
+            _ => Input::Find(rng.random_range(0..=i as u64)),
         };
         let lost = rng.random_bool(0.1);
         let happens = !lost || rng.random_bool(0.5);
-        let (next, answer) = step(state, call);
+        let (next, output) = step(state, input);
         if happens {
             state = next;
         }
         let outcome = if lost {
             Outcome::Unknown
         } else {
-            Outcome::Done { end, answer }
+            Outcome::Done { end, output }
         };
         history.push(Operation {
             client: i,
-            call,
+            input,
             start,
             outcome,
         });
@@ -216,36 +231,39 @@ fn honest(rng: &mut StdRng) -> Vec<Operation> {
 }
 
 #[test]
-fn honest_histories_are_accepted_and_what_happened_never_is_not() {
+fn accepts_valid_histories_and_rejects_reads_of_unwritten_values() {
     for seed in 0..2000 {
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut history = honest(&mut rng);
-        assert!(accepted(&history), "seed {seed}: {history:?}");
-        // Replaces a value by one that was never stored.
+        let mut history = random_valid_history(&mut rng);
+        assert!(is_linearizable(&history), "seed {seed}: {history:?}");
+        // Add a read of a value that was never stored.
         let at = rng.random_range(0..2000);
         history.push(get(at, at + 1, Some(12_345)));
-        assert!(!accepted(&history), "seed {seed}");
+        assert!(!is_linearizable(&history), "seed {seed}");
     }
 }
 
-/// Tries all orders.
-fn by_brute_force(operations: &[Operation], left: &mut Vec<usize>, state: State) -> bool {
-    if left.iter().all(|&i| operations[i].outcome == Outcome::Unknown) {
+/// Checks linearizability by trying all orders.
+fn by_brute_force(operations: &[Operation], remaining: &mut Vec<usize>, state: State) -> bool {
+    if remaining.iter().all(|&i| operations[i].outcome == Outcome::Unknown) {
         return true;
     }
-    for place in 0..left.len() {
-        let i = left[place];
-        if left.iter().any(|&other| end(&operations[other]) < operations[i].start) {
+    for position in 0..remaining.len() {
+        let i = remaining[position];
+        if remaining
+            .iter()
+            .any(|&other| end(&operations[other]) < operations[i].start)
+        {
             continue;
         }
-        let (next, given) = step(state, operations[i].call);
-        let fits = match operations[i].outcome {
-            Outcome::Done { answer, .. } => answer == given,
+        let (next, expected) = step(state, operations[i].input);
+        let matches = match operations[i].outcome {
+            Outcome::Done { output, .. } => output == expected,
             _ => true,
         };
-        left.remove(place);
-        let found = fits && by_brute_force(operations, left, next);
-        left.insert(place, i);
+        remaining.remove(position);
+        let found = matches && by_brute_force(operations, remaining, next);
+        remaining.insert(position, i);
         if found {
             return true;
         }
@@ -255,33 +273,46 @@ fn by_brute_force(operations: &[Operation], left: &mut Vec<usize>, state: State)
 
 #[test]
 fn agrees_with_brute_force_on_random_histories() {
-    let mut yes = 0;
-    let mut no = 0;
+    let mut valid_count = 0;
+    let mut invalid_count = 0;
     for seed in 0..3000 {
         let mut rng = StdRng::seed_from_u64(seed);
         let n = rng.random_range(1..7);
         let random = |_| {
             let start = rng.random_range(0..20);
-            let call = [Call::Put(1), Call::Put(2), Call::Delete, Call::Get, Call::Find(1)][rng.random_range(0..5)];
+            let input = [
+                Input::Upsert(1),
+                Input::Upsert(2),
+                Input::Delete,
+                Input::Get,
+                Input::Find(1),
+            ][rng.random_range(0..5)];
             let assumed = [None, Some(1), Some(2)][rng.random_range(0..3)];
-            let (_, answer) = step(assumed, call);
+            let (_, output) = step(assumed, input);
             let end = start + rng.random_range(0..15);
             let outcome = if rng.random_bool(0.2) {
                 Outcome::Unknown
             } else {
-                Outcome::Done { end, answer }
+                Outcome::Done { end, output }
             };
             Operation {
                 client: 0,
-                call,
+                input,
                 start,
                 outcome,
             }
         };
         let history: Vec<_> = (0..n).map(random).collect();
         let expected = by_brute_force(&history, &mut (0..history.len()).collect(), None);
-        assert_eq!(accepted(&history), expected, "seed {seed}: {history:?}");
-        *if expected { &mut yes } else { &mut no } += 1;
+        assert_eq!(is_linearizable(&history), expected, "seed {seed}: {history:?}");
+        if expected {
+            valid_count += 1;
+        } else {
+            invalid_count += 1;
+        }
     }
-    assert!(yes > 300 && no > 300, "{yes} and {no}");
+    assert!(
+        valid_count > 300 && invalid_count > 300,
+        "{valid_count} and {invalid_count}"
+    );
 }

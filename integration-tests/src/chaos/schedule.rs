@@ -1,4 +1,4 @@
-//! Chooses the faults of a storm and their times, from a seed. Pure.
+//! Generates the fault schedule of a chaos test deterministically from a seed.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,11 +8,11 @@ use rand::rngs::StdRng;
 
 use crate::vectors::generator;
 
-/// Offset of the random generator for schedules.
-const PART: u64 = 0x5C4E_D01E;
-const LONGEST_FAULT: f64 = 5.0;
-/// Share of the faults that begin during the previous one.
-const OVERLAP: f64 = 0.3;
+/// The random number stream for schedules.
+const RNG_STREAM: u64 = 0x5C4E_D01E;
+const MAX_FAULT_SECONDS: f64 = 5.0;
+/// The probability that a fault starts before the previous one has ended.
+const OVERLAP_PROBABILITY: f64 = 0.3;
 
 /// Target of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Victim {
 pub enum Fault {
     /// SIGKILL. Ends with a restart.
     Kill(Victim),
-    /// SIGTERM: the node hands over its leaderships and ends. Ends with a restart.
+    /// SIGTERM: the node transfers its leaderships and exits. Ends with a restart.
     Stop(Victim),
     /// SIGKILL for all shard nodes at once, so that none sees the death of another one.
     KillAll,
@@ -42,12 +42,12 @@ pub enum Fault {
     Isolate(Victim),
     /// No connection between this shard node and one coordinator.
     Unreachable(usize, usize),
-    /// This delay for all data to and from the node.
+    /// Delays all traffic to and from the node.
     Slow(Victim, Duration),
 }
 
 impl Fault {
-    /// Name for statistics.
+    /// Returns the name of the fault in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kill(Victim::Node(_)) => "kill",
@@ -67,10 +67,10 @@ impl Fault {
 /// A fault with its time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Event {
-    /// Start, after the beginning of the storm.
+    /// The start time, relative to the start of the test.
     pub at: Duration,
-    /// Duration.
-    pub lasts: Duration,
+    /// How long the fault lasts.
+    pub duration: Duration,
     /// The fault.
     pub fault: Fault,
 }
@@ -81,40 +81,42 @@ impl fmt::Display for Event {
             f,
             "{:>6.2} s for {:.2} s: {:?}",
             self.at.as_secs_f64(),
-            self.lasts.as_secs_f64(),
+            self.duration.as_secs_f64(),
             self.fault
         )
     }
 }
 
-/// The faults of a storm with this seed, for a cluster with these numbers of nodes and shard groups. Ordered by their start.
+/// Generates faults for a cluster with the given numbers of nodes and shard groups, in order of start time.
+// RENAME: random_faults
 pub fn draw(seed: u64, nodes: usize, groups: usize, length: Duration) -> Vec<Event> {
-    let mut rng = generator(seed, PART);
+    let mut rng = generator(seed, RNG_STREAM);
     let mut events = Vec::new();
     let mut at = Duration::from_secs_f64(rng.random_range(0.3..1.0));
     while at < length {
-        let lasts = Duration::from_secs_f64(rng.random_range(0.3..LONGEST_FAULT)).min(length);
+        let duration = Duration::from_secs_f64(rng.random_range(0.3..MAX_FAULT_SECONDS)).min(length);
         events.push(Event {
             at,
-            lasts,
+            duration,
             fault: fault(&mut rng, nodes, groups),
         });
         let gap = Duration::from_secs_f64(rng.random_range(0.2..1.5));
         at += gap;
-        if !rng.random_bool(OVERLAP) {
-            at += lasts;
+        if !rng.random_bool(OVERLAP_PROBABILITY) {
+            at += duration;
         }
     }
     events
 }
 
-/// Kills only, one after the other, of a node that may still be starting again after the last one.
+/// Generates a rapid sequence of kills. A node may be killed again while it is still restarting.
+// RENAME: random_kills
 pub fn draw_kills(seed: u64, nodes: usize, groups: usize, length: Duration) -> Vec<Event> {
-    let mut rng = generator(seed, PART);
+    let mut rng = generator(seed, RNG_STREAM);
     let mut events = Vec::new();
     let mut at = Duration::from_secs(1);
     while at < length {
-        let lasts = Duration::from_secs_f64(rng.random_range(0.01..0.5));
+        let duration = Duration::from_secs_f64(rng.random_range(0.01..0.5));
         let node = rng.random_range(0..nodes);
         let victim = victim(&mut rng, node, groups);
         let fault = if rng.random_bool(0.1) {
@@ -122,17 +124,18 @@ pub fn draw_kills(seed: u64, nodes: usize, groups: usize, length: Duration) -> V
         } else {
             Fault::Kill(victim)
         };
-        events.push(Event { at, lasts, fault });
-        at += lasts + Duration::from_secs_f64(rng.random_range(0.05..2.5));
+        events.push(Event { at, duration, fault });
+        at += duration + Duration::from_secs_f64(rng.random_range(0.05..2.5));
     }
     events
 }
 
-/// This node, or the one that leads some group.
+/// Picks either `node` or the leader of a random group.
 fn victim(rng: &mut StdRng, node: usize, groups: usize) -> Victim {
-    match rng.random_bool(0.5) {
-        true => Victim::Node(node),
-        false => Victim::LeaderOf(rng.random_range(0..=groups as u32)),
+    if rng.random_bool(0.5) {
+        Victim::Node(node)
+    } else {
+        Victim::LeaderOf(rng.random_range(0..=groups as u32))
     }
 }
 
@@ -161,26 +164,31 @@ mod tests {
     const MINUTE: Duration = Duration::from_secs(60);
 
     #[test]
-    fn a_seed_has_one_schedule() {
+    fn schedule_is_determined_by_seed() {
         assert_eq!(draw(7, 3, 3, MINUTE), draw(7, 3, 3, MINUTE));
         assert_ne!(draw(7, 3, 3, MINUTE), draw(8, 3, 3, MINUTE));
-        assert!(draw(7, 3, 3, MINUTE).is_sorted_by_key(|e| e.at));
+        assert!(draw(7, 3, 3, MINUTE).is_sorted_by_key(|event| event.at));
     }
 
     #[test]
     fn kills_do_not_overlap() {
         let kills = draw_kills(7, 3, 3, MINUTE);
-        assert!(kills.iter().all(|e| matches!(e.fault, Fault::Kill(_) | Fault::KillAll)) && kills.len() > 20);
-        assert!(kills.windows(2).all(|pair| pair[0].at + pair[0].lasts < pair[1].at));
+        assert!(
+            kills
+                .iter()
+                .all(|event| matches!(event.fault, Fault::Kill(_) | Fault::KillAll))
+                && kills.len() > 20
+        );
+        assert!(kills.windows(2).all(|pair| pair[0].at + pair[0].duration < pair[1].at));
     }
 
     #[test]
-    fn all_kinds_come_up_and_name_nodes_that_are_there() {
+    fn all_fault_kinds_occur_and_target_valid_nodes() {
         let all: Vec<Event> = (0..50).flat_map(|seed| draw(seed, 3, 3, MINUTE)).collect();
-        let names: BTreeSet<_> = all.iter().map(|e| e.fault.name()).collect();
+        let names: BTreeSet<_> = all.iter().map(|event| event.fault.name()).collect();
         assert_eq!(names.len(), 10, "{names:?}");
         for event in all {
-            assert!(event.at < MINUTE && event.lasts <= Duration::from_secs(5), "{event}");
+            assert!(event.at < MINUTE && event.duration <= Duration::from_secs(5), "{event}");
             if let Fault::OneWay(a, b) = event.fault {
                 assert!(a != b && a < 3 && b < 3);
             }

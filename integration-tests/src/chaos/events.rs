@@ -1,8 +1,6 @@
-//! A storm while subscriptions are followed. Clients store, replace and update images and repeat their requests, a shard group is added, and
-//! two are taken away.
+//! A chaos test for subscriptions. Clients upsert and update images and replay their requests, while one shard group is added and then two are removed.
 //!
-//! The events must be the acknowledged writes that match by brute force, each once; a write of unknown outcome may be among them.
-//! That holds for readers that followed all the time, and for those that begin afterwards.
+//! Every acknowledged write that matches a subscription must produce exactly one event. A write with an unknown outcome may produce at most one. This holds both for readers that stream throughout the test and for readers that start afterwards.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -16,19 +14,19 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::time::{sleep, timeout};
 
-use super::attempts::{RequestOutcome, of_one, request, retry, update_one};
+use super::attempts::{RequestOutcome, check_single_upsert, request, retry, update_one};
 use super::schedule::draw;
-use super::{StormOptions, inject, values};
+use super::{ChaosOptions, inject, values};
 use crate::client::{Client, request_id, retrying, vector_image};
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::vectors::{SEED_VARIABLE, generator, unit_vector};
 
 const COLLECTION: &str = "watched";
 const DIMENSION: usize = 8;
-/// The lowest score of each subscription, and whether it only wants marked images.
-const WANTED: [(f32, bool); 3] = [(-1.0, false), (0.3, false), (0.0, true)];
+/// The minimum score of each subscription, and whether it filters for marked images.
+const SUBSCRIPTIONS: [(f32, bool); 3] = [(-1.0, false), (0.3, false), (0.0, true)];
 const MARK: &str = "marked";
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A write that may have taken effect.
 struct Write {
@@ -38,16 +36,13 @@ struct Write {
     is_acknowledged: bool,
 }
 
-/// Runs the storm. Returns the number of writes, and of events.
-///
-/// # Errors
-/// With the seed and the faults, if a check fails.
-pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize, usize)> {
-    let events = draw(storm.seed, options.shard_nodes, options.groups, storm.lasts);
-    let told: String = events.iter().map(|e| format!("\n  {e}")).collect();
+/// Runs the chaos test, and returns the numbers of writes and events. Errors include the seed and the fault schedule.
+pub async fn run(options: ClusterOptions, chaos: &ChaosOptions) -> Result<(usize, usize)> {
+    let events = draw(chaos.seed, options.shard_nodes, options.groups, chaos.lasts);
+    let schedule: String = events.iter().map(|e| format!("\n  {e}")).collect();
     let cluster = Cluster::start(options).await?;
-    let checked = async {
-        let world = World::prepare(&cluster, storm.seed).await?;
+    let test = async {
+        let scenario = Scenario::prepare(&cluster, chaos.seed).await?;
         let faults = async {
             inject::run_faults(&cluster, &events)
                 .await
@@ -55,45 +50,45 @@ pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize
         };
         let work = async {
             let changes = async {
-                tokio::try_join!(faults, world.move_slots(&cluster, storm.lasts))?;
+                tokio::try_join!(faults, scenario.move_slots(&cluster, chaos.lasts))?;
                 cluster
-                    .wait_until("two groups are gone", PATIENCE, async |cluster, status| {
-                        has_shrunk(cluster, &status)
+                    .wait_until("two groups are gone", TIMEOUT, async |cluster, status| {
+                        check_groups_removed(cluster, &status)
                     })
                     .await?;
-                world.stop_writing.store(true, Ordering::Relaxed);
+                scenario.stop_writing.store(true, Ordering::Relaxed);
                 Ok(())
             };
-            let ((), writes) = tokio::try_join!(changes, try_join_all((0..storm.clients).map(|n| world.write(n))))?;
+            let ((), writes) = tokio::try_join!(changes, try_join_all((0..chaos.clients).map(|n| scenario.write(n))))?;
             cluster
-                .wait_until("the replicas agree", PATIENCE, async |_, status| agree(&status))
+                .wait_until("the replicas agree", TIMEOUT, async |_, status| check_in_sync(&status))
                 .await?;
-            world.stop_reading.store(true, Ordering::Relaxed);
-            Ok(Vec::from_iter(writes.into_iter().flatten()))
+            scenario.stop_reading.store(true, Ordering::Relaxed);
+            Ok(writes.into_iter().flatten().collect::<Vec<_>>())
         };
-        let (writes, followed) = tokio::try_join!(work, try_join_all((0..WANTED.len()).map(|n| world.follow(n))))?;
-        for (number, followed) in followed.iter().enumerate() {
-            world
-                .check(number, &writes, followed)
-                .context("a reader that followed")?;
-            world
-                .check(number, &writes, &world.read_on(number, String::new()).await?)
+        let (writes, streamed_events) =
+            tokio::try_join!(work, try_join_all((0..SUBSCRIPTIONS.len()).map(|n| scenario.follow(n))))?;
+        for (number, streamed_events) in streamed_events.iter().enumerate() {
+            scenario
+                .check(number, &writes, streamed_events)
+                .context("streaming reader")?;
+            scenario
+                .check(number, &writes, &scenario.list_events(number, String::new()).await?)
                 .context("a late reader")?;
         }
-        anyhow::Ok((writes.len(), followed.iter().map(Vec::len).sum()))
+        anyhow::Ok((writes.len(), streamed_events.iter().map(Vec::len).sum()))
     };
-    checked
-        .await
-        .with_context(|| format!("{SEED_VARIABLE}={}, faults:{told}\n", storm.seed))
+    test.await
+        .with_context(|| format!("{SEED_VARIABLE}={}, faults:{schedule}\n", chaos.seed))
 }
 
-fn has_shrunk(cluster: &Cluster, status: &GetClusterStatusResponse) -> Result<()> {
-    // The metadata group is among them.
+fn check_groups_removed(cluster: &Cluster, status: &GetClusterStatusResponse) -> Result<()> {
+    // One shard group fewer than at the start, plus the metadata group.
     ensure!(status.groups.len() == cluster.shape().groups, "slots still move");
     Ok(())
 }
 
-fn agree(status: &GetClusterStatusResponse) -> Result<()> {
+fn check_in_sync(status: &GetClusterStatusResponse) -> Result<()> {
     ensure!(
         status.groups.iter().all(|group| group.agreement() == SyncState::InSync),
         "{:?}",
@@ -102,7 +97,7 @@ fn agree(status: &GetClusterStatusResponse) -> Result<()> {
     Ok(())
 }
 
-struct World {
+struct Scenario {
     seed: u64,
     clients: Vec<Client>,
     queries: Vec<Vec<f32>>,
@@ -110,26 +105,29 @@ struct World {
     stop_reading: AtomicBool,
 }
 
-impl World {
+impl Scenario {
     async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
         let clients = (0..cluster.coordinators())
             .map(|i| cluster.client_of(i))
             .collect::<Result<Vec<_>>>()?;
         clients[0].create(COLLECTION, Some(DIMENSION as u32)).await?;
         let mut rng = generator(seed, u64::MAX);
-        let queries = Vec::from_iter(WANTED.map(|_| unit_vector(&mut rng, DIMENSION)));
-        for (number, (query, (least, only_marked))) in queries.iter().zip(WANTED).enumerate() {
+        let queries: Vec<_> = SUBSCRIPTIONS
+            .map(|_| unit_vector(&mut rng, DIMENSION))
+            .into_iter()
+            .collect();
+        for (number, (query, (min_score, only_marked))) in queries.iter().zip(SUBSCRIPTIONS).enumerate() {
             let create = CreateSubscriptionRequest {
                 collection: COLLECTION.into(),
                 subscription: format!("s{number}"),
                 embedding: Some(Embedding { values: query.clone() }),
-                min_score: Some(least),
+                min_score: Some(min_score),
                 filter: only_marked.then(|| omma_common::filter::exists(MARK)),
                 request_id: request_id(),
                 ..Default::default()
             };
             let send = || async { clients[0].subscriptions().create_subscription(create.clone()).await };
-            retrying("CreateSubscription", PATIENCE, send).await?;
+            retrying("CreateSubscription", TIMEOUT, send).await?;
         }
         Ok(Self {
             seed,
@@ -140,7 +138,7 @@ impl World {
         })
     }
 
-    /// Gives each of its ids two embeddings and then a mark, and sends some requests again after their answers.
+    /// Upserts each image twice with different embeddings, and then marks it. Replays some acknowledged requests.
     async fn write(&self, writer: usize) -> Result<Vec<Write>> {
         let mut rng = generator(self.seed, writer as u64);
         let mut writes = Vec::new();
@@ -149,10 +147,12 @@ impl World {
             let embedding = unit_vector(&mut rng, DIMENSION);
             let mut image = vector_image(&id, embedding.clone());
             let is_marked = rng.random_bool(0.5);
-            image
-                .attributes
-                .extend(is_marked.then(|| (MARK.to_owned(), omma_client::attributes::integer(1))));
-            let put = &UpsertImagesRequest {
+            if is_marked {
+                image
+                    .attributes
+                    .insert(MARK.to_owned(), omma_client::attributes::integer(1));
+            }
+            let upsert = &UpsertImagesRequest {
                 collection: COLLECTION.into(),
                 images: vec![image],
                 request_id: request_id(),
@@ -160,15 +160,15 @@ impl World {
             let send = |client: Client| async move {
                 client
                     .images()
-                    .upsert_images(request(put.clone()))
+                    .upsert_images(request(upsert.clone()))
                     .await
-                    .and_then(of_one)
+                    .and_then(check_single_upsert)
             };
             let is_acknowledged = match retry(&self.clients, &mut rng, send).await {
-                RequestOutcome::Answered(_) => true,
+                RequestOutcome::Success(_) => true,
                 RequestOutcome::Unknown => false,
-                RequestOutcome::Refused => continue,
-                RequestOutcome::Unexplained(status) => bail!("a put has failed: {status:?}"),
+                RequestOutcome::Rejected => continue,
+                RequestOutcome::UnexpectedError(status) => bail!("an upsert failed: {status:?}"),
             };
             if is_acknowledged && rng.random_bool(0.2) {
                 retry(&self.clients, &mut rng, send).await;
@@ -179,7 +179,7 @@ impl World {
                 is_marked,
                 is_acknowledged,
             });
-            // A put of unknown outcome could still give the image another embedding.
+            // An upsert with an unknown outcome could still change the embedding, so both must be acknowledged.
             if let [.., first, last] = &writes[..]
                 && first.id == last.id
                 && first.is_acknowledged
@@ -193,10 +193,10 @@ impl World {
         Ok(writes)
     }
 
-    /// Updates the image of a put.
-    async fn mark(&self, put: &Write, rng: &mut StdRng) -> Result<Option<Write>> {
+    /// Sets the mark attribute on the image that `upsert` wrote.
+    async fn mark(&self, upsert: &Write, rng: &mut StdRng) -> Result<Option<Write>> {
         let updates = vec![omma_client::attribute_update(
-            &put.id,
+            &upsert.id,
             [(MARK, omma_client::attributes::integer(2))],
         )];
         let update = UpdateAttributesRequest {
@@ -206,29 +206,29 @@ impl World {
             collection_uid: 0,
         };
         let is_acknowledged = match retry(&self.clients, rng, |client| update_one(client, update.clone())).await {
-            RequestOutcome::Answered(_) => true,
+            RequestOutcome::Success(_) => true,
             RequestOutcome::Unknown => false,
-            RequestOutcome::Refused => return Ok(None),
-            RequestOutcome::Unexplained(status) => bail!("an update has failed: {status:?}"),
+            RequestOutcome::Rejected => return Ok(None),
+            RequestOutcome::UnexpectedError(status) => bail!("an update has failed: {status:?}"),
         };
         Ok(Some(Write {
-            id: put.id.clone(),
-            embedding: put.embedding.clone(),
+            id: upsert.id.clone(),
+            embedding: upsert.embedding.clone(),
             is_marked: true,
             is_acknowledged,
         }))
     }
 
-    async fn move_slots(&self, cluster: &Cluster, lasts: Duration) -> Result<()> {
+    async fn move_slots(&self, cluster: &Cluster, duration: Duration) -> Result<()> {
         let client = &self.clients[0];
         let groups = cluster.shape().groups;
         for count in [groups + 1, groups - 1] {
-            sleep(lasts / 4).await;
+            sleep(duration / 4).await;
             let set = SetGroupCountRequest {
                 group_count: count as u32,
                 request_id: request_id(),
             };
-            retrying("SetGroupCount", PATIENCE, || async {
+            retrying("SetGroupCount", TIMEOUT, || async {
                 client.cluster().set_group_count(set.clone()).await
             })
             .await?;
@@ -236,7 +236,7 @@ impl World {
         Ok(())
     }
 
-    /// Reads a stream, and after each failure another one from the next coordinator. Drops the rest of some messages.
+    /// Streams the events of a subscription, and reconnects to the next coordinator after each failure. Sometimes disconnects in the middle of a page, to test resuming from an event's cursor.
     async fn follow(&self, number: usize) -> Result<Vec<Event>> {
         let mut events = Vec::new();
         let mut cursor = String::new();
@@ -269,12 +269,12 @@ impl World {
                 events.extend(page.events);
             }
         }
-        events.extend(self.read_on(number, cursor).await?);
+        events.extend(self.list_events(number, cursor).await?);
         Ok(events)
     }
 
-    /// All events after `cursor`.
-    async fn read_on(&self, number: usize, cursor: String) -> Result<Vec<Event>> {
+    /// Lists all events after `cursor`.
+    async fn list_events(&self, number: usize, cursor: String) -> Result<Vec<Event>> {
         let collection = COLLECTION.into();
         let subscription = format!("s{number}");
         let mut events = Vec::new();
@@ -286,7 +286,7 @@ impl World {
         };
         loop {
             let send = || async { self.clients[0].subscriptions().list_events(list.clone()).await };
-            let page = retrying("ListEvents", PATIENCE, send).await?.into_inner();
+            let page = retrying("ListEvents", TIMEOUT, send).await?.into_inner();
             if page.events.is_empty() {
                 return Ok(events);
             }
@@ -296,33 +296,35 @@ impl World {
     }
 
     fn check(&self, number: usize, writes: &[Write], events: &[Event]) -> Result<()> {
-        const ROUNDING: f32 = 1e-5;
-        let (least, only_marked) = WANTED[number];
+        const TOLERANCE: f32 = 1e-5;
+        let (min_score, only_marked) = SUBSCRIPTIONS[number];
         let mut scores = BTreeMap::<&str, Vec<f32>>::new();
-        events
-            .iter()
-            .for_each(|event| scores.entry(&event.image_id).or_default().push(event.score));
+        for event in events {
+            scores.entry(&event.image_id).or_default().push(event.score);
+        }
         for write in writes.iter().filter(|write| write.is_marked || !only_marked) {
             let score = values::dot(&write.embedding, &self.queries[number]);
-            let own = scores.entry(&write.id).or_default();
-            let found = own
+            let event_scores = scores.entry(&write.id).or_default();
+            let position = event_scores
                 .iter()
-                .position(|own| (own - score).abs() < ROUNDING)
-                .map(|at| own.remove(at))
-                .into_iter()
-                .count();
-            let expected: RangeInclusive<usize> =
-                usize::from(write.is_acknowledged && score > least + ROUNDING)..=usize::from(score > least - ROUNDING);
+                .position(|event_score| (event_score - score).abs() < TOLERANCE);
+            if let Some(position) = position {
+                event_scores.remove(position);
+            }
+
+            let event_count = usize::from(position.is_some());
+            let expected: RangeInclusive<usize> = usize::from(write.is_acknowledged && score > min_score + TOLERANCE)
+                ..=usize::from(score > min_score - TOLERANCE);
             ensure!(
-                expected.contains(&found),
-                "s{number} has {found} events of {} with the score {score}",
+                expected.contains(&event_count),
+                "s{number} has {event_count} events of {} with the score {score}",
                 write.id
             );
         }
-        scores.retain(|_, left| !left.is_empty());
+        scores.retain(|_, unmatched| !unmatched.is_empty());
         ensure!(
             scores.is_empty(),
-            "s{number} has events twice, or of no write: {scores:?}"
+            "s{number} has duplicate or spurious events: {scores:?}"
         );
         ensure!(events.len() > 10, "s{number} has only {} events", events.len());
         Ok(())

@@ -1,8 +1,6 @@
-//! A storm while jobs run. Regions and one model follow the writes in the background, another is added and dropped again and again, a job
-//! deletes by filter, and slots move. Meanwhile clients replace and delete pictures, and an encoder node comes and goes.
+//! A chaos test for jobs. A regions field and one model's field are computed in the background, another model's field is repeatedly added and dropped, a job deletes by filter, and slots move. Meanwhile, clients overwrite and delete images, and an encoder node fails repeatedly.
 //!
-//! In the end, every image must have the vectors of its current picture. A second collection, which has had all models from the
-//! start, says what these are.
+//! At the end, every image must have the embeddings of its current file. The expected embeddings come from a reference collection that has had all fields from the start.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,84 +15,84 @@ use omma_proto::v1::*;
 use rand::RngExt;
 
 use super::schedule::draw;
-use super::{StormOptions, encoder_faults, inject, values};
+use super::{ChaosOptions, encoder_faults, inject, values};
 use crate::client::{Client, image_with_content, request_id, retrying};
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::vectors::{SEED_VARIABLE, generator};
-use crate::{models, pictures};
+use crate::{images, models};
 
 const COLLECTION: &str = "filled";
 const REFERENCE: &str = "reference";
-/// The tiny models: the first one of the collection, the one that comes and goes, and the one in the background.
+/// The collection's initial model, the model that is repeatedly added and dropped, and the background model.
 const MODELS: [&str; 3] = ["clip", "siglip", "dinov2"];
-const PICTURES: usize = 40;
-/// Images that clients change, for each second of the storm: so many that the jobs last about as long as the faults.
+const FILE_COUNT: usize = 40;
+/// The number of images per second of test duration, chosen so that the jobs run about as long as the faults.
 const IMAGES_PER_SECOND: usize = 22;
-/// Further ones, which the job deletes.
-const DOOMED: usize = 100;
-const PATIENCE: Duration = Duration::from_secs(120);
+/// The number of additional images that the delete job removes.
+const IMAGES_TO_DELETE: usize = 100;
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The number of each image's picture.
-type Expected = BTreeMap<String, usize>;
+/// Maps each image ID to the index of the file that it should contain.
+type ExpectedFiles = BTreeMap<String, usize>;
 
-/// Runs the storm. Returns how often the second model was filled in, and the number of writes.
-///
-/// # Errors
-/// With the seed and the faults, if a check fails.
-pub async fn run(options: ClusterOptions, storm: &StormOptions) -> Result<(usize, usize)> {
-    let events = draw(storm.seed, options.shard_nodes, options.groups, storm.lasts);
-    let told: String = events.iter().map(|e| format!("\n  {e}")).collect();
+/// Runs the chaos test, and returns the numbers of completed backfills and of writes. Errors include the seed and the fault schedule.
+pub async fn run(options: ClusterOptions, chaos: &ChaosOptions) -> Result<(usize, usize)> {
+    let events = draw(chaos.seed, options.shard_nodes, options.groups, chaos.lasts);
+    let schedule: String = events.iter().map(|e| format!("\n  {e}")).collect();
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny(MODELS[0]).to_string_lossy()])).await?;
-    let checked = async {
-        let world = World::prepare(&cluster, storm).await?;
+    let test = async {
+        let scenario = Scenario::prepare(&cluster, chaos).await?;
         let encoder = cluster.start_encoder(0, "0")?;
         let pause = async || {
             tokio::time::sleep(Duration::from_millis(2500)).await;
             Ok(())
         };
-        let of_encoder = encoder_faults::run(
+        let encoder_failures = encoder_faults::run(
             &cluster,
             &encoder,
-            storm.seed,
-            storm.lasts.as_secs() as usize / 4,
+            chaos.seed,
+            chaos.lasts.as_secs() as usize / 4,
             pause,
         );
         let faults = async {
-            tokio::try_join!(inject::run_faults(&cluster, &events), of_encoder)?;
-            world.has_ended.store(true, Ordering::Relaxed);
+            tokio::try_join!(inject::run_faults(&cluster, &events), encoder_failures)?;
+            scenario.faults_ended.store(true, Ordering::Relaxed);
             inject::end_all(&cluster)
         };
-        let writers = try_join_all((0..storm.clients).map(|writer| world.write(writer, storm.clients)));
-        let ((), written, fills, ()) =
-            tokio::try_join!(faults, writers, world.fill(), world.delete_and_move(&cluster, storm))?;
-        let writes = written.iter().map(|(_, writes)| writes).sum();
-        world
+        let writers = try_join_all((0..chaos.clients).map(|writer| scenario.write(writer, chaos.clients)));
+        let ((), writer_results, backfills, ()) = tokio::try_join!(
+            faults,
+            writers,
+            scenario.backfill_repeatedly(),
+            scenario.delete_and_move(&cluster, chaos)
+        )?;
+        let writes = writer_results.iter().map(|(_, writes)| writes).sum();
+        scenario
             .check(
                 &cluster,
-                &written.into_iter().flat_map(|(expected, _)| expected).collect(),
+                &writer_results.into_iter().flat_map(|(expected, _)| expected).collect(),
             )
             .await?;
-        anyhow::Ok((fills, writes))
+        anyhow::Ok((backfills, writes))
     };
-    checked
-        .await
-        .with_context(|| format!("{SEED_VARIABLE}={}, faults:{told}\n", storm.seed))
+    test.await
+        .with_context(|| format!("{SEED_VARIABLE}={}, faults:{schedule}\n", chaos.seed))
 }
 
-struct World {
+struct Scenario {
     seed: u64,
     /// Number of images that clients change.
-    images: usize,
+    image_count: usize,
     clients: Vec<Client>,
     /// Small JPEGs, which are their own thumbnails.
-    pictures: Vec<Bytes>,
-    has_ended: AtomicBool,
+    files: Vec<Bytes>,
+    faults_ended: AtomicBool,
 }
 
-impl World {
-    async fn prepare(cluster: &Cluster, storm: &StormOptions) -> Result<Self> {
-        let seed = storm.seed;
-        let images = IMAGES_PER_SECOND * storm.lasts.as_secs() as usize;
+impl Scenario {
+    async fn prepare(cluster: &Cluster, chaos: &ChaosOptions) -> Result<Self> {
+        let seed = chaos.seed;
+        let image_count = IMAGES_PER_SECOND * chaos.lasts.as_secs() as usize;
         let clients = (0..cluster.coordinators())
             .map(|i| cluster.client_of(i))
             .collect::<Result<Vec<_>>>()?;
@@ -103,8 +101,8 @@ impl World {
         for name in &MODELS[1..] {
             models::load(&omma, name, &models::tiny(name)).await?;
         }
-        let pictures = (0..PICTURES as u64).map(|n| pictures::jpeg(&pictures::draw(n, 64, 48), 80));
-        let pictures = pictures.collect::<Result<Vec<_>>>()?;
+        let files = (0..FILE_COUNT as u64).map(|n| images::jpeg(&images::draw(n, 64, 48), 80));
+        let files = files.collect::<Result<Vec<_>>>()?;
         let regions = Field {
             source: "regions".into(),
             background: true,
@@ -128,46 +126,52 @@ impl World {
                 ..Default::default()
             })
             .await?;
-        let references = pictures
+        let references = files
             .iter()
             .enumerate()
-            .map(|(n, picture)| image_with_content(&n.to_string(), picture.clone()));
-        client.store(REFERENCE, references.collect(), PATIENCE).await?;
+            .map(|(n, file)| image_with_content(&n.to_string(), file.clone()));
+        client.store(REFERENCE, references.collect(), TIMEOUT).await?;
         client.create(COLLECTION, None).await?;
         let image = |n: usize| {
-            let attributes = (n >= images).then(|| ("doomed".to_owned(), omma_client::attributes::integer(1)));
+            let attributes = (n >= image_count).then(|| ("doomed".to_owned(), omma_client::attributes::integer(1)));
             NewImage {
                 attributes: attributes.into_iter().collect(),
-                ..image_with_content(&format!("i{n}"), pictures[n % PICTURES].clone())
+                ..image_with_content(&format!("i{n}"), files[n % FILE_COUNT].clone())
             }
         };
-        for some in (0..images + DOOMED).map(image).collect::<Vec<_>>().chunks(100) {
-            client.store(COLLECTION, some.to_vec(), PATIENCE).await?;
+        for batch in (0..image_count + IMAGES_TO_DELETE)
+            .map(image)
+            .collect::<Vec<_>>()
+            .chunks(100)
+        {
+            client.store(COLLECTION, batch.to_vec(), TIMEOUT).await?;
         }
         omma.add_field(COLLECTION, regions).await?;
         client.add_model(COLLECTION, MODELS[2], true).await?;
         Ok(Self {
             seed,
-            images,
+            image_count,
             clients,
-            pictures,
-            has_ended: AtomicBool::new(false),
+            files,
+            faults_ended: AtomicBool::new(false),
         })
     }
 
-    /// Changes every `writers`-th image, until the storm ends. Each gets a new picture, and soon another one or its deletion: a
-    /// job may be busy with the first one then. Returns what is stored, and the number of writes.
-    async fn write(&self, writer: usize, writers: usize) -> Result<(Expected, usize)> {
+    /// Modifies every `writers`-th image until the faults end. Each image is overwritten, and soon afterwards overwritten again or deleted, to race with a job that is still processing the first file. Returns the expected state and the number of writes.
+    async fn write(&self, writer: usize, writers: usize) -> Result<(ExpectedFiles, usize)> {
         let client = &self.clients[writer % self.clients.len()];
         let mut rng = generator(self.seed, writer as u64);
-        let own = (writer..self.images)
+        let assigned_images = (writer..self.image_count)
             .step_by(writers)
-            .map(|n| (format!("i{n}"), n % PICTURES));
-        let mut expected: Expected = own.clone().collect();
+            .map(|n| (format!("i{n}"), n % FILE_COUNT));
+        let mut expected: ExpectedFiles = assigned_images.clone().collect();
         let mut writes = 0;
-        for (id, _) in own.cycle().take_while(|_| !self.has_ended.load(Ordering::Relaxed)) {
-            for deletes in [false, rng.random_bool(0.2)] {
-                if deletes {
+        for (id, _) in assigned_images
+            .cycle()
+            .take_while(|_| !self.faults_ended.load(Ordering::Relaxed))
+        {
+            for is_delete in [false, rng.random_bool(0.2)] {
+                if is_delete {
                     let collection = COLLECTION.into();
                     let ids = vec![id.clone()];
                     let request = DeleteImagesRequest {
@@ -176,21 +180,21 @@ impl World {
                         request_id: request_id(),
                         ..Default::default()
                     };
-                    retrying("DeleteImages", PATIENCE, || async {
+                    retrying("DeleteImages", TIMEOUT, || async {
                         client.images().delete_images(request.clone()).await
                     })
                     .await?;
                     expected.remove(&id);
                 } else {
-                    let picture = rng.random_range(0..PICTURES);
+                    let file_index = rng.random_range(0..FILE_COUNT);
                     client
                         .store(
                             COLLECTION,
-                            vec![image_with_content(&id, self.pictures[picture].clone())],
-                            PATIENCE,
+                            vec![image_with_content(&id, self.files[file_index].clone())],
+                            TIMEOUT,
                         )
                         .await?;
-                    expected.insert(id.clone(), picture);
+                    expected.insert(id.clone(), file_index);
                 }
                 writes += 1;
                 tokio::time::sleep(Duration::from_millis(rng.random_range(0..60))).await;
@@ -199,49 +203,49 @@ impl World {
         Ok((expected, writes))
     }
 
-    /// Adds the second model, and drops it again unless the storm has ended. Returns how often.
-    async fn fill(&self) -> Result<usize> {
+    /// Repeatedly backfills and drops the second model's field until the faults end. Returns the number of backfills.
+    async fn backfill_repeatedly(&self) -> Result<usize> {
         let client = &self.clients[0];
         let model = MODELS[1];
-        let mut fills = 0;
+        let mut backfills = 0;
         loop {
             let job = client
-                .wait_for_job(client.add_model(COLLECTION, model, false).await?, 2 * PATIENCE)
+                .wait_for_job(client.add_model(COLLECTION, model, false).await?, 2 * TIMEOUT)
                 .await?;
             ensure!(job.state() == JobState::Done, "{job:?}");
-            let lacking = client
+            let incomplete_image = client
                 .all_images(COLLECTION)
                 .await?
                 .into_iter()
                 .find(|image| !image.embeddings.contains_key(model));
             ensure!(
-                lacking.is_none(),
-                "the job is done, but an image lacks its vector: {lacking:?}"
+                incomplete_image.is_none(),
+                "the job is done, but an image lacks its vector: {incomplete_image:?}"
             );
-            fills += 1;
-            if self.has_ended.load(Ordering::Relaxed) {
-                return Ok(fills);
+            backfills += 1;
+            if self.faults_ended.load(Ordering::Relaxed) {
+                return Ok(backfills);
             }
             client.drop_field(COLLECTION, model).await?;
         }
     }
 
     /// Adds a shard group, deletes by filter while slots move into it, and takes a group away again.
-    async fn delete_and_move(&self, cluster: &Cluster, storm: &StormOptions) -> Result<()> {
+    async fn delete_and_move(&self, cluster: &Cluster, chaos: &ChaosOptions) -> Result<()> {
         let client = &self.clients[0];
         let set_groups = async |count: usize| {
             let request = SetGroupCountRequest {
                 group_count: count as u32,
                 request_id: request_id(),
             };
-            retrying("SetGroupCount", PATIENCE, || async {
+            retrying("SetGroupCount", TIMEOUT, || async {
                 client.cluster().set_group_count(request.clone()).await
             })
             .await
         };
         set_groups(cluster.shape().groups + 1).await?;
         tokio::time::sleep(
-            storm
+            chaos
                 .lasts
                 .mul_f64(generator(self.seed, u64::MAX).random_range(0.0..0.4)),
         )
@@ -254,23 +258,23 @@ impl World {
             request_id: request_id(),
             ..Default::default()
         };
-        let delete = retrying("DeleteMatchingImages", PATIENCE, || async {
+        let delete = retrying("DeleteMatchingImages", TIMEOUT, || async {
             client.images().delete_matching_images(request.clone()).await
         });
         let job = client
-            .wait_for_job(delete.await?.into_inner().job.unwrap_or_default().job_id, PATIENCE)
+            .wait_for_job(delete.await?.into_inner().job.unwrap_or_default().job_id, TIMEOUT)
             .await?;
         ensure!(
-            job.state() == JobState::Done && job.done_count <= DOOMED as u64,
+            job.state() == JobState::Done && job.done_count <= IMAGES_TO_DELETE as u64,
             "{job:?}"
         );
-        tokio::time::sleep(storm.lasts / 4).await;
+        tokio::time::sleep(chaos.lasts / 4).await;
         set_groups(cluster.shape().groups).await.map(drop)
     }
 
-    async fn check(&self, cluster: &Cluster, expected: &Expected) -> Result<()> {
+    async fn check(&self, cluster: &Cluster, expected: &ExpectedFiles) -> Result<()> {
         let client = &self.clients[0];
-        let is_at_rest = async |_: &Cluster, status: GetClusterStatusResponse| {
+        let check_settled = async |_: &Cluster, status: GetClusterStatusResponse| {
             let moves = client
                 .cluster()
                 .list_moves(ListMovesRequest::default())
@@ -280,26 +284,26 @@ impl World {
                 moves.slot_moves.is_empty() && status.groups.len() == cluster.shape().groups + 1,
                 "slots still move"
             );
-            let found = client
+            let collection = client
                 .collections()
                 .get_collection(GetCollectionRequest {
                     collection: COLLECTION.into(),
                 })
                 .await?;
-            let found = found.into_inner().collection.unwrap_or_default();
+            let collection = collection.into_inner().collection.unwrap_or_default();
             ensure!(
-                found
+                collection
                     .fields
                     .iter()
-                    .all(|vector| vector.image_count == found.image_count),
-                "{found:?}"
+                    .regions_by_id(|field| field.image_count == collection.image_count),
+                "{collection:?}"
             );
             Ok(())
         };
         cluster
-            .wait_until("all images have all vectors", PATIENCE, is_at_rest)
+            .wait_until("all images have all vectors", TIMEOUT, check_settled)
             .await?;
-        cluster.wait_converged(PATIENCE).await?;
+        cluster.wait_converged(TIMEOUT).await?;
         let references: BTreeMap<_, _> = client
             .all_images(REFERENCE)
             .await?
@@ -308,20 +312,20 @@ impl World {
             .collect();
         let images = client.all_images(COLLECTION).await?;
         for image in &images {
-            let picture = expected
+            let file_index = expected
                 .get(&image.id)
                 .with_context(|| format!("the deleted image {} is back", image.id))?;
-            let reference = &references[&picture.to_string()];
+            let reference = &references[&file_index.to_string()];
             ensure!(
                 image.content_digest == reference.content_digest,
-                "{} does not have its last picture",
+                "{} does not have its latest content",
                 image.id
             );
             for model in MODELS {
-                let [own, right] = [image, reference].map(|of| of.embeddings.get(model));
-                let cosine = own
-                    .zip(right)
-                    .map_or(0.0, |(own, right)| values::dot(&own.values, &right.values));
+                let cosine = match (image.embeddings.get(model), reference.embeddings.get(model)) {
+                    (Some(actual), Some(expected)) => values::dot(&actual.values, &expected.values),
+                    _ => 0.0,
+                };
                 ensure!(
                     cosine > 0.9999,
                     "{} has a stale vector of {model}: the cosine is {cosine}",
@@ -337,27 +341,31 @@ impl World {
         );
         let references = regions(cluster, REFERENCE).await?;
         let stored = regions(cluster, COLLECTION).await?;
-        for (id, picture) in expected {
-            let own = stored.get(id).context("no regions")?;
-            let right = &references[&picture.to_string()];
-            let are_right = own.len() == right.len() && own.iter().zip(right).all(|(a, b)| (a - b).abs() < 1e-3);
-            ensure!(are_right, "{id} has stale regions");
+        for (id, file_index) in expected {
+            let actual = stored.get(id).context("no regions")?;
+            let reference = &references[&file_index.to_string()];
+            let is_current = actual.len() == reference.len()
+                && actual
+                    .iter()
+                    .zip(reference)
+                    .regions_by_id(|(a, b)| (a - b).abs() < 1e-3);
+            ensure!(is_current, "{id} has stale regions");
         }
         Ok(())
     }
 }
 
-/// The numbers of each image's regions, which only a backup shows.
+/// Returns the flattened coordinates and embeddings of each image's regions. Only the backup API exposes them.
 async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f32>>> {
     let mut backups = backup_service_client::BackupServiceClient::new(cluster.client()?.link());
-    let mut all = BTreeMap::new();
-    let begun = backups
+    let mut regions_by_id = BTreeMap::new();
+    let backup = backups
         .begin_backup(BeginBackupRequest {
             collection: name.into(),
             ..Default::default()
         })
         .await?;
-    for GroupBackup { backup_token, .. } in begun.into_inner().group_backups {
+    for GroupBackup { backup_token, .. } in backup.into_inner().group_backups {
         let mut next = Some(ReadBackupRequest {
             collection: name.into(),
             backup_token,
@@ -369,16 +377,19 @@ async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f
                 next_page_token: page_token,
             } = backups.read_backup(request.clone()).await?.into_inner();
             for image in images {
-                let found = image.values.iter().find(|value| value.field.ends_with("-regions"));
-                let parts = Embeddings::from_value(&found.context("no regions")?.value)?
+                let field = image.values.iter().find(|value| value.field.ends_with("-regions"));
+                let parts = Embeddings::from_value(&field.context("no regions")?.value)?
                     .parts
                     .into_iter();
-                let numbers =
-                    parts.flat_map(|(at, numbers)| [at.left, at.top, at.width, at.height].into_iter().chain(numbers));
-                all.insert(image.id, numbers.collect());
+                let values = parts.flat_map(|(bounds, values)| {
+                    [bounds.left, bounds.top, bounds.width, bounds.height]
+                        .into_iter()
+                        .chain(values)
+                });
+                regions_by_id.insert(image.id, values.collect());
             }
             next = (!page_token.is_empty()).then_some(ReadBackupRequest { page_token, ..request });
         }
     }
-    Ok(all)
+    Ok(regions_by_id)
 }

@@ -1,4 +1,4 @@
-//! Draws test pictures. Each seed gives a different one.
+//! Generates and encodes synthetic test images. Each seed produces a different image.
 
 use std::io::Cursor;
 
@@ -10,20 +10,20 @@ use rand::RngExt;
 
 use crate::vectors::generator;
 
-/// A picture of `width` × `height` pixels: a background gradient with shapes on it.
+/// Draws random shapes on a gradient.
 pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
     let mut rng = generator(seed, 0x91C7);
     let mut color = || Rgb([rng.random::<u8>(), rng.random::<u8>(), rng.random::<u8>()]);
     let from = color();
     let to = color();
-    let shapes: Vec<_> = (0..6).map(|_| color()).collect();
-    let places: Vec<(f32, f32, f32, bool)> = (0..6)
+    let colors: Vec<_> = (0..6).map(|_| color()).collect();
+    let shapes: Vec<(f32, f32, f32, bool)> = (0..6)
         .map(|_| (rng.random(), rng.random(), rng.random_range(0.05..0.35), rng.random()))
         .collect();
     RgbImage::from_fn(width, height, |x, y| {
         let u = x as f32 / width as f32;
         let v = y as f32 / height as f32;
-        let shape = places.iter().rposition(|&(cx, cy, size, round)| {
+        let shape = shapes.iter().rposition(|&(cx, cy, size, round)| {
             let dx = (u - cx).abs();
             let dy = (v - cy).abs();
             if round {
@@ -33,7 +33,7 @@ pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
             }
         });
         match shape {
-            Some(i) => shapes[i],
+            Some(i) => colors[i],
             None => Rgb(std::array::from_fn(|c| {
                 (f32::from(from.0[c]) * (1.0 - v) + f32::from(to.0[c]) * v) as u8
             })),
@@ -41,10 +41,10 @@ pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
     })
 }
 
-/// A drawing with enough corners to find its parts. Models tell such drawings apart by their large shapes.
+/// Draws an image with enough corners for geometric verification. Embedding models distinguish these images by their large shapes.
 pub fn scene(seed: u64) -> RgbImage {
     let mut rng = generator(seed, 0xD0B1);
-    let mut picture = draw(seed, 400, 300);
+    let mut image = draw(seed, 400, 300);
     for _ in 0..150 {
         let left = rng.random_range(0..380);
         let top = rng.random_range(0..280);
@@ -52,51 +52,40 @@ pub fn scene(seed: u64) -> RgbImage {
         let right = left + rng.random_range(6..20);
         let bottom = top + rng.random_range(6..20);
         for (x, y) in (top..bottom).flat_map(|y| (left..right).map(move |x| (x, y))) {
-            picture[(x, y)] = Rgb(picture[(x, y)].0.map(|level| (f32::from(level) * factor) as u8));
+            image[(x, y)] = Rgb(image[(x, y)].0.map(|level| (f32::from(level) * factor) as u8));
         }
     }
-    picture
+    image
 }
 
-/// Encodes a picture as PNG.
-///
-/// # Errors
-/// If the picture cannot be encoded.
-pub fn png(picture: &RgbImage) -> Result<Bytes> {
-    encode(picture, ImageFormat::Png)
+/// Encodes an image as PNG.
+pub fn png(image: &RgbImage) -> Result<Bytes> {
+    encode(image, ImageFormat::Png)
 }
 
-/// Encodes a picture in any format that needs no options.
-///
-/// # Errors
-/// If the picture cannot be encoded.
-pub fn encode(picture: &RgbImage, format: ImageFormat) -> Result<Bytes> {
+/// Encodes an image in any format that needs no options.
+pub fn encode(image: &RgbImage, format: ImageFormat) -> Result<Bytes> {
     let mut out = Cursor::new(Vec::new());
-    picture.write_to(&mut out, format)?;
+    image.write_to(&mut out, format)?;
     Ok(out.into_inner().into())
 }
 
-/// Encodes a picture as JPEG with a quality from 1 to 100.
-///
-/// # Errors
-/// If the picture cannot be encoded.
-pub fn jpeg(picture: &RgbImage, quality: u8) -> Result<Bytes> {
+/// Encodes an image as JPEG with a quality from 1 to 100.
+pub fn jpeg(image: &RgbImage, quality: u8) -> Result<Bytes> {
     let mut out = Vec::new();
-    picture.write_with_encoder(JpegEncoder::new_with_quality(&mut out, quality))?;
+    image.write_with_encoder(JpegEncoder::new_with_quality(&mut out, quality))?;
     Ok(out.into())
 }
 
-/// Cuts out the middle of a picture: `share` (0 to 1) of each side.
-pub fn crop(picture: &RgbImage, share: f32) -> RgbImage {
-    let w = (picture.width() as f32 * share) as u32;
-    let h = (picture.height() as f32 * share) as u32;
-    imageops::crop_imm(picture, (picture.width() - w) / 2, (picture.height() - h) / 2, w, h).to_image()
+/// Returns a center crop that keeps `fraction` (0 to 1) of the width and height.
+pub fn crop(image: &RgbImage, fraction: f32) -> RgbImage {
+    let w = (image.width() as f32 * fraction) as u32;
+    let h = (image.height() as f32 * fraction) as u32;
+    imageops::crop_imm(image, (image.width() - w) / 2, (image.height() - h) / 2, w, h).to_image()
 }
 
-/// A PNG whose header claims `width` × `height` pixels, although it contains a small picture.
-///
-/// # Errors
-/// If the small picture cannot be encoded.
+/// Builds a small PNG whose header falsely declares `width` × `height` pixels.
+// RENAME: png_with_forged_size
 pub fn lying_png(width: u32, height: u32) -> Result<Bytes> {
     let mut bytes = png(&draw(1, 16, 16))?.to_vec();
     bytes[16..20].copy_from_slice(&width.to_be_bytes());
@@ -106,7 +95,7 @@ pub fn lying_png(width: u32, height: u32) -> Result<Bytes> {
     Ok(bytes.into())
 }
 
-/// CRC-32 as in PNG (polynomial 0xEDB88320), bit by bit.
+/// Computes the CRC-32 of a PNG chunk (polynomial 0xEDB88320).
 fn crc32(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0u32, |crc, &b| {
         (0..8).fold(crc ^ u32::from(b), |c, _| {
@@ -120,26 +109,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_drawn_survives_its_encoding() {
-        let picture = draw(5, 40, 30);
-        assert_eq!(picture, draw(5, 40, 30));
-        assert_ne!(picture, draw(6, 40, 30));
+    fn images_are_deterministic_and_round_trip() {
+        let image = draw(5, 40, 30);
+        assert_eq!(image, draw(5, 40, 30));
+        assert_ne!(image, draw(6, 40, 30));
+        assert_eq!(image::load_from_memory(&png(&image).unwrap()).unwrap().to_rgb8(), image);
         assert_eq!(
-            image::load_from_memory(&png(&picture).unwrap()).unwrap().to_rgb8(),
-            picture
-        );
-        assert_eq!(
-            image::load_from_memory(&jpeg(&picture, 80).unwrap())
+            image::load_from_memory(&jpeg(&image, 80).unwrap())
                 .unwrap()
                 .to_rgb8()
                 .dimensions(),
             (40, 30)
         );
-        assert_eq!(crop(&picture, 0.5).dimensions(), (20, 15));
+        assert_eq!(crop(&image, 0.5).dimensions(), (20, 15));
     }
 
     #[test]
-    fn the_lie_is_well_formed() {
+    fn forged_png_header_is_well_formed() {
         assert_eq!(crc32(b"123456789"), 0xCBF4_3926);
         let reader = image::ImageReader::new(Cursor::new(lying_png(50_000, 40_000).unwrap()));
         let dimensions = reader.with_guessed_format().unwrap().into_dimensions().unwrap();

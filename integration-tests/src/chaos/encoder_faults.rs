@@ -1,4 +1,4 @@
-//! Faults of an encoder node: it is killed, stopped and cut off in turn.
+//! Injects faults into an encoder node: kills, pauses and network partitions, in rotation.
 
 use std::time::Duration;
 
@@ -11,16 +11,13 @@ use crate::network::{Link, Party};
 use crate::process::Process;
 use crate::vectors::generator;
 
-/// Harms encoder node 0 of a proxied cluster so many `times`. Before each fault, it waits for `is_due`.
-///
-/// # Errors
-/// If the process cannot be restarted.
+/// Injects `fault_count` faults into encoder node 0 of a proxied cluster. Awaits `before_fault` before each one.
 pub async fn run(
     cluster: &Cluster,
     encoder: &Process,
     seed: u64,
-    times: usize,
-    is_due: impl AsyncFn() -> Result<()>,
+    fault_count: usize,
+    before_fault: impl AsyncFn() -> Result<()>,
 ) -> Result<()> {
     let mut rng = generator(seed, u64::MAX - 1);
     let network = cluster.network()?;
@@ -30,9 +27,9 @@ pub async fn run(
             network.set(shard, Party::Encoder(0), link);
         }
     };
-    for fault in (rng.random_range(0..3)..).take(times) {
-        is_due().await?;
-        let lasts = Duration::from_millis(rng.random_range(1500..3000));
+    for fault in (rng.random_range(0..3)..).take(fault_count) {
+        before_fault().await?;
+        let duration = Duration::from_millis(rng.random_range(1500..3000));
         match fault % 3 {
             0 => {
                 encoder.kill();
@@ -40,12 +37,12 @@ pub async fn run(
             }
             1 => {
                 encoder.signal("STOP")?;
-                sleep(lasts).await;
+                sleep(duration).await;
                 encoder.signal("CONT")?;
             }
             _ => {
                 set_links(Link::Cut);
-                sleep(lasts).await;
+                sleep(duration).await;
                 set_links(Link::Open);
             }
         }

@@ -12,88 +12,74 @@ use tonic::transport::Channel;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// Files of a secured cluster, in its run folder.
+/// The certificates and API keys of a cluster, stored in its run folder.
 #[derive(Debug)]
+// RENAME: Secrets
 pub struct Secured {
     folder: PathBuf,
     authority: Authority,
     key: String,
-    other: String,
+    other_key: String,
 }
 
 impl Secured {
     /// Creates all files in `folder`.
-    ///
-    /// # Errors
-    /// If the files cannot be written.
     pub fn new(folder: &Path) -> Result<Self> {
         let key = |id: &str| new_key(id, &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None);
-        let made = key("test")?;
-        let other = key("other")?;
+        let main_key = key("test")?;
+        let other_key = key("other")?;
         let folder = folder.to_owned();
-        let secured = Self {
+        let secrets = Self {
             folder,
             authority: Authority::new(DAY)?,
-            key: made.key,
-            other: other.key,
+            key: main_key.key,
+            other_key: other_key.key,
         };
-        std::fs::write(secured.file("ca.pem"), secured.authority.cert())?;
-        std::fs::write(secured.file("keys"), format!("{}\n{}\n", made.line, other.line))?;
+        std::fs::write(secrets.file("ca.pem"), secrets.authority.cert())?;
+        std::fs::write(secrets.file("keys"), format!("{}\n{}\n", main_key.line, other_key.line))?;
         for (name, kind) in [
             ("shard", Some(PeerKind::Shard)),
             ("coordinator", Some(PeerKind::Coordinator)),
             ("public", None),
         ] {
-            secured.issue(name, kind)?;
+            secrets.issue(name, kind)?;
         }
-        secured.issue("encoder", Some(PeerKind::Encoder))?;
-        Ok(secured)
+        secrets.issue("encoder", Some(PeerKind::Encoder))?;
+        Ok(secrets)
     }
 
-    /// Path of a file in the folder.
+    /// Returns the path of a file in the folder.
     pub fn file(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
 
-    /// An API key with all permissions.
+    /// Returns an API key with all permissions.
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// The API key of another client, with all permissions.
+    /// Returns a second API key with all permissions.
     pub fn other_key(&self) -> &str {
-        &self.other
+        &self.other_key
     }
 
     /// Writes a new certificate for loopback as `NAME.pem` and `NAME.key`.
-    ///
-    /// # Errors
-    /// If the files cannot be written.
     pub fn issue(&self, name: &str, kind: Option<PeerKind>) -> Result<()> {
         self.issue_for(name, kind, "127.0.0.1", SystemTime::now())
     }
 
     /// Creates a certificate authority that no process trusts yet.
-    ///
-    /// # Errors
-    /// If the authority cannot be created.
     pub fn new_authority() -> Result<Authority> {
         Ok(Authority::new(DAY)?)
     }
 
-    /// Replaces the trusted authorities in `ca.pem` by `new` and, if `believed` is set, the first authority.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
-    pub fn trust_authority(&self, believed: bool, new: &Authority) -> Result<()> {
-        let old = if believed { self.authority.cert() } else { "" };
+    /// Rewrites `ca.pem` to trust `new`, and also the original authority if `keep_original` is set.
+    pub fn trust_authority(&self, keep_original: bool, new: &Authority) -> Result<()> {
+        let old = if keep_original { self.authority.cert() } else { "" };
         Ok(std::fs::write(self.file("ca.pem"), format!("{old}{}", new.cert()))?)
     }
 
-    /// Like [`Secured::issue`], with another authority.
-    ///
-    /// # Errors
-    /// If the files cannot be written.
+    /// Writes a new certificate for loopback that is signed by `authority`.
     pub fn issue_by(&self, authority: &Authority, name: &str, kind: Option<PeerKind>) -> Result<()> {
         self.write(
             name,
@@ -101,31 +87,29 @@ impl Secured {
         )
     }
 
-    /// Copies the certificate `name` and the current authorities, as a thief might have them.
-    ///
-    /// # Errors
-    /// If the files cannot be copied.
+    /// Copies the certificate `name`, its key and the trusted authorities, to simulate leaked credentials.
+    // RENAME: leak_credentials
     pub fn stolen(&self, name: &str) -> Result<PeerTls> {
-        let taken = |file: String| -> Result<PathBuf> {
+        let copy_file = |file: String| -> Result<PathBuf> {
             let copy = self.file(&format!("stolen-{file}"));
             std::fs::copy(self.file(&file), &copy)?;
             Ok(copy)
         };
-        let cert = taken(format!("{name}.pem"))?;
-        let key = taken(format!("{name}.key"))?;
+        let cert = copy_file(format!("{name}.pem"))?;
+        let key = copy_file(format!("{name}.key"))?;
         Ok(PeerTls {
             cert,
             key,
-            ca: taken("ca.pem".to_owned())?,
+            ca: copy_file("ca.pem".to_owned())?,
         })
     }
 
-    /// Like [`Secured::issue`], for another host, and valid for a day after `begin`.
-    ///
-    /// # Errors
-    /// If the files cannot be written.
-    pub fn issue_for(&self, name: &str, kind: Option<PeerKind>, host: &str, begin: SystemTime) -> Result<()> {
-        self.write(name, &self.authority.issue(name, kind, &[host.to_owned()], begin, DAY)?)
+    /// Writes a new certificate for `host` that is valid for one day from `not_before`.
+    pub fn issue_for(&self, name: &str, kind: Option<PeerKind>, host: &str, not_before: SystemTime) -> Result<()> {
+        self.write(
+            name,
+            &self.authority.issue(name, kind, &[host.to_owned()], not_before, DAY)?,
+        )
     }
 
     fn write(&self, name: &str, issued: &Issued) -> Result<()> {
@@ -134,7 +118,7 @@ impl Secured {
         Ok(())
     }
 
-    /// TLS files of a peer with the certificate `name`.
+    /// Returns the TLS files of a peer with the certificate `name`.
     pub fn peer(&self, name: &str) -> PeerTls {
         let cert = self.file(&format!("{name}.pem"));
         let key = self.file(&format!("{name}.key"));
@@ -145,7 +129,7 @@ impl Secured {
         }
     }
 
-    /// Flags that let a process use the certificate `name` for connections to peers.
+    /// Returns the flags that make a process use the certificate `name` for peer connections.
     pub fn peer_flags(&self, name: &str) -> Vec<String> {
         let files = self.peer(name);
         let pairs = [
@@ -159,7 +143,7 @@ impl Secured {
             .collect()
     }
 
-    /// Flags for the public port.
+    /// Returns the flags that enable TLS and API keys on the public port.
     pub fn public_flags(&self) -> Vec<String> {
         let pairs = [
             ("--tls-cert", "public.pem"),
@@ -172,18 +156,12 @@ impl Secured {
             .collect()
     }
 
-    /// A channel to a coordinator. It trusts the cluster's authority.
-    ///
-    /// # Errors
-    /// If `address` is invalid.
+    /// Creates a channel to a coordinator that trusts the cluster's authority.
     pub fn channel(&self, address: &str) -> Result<Channel> {
         self.channel_with_window(address, None)
     }
 
-    /// As [`Secured::channel`]. It accepts `window` bytes of each answer before they are read; `None`: the default.
-    ///
-    /// # Errors
-    /// If `address` is invalid.
+    /// Creates a channel to a coordinator with an HTTP/2 stream window of `window` bytes, or the default if it is `None`.
     pub fn channel_with_window(&self, address: &str, window: Option<u32>) -> Result<Channel> {
         let dialer = Dialer::client(&ServerTrust {
             ca: Some(self.file("ca.pem")),
@@ -194,18 +172,12 @@ impl Secured {
             .connect_with_connector_lazy(dialer))
     }
 
-    /// A channel to a shard node, as a peer with the certificate `name`.
-    ///
-    /// # Errors
-    /// If `address` is invalid.
+    /// Creates a channel to a shard node that authenticates with the certificate `name`.
     pub fn peer_channel(&self, name: &str, address: &str) -> Result<Channel> {
         Self::peer_channel_with(&self.peer(name), address)
     }
 
-    /// A channel to a shard node with these TLS files.
-    ///
-    /// # Errors
-    /// If `address` is invalid, or the files cannot be used.
+    /// Creates a channel to a shard node with the given TLS files.
     pub fn peer_channel_with(files: &PeerTls, address: &str) -> Result<Channel> {
         let dialer = Dialer::peer(files)?;
         Ok(dialer

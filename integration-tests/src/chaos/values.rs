@@ -1,4 +1,4 @@
-//! Test values. Each is a number that an image stores as an attribute and as an embedding, so that both can be compared.
+//! The values that chaos tests write. A value is a number that determines both the attributes and the embedding of an image, so that torn writes can be detected.
 
 use omma_client::attributes::{integer, string};
 use omma_client::filter::equals;
@@ -9,21 +9,22 @@ use crate::client::vector_image;
 use crate::history::model::{marked, unmarked};
 use crate::vectors::{generator, unit_vector};
 
-/// Dimension of the embeddings. From this one on, searches walk a graph by half of the stored bytes.
+/// The dimension of the embeddings. It is the lowest at which graph search reads only half of each stored vector's bytes.
 pub const DIMENSION: usize = 128;
-/// Least score between equal embeddings. Different ones do not reach it by chance.
+/// The minimum similarity of identical embeddings. Different embeddings never reach it by chance.
+// RENAME: MIN_IDENTICAL_SCORE
 pub const SAME: f32 = 0.999;
 const ATTRIBUTE: &str = "value";
 const MARKS: [&str; 2] = ["first", "second"];
-/// Offset of the random generator for values.
-const PART: u64 = 0x7A1E_0000_0000_0000;
+/// The base of the random number streams for embeddings.
+const RNG_STREAM: u64 = 0x7A1E_0000_0000_0000;
 
-/// The embedding of `value`.
+/// Returns the embedding of `value`.
 pub fn vector(seed: u64, value: u64) -> Vec<f32> {
-    unit_vector(&mut generator(seed, PART ^ unmarked(value)), DIMENSION)
+    unit_vector(&mut generator(seed, RNG_STREAM ^ unmarked(value)), DIMENSION)
 }
 
-/// An image with this value.
+/// Builds an image that stores `value`.
 pub fn image(seed: u64, id: &str, value: u64) -> NewImage {
     let mut image = vector_image(id, vector(seed, value));
     let kind = Some(Kind::IntegerValue(i64::try_from(value).unwrap_or(i64::MAX)));
@@ -32,34 +33,33 @@ pub fn image(seed: u64, id: &str, value: u64) -> NewImage {
     image
 }
 
-/// The title of an image with this value.
+/// Returns the title attribute for `value`.
 pub fn title(value: u64) -> String {
     format!("put {}", unmarked(value))
 }
 
-/// See [`crate::history::model::Call::Update`].
+/// Builds the attribute update for [`crate::history::model::Input::Update`].
 pub fn update(id: &str, is_second: bool, mark: u8, condition: Option<u64>) -> AttributeUpdate {
     let name = MARKS[usize::from(is_second)];
     AttributeUpdate {
-        remove: Vec::from_iter((mark == 0).then(|| name.to_owned())),
+        remove: if mark == 0 { vec![name.to_owned()] } else { Vec::new() },
         condition: condition.map(|value| equals(ATTRIBUTE, integer(value as i64))),
         ..omma_client::attribute_update(id, (mark > 0).then(|| (name, integer(mark.into()))))
     }
 }
 
-/// The value in the attributes, without its marks.
+/// Reads the value from an image's attributes, without its marks.
+// RENAME: from_attributes
 pub fn of_attributes<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>) -> Option<u64> {
-    let (_, found) = attributes.into_iter().find(|(name, _)| *name == ATTRIBUTE)?;
-    match found.kind {
+    let (_, attribute) = attributes.into_iter().find(|(name, _)| *name == ATTRIBUTE)?;
+    match attribute.kind {
         Some(Kind::IntegerValue(value)) => u64::try_from(value).ok(),
         _ => None,
     }
 }
 
-/// The value of a stored image.
-///
-/// # Errors
-/// If the attributes and the embedding have different values.
+/// Reads the value of a stored image. Fails if its attributes and its embedding belong to different values.
+// RENAME: from_image
 pub fn of_image(seed: u64, image: &Image) -> Result<u64, String> {
     let value = of_attributes(&image.attributes).ok_or_else(|| format!("{image:?} has no value"))?;
     let stored = image
@@ -74,13 +74,14 @@ pub fn of_image(seed: u64, image: &Image) -> Result<u64, String> {
             _ => 0,
         },
     );
-    match dot(&vector(seed, value), stored) >= SAME {
-        true => Ok(marked(marked(value, false, first), true, second)),
-        false => Err(format!("{image:?} has another value's embedding")),
+    if dot(&vector(seed, value), stored) >= SAME {
+        Ok(marked(marked(value, false, first), true, second))
+    } else {
+        Err(format!("{image:?} has another value's embedding"))
     }
 }
 
-/// Cosine of unit vectors.
+/// Returns the dot product, which for unit vectors is the cosine similarity.
 pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     a.iter().zip(b).map(|(x, y)| x * y).sum()
 }
@@ -92,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_told_by_both_and_torn_images_are_noticed() {
+    fn reads_value_and_detects_torn_writes() {
         let new = image(1, "a", 7);
         let stored = |vector| Image {
             id: "a".to_owned(),

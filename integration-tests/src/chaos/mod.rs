@@ -1,0 +1,158 @@
+//! Chaos tests: inject seeded random faults while clients run a workload, and then check the cluster's guarantees.
+//!
+//! [`schedule`] generates the faults, [`inject`] applies them to a cluster, [`load`] runs the clients, and [`final_checks`] verifies the result. [`backfill`] and [`events`] are separate chaos tests for jobs and subscriptions.
+
+mod attempts;
+pub mod backfill;
+mod client;
+pub mod encoder_faults;
+pub mod events;
+pub mod final_checks;
+pub mod inject;
+pub mod load;
+pub mod schedule;
+pub mod values;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use omma_proto::v1::UpdateCollectionRequest;
+use tokio::time::Instant;
+
+use crate::cluster::{Cluster, ClusterOptions};
+use crate::convergence::image_count;
+use crate::history::Tally;
+use final_checks::Recall;
+use load::{Counts, Load, LoadOptions};
+use schedule::{Event, draw, draw_kills};
+
+/// The maximum time for the replicas to converge after the last fault.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How far recall may drop below the collection's target. A drop to the target itself is normal, because an index may lower its `ef` at any time.
+const MAX_RECALL_LOSS: f64 = 0.005;
+const TARGET_RECALL: f64 = 0.99;
+const COLLECTION: &str = "chaos";
+/// An empty collection with an embedding model, for searches by image.
+const IMAGE_COLLECTION: &str = "images";
+
+/// Settings of a chaos test.
+#[derive(Debug, Clone)]
+pub struct ChaosOptions {
+    /// Seed of the faults and operations.
+    pub seed: u64,
+    /// Time during which faults begin.
+    // RENAME: duration
+    pub lasts: Duration,
+    /// Number of clients.
+    pub clients: usize,
+    /// Whether to inject only kills, at a higher rate.
+    pub only_kills: bool,
+}
+
+/// Result of a chaos test.
+#[derive(Debug, Clone)]
+pub struct Report {
+    /// Names of the faults, in order.
+    pub faults: Vec<&'static str>,
+    /// Number of killed processes.
+    pub kills: usize,
+    /// Operations by outcome.
+    pub tally: Tally,
+    /// Counts of other operations.
+    pub counts: Counts,
+    /// Time from the end of the last fault until all replicas were equal.
+    // RENAME: convergence_time
+    pub converged: Duration,
+    /// Recall@10 before and after the chaos test.
+    pub recall: (f64, f64),
+}
+
+/// Returns the options of a cluster for chaos tests: three shard nodes and two coordinators, connected through proxies. Raft logs are kept short, so that replicas need snapshots to catch up. Exact search is disabled, so that recall is measured on the HNSW graphs.
+pub fn cluster_options(name: &str) -> ClusterOptions {
+    let options = ClusterOptions {
+        proxied: true,
+        coordinators: 2,
+        ..ClusterOptions::named(name)
+    };
+    options.shard_flags(&[
+        "--snapshot-every",
+        "300",
+        "--keep-logs",
+        "100",
+        "--exact-search-below",
+        "0",
+    ])
+}
+
+/// Starts a cluster, injects faults under load, and runs all checks. Errors include the seed and the fault schedule.
+pub async fn run(cluster: ClusterOptions, chaos: &ChaosOptions) -> Result<Report> {
+    let draw = if chaos.only_kills { draw_kills } else { draw };
+    let events = draw(chaos.seed, cluster.shard_nodes, cluster.groups, chaos.lasts);
+    let schedule: String = events.iter().map(|e| format!("\n  {e}")).collect();
+    let cluster = Cluster::start(cluster).await?;
+    let outcome = run_and_check(&cluster, chaos, &events).await;
+    outcome.with_context(|| format!("{}={}, faults:{schedule}\n", crate::vectors::SEED_VARIABLE, chaos.seed))
+}
+
+async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]) -> Result<Report> {
+    let clients = (0..cluster.coordinators())
+        .map(|i| cluster.client_of(i))
+        .collect::<Result<Vec<_>>>()?;
+    clients[0].create(COLLECTION, Some(values::DIMENSION as u32)).await?;
+    let target = UpdateCollectionRequest {
+        collection: COLLECTION.into(),
+        target_recall: Some(TARGET_RECALL),
+        ..Default::default()
+    };
+    clients[0].collections().update_collection(target).await?;
+    let recall = Recall::prepare(&clients[0], COLLECTION, chaos.seed).await?;
+    let recall_before = recall.measure(cluster, &BTreeMap::new()).await?;
+
+    clients[0].create(IMAGE_COLLECTION, None).await?;
+    let options = LoadOptions {
+        collection: COLLECTION.to_owned(),
+        seed: chaos.seed,
+        clients: chaos.clients,
+        pictures: Some(IMAGE_COLLECTION.to_owned()),
+    };
+    let load = Load::begin(&clients, &options);
+    let faults = inject::run_faults(cluster, events).await?;
+    let started_at = Instant::now();
+    inject::end_all(cluster)?;
+    load.wait_for(100, CONVERGENCE_TIMEOUT)
+        .await
+        .context("after the faults ended")?;
+    let records = load.finish().await?;
+    let status = cluster
+        .wait_converged(CONVERGENCE_TIMEOUT.saturating_sub(started_at.elapsed()))
+        .await?;
+    let converged = started_at.elapsed();
+
+    let present = final_checks::read_all(&clients[0], COLLECTION, &records).await?;
+    records.history.check()?;
+    let violations = records.violations();
+    if !violations.is_empty() {
+        bail!("{} violations:\n  {}", violations.len(), violations.join("\n  "));
+    }
+    let actual = image_count(&status);
+    let expected = (present.len() + Recall::IMAGES) as u64;
+    if actual != expected {
+        bail!("{actual} images in the cluster, but reads find {expected}");
+    }
+    final_checks::any_replica_agrees(&clients[0], COLLECTION, &records, &present).await?;
+    let recall_after = recall.measure(cluster, &present).await?;
+    if recall_after < recall_before.min(TARGET_RECALL) - MAX_RECALL_LOSS {
+        bail!("recall@10 was {recall_before:.4} before and is {recall_after:.4}");
+    }
+    let tally = records.history.tally();
+    let counts = records.counts();
+    Ok(Report {
+        faults,
+        kills: cluster.kills(),
+        tally,
+        counts,
+        converged,
+        recall: (recall_before, recall_after),
+    })
+}
