@@ -1,4 +1,4 @@
-//! An operation of many calls keeps the collection that it began with, whatever happens to its alias.
+//! An operation that spans several requests stays on its original collection, even if its alias is switched meanwhile.
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
@@ -10,7 +10,7 @@ use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// The collections `NAME-1` and `NAME-2` with the images `a` and `b`. The first has the alias `NAME`.
+/// Creates the collections `NAME-1` and `NAME-2`, each with the images `a` and `b`. The alias `NAME` points to the first.
 async fn prepare(name: &str) -> Result<(Omma, [pb::Collection; 2])> {
     let cluster = Cluster::shared().await?;
     let omma = Omma::connect(cluster.address()?).await?;
@@ -56,9 +56,9 @@ async fn a_stream_keeps_its_collection() -> Result<()> {
     Ok(())
 }
 
-/// Clients in other languages, and REST, only send the name.
+/// REST clients and clients in other languages send only the collection's name, without its UID.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_keeps_its_collection_without_the_help_of_its_client() -> Result<()> {
+async fn a_stream_keeps_its_collection_without_a_uid() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-bare").await?;
     let request = |id| pb::IngestImagesRequest {
         collection: "switch-bare".into(),
@@ -67,22 +67,22 @@ async fn a_stream_keeps_its_collection_without_the_help_of_its_client() -> Resul
     };
     let (requests, source) = mpsc::channel(1);
     requests.send(request("c")).await?;
-    let mut answers = Cluster::shared()
+    let mut responses = Cluster::shared()
         .await?
         .client()?
         .images()
         .ingest_images(ReceiverStream::new(source))
         .await?;
-    answers.get_mut().message().await?;
+    responses.get_mut().message().await?;
     omma.set_alias("switch-bare", &second.name).await?;
     requests.send(request("d")).await?;
-    answers.get_mut().message().await?;
+    responses.get_mut().message().await?;
     ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["abcd", "ab"]);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_that_is_sent_again_keeps_its_collection() -> Result<()> {
+async fn a_replayed_stream_keeps_its_collection() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-again").await?;
     let mut client = Cluster::shared().await?.client()?.images();
     let mut send = async |ids: &[&str]| {
@@ -93,10 +93,10 @@ async fn a_stream_that_is_sent_again_keeps_its_collection() -> Result<()> {
             ..Default::default()
         };
         let requests = futures::stream::iter(ids.iter().map(request).collect::<Vec<_>>());
-        let answers = client.ingest_images(requests).await?.into_inner();
+        let responses = client.ingest_images(requests).await?.into_inner();
         anyhow::Ok(
-            answers
-                .map_ok(|answer| answer.collection_uid)
+            responses
+                .map_ok(|response| response.collection_uid)
                 .try_collect::<Vec<_>>()
                 .await?,
         )
@@ -125,7 +125,7 @@ async fn the_pages_of_a_list_keep_their_collection() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn later_calls_of_a_deletion_keep_its_collection() -> Result<()> {
+async fn later_requests_of_a_deletion_keep_its_collection() -> Result<()> {
     let (omma, [first, second]) = prepare("switch-delete").await?;
     let mut client = Cluster::shared().await?.client()?.images();
     let collection = "switch-delete".to_owned();
@@ -146,14 +146,14 @@ async fn later_calls_of_a_deletion_keep_its_collection() -> Result<()> {
     client.delete_matching_images(by_filter.clone()).await?;
     ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["", "ab"]);
     omma.delete_collection(&first.name).await?;
-    let gone = client
+    let error = client
         .delete_matching_images(by_filter)
         .await
         .err()
-        .context("it went on in another collection")?;
+        .context("the deletion continued in another collection")?;
     ensure!(
-        gone.code() == tonic::Code::NotFound && ids(&omma, &second).await? == "ab",
-        "{gone}"
+        error.code() == tonic::Code::NotFound && ids(&omma, &second).await? == "ab",
+        "{error}"
     );
     Ok(())
 }
@@ -185,15 +185,15 @@ async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
             .is_some_and(|image| image.id == "b" && image.duplicates[0].id == "a"),
         "{page:?}"
     );
-    let other = client
+    let result = client
         .compare_collections(pb::CompareCollectionsRequest {
             reference: first.name,
             ..request
         })
         .await;
     ensure!(
-        other.is_err_and(|refused| refused.code() == tonic::Code::InvalidArgument),
-        "a token fits any reference"
+        result.is_err_and(|status| status.code() == tonic::Code::InvalidArgument),
+        "the page token was accepted for another reference collection"
     );
     Ok(())
 }
@@ -202,10 +202,10 @@ async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
 async fn a_backup_keeps_its_collection() -> Result<()> {
     let (omma, [_, second]) = prepare("switch-backup").await?;
     omma.upsert_images(&second.name, vec![image("c")]).await?;
-    let begun = omma.begin_backup("switch-backup", &[]).await?;
+    let backup = omma.begin_backup("switch-backup", &[]).await?;
     let mut count = 0;
     omma.set_alias("switch-backup", &second.name).await?;
-    for snapshot in begun.group_backups {
+    for snapshot in backup.group_backups {
         count += omma
             .read_backup("switch-backup", &snapshot.backup_token, "")
             .await?

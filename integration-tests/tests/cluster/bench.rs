@@ -1,4 +1,4 @@
-//! Runs `omma-bench` against a real cluster, and compares its numbers with the cluster's content and with each other.
+//! Runs `omma-bench` against a real cluster, and checks that its reports are consistent and match the cluster's content.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::{binary, shared_data};
 use serde_json::Value;
 
-const VECTORS: &[&str] = &[
+const DATASET_FLAGS: &[&str] = &[
     "--count",
     "1500",
     "--dimension",
@@ -28,17 +28,17 @@ struct Bench {
 }
 
 impl Bench {
-    /// The report of `omma-bench WORDS`, and the exit code.
-    async fn run(&self, words: &[&str]) -> Result<(Value, Option<i32>)> {
+    /// Runs `omma-bench`, and returns its report and exit code.
+    async fn run(&self, arguments: &[&str]) -> Result<(Value, Option<i32>)> {
         let mut command = Command::new(binary("omma-bench")?);
         command
-            .args(words)
+            .args(arguments)
             .args(["--endpoint", &self.endpoint, "--admin", &self.admin]);
-        let run = tokio::task::spawn_blocking(move || command.output()).await??;
-        let report = serde_json::from_slice(&run.stdout);
+        let output = tokio::task::spawn_blocking(move || command.output()).await??;
+        let report = serde_json::from_slice(&output.stdout);
         Ok((
-            report.map_err(|e| anyhow::anyhow!("{e}: {}", String::from_utf8_lossy(&run.stderr)))?,
-            run.status.code(),
+            report.map_err(|e| anyhow::anyhow!("{e}: {}", String::from_utf8_lossy(&output.stderr)))?,
+            output.status.code(),
         ))
     }
 }
@@ -49,7 +49,7 @@ fn number(report: &Value, path: &str) -> f64 {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: runs omma-bench a dozen times"]
-async fn numbers_agree_with_the_cluster() -> Result<()> {
+async fn reports_match_the_cluster() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("bench")).await?;
     let admin = cluster.admin_ports().join(",");
     let bench = Bench {
@@ -71,12 +71,14 @@ async fn numbers_agree_with_the_cluster() -> Result<()> {
         .create_collection_with("streams", options)
         .await?;
 
-    for (collection, how) in [
+    for (collection, mode_flags) in [
         ("requests", &["--batch", "50", "--clients", "3"][..]),
         ("streams", &["--clients", "2"][..]),
     ] {
         let settle = ["--settle", "60s", "--collection", collection];
-        let (report, code) = bench.run(&[&["ingest"], VECTORS, how, &settle].concat()).await?;
+        let (report, code) = bench
+            .run(&[&["ingest"], DATASET_FLAGS, mode_flags, &settle].concat())
+            .await?;
         ensure!(code == Some(0) && report["errors"] == serde_json::json!({}), "{report}");
         ensure!(
             number(&report, "/images") == 1500.0 && client.count(collection).await? == 1500,
@@ -88,7 +90,7 @@ async fn numbers_agree_with_the_cluster() -> Result<()> {
             number(&report, "/settled_seconds") >= number(&report, "/seconds"),
             "{report}"
         );
-        check_times(&report)?;
+        check_latencies(&report)?;
         let servers = report["servers"].as_array().map_or(&[][..], Vec::as_slice);
         ensure!(
             servers.len() == 4 && servers.iter().all(|s| number(s, "/resident_bytes") > 1e6),
@@ -100,23 +102,26 @@ async fn numbers_agree_with_the_cluster() -> Result<()> {
         );
     }
 
-    // The index has 8 bits per number, but hits are ranked by the exact embeddings.
-    let small = ["--collection", "streams", "--requests", "100", "--warm-up", "0s"];
-    let (small, _) = bench.run(&[&["search"], VECTORS, &small].concat()).await?;
-    ensure!(number(&small, "/recall/mean") >= 0.98, "{small}");
+    // The index has 8 bits per dimension, but hits are rescored with the exact embeddings.
+    let flags = ["--collection", "streams", "--requests", "100", "--warm-up", "0s"];
+    let (report, _) = bench.run(&[&["search"], DATASET_FLAGS, &flags].concat()).await?;
+    ensure!(number(&report, "/recall/mean") >= 0.98, "{report}");
 
-    let within = ["--collection", "requests", "--requests", "300", "--warm-up", "0s"];
-    let (closed, code) = bench
-        .run(&[&["search"], VECTORS, &within, &["--clients", "3"]].concat())
+    let search_flags = ["--collection", "requests", "--requests", "300", "--warm-up", "0s"];
+    let (closed_loop, code) = bench
+        .run(&[&["search"], DATASET_FLAGS, &search_flags, &["--clients", "3"]].concat())
         .await?;
-    ensure!(code == Some(0) && number(&closed, "/requests") == 300.0, "{closed}");
     ensure!(
-        number(&closed, "/recall/mean") >= 0.99 && number(&closed, "/recall/answers") == 300.0,
-        "{closed}"
+        code == Some(0) && number(&closed_loop, "/requests") == 300.0,
+        "{closed_loop}"
     );
-    check_times(&closed)?;
+    ensure!(
+        number(&closed_loop, "/recall/mean") >= 0.99 && number(&closed_loop, "/recall/answers") == 300.0,
+        "{closed_loop}"
+    );
+    check_latencies(&closed_loop)?;
 
-    let several = [
+    let batch_flags = [
         "--collection",
         "requests",
         "--requests",
@@ -126,21 +131,23 @@ async fn numbers_agree_with_the_cluster() -> Result<()> {
         "--warm-up",
         "0s",
     ];
-    let (several, code) = bench.run(&[&["search"], VECTORS, &several].concat()).await?;
-    ensure!(code == Some(0) && number(&several, "/requests") == 20.0, "{several}");
+    let (report, code) = bench.run(&[&["search"], DATASET_FLAGS, &batch_flags].concat()).await?;
+    ensure!(code == Some(0) && number(&report, "/requests") == 20.0, "{report}");
     ensure!(
-        number(&several, "/images") == 300.0 && number(&several, "/recall/answers") == 300.0,
-        "{several}"
+        number(&report, "/images") == 300.0 && number(&report, "/recall/answers") == 300.0,
+        "{report}"
     );
-    ensure!(number(&several, "/recall/mean") >= 0.99, "{several}");
+    ensure!(number(&report, "/recall/mean") >= 0.99, "{report}");
 
-    // With another seed, the exact answers belong to other vectors. So this checks that recall can be low.
-    let others: Vec<&str> = VECTORS
+    // With another seed, the ground truth belongs to other vectors, so the measured recall must be low.
+    let other_seed_flags: Vec<&str> = DATASET_FLAGS
         .iter()
-        .map(|&word| if word == "5" { "6" } else { word })
+        .map(|&flag| if flag == "5" { "6" } else { flag })
         .collect();
-    let (wrong, _) = bench.run(&[&["search"], &others[..], &within].concat()).await?;
-    ensure!(number(&wrong, "/recall/mean") < 0.5, "{wrong}");
+    let (report, _) = bench
+        .run(&[&["search"], &other_seed_flags[..], &search_flags].concat())
+        .await?;
+    ensure!(number(&report, "/recall/mean") < 0.5, "{report}");
 
     let rate = [
         "--collection",
@@ -154,27 +161,30 @@ async fn numbers_agree_with_the_cluster() -> Result<()> {
         "--clients",
         "32",
     ];
-    let (open, code) = bench.run(&[&["search"], VECTORS, &rate].concat()).await?;
-    ensure!(code == Some(0) && number(&open, "/requests") == 200.0, "{open}");
-    ensure!(number(&open, "/seconds") >= 1.98, "{open}");
-    check_times(&open)?;
+    let (open_loop, code) = bench.run(&[&["search"], DATASET_FLAGS, &rate].concat()).await?;
+    ensure!(
+        code == Some(0) && number(&open_loop, "/requests") == 200.0,
+        "{open_loop}"
+    );
+    ensure!(number(&open_loop, "/seconds") >= 1.98, "{open_loop}");
+    check_latencies(&open_loop)?;
 
-    let (missing, code) = bench
-        .run(&[&["search"], VECTORS, &["--collection", "none", "--requests", "3"]].concat())
+    let (report, code) = bench
+        .run(&[&["search"], DATASET_FLAGS, &["--collection", "none", "--requests", "3"]].concat())
         .await?;
     ensure!(
-        code == Some(1) && number(&missing, "/errors/NotFound COLLECTION_NOT_FOUND") == 3.0,
-        "{missing}"
+        code == Some(1) && number(&report, "/errors/NotFound COLLECTION_NOT_FOUND") == 3.0,
+        "{report}"
     );
-    pictures(&bench).await
+    check_image_workload(&bench).await
 }
 
 /// Checks that higher percentiles have higher latencies, and that no request took longer than the run.
-fn check_times(report: &Value) -> Result<()> {
-    let at = |name: &str| number(report, &format!("/latency/{name}"));
-    let ascending = [at("p50"), at("p90"), at("p99"), at("p99_9")];
-    ensure!(at("p50") > 0.0 && ascending.is_sorted(), "{report}");
-    ensure!(at("max") <= number(report, "/seconds") + 0.1, "{report}");
+fn check_latencies(report: &Value) -> Result<()> {
+    let latency = |name: &str| number(report, &format!("/latency/{name}"));
+    let ascending = [latency("p50"), latency("p90"), latency("p99"), latency("p99_9")];
+    ensure!(latency("p50") > 0.0 && ascending.is_sorted(), "{report}");
+    ensure!(latency("max") <= number(report, "/seconds") + 0.1, "{report}");
     let rate = number(report, "/images") / number(report, "/seconds");
     ensure!(
         (number(report, "/images_per_second") / rate - 1.0).abs() < 1e-6,
@@ -183,12 +193,12 @@ fn check_times(report: &Value) -> Result<()> {
     Ok(())
 }
 
-async fn pictures(bench: &Bench) -> Result<()> {
+async fn check_image_workload(bench: &Bench) -> Result<()> {
     let Some(photos) = shared_data("photos") else {
         return Ok(());
     };
     let photos = photos.display().to_string();
-    let which = [
+    let dataset_flags = [
         "--pictures",
         &photos,
         "--count",
@@ -198,10 +208,12 @@ async fn pictures(bench: &Bench) -> Result<()> {
         "--collection",
         "pictures",
     ];
-    let (ingested, code) = bench.run(&[&["ingest"], &which[..]].concat()).await?;
-    ensure!(code == Some(0) && number(&ingested, "/images") == 24.0, "{ingested}");
-    let once = ["--requests", "6", "--warm-up", "0s"];
-    let (found, code) = bench.run(&[&["search"], &which[..], &once].concat()).await?;
-    ensure!(code == Some(0) && number(&found, "/images") == 6.0, "{found}");
+    let (report, code) = bench.run(&[&["ingest"], &dataset_flags[..]].concat()).await?;
+    ensure!(code == Some(0) && number(&report, "/images") == 24.0, "{report}");
+    let request_flags = ["--requests", "6", "--warm-up", "0s"];
+    let (report, code) = bench
+        .run(&[&["search"], &dataset_flags[..], &request_flags].concat())
+        .await?;
+    ensure!(code == Some(0) && number(&report, "/images") == 6.0, "{report}");
     Ok(())
 }

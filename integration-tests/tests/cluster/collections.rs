@@ -1,27 +1,27 @@
-//! Lists and deletes collections, and checks their vector spaces.
+//! Tests listing and deleting collections, and vector space mismatches.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_common::error::Reason;
 use omma_integration_tests::client::{image_with_content, vector_image};
-use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 
 use crate::write_and_search::client;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
+async fn collections_are_paginated_and_permanently_deleted() -> Result<()> {
     let client = client().await?;
     let names: Vec<_> = (0..7).map(|i| format!("page-{i}")).collect();
     for name in &names {
         client.create(name, Some(2)).await?;
     }
-    let mut listed = Vec::new();
+    let mut listed_names = Vec::new();
     let mut page_token = String::new();
     let mut pages = 0;
     loop {
@@ -31,21 +31,22 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
         };
         let page = client.collections().list_collections(request).await?.into_inner();
         ensure!(page.collections.len() <= 3, "{page:?}");
-        listed.extend(page.collections.into_iter().map(|c| c.name));
-        (page_token, pages) = (page.next_page_token, pages + 1);
+        listed_names.extend(page.collections.into_iter().map(|c| c.name));
+        page_token = page.next_page_token;
+        pages += 1;
         if page_token.is_empty() {
             break;
         }
         ensure!(pages < 100, "the list has no end");
     }
-    ensure!(listed.is_sorted(), "{listed:?}");
-    ensure!(names.iter().all(|n| listed.contains(n)), "{listed:?}");
+    ensure!(listed_names.is_sorted(), "{listed_names:?}");
+    ensure!(names.iter().all(|n| listed_names.contains(n)), "{listed_names:?}");
 
     let name = names[0].clone();
     client
-        .store(&name, vec![vector_image("a", vec![1.0, 0.0])], PATIENCE)
+        .store(&name, vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
         .await?;
-    let old = client
+    let original = client
         .collections()
         .get_collection(GetCollectionRequest {
             collection: name.clone(),
@@ -61,10 +62,10 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
         .await?;
     Rejection::of_call(client.put(&name, vec![vector_image("b", vec![1.0, 0.0])]).await)?
         .is(Reason::CollectionNotFound, "")?;
-    let new = client.create(&name, Some(2)).await?;
+    let recreated = client.create(&name, Some(2)).await?;
     ensure!(
-        new.uid != old.collection.context("collection")?.uid,
-        "the uid is used again"
+        recreated.uid != original.collection.context("collection")?.uid,
+        "the UID was reused"
     );
     ensure!(
         client.count(&name).await? == 0,
@@ -75,17 +76,17 @@ async fn collections_are_listed_by_pages_and_deleted_for_good() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pictures_need_the_encoders_space() -> Result<()> {
+async fn image_files_require_a_collection_with_a_model() -> Result<()> {
     let client = client().await?;
     client.create("foreign-space", Some(1280)).await?;
-    let answer = client
+    let response = client
         .put("foreign-space", vec![image_with_content("a", png(&draw(1, 64, 64))?)])
         .await;
-    let rejection = match &answer {
-        Ok(answer) => Rejection::of_part(answer.results[0].error.as_ref())?,
+    let rejection = match &response {
+        Ok(response) => Rejection::of_part(response.results[0].error.as_ref())?,
         Err(status) => Rejection::of(status)?,
     };
     rejection.is(Reason::VectorSpaceMismatch, "")?;
-    let picture = Target::Image(png(&draw(1, 64, 64))?);
-    Rejection::of_call(client.search("foreign-space", picture, 1).await)?.is(Reason::VectorSpaceMismatch, "")
+    let target = Target::Image(png(&draw(1, 64, 64))?);
+    Rejection::of_call(client.search("foreign-space", target, 1).await)?.is(Reason::VectorSpaceMismatch, "")
 }

@@ -1,4 +1,4 @@
-//! Writes with `if_match` and `if_absent` undo no write of another client.
+//! Checks that writes with `if_match` and `if_absent` never overwrite a concurrent write.
 
 use std::time::Duration;
 
@@ -11,25 +11,25 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::*;
 use tonic_types::RpcStatusExt;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The effect of a put, which is repeated until it has an outcome; `None` if its condition does not hold.
-async fn put(client: &Client, collection: &str, image: NewImage) -> Result<Option<WriteEffect>> {
+/// Upserts an image with retries, and checks that a replay has the same result. Returns `None` if the precondition failed.
+async fn upsert(client: &Client, collection: &str, image: NewImage) -> Result<Option<WriteEffect>> {
     let request = UpsertImagesRequest {
         collection: collection.into(),
         images: vec![image],
         request_id: request_id(),
     };
     let send = || {
-        retrying("UpsertImages", PATIENCE, || async {
+        retrying("UpsertImages", TIMEOUT, || async {
             client.images().upsert_images(request.clone()).await
         })
     };
     let result = send().await?.into_inner().results.remove(0);
-    let again = send().await?.into_inner().results.remove(0);
+    let replay = send().await?.into_inner().results.remove(0);
     ensure!(
-        (result.effect, result.error.is_some()) == (again.effect, again.error.is_some()),
-        "{result:?} {again:?}"
+        (result.effect, result.error.is_some()) == (replay.effect, replay.error.is_some()),
+        "{result:?} {replay:?}"
     );
     let Some(error) = &result.error else {
         return Ok(Some(result.effect()));
@@ -43,10 +43,10 @@ async fn put(client: &Client, collection: &str, image: NewImage) -> Result<Optio
     Ok(None)
 }
 
-/// Adds 1 to an attribute. Two writers that have read the same image put the same one.
+/// Increments an attribute with a compare-and-swap loop. Two writers that read the same version send identical upserts.
 async fn increment(client: &Client) -> Result<()> {
     loop {
-        let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a")).await?;
+        let stored = retrying("GetImage", TIMEOUT, || client.get("counted", "a")).await?;
         let if_absent = stored.is_none();
         let Image {
             mut attributes,
@@ -64,7 +64,7 @@ async fn increment(client: &Client) -> Result<()> {
             if_absent,
             ..vector_image("a", vec![1.0, 0.0])
         };
-        if put(client, "counted", image).await?.is_some() {
+        if upsert(client, "counted", image).await?.is_some() {
             return Ok(());
         }
     }
@@ -96,25 +96,25 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
         anyhow::Ok(())
     };
     try_join_all(names.map(write)).await?;
-    let stored = retrying("GetImage", PATIENCE, || client.get("counted", "a"))
+    let stored = retrying("GetImage", TIMEOUT, || client.get("counted", "a"))
         .await?
-        .context("it is gone")?;
+        .context("the image is missing")?;
     ensure!(
         stored.attributes == [("n".to_owned(), integer(4 * ROUNDS))].into(),
         "{stored:?}"
     );
     cluster.restart(0)?;
-    let are_equal = async |_: &Cluster, status: GetClusterStatusResponse| {
-        let is_equal =
+    let check_in_sync = async |_: &Cluster, status: GetClusterStatusResponse| {
+        let is_in_sync =
             |group: &GroupStatus| group.agreement() == SyncState::InSync && group.replicas.iter().all(|r| r.reachable);
-        ensure!(status.groups.iter().all(is_equal), "{:?}", status.groups);
+        ensure!(status.groups.iter().all(is_in_sync), "{:?}", status.groups);
         Ok(())
     };
-    cluster.wait_until("equal", PATIENCE, are_equal).await
+    cluster.wait_until("in sync", TIMEOUT, check_in_sync).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
+async fn preconditions_apply_to_the_visible_image() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("conditions", Some(2)).await?;
     let update = UpdateCollectionRequest {
@@ -123,28 +123,36 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
         ..Default::default()
     };
     client.collections().update_collection(update).await?;
-    let put = |image| put(&client, "conditions", image);
+    let upsert = |image| upsert(&client, "conditions", image);
     let image = |x, etag: &str| NewImage {
         if_match: etag.into(),
         if_absent: etag.is_empty(),
         ..vector_image("a", vec![x, 1.0])
     };
-    let etag = async || anyhow::Ok(client.get("conditions", "a").await?.context("it is gone")?.etag);
+    let etag = async || {
+        anyhow::Ok(
+            client
+                .get("conditions", "a")
+                .await?
+                .context("the image is missing")?
+                .etag,
+        )
+    };
 
-    ensure!(put(image(1.0, "0")).await?.is_none() && put(image(1.0, "")).await? == Some(WriteEffect::Created));
-    ensure!(put(image(1.0, "")).await?.is_none() && put(image(2.0, "")).await?.is_none());
-    let first = etag().await?;
-    ensure!(put(image(2.0, &first)).await? == Some(WriteEffect::Updated));
+    ensure!(upsert(image(1.0, "0")).await?.is_none() && upsert(image(1.0, "")).await? == Some(WriteEffect::Created));
+    ensure!(upsert(image(1.0, "")).await?.is_none() && upsert(image(2.0, "")).await?.is_none());
+    let first_etag = etag().await?;
+    ensure!(upsert(image(2.0, &first_etag)).await? == Some(WriteEffect::Updated));
     ensure!(
-        put(image(3.0, &first)).await?.is_none(),
-        "the etag covers an embedding that was put"
+        upsert(image(3.0, &first_etag)).await?.is_none(),
+        "changing the embedding must change the etag"
     );
 
     let past = AttributeValue {
         kind: Some(Kind::TimestampValue(Default::default())),
     };
     ensure!(
-        put(NewImage {
+        upsert(NewImage {
             attributes: [("until".into(), past)].into(),
             ..image(2.0, &etag().await?)
         })
@@ -152,11 +160,11 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
         .is_some()
     );
     ensure!(
-        put(image(4.0, "")).await?.is_some(),
+        upsert(image(4.0, "")).await?.is_some(),
         "an image that has expired is absent"
     );
-    let last = etag().await?;
-    for (etag, deleted) in [(&first, 0), (&last, 1)] {
+    let last_etag = etag().await?;
+    for (etag, deleted_count) in [(&first_etag, 0), (&last_etag, 1)] {
         let collection = "conditions".into();
         let if_match = [("a".into(), etag.clone())].into();
         let request = DeleteImagesRequest {
@@ -165,10 +173,10 @@ async fn a_condition_is_about_what_a_read_returns() -> Result<()> {
             if_match,
             ..Default::default()
         };
-        ensure!(client.images().delete_images(request).await?.get_ref().deleted_count == deleted);
+        ensure!(client.images().delete_images(request).await?.get_ref().deleted_count == deleted_count);
     }
     ensure!(
-        put(image(4.0, &last)).await?.is_none(),
+        upsert(image(4.0, &last_etag)).await?.is_none(),
         "a deleted image does not come back"
     );
     Ok(())

@@ -1,4 +1,4 @@
-//! Under load, searches wait as long as their deadlines allow, and batches keep what is done.
+//! Under load, searches wait as long as their deadlines allow, and batches return the items that finished in time.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use omma_common::deadline::Deadline;
 use omma_common::error::Reason;
 use omma_integration_tests::client::{Client, image_with_content, is_retryable, request_id};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_proto::RpcStatus;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{BatchSearchRequest, NewImage, Query, SearchRequest, UpsertImagesRequest, WriteEffect};
 use tonic::transport::Endpoint;
 use tonic::{Request, Response, Status};
 
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A node that encodes one picture at a time, and a client without a time limit of its own.
-async fn started(name: &str) -> Result<(Cluster, Client)> {
+/// Starts a node that decodes one image at a time, and creates a client without a default timeout.
+async fn start(name: &str) -> Result<(Cluster, Client)> {
     let cluster = Cluster::start(ClusterOptions::single(name).shard_flags(&["--decode-threads", "1"])).await?;
     let client = Client::with_key(
         Endpoint::from_shared(format!("http://{}", cluster.address()?))?.connect_lazy(),
@@ -29,40 +29,40 @@ async fn started(name: &str) -> Result<(Cluster, Client)> {
     Ok((cluster, client))
 }
 
-/// Repeats a batch with more and more time until some of its parts are done, and requires that the others are marked for a retry.
-async fn partly<M: Clone, A, F: Future<Output = Result<Response<A>, Status>>>(
+/// Sends a batch with increasing deadlines until some of its items succeed, and checks that the others are retryable. Returns the number of successful items.
+async fn send_until_partial_success<M: Clone, A, F: Future<Output = Result<Response<A>, Status>>>(
     message: &M,
     send: impl Fn(Request<M>) -> F,
     errors: impl Fn(A) -> Vec<Option<RpcStatus>>,
 ) -> Result<usize> {
     let mut timeout = Duration::from_millis(40);
-    while timeout < PATIENCE {
+    while timeout < TIMEOUT {
         timeout = timeout * 5 / 4;
         let errors = match send(Deadline::after(timeout).request(message.clone())).await {
             Err(status) if is_retryable(status.code()) => continue,
-            answer => errors(answer?.into_inner()),
+            response => errors(response?.into_inner()),
         };
-        let marks: Vec<_> = errors
+        let failures: Vec<_> = errors
             .iter()
             .filter_map(|error| ClientError::from_rpc(error.as_ref()))
             .collect();
-        ensure!(!marks.is_empty(), "there was no answer until all was done");
+        ensure!(!failures.is_empty(), "the batch never returned a partial result");
         ensure!(
-            marks
+            failures
                 .iter()
-                .all(|mark| mark.reason() == Some(Reason::Overloaded) && mark.retry_after().is_some()),
-            "{marks:?}"
+                .results(|error| error.reason() == Some(Reason::Overloaded) && error.retry_after().is_some()),
+            "{failures:?}"
         );
-        if marks.len() < errors.len() {
-            return Ok(errors.len() - marks.len());
+        if failures.len() < errors.len() {
+            return Ok(errors.len() - failures.len());
         }
     }
-    bail!("nothing was done")
+    bail!("no item ever succeeded")
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_put_stores_what_is_done_and_its_retry_stores_the_rest() -> Result<()> {
-    let (_cluster, client) = started("partial_put").await?;
+async fn partial_upsert_is_completed_by_its_retry() -> Result<()> {
+    let (_cluster, client) = start("partial_put").await?;
     let image = |n: u64| {
         Ok(NewImage {
             find_duplicates: n % 16 == 2,
@@ -70,40 +70,43 @@ async fn a_put_stores_what_is_done_and_its_retry_stores_the_rest() -> Result<()>
         })
     };
     let images = (0..128).map(image).collect::<Result<_>>()?;
-    let mut put = UpsertImagesRequest {
+    let mut upsert = UpsertImagesRequest {
         collection: "c".into(),
         images,
         request_id: request_id(),
     };
     let send = |request| async { client.images().upsert_images(request).await };
-    let done = partly(&put, send, |answer| {
-        answer.results.into_iter().map(|result| result.error).collect()
+    let succeeded = send_until_partial_success(&upsert, send, |response| {
+        response.results.into_iter().map(|result| result.error).collect()
     })
     .await?;
     let stored = client.all_images("c").await?.len();
-    ensure!((done..128).contains(&stored), "{done} are done, and {stored} stored");
+    ensure!(
+        (succeeded..128).contains(&stored),
+        "{succeeded} succeeded, and {stored} stored"
+    );
 
-    let all = send(Deadline::after(PATIENCE).request(put.clone()))
+    let results = send(Deadline::after(TIMEOUT).request(upsert.clone()))
         .await?
         .into_inner()
         .results;
     ensure!(
-        all.iter().all(|result| result.effect() == WriteEffect::Created),
-        "{all:?}"
+        results.iter().results(|result| result.effect() == WriteEffect::Created),
+        "{results:?}"
     );
     ensure!(client.all_images("c").await?.len() == 128);
-    put.images = vec![image(999)?];
+    upsert.images = vec![image(999)?];
     ensure!(
-        send(Request::new(put))
+        send(Request::new(upsert))
             .await
-            .is_err_and(|reused| reused.message().contains("request_id"))
+            .is_err_and(|status| status.message().contains("request_id"))
     );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_burst_of_searches_waits_and_a_batch_answers_what_is_done() -> Result<()> {
-    let (_cluster, client) = started("queued_searches").await?;
+async fn search_burst_is_queued_and_batch_returns_partial_results() -> Result<()> {
+    let (_cluster, client) = start("queued_searches").await?;
     let query = Query {
         target: Some(Target::Image(png(&draw(1, 64, 64))?)),
         k: 1,
@@ -115,12 +118,12 @@ async fn a_burst_of_searches_waits_and_a_batch_answers_what_is_done() -> Result<
         ..Default::default()
     };
     let send = |request| async { client.searches().batch_search(request).await };
-    partly(&batch, send, |answer| {
-        answer.results.into_iter().map(|result| result.error).collect()
+    send_until_partial_success(&batch, send, |response| {
+        response.results.into_iter().map(|result| result.error).collect()
     })
     .await?;
 
-    let one = SearchRequest {
+    let request = SearchRequest {
         collection: "c".into(),
         query: Some(query),
         ..Default::default()
@@ -128,7 +131,7 @@ async fn a_burst_of_searches_waits_and_a_batch_answers_what_is_done() -> Result<
     try_join_all((0..200).map(|_| async {
         client
             .searches()
-            .search(Deadline::after(PATIENCE).request(one.clone()))
+            .search(Deadline::after(TIMEOUT).request(request.clone()))
             .await
     }))
     .await?;

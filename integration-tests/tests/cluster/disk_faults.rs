@@ -1,5 +1,4 @@
-//! Damages files of nodes. A node must notice the damage, never serve damaged data, and be rebuilt from other replicas. If there
-//! are none, it must refuse to start and explain why.
+//! Corrupts the files of nodes. A node must detect the corruption, never serve corrupt data, and be rebuilt from other replicas. If there are none, it must exit and explain why.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,30 +20,29 @@ use tokio::time::Instant;
 
 const COLLECTION: &str = "faults";
 const DIMENSION: usize = 32;
-/// Number of shard groups. Their ids begin with 1.
+/// Number of shard groups. Their IDs begin with 1.
 const GROUPS: u32 = 3;
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Files below `folder` whose paths contain `part`, the largest first.
-fn files(folder: &Path, part: &str) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
+/// Returns the files under `folder` whose paths contain `pattern`, largest first.
+fn files(folder: &Path, pattern: &str) -> Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
     let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder)? {
             let path = entry?.path();
-            match path.is_dir() {
-                true => folders.push(path),
-                false if path.display().to_string().contains(part) => found.push((path.metadata()?.len(), path)),
-                false => {}
+            if path.is_dir() {
+                folders.push(path);
+            } else if path.display().to_string().contains(pattern) {
+                paths.push((path.metadata()?.len(), path));
             }
         }
     }
-    found.sort();
-    Ok(found.into_iter().rev().map(|(_, path)| path).collect())
+    paths.sort();
+    Ok(paths.into_iter().rev().map(|(_, path)| path).collect())
 }
 
-/// Moves the records of a stopped node to files of their own, and returns these. So few would stay in the store's journal,
-/// which a start reads into memory.
+/// Compacts the records of a stopped node into table files, and returns their paths. Otherwise, so few records would stay in the store's journal, which is loaded into memory at startup.
 fn record_files(data: &Path) -> Result<Vec<PathBuf>> {
     let store = Store::open(&data.join("state"), 16 << 20)?;
     for group in 1..=GROUPS {
@@ -52,22 +50,21 @@ fn record_files(data: &Path) -> Result<Vec<PathBuf>> {
     }
     drop(store);
     let keyspaces = data.join("state/keyspaces");
-    let mut found = files(&keyspaces, "/tables/")?;
-    // The first keyspace has the names of the others.
-    found.retain(|file| !file.starts_with(keyspaces.join("0")));
-    ensure!(found.len() >= GROUPS as usize, "only {found:?}");
-    Ok(found)
+    let mut paths = files(&keyspaces, "/tables/")?;
+    // Keyspace 0 only lists the other keyspaces.
+    paths.retain(|file| !file.starts_with(keyspaces.join("0")));
+    ensure!(paths.len() >= GROUPS as usize, "only {paths:?}");
+    Ok(paths)
 }
 
-/// Flips one bit in each `stretch` bytes of the first half of a file. The other half has the lengths of its parts: a wrong
-/// one could make the store ask for more memory than there is (`docs/internals/reliability.md`).
-fn flip(file: &Path, stretch: usize, rng: &mut impl RngExt) -> Result<()> {
+/// Flips one bit in every `chunk_bytes` bytes of the first half of a file. The second half holds block lengths, and a wrong length could make the store run out of memory (see `docs/internals/reliability.md`).
+fn flip_bits(file: &Path, chunk_bytes: usize, rng: &mut impl RngExt) -> Result<()> {
     let mut bytes = std::fs::read(file)?;
     let half = bytes.len() / 2;
     ensure!(half > 0, "{} is empty", file.display());
-    for stretch in bytes[..half].chunks_mut(stretch) {
-        let at = rng.random_range(0..stretch.len());
-        stretch[at] ^= 1 << rng.random_range(0..8);
+    for chunk in bytes[..half].chunks_mut(chunk_bytes) {
+        let position = rng.random_range(0..chunk.len());
+        chunk[position] ^= 1 << rng.random_range(0..8);
     }
     Ok(std::fs::write(file, bytes)?)
 }
@@ -81,51 +78,57 @@ async fn ingest(cluster: &Cluster, client: &Client, seed: u64) -> Result<Ingest>
         seed,
     };
     let ingest = Ingest::begin(client, &options);
-    ingest.wait_for(300, PATIENCE).await?;
+    ingest.wait_for(300, TIMEOUT).await?;
     ensure!(cluster.nodes() == 3);
     Ok(ingest)
 }
 
-fn id_at(status: &omma_proto::v1::GetClusterStatusResponse, address: &str) -> Option<u64> {
-    let at = status.nodes.iter().filter(|n| n.address == address && n.reachable);
-    at.map(|n| n.node_id).next()
+fn node_id_at(status: &omma_proto::v1::GetClusterStatusResponse, address: &str) -> Option<u64> {
+    let node = status
+        .nodes
+        .iter()
+        .find(|node| node.address == address && node.reachable)?;
+    Some(node.node_id)
 }
 
-/// Checks that a process has exited by itself with code 1, and that its log has the text `because`.
-fn ended_in_order(process: &Process, because: &str) -> Result<()> {
-    let status = process.ended().context("it runs")?;
-    let said = process.log_tail(4_000);
-    ensure!(status.code() == Some(1) && said.contains(because), "{status}: {said}");
+/// Checks that a process has exited with code 1, and that its log contains `expected`.
+fn check_exited_with_error(process: &Process, expected: &str) -> Result<()> {
+    let status = process.ended().context("the process is still running")?;
+    let log_tail = process.log_tail(4_000);
+    ensure!(
+        status.code() == Some(1) && log_tail.contains(expected),
+        "{status}: {log_tail}"
+    );
     Ok(())
 }
 
-/// Restarts a node until it has joined with a new id and has all replicas. The process may exit several times when it finds damage.
-async fn starts_anew(cluster: &Cluster, node: usize, before: u64) -> Result<()> {
-    let begin = Instant::now();
-    let mut ended = 0;
+/// Restarts a node until it has joined with a new ID and has all replicas. The process may exit several times when it finds damage.
+async fn restart_until_rebuilt(cluster: &Cluster, node: usize, old_node_id: u64) -> Result<()> {
+    let started_at = Instant::now();
+    let mut exit_count = 0;
     cluster.restart(node)?;
     loop {
         let process = cluster.shard_process(node)?;
         if process.ended().is_some() {
-            ended_in_order(process, "damaged")?;
-            ended += 1;
+            check_exited_with_error(process, "damaged")?;
+            exit_count += 1;
             process.kill();
             process.start()?;
         }
         let status = cluster.status().await?;
         let address = cluster.shard_address(node)?;
-        let now = status
+        let new_node = status
             .nodes
             .iter()
-            .find(|n| n.address == address && n.node_id != before && n.replica_count == 3);
-        if now.is_some() && status.nodes.len() == 3 {
+            .find(|n| n.address == address && n.node_id != old_node_id && n.replica_count == 3);
+        if new_node.is_some() && status.nodes.len() == 3 {
             note!(
-                "shard node {node} is another one after {:.1?}, {ended} ends by itself",
-                begin.elapsed()
+                "shard node {node} rejoined with a new ID after {:.1?} and {exit_count} exits",
+                started_at.elapsed()
             );
             return Ok(());
         }
-        if begin.elapsed() > PATIENCE {
+        if started_at.elapsed() > TIMEOUT {
             bail!("not rebuilt: {:?}\n{}", status.nodes, process.log_tail(8_000));
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -134,7 +137,7 @@ async fn starts_anew(cluster: &Cluster, node: usize, before: u64) -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: rebuilds two nodes"]
-async fn a_node_with_damaged_stores_starts_anew_and_is_rebuilt() -> Result<()> {
+async fn node_with_corrupt_storage_rejoins_and_is_rebuilt() -> Result<()> {
     let seed = seed("damaged_stores");
     let mut rng = generator(seed, 0);
     let flags = ["--snapshot-every", "60", "--keep-logs", "20"];
@@ -143,42 +146,43 @@ async fn a_node_with_damaged_stores_starts_anew_and_is_rebuilt() -> Result<()> {
     let ingest = ingest(&cluster, &client, seed).await?;
     // Node 1 has a damaged header in its Raft log, which could hide all later entries. Node 2 has damaged records.
     for node in [1, 2] {
-        let before = id_at(&cluster.status().await?, cluster.shard_address(node)?).context("not in the status")?;
+        let old_node_id =
+            node_id_at(&cluster.status().await?, cluster.shard_address(node)?).context("not in the status")?;
         cluster.kill(node)?;
         let data = cluster.data_folder(node)?;
         if node == 1 {
             raft_log::flip_header(&data.join("raft"))?;
         } else {
-            // Less than a block, so that no block stays as it was.
-            record_files(data)?
-                .iter()
-                .try_for_each(|file| flip(file, 1 << 10, &mut rng))?;
+            // 1 KiB is less than a block, so every block is corrupted.
+            for file in record_files(data)? {
+                flip_bits(&file, 1 << 10, &mut rng)?;
+            }
         }
-        starts_anew(&cluster, node, before).await?;
-        let aside = cluster.data_folder(node)?.join(format!("damaged-{before:x}"));
+        restart_until_rebuilt(&cluster, node, old_node_id).await?;
+        let quarantine = cluster.data_folder(node)?.join(format!("damaged-{old_node_id:x}"));
         ensure!(
-            aside.join("node.json").exists(),
+            quarantine.join("node.json").exists(),
             "the damaged data are not in {}",
-            aside.display()
+            quarantine.display()
         );
-        ingest.wait_for(50, PATIENCE).await?;
+        ingest.wait_for(50, TIMEOUT).await?;
     }
     let acknowledged = ingest.finish().await?;
-    let status = cluster.wait_converged(PATIENCE).await?;
+    let status = cluster.wait_converged(TIMEOUT).await?;
     ensure!(
         image_count(&status) == acknowledged.len() as u64,
         "{} images",
         image_count(&status)
     );
-    let all: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
-    let lost = missing(&cluster, COLLECTION, &all).await?;
+    let acknowledged_ids: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
+    let lost = missing(&cluster, COLLECTION, &acknowledged_ids).await?;
     ensure!(
         lost.is_empty(),
         "{} acknowledged images are missing: {:?}",
         lost.len(),
         &lost[..lost.len().min(10)]
     );
-    note!("{} acknowledged images, on every replica", all.len());
+    note!("{} acknowledged images, on every replica", acknowledged_ids.len());
     Ok(())
 }
 
@@ -186,43 +190,44 @@ async fn a_node_with_damaged_stores_starts_anew_and_is_rebuilt() -> Result<()> {
 /// first replica to start.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: rebuilds two nodes"]
-async fn a_node_that_cannot_read_its_log_of_the_metadata_group_starts_anew() -> Result<()> {
+async fn node_with_corrupt_metadata_log_rejoins() -> Result<()> {
     let seed = seed("damaged_vote");
     let cluster = Cluster::start(ClusterOptions::named("damaged_vote")).await?;
     let client = cluster.client()?;
     let ingest = ingest(&cluster, &client, seed).await?;
     for (node, kind) in [(1, raft_log::VOTE), (2, raft_log::ENTRY)] {
-        let before = id_at(&cluster.status().await?, cluster.shard_address(node)?).context("not in the status")?;
+        let old_node_id =
+            node_id_at(&cluster.status().await?, cluster.shard_address(node)?).context("not in the status")?;
         let process = cluster.shard_process(node)?;
-        process.terminate(PATIENCE)?;
+        process.terminate(TIMEOUT)?;
         let data = cluster.data_folder(node)?;
         raft_log::flip_last(&data.join("raft"), 0, kind)?;
         if kind == raft_log::ENTRY {
             cluster.restart(node)?;
-            let begin = Instant::now();
+            let started_at = Instant::now();
             while process.ended().is_none() {
                 ensure!(
-                    begin.elapsed() < PATIENCE,
+                    started_at.elapsed() < TIMEOUT,
                     "it runs without its log: {}",
                     process.log_tail(4_000)
                 );
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
-            ended_in_order(process, "start the node again; it joins as a new one")?;
-            ensure!(data.join("damaged.json").exists(), "the next start does not know of it");
+            check_exited_with_error(process, "start the node again; it joins as a new one")?;
+            ensure!(data.join("damaged.json").exists(), "the corruption was not recorded");
             process.kill();
         }
-        starts_anew(&cluster, node, before).await?;
-        let aside = data.join(format!("damaged-{before:x}"));
+        restart_until_rebuilt(&cluster, node, old_node_id).await?;
+        let quarantine = data.join(format!("damaged-{old_node_id:x}"));
         ensure!(
-            aside.join("raft").exists(),
+            quarantine.join("raft").exists(),
             "the damaged data are not in {}",
-            aside.display()
+            quarantine.display()
         );
-        ingest.wait_for(50, PATIENCE).await?;
+        ingest.wait_for(50, TIMEOUT).await?;
     }
     let acknowledged = ingest.finish().await?;
-    let status = cluster.wait_converged(PATIENCE).await?;
+    let status = cluster.wait_converged(TIMEOUT).await?;
     ensure!(
         image_count(&status) == acknowledged.len() as u64,
         "{} images",
@@ -233,51 +238,51 @@ async fn a_node_that_cannot_read_its_log_of_the_metadata_group_starts_anew() -> 
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: fills and rebuilds a node"]
-async fn a_node_whose_files_are_cut_off_while_it_runs_ends_in_order_and_starts_anew() -> Result<()> {
+async fn node_whose_files_are_truncated_exits_and_rejoins() -> Result<()> {
     /// A collection with more bytes than the store's cache, so that reads of it reach the files.
-    const LARGE: &str = "large";
-    const NUMBERS: usize = 1024;
+    const LARGE_COLLECTION: &str = "large";
+    const LARGE_DIMENSION: usize = 1024;
     let seed = seed("cut_off");
     let mut rng = generator(seed, 1);
     let cluster = Cluster::start(ClusterOptions::named("cut_off").shard_flags(&["--cache-mib", "1"])).await?;
     let client = cluster.client()?;
     let ingest = ingest(&cluster, &client, seed).await?;
-    client.create(LARGE, Some(NUMBERS as u32)).await?;
-    let large: Vec<String> = (0..2_000).map(|i| format!("large{i}")).collect();
-    for ids in large.chunks(200) {
+    client.create(LARGE_COLLECTION, Some(LARGE_DIMENSION as u32)).await?;
+    let large_ids: Vec<String> = (0..2_000).map(|i| format!("large{i}")).collect();
+    for ids in large_ids.chunks(200) {
         let images = ids
             .iter()
-            .map(|id| vector_image(id, unit_vector(&mut rng, NUMBERS)))
+            .map(|id| vector_image(id, unit_vector(&mut rng, LARGE_DIMENSION)))
             .collect();
-        client.store(LARGE, images, PATIENCE).await?;
+        client.store(LARGE_COLLECTION, images, TIMEOUT).await?;
     }
-    let before = id_at(&cluster.status().await?, cluster.shard_address(2)?).context("not in the status")?;
+    let old_node_id = node_id_at(&cluster.status().await?, cluster.shard_address(2)?).context("not in the status")?;
     let process = cluster.shard_process(2)?;
-    process.terminate(PATIENCE)?;
+    process.terminate(TIMEOUT)?;
     let files = record_files(cluster.data_folder(2)?)?;
     cluster.restart(2)?;
-    cluster.wait_caught_up(PATIENCE).await?;
+    cluster.wait_caught_up(TIMEOUT).await?;
     for file in files {
         std::fs::File::options().write(true).open(file)?.set_len(0)?;
     }
-    let begin = Instant::now();
+    let started_at = Instant::now();
     while process.ended().is_none() {
         ensure!(
-            begin.elapsed() < PATIENCE,
+            started_at.elapsed() < TIMEOUT,
             "the damage is not noticed: {}",
             process.log_tail(4_000)
         );
-        // Asks every replica. This fails because of the damage.
-        drop(missing(&cluster, LARGE, &large).await);
+        // Read from every replica. This is expected to fail because of the corruption.
+        drop(missing(&cluster, LARGE_COLLECTION, &large_ids).await);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    note!("noticed after {:.1?}", begin.elapsed());
-    ended_in_order(process, "start the node again; it joins as a new one")?;
+    note!("noticed after {:.1?}", started_at.elapsed());
+    check_exited_with_error(process, "start the node again; it joins as a new one")?;
     process.kill();
-    starts_anew(&cluster, 2, before).await?;
-    ingest.wait_for(50, PATIENCE).await?;
-    let stored = ingest.finish().await?.len() + large.len();
-    let status = cluster.wait_converged(PATIENCE).await?;
+    restart_until_rebuilt(&cluster, 2, old_node_id).await?;
+    ingest.wait_for(50, TIMEOUT).await?;
+    let stored = ingest.finish().await?.len() + large_ids.len();
+    let status = cluster.wait_converged(TIMEOUT).await?;
     ensure!(
         image_count(&status) == stored as u64,
         "{} images of {stored}",
@@ -303,54 +308,57 @@ fn damage_last(store: &Store, group: u32, prefix: &[u8]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_damaged_replica_is_built_again() -> Result<()> {
+async fn only_corrupt_replicas_are_rebuilt() -> Result<()> {
     let seed = seed("damaged_replicas");
     let cluster = Cluster::start(ClusterOptions::named("damaged_replicas")).await?;
     let client = cluster.client()?;
     let ingest = ingest(&cluster, &client, seed).await?;
-    let id = id_at(&cluster.status().await?, cluster.shard_address(2)?).context("not in the status")?;
-    cluster.shard_process(2)?.terminate(PATIENCE)?;
+    let id = node_id_at(&cluster.status().await?, cluster.shard_address(2)?).context("not in the status")?;
+    cluster.shard_process(2)?.terminate(TIMEOUT)?;
     let data = cluster.data_folder(2)?;
     let open = |name: &str| Store::open(&data.join(name), 16 << 20);
     // Damages a Raft log entry of group 1, a digest of group 2, and a record of group 3.
     raft_log::flip_last(&data.join("raft"), 1, raft_log::ENTRY)?;
     damage::change_digests(&open("state")?, 2)?;
     damage_last(&open("state")?, 3, b"v")?;
-    let begin = Instant::now();
+    let started_at = Instant::now();
     cluster.restart(2)?;
     let process = cluster.shard_process(2)?;
-    let discarded = || Ok::<_, anyhow::Error>(process.log()?.matches("is discarded and rebuilt").count());
-    while discarded()? < 3 {
+    let discard_count = || Ok::<_, anyhow::Error>(process.log()?.matches("is discarded and rebuilt").count());
+    while discard_count()? < 3 {
         ensure!(
-            begin.elapsed() < PATIENCE && process.ended().is_none(),
+            started_at.elapsed() < TIMEOUT && process.ended().is_none(),
             "{}",
             process.log_tail(8_000)
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    note!("three copies discarded {:.1?} after the restart", begin.elapsed());
-    ingest.wait_for(50, PATIENCE).await?;
+    note!(
+        "three replicas discarded {:.1?} after the restart",
+        started_at.elapsed()
+    );
+    ingest.wait_for(50, TIMEOUT).await?;
     let acknowledged = ingest.finish().await?;
-    let status = cluster.wait_converged(PATIENCE).await?;
-    note!("equal {:.1?} after the restart", begin.elapsed());
-    ensure!(discarded()? == 3, "they were discarded {} times", discarded()?);
+    let status = cluster.wait_converged(TIMEOUT).await?;
+    note!("converged {:.1?} after the restart", started_at.elapsed());
+    ensure!(discard_count()? == 3, "they were discarded {} times", discard_count()?);
     ensure!(
-        id_at(&status, cluster.shard_address(2)?) == Some(id),
-        "one group's damage made another node of it"
+        node_id_at(&status, cluster.shard_address(2)?) == Some(id),
+        "the node got a new ID, although only individual replicas were corrupt"
     );
     ensure!(
         image_count(&status) == acknowledged.len() as u64,
         "{} images",
         image_count(&status)
     );
-    let all: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
-    let lost = missing(&cluster, COLLECTION, &all).await?;
+    let acknowledged_ids: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
+    let lost = missing(&cluster, COLLECTION, &acknowledged_ids).await?;
     ensure!(lost.is_empty(), "{} acknowledged images are missing", lost.len());
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_only_copy_is_never_thrown_away_and_its_graph_is_built_again() -> Result<()> {
+async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()> {
     let seed = seed("only_copy");
     let mut rng = generator(seed, 0);
     let cluster = Cluster::start(ClusterOptions::single("only_copy")).await?;
@@ -364,18 +372,18 @@ async fn the_only_copy_is_never_thrown_away_and_its_graph_is_built_again() -> Re
             .await?;
     }
     let state = cluster.data_folder(0)?.join("state");
-    let begin = Instant::now();
+    let started_at = Instant::now();
     while !cluster.shard_process(0)?.log()?.contains("checkpoint written") {
-        ensure!(begin.elapsed() < PATIENCE, "no checkpoint was written");
+        ensure!(started_at.elapsed() < TIMEOUT, "no checkpoint was written");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let before = digests(&cluster.status().await?);
+    let original_digests = digests(&cluster.status().await?);
     cluster.kill(0)?;
 
     let checkpoint = files(&state, "/checkpoints/")?.remove(0);
-    flip(&checkpoint, 4096, &mut rng)?;
+    flip_bits(&checkpoint, 4096, &mut rng)?;
     cluster.restart(0)?;
-    cluster.wait_ready(PATIENCE).await?;
+    cluster.wait_ready(TIMEOUT).await?;
     let process = cluster.shard_process(0)?;
     ensure!(
         process.log()?.contains("checkpoint unusable"),
@@ -383,39 +391,45 @@ async fn the_only_copy_is_never_thrown_away_and_its_graph_is_built_again() -> Re
         process.log_tail(4_000)
     );
     for (i, vector) in vectors.iter().enumerate().step_by(101) {
-        let found = client.search(COLLECTION, by_vector(vector), 1).await?;
-        ensure!(ids(&found) == [format!("i{i}")], "i{i} is not found: {found:?}");
+        let response = client.search(COLLECTION, by_vector(vector), 1).await?;
+        ensure!(ids(&response) == [format!("i{i}")], "i{i} is not found: {response:?}");
     }
-    ensure!(digests(&cluster.status().await?) == before, "other contents");
+    ensure!(
+        digests(&cluster.status().await?) == original_digests,
+        "the digests changed"
+    );
     cluster.kill(0)?;
 
     // The first entries of the log were certainly acknowledged.
-    let (log, whole) = raft_log::flip_header(&cluster.data_folder(0)?.join("raft"))?;
+    let (log, original_bytes) = raft_log::flip_header(&cluster.data_folder(0)?.join("raft"))?;
     process.start()?;
-    let begin = Instant::now();
+    let started_at = Instant::now();
     while process.ended().is_none() {
         ensure!(
-            begin.elapsed() < PATIENCE,
-            "a node with a damaged log and no peers serves"
+            started_at.elapsed() < TIMEOUT,
+            "a node with a damaged log and no peers kept running"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let said = process.log_tail(2_000);
-    for part in [
+    let log_tail = process.log_tail(2_000);
+    for expected in [
         &log.display().to_string(),
         "the cluster may not have everything",
         "omma restore",
         "mv ",
     ] {
-        ensure!(said.contains(part), "it does not say {part:?}: {said}");
+        ensure!(
+            log_tail.contains(expected),
+            "the log does not contain {expected:?}: {log_tail}"
+        );
     }
     process.kill();
-    std::fs::write(&log, whole)?;
+    std::fs::write(&log, original_bytes)?;
     cluster.restart(0)?;
-    cluster.wait_ready(PATIENCE).await?;
+    cluster.wait_ready(TIMEOUT).await?;
     ensure!(
-        digests(&cluster.status().await?) == before,
-        "a rejection must change nothing"
+        digests(&cluster.status().await?) == original_digests,
+        "a failed start must change nothing"
     );
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! PDFs and SVGs are indexed page by page with their own text, and a hostile one costs one error.
+//! PDFs and SVGs are indexed page by page with their embedded text. A malicious document fails without affecting others.
 
 use anyhow::{Result, ensure};
 use omma_client::image_from_content;
@@ -12,9 +12,9 @@ pub(crate) fn svg(content: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_page_is_found_by_its_words_and_no_document_is_spare_unless_it_is_identical() -> Result<()> {
+async fn pages_are_searchable_by_text_and_only_identical_documents_are_redundant() -> Result<()> {
     let home = Home::start("documents").await?;
-    let page = |words: &str| format!("1 0 0 rg 0 0 90 40 re f BT /F 20 Tf 10 60 Td ({words}) Tj ET");
+    let page = |text: &str| format!("1 0 0 rg 0 0 90 40 re f BT /F 20 Tf 10 60 Td ({text}) Tj ET");
     let folder = home.folder.join("papers");
     std::fs::create_dir(&folder)?;
     std::fs::write(folder.join("bills.pdf"), pdf(&[&page("Zorbix"), &page("Quuxel 47.11")]))?;
@@ -22,33 +22,33 @@ async fn each_page_is_found_by_its_words_and_no_document_is_spare_unless_it_is_i
     std::fs::write(folder.join("logo.svg"), &logo)?;
     std::fs::write(folder.join("with notes.svg"), format!("<!-- my notes -->{logo}"))?;
     home.says("index papers", "")?;
-    for (words, id) in [
+    for (text, id) in [
         ("zorbix", "bills.pdf"),
         ("47,11", "bills.pdf#page=2"),
         ("vlorp", "logo.svg"),
     ] {
-        let best = &home.json(&format!("search --text {words}"))?["hits"][0];
+        let top_hit = &home.json(&format!("search --text {text}"))?["hits"][0];
         ensure!(
-            best["id"] == id && best["matches"][0]["attribute"] == "page_text",
-            "{words}: {best}"
+            top_hit["id"] == id && top_hit["matches"][0]["attribute"] == "page_text",
+            "{text}: {top_hit}"
         );
     }
     home.says("duplicates", "")?;
     let groups = home.json("duplicates list")?.to_string();
     ensure!(
-        groups.contains("with notes.svg") && !groups.contains("\"verdict\":\"spare\""),
+        groups.contains("with notes.svg") && !groups.contains("\"verdict\":\"redundant\""),
         "{groups}"
     );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hostile_document_costs_one_error() -> Result<()> {
+async fn malicious_document_fails_only_itself() -> Result<()> {
     let cluster =
         Cluster::start(ClusterOptions::single("hostile_documents").shard_flags(&["--max-decode-seconds", "3"])).await?;
     let omma = omma_client::Omma::connect(cluster.address()?).await?;
     omma.create_collection("papers", None).await?;
-    let nested = |level: usize, of: &dyn Fn(usize) -> String| String::from_iter((1..level).map(of));
+    let nested = |levels: usize, element: &dyn Fn(usize) -> String| (1..levels).map(element).collect::<String>();
     let entities = nested(10, &|n| {
         format!("<!ENTITY e{n} '{}'>", format!("&e{};", n - 1).repeat(10))
     });
@@ -56,7 +56,7 @@ async fn a_hostile_document_costs_one_error() -> Result<()> {
         format!("<g id='g{n}'>{}</g>", format!("<use href='#g{}'/>", n - 1).repeat(10))
     });
     let blurs = "<rect width='200' height='100' filter='url(#f)'/>".repeat(20_000);
-    let hostile: [(&str, Vec<u8>); 8] = [
+    let cases: [(&str, Vec<u8>); 8] = [
         (
             "entities",
             format!(
@@ -66,7 +66,7 @@ async fn a_hostile_document_costs_one_error() -> Result<()> {
             .into(),
         ),
         (
-            "outer entity",
+            "external entity",
             format!(
                 "<!DOCTYPE svg [<!ENTITY e SYSTEM 'file:///etc/passwd'>]>{}",
                 svg("<text y='9'>&e;</text>")
@@ -92,7 +92,7 @@ async fn a_hostile_document_costs_one_error() -> Result<()> {
         ("forms", pdf(&[&"/Loop Do 0 0 200 100 re f ".repeat(300_000)])),
         ("no pages", pdf(&[])),
     ];
-    for (name, file) in hostile {
+    for (name, file) in cases {
         let images = vec![
             image_from_content(name, file),
             image_from_content("harmless", svg(&format!("<text y='20'>{name}</text>"))),

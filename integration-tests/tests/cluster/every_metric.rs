@@ -12,9 +12,9 @@ use futures::future::join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use omma_integration_tests::client::{Client, by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::image_searches::{draw, png};
 use omma_integration_tests::metric_names::{documented, whole};
-use omma_integration_tests::pictures::{draw, png};
-use omma_integration_tests::vectors::{generator, seed, unit_vector};
+use omma_integration_tests::vector_searches::{generator, seed, unit_vector};
 use omma_integration_tests::{admin, note};
 use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use omma_proto::v1::query::Target;
@@ -29,14 +29,14 @@ use tokio::time::Instant;
 use tonic::Request;
 
 const DIMENSION: usize = 16;
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 const GROUPS: usize = 2;
-/// Concurrent puts: at most what one client may have with the coordinator's `--max-requests`.
-const AT_ONCE: usize = 6;
-/// Images of one group from which on it writes a checkpoint.
-const CHECKPOINTED: usize = 2_000;
-/// More entries than the log keeps with [`FLAGS`].
-const MORE_THAN_THE_LOG: usize = 200;
+/// The most concurrent upserts that the coordinator's `--max-requests` allows one client.
+const CONCURRENCY: usize = 6;
+/// The number of images at which a shard group writes a checkpoint.
+const CHECKPOINT_THRESHOLD: usize = 2_000;
+/// A number of writes that exceeds the Raft log retention set in [`FLAGS`].
+const WRITES_BEYOND_LOG: usize = 200;
 const FLAGS: &[&str] = &[
     "--recall-sample",
     "1",
@@ -61,7 +61,7 @@ impl Drop for Watcher {
 }
 
 impl Watcher {
-    fn over(cluster: &Cluster) -> Self {
+    fn start(cluster: &Cluster) -> Self {
         let ports: Vec<String> = cluster.admin_ports().into_iter().map(str::to_owned).collect();
         let seen = Arc::new(Mutex::new(BTreeSet::new()));
         let task = tokio::spawn({
@@ -70,8 +70,8 @@ impl Watcher {
                 loop {
                     for samples in join_all(ports.iter().map(|port| admin::metrics(port))).await {
                         // Ignores errors, because processes are killed and paused.
-                        let moved = samples.into_iter().flatten().filter(|sample| sample.value > 0.0);
-                        let names = moved.map(|sample| whole(&sample.name).to_owned());
+                        let positive = samples.into_iter().flatten().filter(|sample| sample.value > 0.0);
+                        let names = positive.map(|sample| whole(&sample.name).to_owned());
                         seen.lock().unwrap_or_else(PoisonError::into_inner).extend(names);
                     }
                     tokio::time::sleep(Duration::from_millis(30)).await;
@@ -81,38 +81,38 @@ impl Watcher {
         Self { seen, task }
     }
 
-    /// Those of `names` that were always zero or missing.
+    /// Returns the metrics among `names` that were always zero or absent.
     fn missing<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         names.into_iter().filter(|name| !seen.contains(*name)).collect()
     }
 
-    /// Repeats `again` until all metrics of `names` have been seen.
-    async fn until_seen(&self, what: &str, names: &[&str], again: impl AsyncFn() -> Result<()>) -> Result<()> {
-        let begin = Instant::now();
+    /// Calls `trigger` repeatedly until all metrics in `names` have been greater than zero.
+    async fn until_seen(&self, event: &str, names: &[&str], trigger: impl AsyncFn() -> Result<()>) -> Result<()> {
+        let started_at = Instant::now();
         loop {
-            again().await?;
+            trigger().await?;
             let missing = self.missing(names.iter().copied());
             if missing.is_empty() {
-                note!("{what}: {} metrics after {:.1?}", names.len(), begin.elapsed());
+                note!("{event}: {} metrics after {:.1?}", names.len(), started_at.elapsed());
                 return Ok(());
             }
-            ensure!(begin.elapsed() < PATIENCE, "{what}: still zero: {missing:?}");
+            ensure!(started_at.elapsed() < TIMEOUT, "{event}: still zero: {missing:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 }
 
-/// Puts `count` vectors in calls of `batch`, [`AT_ONCE`] calls at a time.
-async fn put(client: &Client, prefix: &str, count: usize, batch: usize, rng: &mut StdRng) -> Result<()> {
+/// Upserts `count` vectors in concurrent requests of `batch_size` images.
+async fn upsert(client: &Client, prefix: &str, count: usize, batch_size: usize, rng: &mut StdRng) -> Result<()> {
     let images: Vec<_> = (0..count)
         .map(|i| vector_image(&format!("{prefix}{i}"), unit_vector(rng, DIMENSION)))
         .collect();
-    let calls = images
-        .chunks(batch)
-        .map(|images| client.store("vectors", images.to_vec(), PATIENCE));
-    stream::iter(calls)
-        .buffer_unordered(AT_ONCE)
+    let requests = images
+        .chunks(batch_size)
+        .map(|images| client.store("vectors", images.to_vec(), TIMEOUT));
+    stream::iter(requests)
+        .buffer_unordered(CONCURRENCY)
         .try_collect::<Vec<_>>()
         .await?;
     Ok(())
@@ -122,35 +122,35 @@ async fn put(client: &Client, prefix: &str, count: usize, batch: usize, rng: &mu
 async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Result<()> {
     client.create("vectors", Some(DIMENSION as u32)).await?;
     client.create("pictures", None).await?;
-    put(client, "v", CHECKPOINTED * GROUPS * 11 / 10, 200, rng).await?;
-    let checkpoint = [
+    upsert(client, "v", CHECKPOINT_THRESHOLD * GROUPS * 11 / 10, 200, rng).await?;
+    let checkpoint_metrics = [
         "omma_checkpoint_seconds",
         "omma_checkpoint_age_seconds",
         "omma_checkpoint_unsaved_images",
     ];
     watcher
-        .until_seen("enough for checkpoints", &checkpoint, async || Ok(()))
+        .until_seen("enough for checkpoints", &checkpoint_metrics, async || Ok(()))
         .await?;
 
-    let picture = png(&draw(3, 200, 200))?;
+    let content = png(&draw(3, 200, 200))?;
     let vector = unit_vector(rng, DIMENSION);
     client
-        .store("pictures", vec![image_with_content("p", picture.clone())], PATIENCE)
+        .store("pictures", vec![image_with_content("p", content.clone())], TIMEOUT)
         .await?;
-    client.search("pictures", Target::Image(picture.clone()), 5).await?;
+    client.search("pictures", Target::Image(content.clone()), 5).await?;
     ensure!(
         client.search("nowhere", by_vector(&vector), 5).await.is_err(),
         "there is no such collection"
     );
-    let full = [
+    let overload_metrics = [
         "omma_shard_rejected_total",
         "omma_coordinator_rejected_total",
         "omma_queue_length",
         "omma_rpc_in_flight",
     ];
     watcher
-        .until_seen("too much at once", &full, async || {
-            at_once(client, &picture, &vector).await
+        .until_seen("overload", &overload_metrics, async || {
+            send_search_burst(client, &content, &vector).await
         })
         .await?;
 
@@ -159,28 +159,28 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
         .until_seen("a reader of events", &["omma_subscription_readers"], async || Ok(()))
         .await?;
     client
-        .store("vectors", vec![vector_image("awaited", vector)], PATIENCE)
+        .store("vectors", vec![vector_image("awaited", vector)], TIMEOUT)
         .await?;
     reader.await??;
 
-    let deleted: Vec<String> = (0..1_000).map(|i| format!("v{i}")).collect();
-    let deleted: Vec<&str> = deleted.iter().map(String::as_str).collect();
-    client.delete("vectors", &deleted[..100]).await?;
+    let ids: Vec<String> = (0..1_000).map(|i| format!("v{i}")).collect();
+    let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
+    client.delete("vectors", &ids[..100]).await?;
     watcher
         .until_seen("some deleted", &["omma_index_tombstones"], async || Ok(()))
         .await?;
-    client.delete("vectors", &deleted[100..]).await?;
-    put(client, "again", 1_000, 200, rng).await?;
-    let again: Vec<String> = (0..1_000).map(|i| format!("again{i}")).collect();
+    client.delete("vectors", &ids[100..]).await?;
+    upsert(client, "again", 1_000, 200, rng).await?;
+    let more_ids: Vec<String> = (0..1_000).map(|i| format!("again{i}")).collect();
     client
-        .delete("vectors", &again.iter().map(String::as_str).collect::<Vec<_>>())
+        .delete("vectors", &more_ids.iter().map(String::as_str).collect::<Vec<_>>())
         .await?;
     watcher
         .until_seen("many deleted", &["omma_index_rebuilds_total"], async || Ok(()))
         .await
 }
 
-/// Lets a job for duplicates wait in vain for a field whose own job is paused.
+/// Stalls a duplicate detection job by pausing the backfill of the field that it needs.
 async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Result<()> {
     let fields = vec![Field {
         model: "efficientnet-lite0".into(),
@@ -213,7 +213,7 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
         image_with_content("p", png(&draw(3, 200, 200))?),
         vector_image("v", unit_vector(rng, 1280)),
     ];
-    client.store("late", images, PATIENCE).await?;
+    client.store("late", images, TIMEOUT).await?;
     let find = FindDuplicatesRequest {
         collection: "late".into(),
         ..Default::default()
@@ -238,10 +238,10 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
     Ok(())
 }
 
-async fn at_once(client: &Client, picture: &Bytes, vector: &[f32]) -> Result<()> {
-    let pictures = (0..16).map(|_| client.search("pictures", Target::Image(picture.clone()), 5));
-    let vectors = (0..16).map(|_| client.search("vectors", by_vector(vector), 5));
-    let _ = tokio::join!(join_all(pictures), join_all(vectors));
+async fn send_search_burst(client: &Client, content: &Bytes, vector: &[f32]) -> Result<()> {
+    let image_searches = (0..16).map(|_| client.search("pictures", Target::Image(content.clone()), 5));
+    let vector_searches = (0..16).map(|_| client.search("vectors", by_vector(vector), 5));
+    let _ = tokio::join!(join_all(image_searches), join_all(vector_searches));
     Ok(())
 }
 
@@ -262,10 +262,10 @@ async fn search(client: &Client, consistency: Consistency, vector: &[f32]) {
     let _ = client.searches().search(request).await;
 }
 
-/// The node that leads shard group 1. It changes when a leadership returns to the preferred node.
+/// Returns the current leader of shard group 1.
 async fn leader(cluster: &Cluster) -> Result<usize> {
     cluster
-        .wait_until("led", PATIENCE, async |cluster: &Cluster, status| {
+        .wait_until("a leader is elected", TIMEOUT, async |cluster: &Cluster, status| {
             let group = status.groups.iter().find(|g| g.group_id == 1).context("no group 1")?;
             cluster.node_by_id(&status, group.leader_node_id)
         })
@@ -277,45 +277,44 @@ async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rn
     let victim = leader(cluster).await?;
     let vector = unit_vector(rng, DIMENSION);
     cluster.pause(victim)?;
-    let slow = ["omma_hedged_requests_total", "omma_partial_searches_total"];
+    let slow_node_metrics = ["omma_hedged_requests_total", "omma_partial_searches_total"];
     watcher
-        .until_seen("a leader that hangs", &slow, async || {
+        .until_seen("a leader that hangs", &slow_node_metrics, async || {
             search(client, Consistency::Linearizable, &vector).await;
             search(client, Consistency::Any, &vector).await;
             Ok(())
         })
         .await?;
     cluster.kill(victim)?;
-    put(client, "more", MORE_THAN_THE_LOG, 1, rng).await?;
-    let away = ["omma_node_request_failures_total", "omma_raft_follower_lag_entries"];
+    upsert(client, "more", WRITES_BEYOND_LOG, 1, rng).await?;
+    let offline_metrics = ["omma_node_request_failures_total", "omma_raft_follower_lag_entries"];
     watcher
-        .until_seen("a node that is away", &away, async || Ok(()))
+        .until_seen("an offline node", &offline_metrics, async || Ok(()))
         .await?;
     cluster.restart(victim)?;
-    let back = ["omma_snapshots_installed_total", "omma_replayed_images_total"];
+    let recovery_metrics = ["omma_snapshots_installed_total", "omma_replayed_images_total"];
     watcher
-        .until_seen("a node that returns", &back, async || Ok(()))
+        .until_seen("a node that returns", &recovery_metrics, async || Ok(()))
         .await?;
-    cluster.wait_converged(PATIENCE).await.map(drop)
+    cluster.wait_converged(TIMEOUT).await.map(drop)
 }
 
-/// Gives a follower other digests, and waits until it is rebuilt. If it notices them before its leader does, the leader counts
-/// nothing, so this may have to be repeated.
-async fn lead_astray(cluster: &Cluster) -> Result<()> {
+/// Corrupts the digests of a follower, and waits until it is rebuilt. If the follower detects the mismatch first, the leader counts nothing, so this may have to be repeated.
+async fn diverge_follower(cluster: &Cluster) -> Result<()> {
     let leader = leader(cluster).await?;
     let follower = (0..cluster.nodes()).find(|&n| n != leader).context("no other node")?;
-    cluster.shard_process(follower)?.terminate(PATIENCE)?;
+    cluster.shard_process(follower)?.terminate(TIMEOUT)?;
     damage::change_digests(
         &Store::open(&cluster.data_folder(follower)?.join("state"), 16 << 20)?,
         1,
     )?;
     cluster.restart(follower)?;
-    cluster.wait_converged(PATIENCE).await.map(drop)
+    cluster.wait_converged(TIMEOUT).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: provokes the event behind each metric"]
-async fn every_metric_shows_something_once_it_happens() -> Result<()> {
+async fn every_documented_metric_becomes_positive() -> Result<()> {
     let options = ClusterOptions {
         groups: GROUPS,
         ..ClusterOptions::named("every_metric")
@@ -327,20 +326,20 @@ async fn every_metric_shows_something_once_it_happens() -> Result<()> {
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     let mut rng = generator(seed("every_metric"), 0);
-    let watcher = Watcher::over(&cluster);
+    let watcher = Watcher::start(&cluster);
     generate_events(&client, &watcher, &mut rng).await?;
     stall_a_job(&client, &watcher, &mut rng).await?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_converged(TIMEOUT).await?;
     lose_a_leader(&cluster, &client, &watcher, &mut rng).await?;
 
-    let differs = [
+    let divergence_metrics = [
         "omma_digest_mismatches_total",
         "omma_replica_diverged",
         "omma_replicas_rebuilt_total",
     ];
     watcher
-        .until_seen("a replica that went astray", &differs, async || {
-            lead_astray(&cluster).await
+        .until_seen("a diverged replica", &divergence_metrics, async || {
+            diverge_follower(&cluster).await
         })
         .await?;
 
@@ -352,7 +351,7 @@ async fn every_metric_shows_something_once_it_happens() -> Result<()> {
     std::fs::write(cluster.secured()?.file("keys"), "no keys")?;
     watcher
         .until_seen(
-            "keys that are none",
+            "an invalid API key file",
             &["omma_config_reload_failed_since_seconds"],
             async || Ok(()),
         )
@@ -362,9 +361,9 @@ async fn every_metric_shows_something_once_it_happens() -> Result<()> {
     let missing = watcher.missing(documented.iter().map(String::as_str));
     ensure!(
         documented.len() > 50 && missing.is_empty(),
-        "of {} metrics always zero: {missing:?}",
+        "of {} metrics, these were always zero: {missing:?}",
         documented.len()
     );
-    note!("all {} metrics were seen other than zero", documented.len());
+    note!("all {} metrics were greater than zero", documented.len());
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Kills, pauses and restarts nodes during writes. No replica may lose an acknowledged image.
 //!
-//! Each write is retried with the same request id until it is acknowledged. So at the end, the cluster must have exactly the
+//! Each write is retried with the same request ID until it is acknowledged. So at the end, the cluster must have exactly the
 //! acknowledged images.
 
 use std::collections::BTreeSet;
@@ -24,11 +24,10 @@ use tonic::Request;
 const COLLECTION: &str = "faults";
 const DIMENSION: usize = 32;
 const WRITERS: usize = 8;
-/// Longest time until all replicas are equal after the last fault.
-const CATCH_UP: Duration = Duration::from_secs(60);
-/// Longest time until writes continue after the loss of a node. Two election timeouts are promised, but the machine may be
-/// busy. The test prints the real time.
-const RESUME: Duration = Duration::from_secs(30);
+/// The maximum time for the replicas to converge after the last fault.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum time for writes to resume after a node fails. The guarantee is two election timeouts, but the machine may be busy. The tests print the measured time.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
 
 async fn start(name: &str, flags: &[&str]) -> Result<(Cluster, Client, IngestOptions)> {
     let seed = seed(name);
@@ -44,43 +43,47 @@ async fn start(name: &str, flags: &[&str]) -> Result<(Cluster, Client, IngestOpt
     Ok((cluster, client, options))
 }
 
-/// Checks that all replicas are equal and have exactly the acknowledged images, and that searches find these.
-async fn nothing_is_lost(cluster: &Cluster, acknowledged: &[Acknowledged]) -> Result<()> {
-    let begin = Instant::now();
-    let status = cluster.wait_converged(CATCH_UP).await?;
-    note!("replicas equal {:.1?} after the last restart", begin.elapsed());
-    let all: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
-    let lost = missing(cluster, COLLECTION, &all).await?;
+/// Checks that all replicas converge on exactly the acknowledged images, and that searches find them.
+async fn check_no_data_loss(cluster: &Cluster, acknowledged: &[Acknowledged]) -> Result<()> {
+    let started_at = Instant::now();
+    let status = cluster.wait_converged(CATCH_UP_TIMEOUT).await?;
+    note!("replicas converged {:.1?} after the last restart", started_at.elapsed());
+    let acknowledged_ids: Vec<_> = acknowledged.iter().map(|write| write.id.clone()).collect();
+    let lost = missing(cluster, COLLECTION, &acknowledged_ids).await?;
     ensure!(
         lost.is_empty(),
         "{} acknowledged images are missing: {:?}",
         lost.len(),
         &lost[..lost.len().min(10)]
     );
-    let distinct = all.iter().collect::<BTreeSet<_>>().len() as u64;
+    let distinct_count = acknowledged_ids.iter().collect::<BTreeSet<_>>().len() as u64;
     ensure!(
-        image_count(&status) == distinct,
-        "{} images for {distinct} acknowledged",
+        image_count(&status) == distinct_count,
+        "{} images for {distinct_count} acknowledged",
         image_count(&status)
     );
     let client = cluster.client()?;
-    for a in acknowledged.iter().step_by(acknowledged.len().div_ceil(200).max(1)) {
-        let found = client.search(COLLECTION, by_vector(&a.vector), 1).await?;
-        ensure!(ids(&found) == [a.id.as_str()], "{} is not found: {found:?}", a.id);
+    for write in acknowledged.iter().step_by(acknowledged.len().div_ceil(200).max(1)) {
+        let response = client.search(COLLECTION, by_vector(&write.vector), 1).await?;
+        ensure!(
+            ids(&response) == [write.id.as_str()],
+            "{} is not found: {response:?}",
+            write.id
+        );
     }
-    note!("{distinct} acknowledged images, on every replica");
+    note!("{distinct_count} acknowledged images, on every replica");
     Ok(())
 }
 
-/// A shard group that node `node` leads, if there is one.
-fn led_by<'s>(cluster: &Cluster, status: &'s GetClusterStatusResponse, node: usize) -> Option<&'s GroupStatus> {
+/// Returns a shard group that `node` leads, if there is one.
+fn group_led_by<'s>(cluster: &Cluster, status: &'s GetClusterStatusResponse, node: usize) -> Option<&'s GroupStatus> {
     let mut shard_groups = status.groups.iter().filter(|g| g.group_id != 0);
     shard_groups.find(|g| cluster.node_by_id(status, g.leader_node_id).ok() == Some(node))
 }
 
 /// Repeats a write to `group_id` until it is acknowledged. Returns how long that took.
-async fn first_write_to(client: &Client, metadata: &Metadata, group_id: u32) -> Result<Duration> {
-    let begin = Instant::now();
+async fn time_to_first_write(client: &Client, metadata: &Metadata, group_id: u32) -> Result<Duration> {
+    let started_at = Instant::now();
     let in_group = |i: &u32| group_of(metadata, &format!("probe-{i}")).is_ok_and(|g| g.group_id == group_id);
     let i = (0..10_000).find(in_group).context("no id in the group")?;
     let message = UpsertImagesRequest {
@@ -92,19 +95,20 @@ async fn first_write_to(client: &Client, metadata: &Metadata, group_id: u32) -> 
         let mut request = Request::new(message.clone());
         request.set_timeout(Duration::from_millis(500));
         let outcome = client.images().upsert_images(request).await;
-        if outcome.is_ok_and(|a| {
-            a.into_inner()
+        if outcome.is_ok_and(|response| {
+            response
+                .into_inner()
                 .results
                 .iter()
-                .all(|r| r.error.as_ref().is_none_or(|e| e.code == 0))
+                .acknowledged_ids(|r| r.error.as_ref().is_none_or(|e| e.code == 0))
         }) {
-            // Deleted, so that the cluster only has the images of the ingest.
+            // Delete the probe, so that the cluster holds only the ingested images.
             client.delete(COLLECTION, &[&format!("probe-{i}")]).await?;
-            return Ok(begin.elapsed());
+            return Ok(started_at.elapsed());
         }
         ensure!(
-            begin.elapsed() < RESUME,
-            "no write to group {group_id} within {RESUME:?}"
+            started_at.elapsed() < RESUME_TIMEOUT,
+            "no write to group {group_id} within {RESUME_TIMEOUT:?}"
         );
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -118,25 +122,25 @@ async fn each_node_in_turn_is_killed_during_ingest() -> Result<()> {
     order.shuffle(&mut generator(options.seed, 1000));
     let ingest = Ingest::begin(&client, &options);
     for node in order {
-        ingest.wait_for(50, RESUME).await?;
+        ingest.wait_for(50, RESUME_TIMEOUT).await?;
         let status = cluster.status().await?;
-        let group = led_by(&cluster, &status, node).map(|g| g.group_id);
+        let group = group_led_by(&cluster, &status, node).map(|g| g.group_id);
         cluster.kill(node)?;
         if let Some(group) = group {
-            let took = first_write_to(&client, &metadata, group).await?;
-            note!("shard node {node} led group {group}: first write {took:.2?} after kill -9");
+            let elapsed = time_to_first_write(&client, &metadata, group).await?;
+            note!("shard node {node} led group {group}: first write {elapsed:.2?} after kill -9");
         }
         // Writes must continue in all groups, not only in those with another leader.
-        ingest.wait_for(50, RESUME).await?;
+        ingest.wait_for(50, RESUME_TIMEOUT).await?;
         cluster.restart(node)?;
-        cluster.wait_caught_up(CATCH_UP).await?;
+        cluster.wait_caught_up(CATCH_UP_TIMEOUT).await?;
     }
     let acknowledged = ingest.finish().await?;
     note!(
-        "longest time without any acknowledgement: {:.2?}",
+        "longest time without any acknowledgment: {:.2?}",
         longest_gap(&acknowledged)
     );
-    nothing_is_lost(&cluster, &acknowledged).await
+    check_no_data_loss(&cluster, &acknowledged).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,33 +148,33 @@ async fn all_nodes_are_killed_at_once_during_ingest() -> Result<()> {
     let (cluster, client, options) = start("kill_all_nodes", &[]).await?;
     let ingest = Ingest::begin(&client, &options);
     for _ in 0..2 {
-        ingest.wait_for(100, RESUME).await?;
+        ingest.wait_for(100, RESUME_TIMEOUT).await?;
         cluster.kill_all()?;
         for node in 0..cluster.nodes() {
             cluster.restart(node)?;
         }
-        let begin = Instant::now();
-        ingest.wait_for(1, CATCH_UP).await?;
-        note!("first write {:.2?} after the restart of all", begin.elapsed());
+        let started_at = Instant::now();
+        ingest.wait_for(1, CATCH_UP_TIMEOUT).await?;
+        note!("first write {:.2?} after the restart of all", started_at.elapsed());
     }
     let acknowledged = ingest.finish().await?;
-    nothing_is_lost(&cluster, &acknowledged).await
+    check_no_data_loss(&cluster, &acknowledged).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_missed_more_than_the_log_keeps_gets_a_snapshot() -> Result<()> {
+async fn node_behind_the_retained_log_gets_a_snapshot() -> Result<()> {
     let flags = ["--snapshot-every", "30", "--keep-logs", "10"];
     let (cluster, client, options) = start("snapshot", &flags).await?;
     let ingest = Ingest::begin(&client, &options);
-    ingest.wait_for(100, RESUME).await?;
-    let away = 2;
-    cluster.kill(away)?;
+    ingest.wait_for(100, RESUME_TIMEOUT).await?;
+    let offline_node = 2;
+    cluster.kill(offline_node)?;
     // About 200 entries per group, several times more than the log keeps.
-    ingest.wait_for(600, RESUME).await?;
-    cluster.restart(away)?;
-    ingest.wait_for(100, RESUME).await?;
+    ingest.wait_for(600, RESUME_TIMEOUT).await?;
+    cluster.restart(offline_node)?;
+    ingest.wait_for(100, RESUME_TIMEOUT).await?;
     let acknowledged = ingest.finish().await?;
-    nothing_is_lost(&cluster, &acknowledged).await
+    check_no_data_loss(&cluster, &acknowledged).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -178,25 +182,25 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
     let (cluster, client, options) = start("pause_leader", &[]).await?;
     let metadata = metadata_of(&cluster, 0).await?;
     let ingest = Ingest::begin(&client, &options);
-    ingest.wait_for(100, RESUME).await?;
+    ingest.wait_for(100, RESUME_TIMEOUT).await?;
     let status = cluster.status().await?;
-    let led = (0..cluster.nodes()).find_map(|n| Some((n, led_by(&cluster, &status, n)?.group_id)));
-    let (leader, group) = led.context("no node leads a shard group")?;
+    let leadership = (0..cluster.nodes()).find_map(|n| Some((n, group_led_by(&cluster, &status, n)?.group_id)));
+    let (leader, group) = leadership.context("no node leads a shard group")?;
     cluster.pause(leader)?;
-    let took = first_write_to(&client, &metadata, group).await?;
-    note!("group {group}: first write {took:.2?} after its leader was stopped");
-    ingest.wait_for(200, RESUME).await?;
+    let elapsed = time_to_first_write(&client, &metadata, group).await?;
+    note!("group {group}: first write {elapsed:.2?} after its leader was stopped");
+    ingest.wait_for(200, RESUME_TIMEOUT).await?;
 
-    // Written while the old leader is paused. Later it must not answer with older data.
+    // Write while the old leader is paused. Once it resumes, it must not serve reads that miss these writes.
     let ids: Vec<_> = (0..30).map(|i| format!("fresh-{i}")).collect();
     let mut rng = generator(options.seed, 2000);
-    let mut fresh = Vec::new();
+    let mut fresh_writes = Vec::new();
     for id in &ids {
         let vector = unit_vector(&mut rng, DIMENSION);
         client
-            .store(COLLECTION, vec![vector_image(id, vector.clone())], RESUME)
+            .store(COLLECTION, vec![vector_image(id, vector.clone())], RESUME_TIMEOUT)
             .await?;
-        fresh.push(Acknowledged {
+        fresh_writes.push(Acknowledged {
             id: id.clone(),
             vector,
             at: Instant::now(),
@@ -204,29 +208,28 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
     }
     cluster.resume(leader)?;
     for _ in 0..5 {
-        for a in &fresh {
-            let stored = client.get(COLLECTION, &a.id).await?;
+        for write in &fresh_writes {
+            let stored = client.get(COLLECTION, &write.id).await?;
             ensure!(
                 stored.is_some(),
                 "{} is acknowledged, but a linearizable read does not see it",
-                a.id
+                write.id
             );
         }
     }
     let mut acknowledged = ingest.finish().await?;
-    acknowledged.extend(fresh);
-    nothing_is_lost(&cluster, &acknowledged).await
+    acknowledged.extend(fresh_writes);
+    check_no_data_loss(&cluster, &acknowledged).await
 }
 
-/// Any replica can serve a search at `ANY`, so none may fail. A linearizable search needs the new leader, and may be retried
-/// until that is elected.
+/// Any replica can serve a search at level `ANY`, so none may fail. A linearizable search needs the new leader, and may be retried until the election ends.
 #[tokio::test(flavor = "multi_thread")]
-async fn searches_go_on_while_a_node_is_down() -> Result<()> {
+async fn searches_continue_while_a_node_is_down() -> Result<()> {
     let (cluster, client, options) = start("search_while_down", &[]).await?;
     let ingest = Ingest::begin(&client, &options);
-    ingest.wait_for(40, RESUME).await?;
+    ingest.wait_for(40, RESUME_TIMEOUT).await?;
     let acknowledged = ingest.finish().await?;
-    cluster.wait_converged(CATCH_UP).await?;
+    cluster.wait_converged(CATCH_UP_TIMEOUT).await?;
 
     for node in 0..cluster.nodes() {
         cluster.kill(node)?;
@@ -243,22 +246,26 @@ async fn searches_go_on_while_a_node_is_down() -> Result<()> {
                 ..SearchRequest::default()
             };
             let response = client.searches().search(request).await;
-            let found = response.with_context(|| format!("a search failed while node {node} was down"))?;
+            let response = response.with_context(|| format!("a search failed while node {node} was down"))?;
             ensure!(
-                ids(found.get_ref()) == [image.id.as_str()],
-                "{} is lost: {found:?}",
+                ids(response.get_ref()) == [image.id.as_str()],
+                "{} is lost: {response:?}",
                 image.id
             );
         }
 
         for image in &acknowledged {
             let search = || client.search(COLLECTION, by_vector(&image.vector), 1);
-            let found = retrying("a linearizable search", RESUME, search).await?;
-            ensure!(ids(&found) == [image.id.as_str()], "{} is lost: {found:?}", image.id);
+            let response = retrying("a linearizable search", RESUME_TIMEOUT, search).await?;
+            ensure!(
+                ids(&response) == [image.id.as_str()],
+                "{} is lost: {response:?}",
+                image.id
+            );
         }
 
         cluster.restart(node)?;
-        cluster.wait_converged(CATCH_UP).await?;
+        cluster.wait_converged(CATCH_UP_TIMEOUT).await?;
     }
-    nothing_is_lost(&cluster, &acknowledged).await
+    check_no_data_loss(&cluster, &acknowledged).await
 }

@@ -1,4 +1,6 @@
-//! Filtered searches in a real cluster. Filters must see each write at once, on every replica, and also after all nodes were
+=> { model.insert(id.clone(), replacement); }
+_ => { model.remove(&id); client.delete(COLLECTION, &[&id]).await?; }
+}
 //! killed.
 
 use std::collections::BTreeMap;
@@ -17,12 +19,12 @@ use rand::rngs::StdRng;
 
 const COLLECTION: &str = "filters";
 const DIMENSION: usize = 16;
-const IMAGES: usize = 600;
-const PATIENCE: Duration = Duration::from_secs(60);
+const IMAGE_COUNT: usize = 600;
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The attributes and vector that were last written for an id.
+/// The attributes and vector that were last written for an ID.
 #[derive(Debug, Clone)]
-struct Written {
+struct Product {
     vector: Vec<f32>,
     color: &'static str,
     price: f64,
@@ -30,12 +32,12 @@ struct Written {
     tags: Vec<&'static str>,
 }
 
-type Model = BTreeMap<String, Written>;
+type Model = BTreeMap<String, Product>;
 
-fn draw(rng: &mut StdRng) -> Written {
+fn random_product(rng: &mut StdRng) -> Product {
     let colors = ["red", "green", "blue"];
     let tags = ["cat", "dog"].into_iter().filter(|_| rng.random_bool(0.5)).collect();
-    Written {
+    Product {
         color: colors[rng.random_range(0..3)],
         price: f64::from(rng.random_range(0..100)) / 4.0,
         stock: rng.random_range(0..100),
@@ -52,37 +54,33 @@ fn text(text: &str) -> AttributeValue {
     value(Kind::StringValue(text.to_owned()))
 }
 
-fn image(id: &str, written: &Written) -> NewImage {
+fn image(id: &str, product: &Product) -> NewImage {
     let tags = StringList {
-        values: written.tags.iter().map(|&t| t.to_owned()).collect(),
+        values: product.tags.iter().map(|&tag| tag.to_owned()).collect(),
     };
     let mut attributes = BTreeMap::from([
-        ("color".to_owned(), text(written.color)),
-        ("price".to_owned(), value(Kind::FloatValue(written.price))),
+        ("color".to_owned(), text(product.color)),
+        ("price".to_owned(), value(Kind::FloatValue(product.price))),
         ("tags".to_owned(), value(Kind::StringListValue(tags))),
     ]);
-    if written.stock > 0 {
-        attributes.insert("stock".to_owned(), value(Kind::IntegerValue(written.stock)));
+    if product.stock > 0 {
+        attributes.insert("stock".to_owned(), value(Kind::IntegerValue(product.stock)));
     }
     NewImage {
         attributes,
-        ..vector_image(id, written.vector.clone())
+        ..vector_image(id, product.vector.clone())
     }
 }
 
-fn of(condition: Condition) -> Filter {
-    Filter::from(condition)
-}
-
 fn equals(attribute: &str, value: AttributeValue) -> Filter {
-    of(Condition::Equals(EqualsCondition {
+    Filter::from(Condition::Equals(EqualsCondition {
         attribute: attribute.to_owned(),
         value: Some(value),
     }))
 }
 
 fn range(attribute: &str, lower: Option<Lower>, upper: Option<Upper>) -> Filter {
-    of(Condition::Range(RangeCondition {
+    Filter::from(Condition::Range(RangeCondition {
         attribute: attribute.to_owned(),
         lower,
         upper,
@@ -90,15 +88,15 @@ fn range(attribute: &str, lower: Option<Lower>, upper: Option<Upper>) -> Filter 
 }
 
 fn in_stock() -> Filter {
-    of(Condition::Exists(ExistsCondition {
+    Filter::from(Condition::Exists(ExistsCondition {
         attribute: "stock".to_owned(),
     }))
 }
 
-type Meaning = fn(&Written) -> bool;
+type Predicate = fn(&Product) -> bool;
 
-/// Filters, each with the same condition as a function.
-fn filters() -> Vec<(Filter, Meaning)> {
+/// Returns test filters, each with an equivalent predicate.
+fn filters() -> Vec<(Filter, Predicate)> {
     let list = |filters: Vec<Filter>| FilterList { filters };
     let integer = |n| value(Kind::IntegerValue(n));
     let cats = || equals("tags", text("cat"));
@@ -107,56 +105,56 @@ fn filters() -> Vec<(Filter, Meaning)> {
         values: vec![text("red"), text("blue"), text("pink")],
     };
     vec![
-        (equals("color", text("red")), |w| w.color == "red"),
-        (of(Condition::In(colors)), |w| w.color != "green"),
+        (equals("color", text("red")), |product| product.color == "red"),
+        (Filter::from(Condition::In(colors)), |product| product.color != "green"),
         // Integers and floats compare by value.
-        (range("price", None, Some(Upper::LessThan(integer(5)))), |w| {
-            w.price < 5.0
+        (range("price", None, Some(Upper::LessThan(integer(5)))), |product| {
+            product.price < 5.0
         }),
         (
             range("stock", Some(Lower::AtLeast(value(Kind::FloatValue(89.5)))), None),
-            |w| w.stock >= 90,
+            |product| product.stock >= 90,
         ),
-        (of(Condition::Not(Box::new(in_stock()))), |w| w.stock == 0),
+        (Filter::from(Condition::Not(Box::new(in_stock()))), |product| product.stock == 0),
         (
-            of(Condition::AllOf(list(vec![cats(), equals("color", text("green"))]))),
-            |w| w.tags.contains(&"cat") && w.color == "green",
+            Filter::from(Condition::AllOf(list(vec![cats(), equals("color", text("green"))]))),
+            |product| product.tags.contains(&"cat") && product.color == "green",
         ),
-        (of(Condition::AnyOf(list(vec![cats(), in_stock()]))), |w| {
-            w.tags.contains(&"cat") || w.stock > 0
+        (Filter::from(Condition::AnyOf(list(vec![cats(), in_stock()]))), |product| {
+            product.tags.contains(&"cat") || product.stock > 0
         }),
         (equals("color", text("pink")), |_| false),
         (equals("price", text("5")), |_| false),
     ]
 }
 
-/// Largest rounding error of a score. Images whose scores differ by less may be in either order.
-const ROUNDING: f32 = 1e-5;
+/// The maximum rounding error of a score. Images whose scores differ by less may be in either order.
+const TOLERANCE: f32 = 1e-5;
 
 /// Checks that the hits are the best `k` images that satisfy the filter.
-fn are_best(found: &SearchResponse, model: &Model, query: &[f32], holds: Meaning, k: usize) -> Result<()> {
-    let score = |w: &Written| w.vector.iter().zip(query).map(|(a, b)| a * b).sum::<f32>();
-    let mut best: Vec<_> = model.values().filter(|w| holds(w)).map(score).collect();
+fn check_top_hits(response: &SearchResponse, model: &Model, query: &[f32], predicate: Predicate, k: usize) -> Result<()> {
+    let score = |product: &Product| product.vector.iter().zip(query).map(|(a, b)| a * b).sum::<f32>();
+    let mut best: Vec<_> = model.values().filter(|product| predicate(product)).map(score).collect();
     best.sort_by(|a, b| b.total_cmp(a));
     best.truncate(k);
     ensure!(
-        found.hits.len() == best.len(),
-        "{} hits of {}: {found:?}",
-        found.hits.len(),
+        response.hits.len() == best.len(),
+        "{} hits of {}: {response:?}",
+        response.hits.len(),
         best.len()
     );
-    for (hit, best) in found.hits.iter().zip(best) {
-        let right = model
+    for (hit, best) in response.hits.iter().zip(best) {
+        let is_correct = model
             .get(&hit.id)
-            .is_some_and(|w| holds(w) && (score(w) - best).abs() < ROUNDING);
-        ensure!(right, "{hit:?} where the score should be {best}: {found:?}");
+            .is_some_and(|product| predicate(product) && (score(product) - best).abs() < TOLERANCE);
+        ensure!(is_correct, "{hit:?} where the score should be {best}: {response:?}");
     }
     Ok(())
 }
 
-/// Compares the hits of every filter with those of an exact search. At `ANY` it repeats this, to reach all replicas.
+/// Compares the hits of every filter with an exact search. Runs several queries per filter, to reach all replicas at level `ANY`.
 async fn check(client: &Client, model: &Model, rng: &mut StdRng, consistency: Consistency) -> Result<()> {
-    for (filter, holds) in filters() {
+    for (filter, predicate) in filters() {
         for _ in 0..5 {
             let query = unit_vector(rng, DIMENSION);
             let request = SearchRequest {
@@ -169,8 +167,8 @@ async fn check(client: &Client, model: &Model, rng: &mut StdRng, consistency: Co
                 consistency: consistency.into(),
                 ..Default::default()
             };
-            let found = client.searches().search(request).await?.into_inner();
-            are_best(&found, model, &query, holds, 10).with_context(|| format!("{filter:?} at {consistency:?}"))?;
+            let response = client.searches().search(request).await?.into_inner();
+            check_top_hits(&response, model, &query, predicate, 10).with_context(|| format!("{filter:?} at {consistency:?}"))?;
         }
     }
     Ok(())
@@ -182,74 +180,65 @@ async fn filters_see_what_was_written() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("filters")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
-    let mut model: Model = (0..IMAGES).map(|i| (format!("i{i}"), draw(&mut rng))).collect();
-    let images: Vec<_> = model.iter().map(|(id, written)| image(id, written)).collect();
+    let mut model: Model = (0..IMAGE_COUNT).map(|i| (format!("i{i}"), random_product(&mut rng))).collect();
+    let images: Vec<_> = model.iter().map(|(id, product)| image(id, product)).collect();
     for batch in images.chunks(100) {
-        client.store(COLLECTION, batch.to_vec(), PATIENCE).await?;
+        client.store(COLLECTION, batch.to_vec(), TIMEOUT).await?;
     }
     check(&client, &model, &mut rng, Consistency::Linearizable).await?;
 
     // The next search must see changed attributes, replaced images and deletions.
     for i in 0..60 {
         let id = format!("i{}", i * 7);
-        let new = draw(&mut rng);
-        match i % 3 {
-            0 => drop(model.insert(
-                id.clone(),
-                Written {
-                    vector: model[&id].vector.clone(),
-                    ..new
-                },
-            )),
-            1 => drop(model.insert(id.clone(), new)),
-            _ => drop((model.remove(&id), client.delete(COLLECTION, &[&id]).await?)),
-        }
-        if let Some(written) = model.get(&id) {
-            client.store(COLLECTION, vec![image(&id, written)], PATIENCE).await?;
-            let only = equals("color", text(written.color));
-            let found = client
-                .search_where(COLLECTION, by_vector(&written.vector), 1, Some(only))
+let mut replacement = random_product(&mut rng);
+match i % 3 {
+        if let Some(product) = model.get(&id) {
+            client.store(COLLECTION, vec![image(&id, product)], TIMEOUT).await?;
+            let filter = equals("color", text(product.color));
+            let response = client
+                .search_where(COLLECTION, by_vector(&product.vector), 1, Some(filter))
                 .await?;
-            ensure!(ids(&found) == [id.as_str()], "{id} is not found by its new color");
+            ensure!(ids(&response) == [id.as_str()], "{id} is not found by its new color");
         }
     }
     check(&client, &model, &mut rng, Consistency::Linearizable).await?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_converged(TIMEOUT).await?;
     check(&client, &model, &mut rng, Consistency::Any).await?;
 
     cluster.kill_all()?;
-    (0..cluster.nodes()).try_for_each(|node| cluster.restart(node))?;
-    cluster.wait_ready(PATIENCE).await?;
-    // The linearizable searches come first: before, replicas may not know yet that the last entries are committed.
+for node in 0..cluster.nodes() { cluster.restart(node)?; }
+    cluster.wait_ready(TIMEOUT).await?;
+// Run linearizable searches first. Until then, replicas may not know that the last entries are committed.
     check(&client, &model, &mut rng, Consistency::Linearizable).await?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_converged(TIMEOUT).await?;
     check(&client, &model, &mut rng, Consistency::Any).await?;
-    each_query_of_a_batch_has_its_own(&client, &model, &mut rng).await
+    check_batch_filters(&client, &model, &mut rng).await
 }
 
-async fn each_query_of_a_batch_has_its_own(client: &Client, model: &Model, rng: &mut StdRng) -> Result<()> {
+async fn check_batch_filters(client: &Client, model: &Model, rng: &mut StdRng) -> Result<()> {
     let query = unit_vector(rng, DIMENSION);
-    let of = |filter| Query {
+    let with_filter = |filter| Query {
         target: Some(by_vector(&query)),
         k: 5,
         filter,
         ..Default::default()
     };
     let filters = filters();
-    let queries = std::iter::once(of(None)).chain(filters.iter().map(|(filter, _)| of(Some(filter.clone()))));
+    let queries = std::iter::once(with_filter(None)).chain(filters.iter().map(|(filter, _)| with_filter(Some(filter.clone()))));
     let request = BatchSearchRequest {
         collection: COLLECTION.to_owned(),
         queries: queries.collect(),
         ..Default::default()
     };
-    let answers = client.searches().batch_search(request).await?.into_inner().results;
-    let all: fn(&Written) -> bool = |_| true;
-    for (holds, answer) in std::iter::once(all)
-        .chain(filters.iter().map(|(_, holds)| *holds))
-        .zip(answers)
+    let responses = client.searches().batch_search(request).await?.into_inner().results;
+    let match_all: fn(&Product) -> bool = |_| true;
+    for (predicate, result) in std::iter::once(match_all)
+        .chain(filters.iter().map(|(_, predicate)| *predicate))
+        .zip(responses)
     {
-        let found = answer.response.unwrap_or_default();
-        are_best(&found, model, &query, holds, 5)?;
+let response = result.response.unwrap_or_default();
+        check_top_hits(&response, model, &query, predicate, 5)?;
     }
     Ok(())
 }
+=> { replacement.vector.clone_from(&model[&id].vector); model.insert(id.clone(), replacement); }

@@ -18,23 +18,26 @@ use tokio::time::Instant;
 
 const COLLECTION: &str = "full";
 const DIMENSION: usize = 256;
-const DISK: u64 = 128 << 20;
-const PATIENCE: Duration = Duration::from_secs(60);
+const DISK_BYTES: u64 = 128 << 20;
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Fills a disk until `left` bytes are free.
-fn leave(disk: &Disk, folder: &Path, left: u64) -> Result<()> {
-    let free = DISK - disk.used()?;
-    ensure!(free > left, "only {free} bytes are free");
-    Ok(std::fs::write(folder.join("ballast"), vec![1; (free - left) as usize])?)
+/// Fills a disk until only `free_bytes` remain.
+fn fill_disk(disk: &Disk, folder: &Path, free_bytes: u64) -> Result<()> {
+    let free = DISK_BYTES - disk.used()?;
+    ensure!(free > free_bytes, "only {free} bytes are free");
+    Ok(std::fs::write(
+        folder.join("ballast"),
+        vec![1; (free - free_bytes) as usize],
+    )?)
 }
 
-fn give_back(folder: &Path) -> Result<()> {
+fn release_space(folder: &Path) -> Result<()> {
     Ok(std::fs::remove_file(folder.join("ballast"))?)
 }
 
 struct Images {
     vectors: Vec<Vec<f32>>,
-    put: usize,
+    stored_count: usize,
 }
 
 impl Images {
@@ -42,32 +45,32 @@ impl Images {
         let mut rng = generator(seed, 0);
         Self {
             vectors: (0..4_000).map(|_| unit_vector(&mut rng, DIMENSION)).collect(),
-            put: 0,
+            stored_count: 0,
         }
     }
 
-    /// Puts the next `count` images. They only count if they are acknowledged.
-    async fn put(&mut self, client: &Client, count: usize) -> Result<(), tonic::Status> {
+    /// Upserts the next `count` images, and advances only if they are acknowledged.
+    async fn upsert(&mut self, client: &Client, count: usize) -> Result<(), tonic::Status> {
         let image = |i: usize| vector_image(&format!("i{i}"), self.vectors[i].clone());
-        let images = (self.put..self.put + count).map(image).collect();
-        let answer = client.put(COLLECTION, images).await?;
-        match answer.results.iter().find_map(|r| r.error.clone()) {
+        let images = (self.stored_count..self.stored_count + count).map(image).collect();
+        let response = client.put(COLLECTION, images).await?;
+        match response.results.iter().find_map(|r| r.error.clone()) {
             Some(error) => Err(tonic::Status::new(error.code.into(), error.message)),
             None => {
-                self.put += count;
+                self.stored_count += count;
                 Ok(())
             }
         }
     }
 
-    async fn all_there(&self, client: &Client) -> Result<()> {
-        for i in (0..self.put).step_by((self.put / 60).max(1)) {
+    async fn check_stored(&self, client: &Client) -> Result<()> {
+        for i in (0..self.stored_count).step_by((self.stored_count / 60).max(1)) {
             ensure!(
                 client.get(COLLECTION, &format!("i{i}")).await?.is_some(),
-                "i{i} is acknowledged and gone"
+                "i{i} was acknowledged but is missing"
             );
-            let found = client.search(COLLECTION, by_vector(&self.vectors[i]), 1).await?;
-            ensure!(ids(&found) == [format!("i{i}")], "i{i} is not found: {found:?}");
+            let response = client.search(COLLECTION, by_vector(&self.vectors[i]), 1).await?;
+            ensure!(ids(&response) == [format!("i{i}")], "i{i} is not found: {response:?}");
         }
         Ok(())
     }
@@ -79,15 +82,15 @@ async fn start(options: ClusterOptions, node: usize) -> Result<(Cluster, Client,
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     cluster.kill(node)?;
-    let disk = Disk::in_memory(cluster.data_folder(node)?, DISK)?;
+    let disk = Disk::in_memory(cluster.data_folder(node)?, DISK_BYTES)?;
     cluster.restart(node)?;
-    cluster.wait_ready(PATIENCE).await?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_ready(TIMEOUT).await?;
+    cluster.wait_converged(TIMEOUT).await?;
     Ok((cluster, client, disk))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nearly_full_refuses_images_and_recovers() -> Result<()> {
+async fn nearly_full_disk_rejects_writes_and_recovers() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
@@ -95,50 +98,51 @@ async fn nearly_full_refuses_images_and_recovers() -> Result<()> {
     let (cluster, client, disk) = start(options, 0).await?;
     let folder = cluster.data_folder(0)?.to_owned();
     let mut images = Images::new(seed("nearly_full"));
-    images.put(&client, 200).await?;
-    leave(&disk, &folder, 12 << 20)?;
-    let refused = Rejection::of_call(images.put(&client, 10).await);
-    let put = client
+    images.upsert(&client, 200).await?;
+    fill_disk(&disk, &folder, 12 << 20)?;
+    let rejection = Rejection::of_call(images.upsert(&client, 10).await);
+    let result = client
         .put(COLLECTION, vec![vector_image("x", images.vectors[0].clone())])
         .await;
-    let refused = refused.or_else(|_| Rejection::of_call(put))?;
-    ensure!(refused.reason == Reason::DiskFull.name(), "{refused:?}");
+    let rejection = rejection.or_else(|_| Rejection::of_call(result))?;
+    ensure!(rejection.reason == Reason::DiskFull.name(), "{rejection:?}");
     ensure!(
-        refused.message.contains("Free some space") && refused.message.contains("--min-free-disk"),
-        "{refused:?}"
+        rejection.message.contains("Free some space") && rejection.message.contains("--min-free-disk"),
+        "{rejection:?}"
     );
-    images.all_there(&client).await?;
+    images.check_stored(&client).await?;
     ensure!(
         client.delete(COLLECTION, &["i199"]).await?.deleted_count == 1,
-        "deletions make room"
+        "deletions must succeed on a full disk"
     );
-    images.put -= 1;
+    images.stored_count -= 1;
 
     // If there is too little space to open a store, the node waits until there is more.
     cluster.kill(0)?;
     std::fs::remove_file(folder.join("ballast"))?;
-    leave(&disk, &folder, 1 << 20)?;
+    fill_disk(&disk, &folder, 1 << 20)?;
     cluster.restart(0)?;
-    let begin = Instant::now();
+    let started_at = Instant::now();
     while !cluster
         .shard_process(0)?
         .log()?
         .contains("the node starts when there is room")
     {
-        ensure!(begin.elapsed() < PATIENCE && cluster.shard_process(0)?.ended().is_none());
+        ensure!(started_at.elapsed() < TIMEOUT && cluster.shard_process(0)?.ended().is_none());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     // Meanwhile its metrics show the free space, for alerts.
-    let shown = admin::metrics(cluster.admin_ports()[0]).await?;
-    let [free, kept] = ["omma_disk_free_bytes", "omma_disk_reserved_bytes"].map(|name| admin::sum(&shown, name, &[]));
+    let metrics = admin::metrics(cluster.admin_ports()[0]).await?;
+    let [free, reserved] =
+        ["omma_disk_free_bytes", "omma_disk_reserved_bytes"].map(|name| admin::sum(&metrics, name, &[]));
     ensure!(
-        free.zip(kept).is_some_and(|(free, kept)| free < kept),
-        "{free:?} free, {kept:?} kept"
+        free.zip(reserved).is_some_and(|(free, reserved)| free < reserved),
+        "{free:?} free, {reserved:?} reserved"
     );
-    give_back(&folder)?;
-    cluster.wait_ready(PATIENCE).await?;
-    images.put(&client, 100).await?;
-    images.all_there(&client).await?;
+    release_space(&folder)?;
+    cluster.wait_ready(TIMEOUT).await?;
+    images.upsert(&client, 100).await?;
+    images.check_stored(&client).await?;
     cluster.kill(0)?;
     drop(disk);
     Ok(())
@@ -146,7 +150,7 @@ async fn nearly_full_refuses_images_and_recovers() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: writes until a disk is full"]
-async fn a_disk_that_is_full_before_anybody_looks_costs_nothing_acknowledged() -> Result<()> {
+async fn completely_full_disk_loses_no_acknowledged_writes() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
@@ -154,32 +158,36 @@ async fn a_disk_that_is_full_before_anybody_looks_costs_nothing_acknowledged() -
     let (cluster, client, disk) = start(options, 0).await?;
     let folder = cluster.data_folder(0)?.to_owned();
     let mut images = Images::new(seed("really_full"));
-    images.put(&client, 200).await?;
-    leave(&disk, &folder, 1 << 20)?;
+    images.upsert(&client, 200).await?;
+    fill_disk(&disk, &folder, 1 << 20)?;
     let process = cluster.shard_process(0)?;
-    let begin = Instant::now();
+    let started_at = Instant::now();
     while process.ended().is_none() {
-        ensure!(begin.elapsed() < PATIENCE, "4,000 images fit: {}", images.put);
+        ensure!(
+            started_at.elapsed() < TIMEOUT,
+            "the disk is not full after {} images",
+            images.stored_count
+        );
         // Succeeds until the disk is full. After that the outcome is unknown, until the process ends.
-        let _ = tokio::time::timeout(Duration::from_secs(2), images.put(&client, 20)).await;
+        let _ = tokio::time::timeout(Duration::from_secs(2), images.upsert(&client, 20)).await;
     }
-    let said = process.log_tail(3_000);
-    ensure!(said.contains("is full: free up disk space"), "{said}");
-    note!("{} images acknowledged before the disk was full", images.put);
+    let log = process.log_tail(3_000);
+    ensure!(log.contains("is full: free up disk space"), "{log}");
+    note!("{} images acknowledged before the disk was full", images.stored_count);
     process.kill();
-    give_back(&folder)?;
+    release_space(&folder)?;
     cluster.restart(0)?;
-    cluster.wait_ready(PATIENCE).await?;
-    images.all_there(&client).await?;
+    cluster.wait_ready(TIMEOUT).await?;
+    images.check_stored(&client).await?;
     cluster.kill(0)?;
     drop(disk);
     Ok(())
 }
 
-/// Shard groups that a node leads.
-async fn led(cluster: &Cluster, node: usize) -> Result<usize> {
+/// Returns the number of shard groups that a node leads.
+async fn leadership_count(cluster: &Cluster, node: usize) -> Result<usize> {
     let status = cluster.status().await?;
-    let leads = |leader: u64| cluster.node_by_id(&status, leader).is_ok_and(|l| l == node);
+    let leads = |leader: u64| cluster.node_by_id(&status, leader).is_ok_and(|index| index == node);
     Ok(status
         .groups
         .iter()
@@ -187,51 +195,56 @@ async fn led(cluster: &Cluster, node: usize) -> Result<usize> {
         .count())
 }
 
-/// Waits until a node leads something.
-async fn leads(cluster: &Cluster, node: usize) -> Result<()> {
-    let begin = Instant::now();
-    while led(cluster, node).await? == 0 {
-        ensure!(begin.elapsed() < PATIENCE, "node {node} leads nothing");
+/// Waits until a node leads at least one shard group.
+async fn wait_for_leadership(cluster: &Cluster, node: usize) -> Result<()> {
+    let started_at = Instant::now();
+    while leadership_count(cluster, node).await? == 0 {
+        ensure!(started_at.elapsed() < TIMEOUT, "node {node} leads nothing");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_without_room_hands_over_and_writes_go_on() -> Result<()> {
+async fn leader_with_full_disk_transfers_leadership() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
     let options = ClusterOptions::named("full_leader").shard_flags(&["--min-free-disk", "16"]);
     let (cluster, client, disk) = start(options, 0).await?;
     let folder = cluster.data_folder(0)?.to_owned();
-    leads(&cluster, 0).await.context("the node that was away")?;
+    wait_for_leadership(&cluster, 0).await.context("after the restart")?;
     let mut images = Images::new(seed("full_leader"));
-    images.put(&client, 200).await?;
-    leave(&disk, &folder, 10 << 20)?;
-    let begin = Instant::now();
-    // 50 images include some of each group.
-    while let Err(status) = images.put(&client, 50).await {
+    images.upsert(&client, 200).await?;
+    fill_disk(&disk, &folder, 10 << 20)?;
+    let started_at = Instant::now();
+    // 50 images cover every shard group.
+    while let Err(status) = images.upsert(&client, 50).await {
         ensure!(
-            begin.elapsed() < PATIENCE,
-            "the cluster has room, and refuses: {status}"
+            started_at.elapsed() < TIMEOUT,
+            "writes still fail, although other nodes have space: {status}"
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     note!(
-        "images of all groups are taken {:.1?} after the disk of a leader was nearly full",
-        begin.elapsed()
+        "all groups accepted writes {:.1?} after the disk of a leader was nearly full",
+        started_at.elapsed()
     );
     for _ in 0..10 {
-        images.put(&client, 20).await?;
+        images.upsert(&client, 20).await?;
     }
-    ensure!(led(&cluster, 0).await? == 0, "a node without room leads");
-    images.all_there(&client).await?;
-    give_back(&folder)?;
-    leads(&cluster, 0).await.context("with room again")?;
-    images.put(&client, 50).await?;
-    cluster.wait_converged(PATIENCE).await?;
-    images.all_there(&client).await?;
+    ensure!(
+        leadership_count(&cluster, 0).await? == 0,
+        "the node with the full disk is still a leader"
+    );
+    images.check_stored(&client).await?;
+    release_space(&folder)?;
+    wait_for_leadership(&cluster, 0)
+        .await
+        .context("after space was freed")?;
+    images.upsert(&client, 50).await?;
+    cluster.wait_converged(TIMEOUT).await?;
+    images.check_stored(&client).await?;
     cluster.kill(0)?;
     drop(disk);
     Ok(())
@@ -239,7 +252,7 @@ async fn a_leader_without_room_hands_over_and_writes_go_on() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: writes until a follower lags"]
-async fn a_follower_without_room_lags_and_catches_up() -> Result<()> {
+async fn follower_with_full_disk_lags_and_catches_up() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
@@ -258,18 +271,18 @@ async fn a_follower_without_room_lags_and_catches_up() -> Result<()> {
         .find(|g| g.group_id == 1)
         .map_or(0, |g| g.leader_node_id);
     let follower = (0..3)
-        .find(|n| cluster.node_by_id(&status, leader).is_ok_and(|l| l != *n))
+        .find(|n| cluster.node_by_id(&status, leader).is_ok_and(|index| index != *n))
         .unwrap_or_default();
     cluster.kill(follower)?;
     let folder = cluster.data_folder(follower)?.to_owned();
-    let disk = Disk::in_memory(&folder, DISK)?;
+    let disk = Disk::in_memory(&folder, DISK_BYTES)?;
     cluster.restart(follower)?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_converged(TIMEOUT).await?;
     let mut images = Images::new(seed("full_follower"));
-    images.put(&client, 100).await?;
-    leave(&disk, &folder, 2 << 20)?;
+    images.upsert(&client, 100).await?;
+    fill_disk(&disk, &folder, 2 << 20)?;
     for _ in 0..40 {
-        images.put(&client, 20).await?;
+        images.upsert(&client, 20).await?;
     }
     ensure!(
         cluster.shard_process(follower)?.ended().is_none(),
@@ -278,19 +291,22 @@ async fn a_follower_without_room_lags_and_catches_up() -> Result<()> {
     let lag = |status: &omma_proto::v1::GetClusterStatusResponse| {
         let group = status.groups.iter().find(|g| g.group_id == 1);
         let applied = |r: &omma_proto::v1::ReplicaStatus| r.applied_index;
-        let all: Vec<u64> = group.iter().flat_map(|g| &g.replicas).map(applied).collect();
-        all.iter().max().unwrap_or(&0) - all.iter().min().unwrap_or(&0)
+        let indexes: Vec<u64> = group.iter().flat_map(|g| &g.replicas).map(applied).collect();
+        indexes.iter().max().unwrap_or(&0) - indexes.iter().min().unwrap_or(&0)
     };
-    let behind = lag(&cluster.status().await?);
-    ensure!(behind >= 30, "the follower takes entries without room: {behind} behind");
-    give_back(&folder)?;
-    let begin = Instant::now();
-    cluster.wait_converged(PATIENCE).await?;
-    note!(
-        "{behind} entries behind, caught up {:.1?} after there was room",
-        begin.elapsed()
+    let lag_entries = lag(&cluster.status().await?);
+    ensure!(
+        lag_entries >= 30,
+        "the follower accepts entries despite its full disk: {lag_entries} behind"
     );
-    images.all_there(&client).await?;
+    release_space(&folder)?;
+    let started_at = Instant::now();
+    cluster.wait_converged(TIMEOUT).await?;
+    note!(
+        "{lag_entries} entries behind, caught up {:.1?} after space was freed",
+        started_at.elapsed()
+    );
+    images.check_stored(&client).await?;
     cluster.kill(follower)?;
     drop(disk);
     Ok(())

@@ -1,6 +1,6 @@
-//! Nearly full memory: new images are refused with a helpful error, all else continues, and so do writes once there is room.
+//! When memory is nearly full, upserts are rejected with a helpful error, while reads and deletions continue. Upserts resume once memory is available.
 //!
-//! Only Linux tells a process how much memory it has.
+//! Omma measures memory use only on Linux.
 #![cfg(target_os = "linux")]
 
 use std::time::Duration;
@@ -17,30 +17,34 @@ use tokio::time::Instant;
 
 const COLLECTION: &str = "full";
 const DIMENSION: usize = 300;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
+async fn replica_with_full_memory_blocks_upserts_until_it_recovers() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("full_memory")).await?;
     let client = cluster.client()?;
     let mut rng = generator(seed("full_memory"), 0);
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
     let vectors: Vec<_> = (0..100).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
-    let all = || {
+    let images = || {
         vectors
             .iter()
             .enumerate()
             .map(|(i, vector)| vector_image(&format!("i{i}"), vector.clone()))
             .collect()
     };
-    client.store(COLLECTION, all(), PATIENCE).await?;
-    let shown = client
+    client.store(COLLECTION, images(), TIMEOUT).await?;
+    let response = client
         .collections()
         .get_collection(GetCollectionRequest {
             collection: COLLECTION.to_owned(),
         })
         .await?;
-    let memory = shown.into_inner().collection.context("no collection")?.memory_bytes();
+    let memory = response
+        .into_inner()
+        .collection
+        .context("no collection")?
+        .memory_bytes();
     ensure!(
         (100 * 2 * DIMENSION as u64..300_000).contains(&memory),
         "{memory} bytes"
@@ -48,19 +52,19 @@ async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
 
     cluster.kill(2)?;
     cluster.shard_process(2)?.start_with(&["--max-memory-mib", "64"])?;
-    cluster.wait_converged(PATIENCE).await?;
-    // The leaders learn of it within seconds.
-    let begun = Instant::now();
-    let refused = loop {
-        match Rejection::of_call(client.put(COLLECTION, all()).await) {
-            Ok(refused) if refused.reason == Reason::MemoryFull.name() => break refused,
-            other => ensure!(begun.elapsed() < PATIENCE, "{other:?}"),
+    cluster.wait_converged(TIMEOUT).await?;
+    // The leaders learn of the follower's memory pressure within seconds.
+    let started_at = Instant::now();
+    let rejection = loop {
+        match Rejection::of_call(client.put(COLLECTION, images()).await) {
+            Ok(rejection) if rejection.reason == Reason::MemoryFull.name() => break rejection,
+            other => ensure!(started_at.elapsed() < TIMEOUT, "{other:?}"),
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     };
     ensure!(
-        refused.message.contains(cluster.shard_address(2)?) && refused.message.contains("give it more"),
-        "{refused:?}"
+        rejection.message.contains(cluster.shard_address(2)?) && rejection.message.contains("give it more"),
+        "{rejection:?}"
     );
     let metrics = admin::metrics(cluster.admin_ports()[2]).await?;
     ensure!(admin::sum(&metrics, "omma_memory_free_bytes", &[]) == Some(0.0));
@@ -69,13 +73,13 @@ async fn one_full_replica_stops_new_images_until_it_has_room() -> Result<()> {
 
     cluster.kill(2)?;
     cluster.restart(2)?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_converged(TIMEOUT).await?;
     // The stored embeddings are rounded to 16 bits, and still count as the same.
-    let results = client.store(COLLECTION, all(), PATIENCE).await?.results;
+    let results = client.store(COLLECTION, images(), TIMEOUT).await?.results;
     ensure!(
         results
             .iter()
-            .all(|result| result.effect() == WriteEffect::Unchanged || result.id == "i7"),
+            .images(|result| result.effect() == WriteEffect::Unchanged || result.id == "i7"),
         "{results:?}"
     );
     Ok(())

@@ -1,5 +1,4 @@
-//! Answers do not depend on the number of shard groups, nor on a move of slots between two pages. The images are full of ties:
-//! they have few different embeddings, prices and tags.
+//! Checks that results depend neither on the number of shard groups, nor on slots moving between two pages. The images have few distinct embeddings, prices and tags, so that ties are common.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -20,10 +19,9 @@ use crate::slots::{set_groups, shared};
 const COLLECTION: &str = "ties";
 const DIMENSION: usize = 8;
 const IMAGES: usize = 300;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// An image with a price of 0 to 2, as an integer or a float; up to three of twelve tags; and four codes of its own, so that
-/// one group has more of them than it counts.
+/// Builds an image with a price from 0 to 2 (an integer or a float), up to three of twelve tags, and four unique codes. The codes exceed the number of distinct values that a shard group counts.
 fn image(i: usize, embedding: Vec<f32>, rng: &mut StdRng) -> NewImage {
     let price = rng.random_range(0..3);
     let price = if rng.random_bool(0.97) {
@@ -67,12 +65,16 @@ async fn search(client: &Client, query: Query) -> Result<Vec<Hit>> {
     Ok(client.searches().search(request).await?.into_inner().hits)
 }
 
-/// The first `k` of all hits that `by` leaves.
-fn first<'a>(all: &'a [Hit], k: u32, by: Option<&GroupBy>) -> Vec<&'a str> {
+/// Applies `group_by` to a complete ranking, and returns the IDs of the first `k` remaining hits.
+fn expected_hits<'a>(ranking: &'a [Hit], k: u32, group_by: Option<&GroupBy>) -> Vec<&'a str> {
     let mut counts = HashMap::new();
     let has_room = |hit: &&Hit| {
-        let Some(by) = by else { return true };
-        let mut values = match hit.attributes.get(&by.attribute).and_then(|value| value.kind.as_ref()) {
+        let Some(group_by) = group_by else { return true };
+        let mut values = match hit
+            .attributes
+            .get(&group_by.attribute)
+            .and_then(|value| value.kind.as_ref())
+        {
             Some(Kind::StringListValue(list)) => list.values.clone(),
             Some(_) => vec![format!("{:?}", price(&hit.attributes))],
             None => Vec::new(),
@@ -81,41 +83,43 @@ fn first<'a>(all: &'a [Hit], k: u32, by: Option<&GroupBy>) -> Vec<&'a str> {
         values.dedup();
         let has_room = values
             .iter()
-            .all(|value| counts.get(value).is_none_or(|count| *count < by.max_hits));
-        values
-            .into_iter()
-            .filter(|_| has_room)
-            .for_each(|value| *counts.entry(value).or_insert(0) += 1);
+            .ranking(|value| counts.get(value).is_none_or(|count| *count < group_by.max_hits));
+        if has_room {
+            for value in values {
+                *counts.entry(value).or_insert(0) += 1;
+            }
+        }
         has_room
     };
-    all.iter()
+    ranking
+        .iter()
         .filter(has_room)
         .take(k as usize)
         .map(|hit| hit.id.as_str())
         .collect()
 }
 
-/// Compares searches with the beginning of the ranking of all images.
-async fn wrong_searches(client: &Client, targets: &[Target]) -> Result<Vec<String>> {
-    let by = |attribute: &str, max_hits| {
+/// Compares searches with a prefix of the complete ranking, and describes each mismatch.
+async fn find_search_mismatches(client: &Client, targets: &[Target]) -> Result<Vec<String>> {
+    let grouping = |attribute: &str, max_hits| {
         Some(GroupBy {
             attribute: attribute.to_owned(),
             max_hits,
         })
     };
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for target in targets {
         let query = Query {
             target: Some(target.clone()),
             k: IMAGES as u32,
             ..Default::default()
         };
-        let all = search(client, query.clone()).await?;
+        let ranking = search(client, query.clone()).await?;
         ensure!(
-            all.len() >= IMAGES - 1 && all.is_sorted_by(|a, b| (b.score, &a.id) < (a.score, &b.id)),
-            "{all:?}"
+            ranking.len() >= IMAGES - 1 && ranking.is_sorted_by(|a, b| (b.score, &a.id) < (a.score, &b.id)),
+            "{ranking:?}"
         );
-        for group_by in [None, by("price", 2), by("tags", 1), by("tags", 3)] {
+        for group_by in [None, grouping("price", 2), grouping("tags", 1), grouping("tags", 3)] {
             for k in [3, 25] {
                 let hits = search(
                     client,
@@ -129,14 +133,14 @@ async fn wrong_searches(client: &Client, targets: &[Target]) -> Result<Vec<Strin
                 if !hits
                     .iter()
                     .map(|hit| hit.id.as_str())
-                    .eq(first(&all, k, group_by.as_ref()))
+                    .eq(expected_hits(&ranking, k, group_by.as_ref()))
                 {
-                    wrong.push(format!("the search for {k} hits by {group_by:?}"));
+                    failures.push(format!("the search for {k} hits by {group_by:?}"));
                 }
             }
         }
     }
-    Ok(wrong)
+    Ok(failures)
 }
 
 async fn counts(client: &Client) -> Result<CountImagesResponse> {
@@ -150,14 +154,14 @@ async fn counts(client: &Client) -> Result<CountImagesResponse> {
     Ok(client.images().count_images(request).await?.into_inner())
 }
 
-/// A list that is read page by page.
-struct List {
+/// A listing that is read page by page.
+struct Listing {
     request: ListImagesRequest,
     images: Vec<Image>,
 }
 
-impl List {
-    /// A list in each order, of all images and of those with a prefix.
+impl Listing {
+    /// Returns a listing for each sort order, with and without an ID prefix.
     fn all() -> Vec<Self> {
         let order = |attribute: &str, descending| {
             Some(ImageOrder {
@@ -212,8 +216,8 @@ impl List {
         Ok(())
     }
 
-    /// Whether it has all that it should of the `stored` images, in their order.
-    fn is_right(&self, stored: &[NewImage]) -> bool {
+    /// Returns whether the listing has exactly the expected images from `stored`, in the right order.
+    fn is_correct(&self, stored: &[NewImage]) -> bool {
         let ListImagesRequest { order, id_prefix, .. } = &self.request;
         let sign = if order.as_ref().is_some_and(|order| order.descending) {
             -1
@@ -228,12 +232,12 @@ impl List {
                 Some(0)
             }
         };
-        let wanted = stored.iter().filter(|image| image.id.starts_with(id_prefix));
-        let mut wanted: Vec<_> = wanted
+        let expected = stored.iter().filter(|image| image.id.starts_with(id_prefix));
+        let mut expected: Vec<_> = expected
             .filter_map(|image| Some((key(&image.attributes)?, &image.id)))
             .collect();
-        wanted.sort_unstable();
-        let mut listed: Vec<_> = self.images.iter().map(|image| &image.id).collect();
+        expected.sort_unstable();
+        let mut actual: Vec<_> = self.images.iter().map(|image| &image.id).collect();
         if order.as_ref().is_some_and(|order| order.by_create_time) {
             let time = |image: &Image| {
                 image
@@ -243,14 +247,14 @@ impl List {
             if !self.images.is_sorted_by_key(time) {
                 return false;
             }
-            listed.sort_unstable();
+            actual.sort_unstable();
         }
-        listed.into_iter().eq(wanted.into_iter().map(|(_, id)| id))
+        actual.into_iter().eq(expected.into_iter().map(|(_, id)| id))
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_stay_the_same_when_the_number_of_groups_changes() -> Result<()> {
+async fn results_do_not_depend_on_the_number_of_groups() -> Result<()> {
     let mut rng = generator(seed("group_counts"), 0);
     let cluster = Cluster::start(ClusterOptions::single("group_counts")).await?;
     let client = cluster.client()?;
@@ -259,29 +263,35 @@ async fn answers_stay_the_same_when_the_number_of_groups_changes() -> Result<()>
     let draw = |i| image(i, embeddings.choose(&mut rng).cloned().unwrap_or_default(), &mut rng);
     let mut images: Vec<_> = (0..IMAGES).map(draw).collect();
     images.shuffle(&mut rng);
-    for some in images.chunks(100) {
-        client.store(COLLECTION, some.to_vec(), PATIENCE).await?;
+    for batch in images.chunks(100) {
+        client.store(COLLECTION, batch.to_vec(), TIMEOUT).await?;
     }
     let targets = [
         by_vector(&unit_vector(&mut rng, DIMENSION)),
         Target::ImageId(images[0].id.clone()),
     ];
-    let mut lists = List::all();
+    let mut lists = Listing::all();
     let first_counts = counts(&client).await?;
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for groups in [1, 3, 2] {
         set_groups(&client, groups).await?;
         shared(&cluster, groups as usize).await?;
-        let mut here = wrong_searches(&client, &targets).await?;
-        let counted = counts(&client).await?;
-        let pairs = counted.attributes.iter().zip(&first_counts.attributes);
-        here.extend(
+        let mut mismatches = find_search_mismatches(&client, &targets).await?;
+        let current_counts = counts(&client).await?;
+        let pairs = current_counts.attributes.iter().zip(&first_counts.attributes);
+        mismatches.extend(
             pairs
                 .filter(|(a, b)| a != b)
                 .map(|(counts, _)| format!("the counts of {}", counts.attribute)),
         );
-        here.extend((counted.image_count != IMAGES as u64).then(|| "the count".to_owned()));
-        wrong.extend(here.into_iter().map(|what| format!("{groups} groups: {what}")));
+        if current_counts.image_count != IMAGES as u64 {
+            mismatches.push("the count".to_owned());
+        }
+        failures.extend(
+            mismatches
+                .into_iter()
+                .map(|mismatch| format!("{groups} groups: {mismatch}")),
+        );
         for list in &mut lists {
             list.read_page(&client, rng.random_range(10..25)).await?;
         }
@@ -290,13 +300,13 @@ async fn answers_stay_the_same_when_the_number_of_groups_changes() -> Result<()>
         while !list.request.page_token.is_empty() {
             list.read_page(&client, 70).await?;
         }
-        if !list.is_right(&images) {
-            wrong.push(format!(
+        if !list.is_correct(&images) {
+            failures.push(format!(
                 "the list of {:?} by {:?}",
                 list.request.id_prefix, list.request.order
             ));
         }
     }
-    ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }

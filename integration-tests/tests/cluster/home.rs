@@ -1,4 +1,4 @@
-//! `omma serve`, and a user who types commands for it.
+//! A fixture for command-line tests: an `omma serve` process and a working directory in which commands run.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use omma_client::Omma;
 use omma_integration_tests::folders::{binary, repository, target_folder};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::ports::free_port;
 use omma_integration_tests::process::Process;
 use omma_integration_tests::runtime::onnxruntime;
@@ -15,10 +15,13 @@ use omma_integration_tests::watchdog::Watchdog;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
+// RENAME: TIMEOUT
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// The number of sample images in the working directory.
+// RENAME: SAMPLE_IMAGE_COUNT
 pub(crate) const PICTURES: u64 = 6;
 
-/// A server, and the home of its user. That has the folder `pictures`, and the tiny models in `tiny`.
+/// A server and a working directory. The directory has sample images in `pictures`, and tiny models in `tiny`.
 pub(crate) struct Home {
     pub(crate) folder: PathBuf,
     endpoint: String,
@@ -67,10 +70,14 @@ impl Home {
             server,
             _watchdog: watchdog,
         };
-        (0..PICTURES).try_for_each(|n| home.draw(n))?;
+        for n in 0..PICTURES {
+            home.draw(n)?;
+        }
         Ok(home)
     }
 
+    /// Writes sample image number `n`.
+    // RENAME: write_image
     pub(crate) fn draw(&self, n: u64) -> Result<()> {
         Ok(std::fs::write(
             self.folder.join(format!("pictures/{n}.jpg")),
@@ -85,7 +92,7 @@ impl Home {
     pub(crate) fn environment(&self) -> [(String, String); 4] {
         let cache = self.folder.join("cache").display().to_string();
         let data = self.folder.join("shared").display().to_string();
-        // Nothing answers there, so a command that wants to download fails.
+        // Nothing listens at HF_ENDPOINT, so any attempt to download a model fails.
         [
             ("OMMA_ENDPOINT", self.endpoint.as_str()),
             ("OMMA_CACHE", &cache),
@@ -95,11 +102,11 @@ impl Home {
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
     }
 
-    /// Whether the command succeeded, its output, and its messages.
-    pub(crate) fn run(&self, words: &str) -> Result<(bool, String, String)> {
+    /// Runs `omma` with space-separated arguments. Returns whether it succeeded, its stdout and its stderr.
+    pub(crate) fn run(&self, command_line: &str) -> Result<(bool, String, String)> {
         let mut command = Command::new(binary("omma")?);
         command
-            .args(words.split(' '))
+            .args(command_line.split(' '))
             .current_dir(&self.folder)
             .envs(self.environment())
             .stdin(Stdio::null());
@@ -111,32 +118,37 @@ impl Home {
         ))
     }
 
-    /// Runs a command that must end as `succeeds` says, and print `part`. Returns all that it printed.
-    pub(crate) fn expect(&self, succeeds: bool, words: &str, part: &str) -> Result<String> {
-        let (succeeded, output, messages) = self.run(words)?;
-        let all = messages + &output;
+    /// Runs a command, and checks its success and that it prints `expected`. Returns stderr followed by stdout.
+    pub(crate) fn expect(&self, should_succeed: bool, command_line: &str, expected: &str) -> Result<String> {
+        let (succeeded, stdout, stderr) = self.run(command_line)?;
+        let output = stderr + &stdout;
         ensure!(
-            succeeded == succeeds && all.contains(part),
-            "omma {words} did not say {part:?}:\n{all}"
+            succeeded == should_succeed && output.contains(expected),
+            "omma {command_line} did not print {expected:?}:\n{output}"
         );
-        Ok(all)
+        Ok(output)
     }
 
-    pub(crate) fn says(&self, words: &str, part: &str) -> Result<String> {
-        self.expect(true, words, part)
+    /// Runs a command that must succeed and print `expected`.
+    // RENAME: expect_success
+    pub(crate) fn says(&self, command_line: &str, expected: &str) -> Result<String> {
+        self.expect(true, command_line, expected)
     }
 
-    pub(crate) fn fails(&self, words: &str, part: &str) -> Result<String> {
-        self.expect(false, words, part)
+    /// Runs a command that must fail and print `expected`.
+    // RENAME: expect_failure
+    pub(crate) fn fails(&self, command_line: &str, expected: &str) -> Result<String> {
+        self.expect(false, command_line, expected)
     }
 
-    pub(crate) fn json(&self, words: &str) -> Result<Value> {
-        let (succeeded, output, messages) = self.run(&format!("{words} --json"))?;
-        ensure!(succeeded, "omma {words}: {messages}");
-        serde_json::from_str(&output).with_context(|| format!("omma {words}: {output}"))
+    /// Runs a command with `--json`, and parses its output.
+    pub(crate) fn json(&self, command_line: &str) -> Result<Value> {
+        let (succeeded, stdout, stderr) = self.run(&format!("{command_line} --json"))?;
+        ensure!(succeeded, "omma {command_line}: {stderr}");
+        serde_json::from_str(&stdout).with_context(|| format!("omma {command_line}: {stdout}"))
     }
 
-    /// Starts a command that goes on running.
+    /// Starts a command in the background.
     pub(crate) fn spawn(&self, name: &str, arguments: &[&str]) -> Result<Process> {
         let arguments = arguments.iter().map(|word| (*word).to_owned()).collect();
         let log = self.folder.join(name);
@@ -146,7 +158,7 @@ impl Home {
         Ok(process)
     }
 
-    /// The names of the cluster's models.
+    /// Returns the names of the cluster's models.
     pub(crate) async fn models(&self) -> Result<Vec<String>> {
         Ok(self
             .client()
@@ -160,7 +172,7 @@ impl Home {
     }
 }
 
-/// Copies a tiny model. Its own folder has links to elsewhere, which the command refuses.
+/// Copies a tiny model. The original folder contains symbolic links to outside files, which `omma` rejects.
 pub(crate) fn copy_model(name: &str, to: &Path) -> Result<()> {
     std::fs::create_dir_all(to)?;
     for file in std::fs::read_dir(repository().join("shard/encoder/models/fixtures/publishers").join(name))?.flatten() {
@@ -169,16 +181,18 @@ pub(crate) fn copy_model(name: &str, to: &Path) -> Result<()> {
     Ok(())
 }
 
-pub(crate) async fn said(process: &Process, what: &str) -> Result<()> {
-    let begun = Instant::now();
+/// Waits until the log of `process` contains `expected`.
+// RENAME: wait_for_log
+pub(crate) async fn said(process: &Process, expected: &str) -> Result<()> {
+    let started_at = Instant::now();
     loop {
         let has_ended = process.ended().is_some();
-        if process.log()?.contains(what) {
+        if process.log()?.contains(expected) {
             return Ok(());
         }
         ensure!(
-            !has_ended && begun.elapsed() < PATIENCE,
-            "it never said {what:?}: {}",
+            !has_ended && started_at.elapsed() < PATIENCE,
+            "the log never contained {expected:?}: {}",
             process.log_tail(2_000)
         );
         sleep(Duration::from_millis(20)).await;

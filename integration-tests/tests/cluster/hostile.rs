@@ -1,4 +1,4 @@
-//! Puts damaged, hostile and unusual files. Each is stored or refused with one error. The node keeps serving, with limited memory.
+//! Upserts corrupt, malicious and unusual files. Each is either stored or rejected, and the node keeps serving within its memory limit.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,51 +9,51 @@ use omma_common::error::Reason;
 use omma_integration_tests::client::{CALL_TIMEOUT, Client, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::shared_data;
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::note;
-use omma_integration_tests::pictures::{draw, jpeg};
 use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::query::Target;
 
 const COLLECTION: &str = "hostile";
 /// Limit for the peak memory of the shard node, in bytes.
-const MOST_MEMORY: u64 = 2 << 30;
+const MAX_MEMORY_BYTES: u64 = 2 << 30;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hostile_file_costs_at_most_one_error() -> Result<()> {
+async fn hostile_files_fail_individually() -> Result<()> {
     // The encoder's own tests decode all files.
-    put_files("hostile", 4).await
+    upsert_files("hostile", 4).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: repeats the test above with four times as many files"]
-async fn nightly_every_hostile_file_costs_at_most_one_error() -> Result<()> {
-    put_files("every_hostile", 1).await
+async fn nightly_all_hostile_files_fail_individually() -> Result<()> {
+    upsert_files("every_hostile", 1).await
 }
 
-/// Puts every `step`-th file.
-async fn put_files(name: &str, step: usize) -> Result<()> {
+/// Upserts every `step`-th file.
+async fn upsert_files(name: &str, step: usize) -> Result<()> {
     let Some(folder) = shared_data("malformed") else {
         return Ok(());
     };
     let files: Vec<_> = files(&folder)?.into_iter().step_by(step).collect();
     ensure!(files.len() > 100, "only {} files in {}", files.len(), folder.display());
-    let valid = valid_files(&folder)?;
-    ensure!(!valid.is_empty(), "no valid file in the manifest");
+    let valid_names = valid_files(&folder)?;
+    ensure!(!valid_names.is_empty(), "no valid file in the manifest");
     let cluster = Cluster::start(ClusterOptions::single(name)).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, None).await?;
 
     let stop = AtomicBool::new(false);
-    let all = async {
-        let outcome = send_all(&client, &folder, &files, &valid).await;
+    let attack = async {
+        let outcome = send_all(&client, &folder, &files, &valid_names).await;
         stop.store(true, Ordering::Relaxed);
         outcome
     };
-    let (report, beside) = tokio::join!(all, good_puts(&client, &stop));
+    let (report, valid_result) = tokio::join!(attack, upsert_valid_images(&client, &stop));
     let report = report?;
-    let (puts, slowest) = beside?;
+    let (valid_count, max_latency) = valid_result?;
     note!("{report:#?}");
-    note!("good pictures beside them: {puts}, the slowest took {slowest:.2?}");
+    note!("concurrent valid images: {valid_count}, the slowest took {max_latency:.2?}");
 
     let memory = cluster.shard_process(0)?.memory()?;
     note!(
@@ -61,43 +61,43 @@ async fn put_files(name: &str, step: usize) -> Result<()> {
         memory.now >> 20,
         memory.peak >> 20
     );
-    ensure!(memory.peak < MOST_MEMORY, "{memory:?}");
+    ensure!(memory.peak < MAX_MEMORY_BYTES, "{memory:?}");
     ensure!(cluster.shard_process(0)?.ended().is_none(), "the shard node ended");
     // The node still serves.
-    let picture = jpeg(&draw(999, 200, 200), 90)?;
+    let content = jpeg(&draw(999, 200, 200), 90)?;
     client
         .store(
             COLLECTION,
-            vec![image_with_content("after", picture.clone())],
+            vec![image_with_content("after", content.clone())],
             CALL_TIMEOUT,
         )
         .await?;
-    let found = client.search(COLLECTION, Target::Image(picture), 1).await?;
-    ensure!(found.hits.first().is_some_and(|h| h.id == "after"), "{found:?}");
+    let response = client.search(COLLECTION, Target::Image(content), 1).await?;
+    ensure!(response.hits.first().is_some_and(|h| h.id == "after"), "{response:?}");
     Ok(())
 }
 
 #[derive(Debug, Default)]
 struct Report {
     stored: u32,
-    refused: u32,
-    longest: Duration,
-    longest_file: String,
+    rejected: u32,
+    max_latency: Duration,
+    slowest_file: String,
 }
 
-async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid: &[String]) -> Result<Report> {
+async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid_names: &[String]) -> Result<Report> {
     let mut report = Report::default();
     for path in files {
         let name = path.strip_prefix(folder)?.display().to_string();
         let bytes = std::fs::read(path)?.into();
-        let begin = Instant::now();
-        let answer = client.put(COLLECTION, vec![image_with_content(&name, bytes)]).await;
-        let took = begin.elapsed();
-        let rejection = match answer {
-            Ok(answer) => {
-                let result = answer.results.first().with_context(|| format!("{name}: no result"))?;
-                let failed = result.error.as_ref().filter(|e| e.code != 0);
-                failed
+        let started_at = Instant::now();
+        let response = client.put(COLLECTION, vec![image_with_content(&name, bytes)]).await;
+        let elapsed = started_at.elapsed();
+        let rejection = match response {
+            Ok(response) => {
+                let result = response.results.first().with_context(|| format!("{name}: no result"))?;
+                let error = result.error.as_ref().filter(|e| e.code != 0);
+                error
                     .map(|e| Rejection::of_part(Some(e)))
                     .transpose()
                     .with_context(|| name.clone())?
@@ -107,76 +107,78 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid: &[St
         match rejection {
             None => report.stored += 1,
             Some(rejection) => {
-                report.refused += 1;
-                must_be_the_pictures_fault(&name, &rejection, valid)?;
+                report.rejected += 1;
+                check_rejection(&name, &rejection, valid_names)?;
             }
         }
-        if took > report.longest {
-            (report.longest, report.longest_file) = (took, name);
+        if elapsed > report.max_latency {
+            report.max_latency = elapsed;
+            report.slowest_file = name;
         }
     }
     Ok(report)
 }
 
-fn must_be_the_pictures_fault(name: &str, rejection: &Rejection, valid: &[String]) -> Result<()> {
+fn check_rejection(name: &str, rejection: &Rejection, valid_names: &[String]) -> Result<()> {
     let reasons = [Reason::InvalidImage, Reason::UnsupportedImage, Reason::ImageTooLarge];
-    let Some(reason) = reasons.into_iter().find(|r| r.name() == rejection.reason) else {
+    let Some(reason) = reasons.into_iter().find(|reason| reason.name() == rejection.reason) else {
         bail!("{name}: {rejection:?}");
     };
     rejection.is(reason, "").with_context(|| name.to_owned())?;
     let lacks_library = format!("{rejection:?}").contains("libheif: install it");
     ensure!(
-        lacks_library || !valid.iter().any(|v| v == name),
-        "{name} is a valid picture: {rejection:?}"
+        lacks_library || !valid_names.iter().any(|valid_name| valid_name == name),
+        "{name} is a valid image: {rejection:?}"
     );
     Ok(())
 }
 
-/// Puts valid pictures until `stop`. None may fail.
-async fn good_puts(client: &Client, stop: &AtomicBool) -> Result<(u64, Duration)> {
+/// Upserts valid images until `stop` is set. None may fail. Returns their number and the maximum latency.
+async fn upsert_valid_images(client: &Client, stop: &AtomicBool) -> Result<(u64, Duration)> {
     let mut n = 0;
-    let mut slowest = Duration::ZERO;
+    let mut max_latency = Duration::ZERO;
     while !stop.load(Ordering::Relaxed) {
-        let begin = Instant::now();
-        let picture = jpeg(&draw(n, 200, 200), 90)?;
-        let answer = client
-            .put(COLLECTION, vec![image_with_content(&format!("good-{n}"), picture)])
+        let started_at = Instant::now();
+        let content = jpeg(&draw(n, 200, 200), 90)?;
+        let response = client
+            .put(COLLECTION, vec![image_with_content(&format!("good-{n}"), content)])
             .await?;
         ensure!(
-            answer
+            response
                 .results
                 .iter()
-                .all(|r| r.error.as_ref().is_none_or(|e| e.code == 0)),
-            "{answer:?}"
+                .attack(|r| r.error.as_ref().is_none_or(|e| e.code == 0)),
+            "{response:?}"
         );
-        (n, slowest) = (n + 1, slowest.max(begin.elapsed()));
+        n += 1;
+        max_latency = max_latency.max(started_at.elapsed());
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    Ok((n, slowest))
+    Ok((n, max_latency))
 }
 
-/// All files below `folder` except the manifest, sorted.
+/// Returns all files under `folder` except the manifest, sorted.
 fn files(folder: &Path) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
+    let mut paths = Vec::new();
     let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(&folder)? {
             let path = entry?.path();
-            match path.is_dir() {
-                true => folders.push(path),
-                false if path.file_name().is_some_and(|n| n != "manifest.csv") => found.push(path),
-                false => {}
+            if path.is_dir() {
+                folders.push(path);
+            } else if path.file_name().is_some_and(|name| name != "manifest.csv") {
+                paths.push(path);
             }
         }
     }
-    found.sort();
-    Ok(found)
+    paths.sort();
+    Ok(paths)
 }
 
-/// Files that must be accepted. In the manifest (path,origin,bytes,sha256,note,…), their note begins with VALID.
+/// Returns the files that must be accepted. In the manifest (path,origin,bytes,sha256,note,…), their note starts with VALID.
 fn valid_files(folder: &Path) -> Result<Vec<String>> {
     let manifest = std::fs::read_to_string(folder.join("manifest.csv"))?;
-    let valid = manifest.lines().skip(1).filter_map(|line| {
+    let valid_names = manifest.lines().skip(1).filter_map(|line| {
         let mut columns = line.split(',');
         let path = columns.next()?;
         let note = columns.nth(3)?;
@@ -184,5 +186,5 @@ fn valid_files(folder: &Path) -> Result<Vec<String>> {
             .starts_with("VALID")
             .then(|| path.to_owned())
     });
-    Ok(valid.collect())
+    Ok(valid_names.collect())
 }

@@ -7,7 +7,7 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::ports::free_port;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn page_and_rest_have_the_certificate_and_keys_of_the_public_port() -> Result<()> {
+async fn web_ui_and_rest_use_the_certificate_and_keys_of_the_public_port() -> Result<()> {
     let address = format!("127.0.0.1:{}", free_port()?);
     let cluster = Cluster::start(
         ClusterOptions::single("https")
@@ -15,12 +15,12 @@ async fn page_and_rest_have_the_certificate_and_keys_of_the_public_port() -> Res
             .coordinator_flags(&["--http", &address]),
     )
     .await?;
-    let secured = cluster.secured()?;
+    let secrets = cluster.secured()?;
     for (scheme, path, key, expected) in [
         ("https", "/", "", "200"),
-        ("https", "/v1/collections", secured.key(), "200"),
+        ("https", "/v1/collections", secrets.key(), "200"),
         ("https", "/v1/collections", "wrong", "401"),
-        ("http", "/v1/collections", secured.key(), "400"),
+        ("http", "/v1/collections", secrets.key(), "400"),
     ] {
         let mut curl = Command::new("curl");
         curl.args([
@@ -34,7 +34,7 @@ async fn page_and_rest_have_the_certificate_and_keys_of_the_public_port() -> Res
             "%{http_code}",
         ]);
         curl.arg("--cacert")
-            .arg(secured.file("ca.pem"))
+            .arg(secrets.file("ca.pem"))
             .args(["--header", &format!("authorization: Bearer {key}")]);
         let output = curl
             .arg(format!("{scheme}://{address}{path}"))

@@ -1,4 +1,4 @@
-//! Puts pictures: their thumbnails, when they are encoded, and how many can be put at once.
+//! Tests upserts of image files: thumbnails, colors, re-encoding, and concurrent batches.
 
 use std::time::Duration;
 
@@ -7,31 +7,31 @@ use image::{Rgb, RgbImage};
 use omma_integration_tests::admin;
 use omma_integration_tests::client::image_with_content;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::*;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The thumbnail stays when only the attributes of an image change. Collections without thumbnails have none.
 #[tokio::test(flavor = "multi_thread")]
-async fn pictures_have_thumbnails() -> Result<()> {
+async fn images_have_thumbnails() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
-    let picture = jpeg(&draw(5, 800, 600), 92)?;
-    for (collection, kept) in [("with_thumbnails", true), ("without_thumbnails", false)] {
+    let content = jpeg(&draw(5, 800, 600), 92)?;
+    for (collection, has_thumbnails) in [("with_thumbnails", true), ("without_thumbnails", false)] {
         let request = CreateCollectionRequest {
             collection: collection.to_owned(),
-            without_thumbnails: !kept,
+            without_thumbnails: !has_thumbnails,
             image_url: "https://example.org/{id}".to_owned(),
             ..Default::default()
         };
-        let made = client
+        let new_collection = client
             .collections()
             .create_collection(request)
             .await?
             .into_inner()
             .collection;
-        ensure!(made.context("collection")?.image_url == "https://example.org/{id}");
+        ensure!(new_collection.context("collection")?.image_url == "https://example.org/{id}");
         for color in ["red", "blue"] {
             let attributes = [(
                 "color".to_owned(),
@@ -41,9 +41,9 @@ async fn pictures_have_thumbnails() -> Result<()> {
             )];
             let image = NewImage {
                 attributes: attributes.into(),
-                ..image_with_content("a/b #1.jpg", picture.clone())
+                ..image_with_content("a/b #1.jpg", content.clone())
             };
-            client.store(collection, vec![image], PATIENCE).await?;
+            client.store(collection, vec![image], TIMEOUT).await?;
             let request = GetImageRequest {
                 collection: collection.to_owned(),
                 id: "a/b #1.jpg".to_owned(),
@@ -58,37 +58,36 @@ async fn pictures_have_thumbnails() -> Result<()> {
                 .image
                 .context("image")?;
             ensure!(
-                image.thumbnail.is_empty() != kept,
+                image.thumbnail.is_empty() != has_thumbnails,
                 "{color}: {} bytes",
                 image.thumbnail.len()
             );
-            if kept {
-                let small = image::load_from_memory(&image.thumbnail)?;
-                ensure!((small.width(), small.height()) == (341, 256));
+            if has_thumbnails {
+                let thumbnail = image::load_from_memory(&image.thumbnail)?;
+                ensure!((thumbnail.width(), thumbnail.height()) == (341, 256));
             }
         }
     }
-    let refused = CreateCollectionRequest {
+    let invalid_request = CreateCollectionRequest {
         collection: "script".to_owned(),
         image_url: "javascript:alert(1)".to_owned(),
         ..Default::default()
     };
-    ensure!(client.collections().create_collection(refused).await.is_err());
+    ensure!(client.collections().create_collection(invalid_request).await.is_err());
     Ok(())
 }
 
-/// Clients see the colors among an image's fields, not among its attributes, and can limit hits by them.
+/// Colors appear among an image's fields, not among its attributes, and hits can be grouped by them.
 #[tokio::test(flavor = "multi_thread")]
-async fn hits_can_be_limited_by_their_colors() -> Result<()> {
+async fn hits_can_be_grouped_by_color() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("by_colors", None).await?;
-    let [red, blue] = [[220, 0, 0], [0, 0, 220]].map(|rgb| jpeg(&RgbImage::from_pixel(64, 48, Rgb(rgb)), 90));
-    let red = red?;
-    let blue = blue?;
+    let red = jpeg(&RgbImage::from_pixel(64, 48, Rgb([220, 0, 0])), 90)?;
+    let blue = jpeg(&RgbImage::from_pixel(64, 48, Rgb([0, 0, 220])), 90)?;
     let images =
         (0..12).map(|i| image_with_content(&format!("{i:02}"), if i < 8 { red.clone() } else { blue.clone() }));
-    client.store("by_colors", images.collect(), PATIENCE).await?;
-    for (attribute, hits) in [("omma.colors", 2), ("other", 10)] {
+    client.store("by_colors", images.collect(), TIMEOUT).await?;
+    for (attribute, expected_count) in [("omma.colors", 2), ("other", 10)] {
         let group_by = Some(GroupBy {
             attribute: attribute.to_owned(),
             max_hits: 1,
@@ -104,57 +103,60 @@ async fn hits_can_be_limited_by_their_colors() -> Result<()> {
             include_attributes: true,
             ..Default::default()
         };
-        let found = client.searches().search(request).await?.into_inner().hits;
+        let hits = client.searches().search(request).await?.into_inner().hits;
         let has_only_colors = |hit: &Hit| hit.attributes.is_empty() && hit.fields.contains_key("omma.colors");
-        ensure!(found.len() == hits && found.iter().all(has_only_colors), "{found:?}");
+        ensure!(
+            hits.len() == expected_count && hits.iter().all(has_only_colors),
+            "{hits:?}"
+        );
     }
     Ok(())
 }
 
-/// Each call has more pictures than the encoder's queue has places.
+/// Each request has more images than the encoder's queue can hold.
 #[tokio::test(flavor = "multi_thread")]
-async fn large_requests_wait_for_each_other_s_pictures() -> Result<()> {
+async fn concurrent_large_upserts_wait_for_the_encoder_queue() -> Result<()> {
     let options = ClusterOptions::single("encoder_places").shard_flags(&["--max-encoder-queue", "8"]);
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     client.create("places", None).await?;
-    let images = |of: u32| -> Result<Vec<NewImage>> {
-        let one = |i: u32| {
+    let images = |batch: u32| -> Result<Vec<NewImage>> {
+        let image = |i: u32| {
             Ok(image_with_content(
-                &format!("{of}/{i}"),
-                jpeg(&draw(u64::from(of * 40 + i), 64, 48), 80)?,
+                &format!("{batch}/{i}"),
+                jpeg(&draw(u64::from(batch * 40 + i), 64, 48), 80)?,
             ))
         };
-        (0..40).map(one).collect()
+        (0..40).map(image).collect()
     };
-    let (one, other) = tokio::join!(
-        client.store("places", images(0)?, PATIENCE),
-        client.store("places", images(1)?, PATIENCE)
+    let (first, second) = tokio::join!(
+        client.store("places", images(0)?, TIMEOUT),
+        client.store("places", images(1)?, TIMEOUT)
     );
-    for answer in [one, other] {
-        let answer = answer?;
+    for response in [first, second] {
+        let response = response?;
         ensure!(
-            answer.results.iter().all(|r| r.effect() == WriteEffect::Created),
-            "{answer:?}"
+            response.results.iter().all(|r| r.effect() == WriteEffect::Created),
+            "{response:?}"
         );
     }
-    // A stored picture is only encoded again if the client requests it, and stays one image.
-    let encoded = async || {
+    // A stored image is encoded again only if the client requests it.
+    let encoded_count = async || {
         let samples = admin::metrics(cluster.admin_ports()[0]).await?;
-        admin::sum(&samples, "omma_encoder_images_total", &[("outcome", "ok")]).context("no pictures are counted")
+        admin::sum(&samples, "omma_encoder_images_total", &[("outcome", "ok")]).context("no images are counted")
     };
     for reencode in [false, true] {
-        let before = encoded().await?;
-        let again = images(0)?.into_iter().map(|image| NewImage { reencode, ..image });
-        let answer = client.store("places", again.collect(), PATIENCE).await?;
+        let before = encoded_count().await?;
+        let same_images = images(0)?.into_iter().map(|image| NewImage { reencode, ..image });
+        let response = client.store("places", same_images.collect(), TIMEOUT).await?;
         ensure!(
-            answer.results.iter().all(|r| r.effect() != WriteEffect::Created),
-            "{answer:?}"
+            response.results.iter().all(|r| r.effect() != WriteEffect::Created),
+            "{response:?}"
         );
-        let more = encoded().await? - before;
+        let increase = encoded_count().await? - before;
         ensure!(
-            if reencode { more >= 40.0 } else { more == 0.0 },
-            "{more} pictures were encoded, reencode: {reencode}"
+            if reencode { increase >= 40.0 } else { increase == 0.0 },
+            "{increase} images were encoded, reencode: {reencode}"
         );
     }
     Ok(())

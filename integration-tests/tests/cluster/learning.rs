@@ -1,4 +1,4 @@
-//! Learned fields and recommendations, from the command line and between nodes.
+//! Tests learned projections and recommendations, from the command line and in a cluster.
 
 use std::collections::BTreeSet;
 
@@ -18,13 +18,13 @@ use crate::slots::{set_groups, shared};
 const DIMENSION: usize = 24;
 const CLASSES: usize = 10;
 
-/// The images `range` of some that take turns by class. Their first three numbers differ far more than their classes do.
+/// Builds images in which image `n` has the class `n % CLASSES`. Strong noise in the first three dimensions obscures the classes.
 fn images(range: std::ops::Range<usize>) -> Vec<NewImage> {
     let image = |n: usize| {
-        let [class, own] =
-            [(0, n % CLASSES), (1, n)].map(|(seed, part)| unit_vector(&mut generator(seed, part as u64), DIMENSION));
+        let class = unit_vector(&mut generator(0, (n % CLASSES) as u64), DIMENSION);
+        let noise = unit_vector(&mut generator(1, n as u64), DIMENSION);
         let values = (0..DIMENSION)
-            .map(|i| class[i] + own[i] * if i < 3 { 6.0 } else { 0.3 })
+            .map(|i| class[i] + noise[i] * if i < 3 { 6.0 } else { 0.3 })
             .collect();
         NewImage {
             attributes: [("kind".to_owned(), integer((n % CLASSES) as i64))].into(),
@@ -34,9 +34,9 @@ fn images(range: std::ops::Range<usize>) -> Vec<NewImage> {
     range.map(image).collect()
 }
 
-/// The last digit of a field of each hit, which is the class of that image.
-fn classes(answer: &Value, field: &str) -> String {
-    answer["hits"]
+/// Returns the last digit of the image ID in `field` of each hit, which is that image's class.
+fn classes(response: &Value, field: &str) -> String {
+    response["hits"]
         .as_array()
         .into_iter()
         .flatten()
@@ -45,7 +45,7 @@ fn classes(answer: &Value, field: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
+async fn learned_projection_improves_search_and_recommendations_interleave_interests() -> Result<()> {
     let home = Home::start("learning").await?;
     let omma = home.client().await?;
     omma.create_collection(
@@ -57,8 +57,8 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
     )
     .await?;
     omma.upsert_images("photos", images(0..200)).await?;
-    let found = |query: &str| anyhow::Ok(classes(&home.json(&format!("search {query}"))?, "id"));
-    ensure!(found("--id 3")? != "3".repeat(10));
+    let search_classes = |query: &str| anyhow::Ok(classes(&home.json(&format!("search {query}"))?, "id"));
+    ensure!(search_classes("--id 3")? != "3".repeat(10));
 
     let table = |lines: usize| {
         (0..lines)
@@ -72,53 +72,56 @@ async fn labels_tune_the_search_and_interests_take_turns() -> Result<()> {
         home.folder.join("all.csv"),
         format!("id,class\n{}gone,c1\n199,alone\n", table(199)),
     )?;
-    let said = home.says("learn all.csv --dry-run", "Nothing was added")?;
+    let output = home.says("learn all.csv --dry-run", "Nothing was added")?;
     ensure!(
-        said.contains("1 id of no image, such as gone") && said.contains("1 class with only one image"),
-        "{said}"
+        output.contains("1 id of no image, such as gone") && output.contains("1 class with only one image"),
+        "{output}"
     );
     let eval = "eval --label kind --queries 8 --worst 0";
     ensure!(!home.says(eval, "RECALL")?.contains("(!)"));
     home.fails("eval --label color", "no image has")?;
     home.says("learn --label kind", "It is the default now")?;
-    let said = home.says(eval, "its figures are far too high")?;
-    ensure!(said.contains("learned (!)") && !said.contains("default (!)"), "{said}");
-    let rival = &home.json(&format!("{eval} --against-accuracy 2"))?["runs"][1];
+    let output = home.says(eval, "its figures are far too high")?;
     ensure!(
-        rival["learned_fields"][0] == "learned" && rival["images"] == 200,
-        "{rival}"
+        output.contains("learned (!)") && !output.contains("default (!)"),
+        "{output}"
+    );
+    let comparison_run = &home.json(&format!("{eval} --against-accuracy 2"))?["runs"][1];
+    ensure!(
+        comparison_run["learned_fields"][0] == "learned" && comparison_run["images"] == 200,
+        "{comparison_run}"
     );
     omma.upsert_images("photos", images(200..210)).await?;
-    ensure!([found("--id 3")?, found("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
+    ensure!([search_classes("--id 3")?, search_classes("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
     home.fails("collection drop-field photos default", "drop that first")?;
 
-    let recommended = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
-    let turns = classes(&recommended, "id");
-    let counts = ['1', '2', '7'].map(|class| turns.matches(class).count());
-    let first = BTreeSet::from_iter(turns.chars().take(3));
+    let recommendations = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
+    let hit_classes = classes(&recommendations, "id");
+    let counts = ['1', '2', '7'].map(|class| hit_classes.matches(class).count());
+    let leading_classes: BTreeSet<_> = hit_classes.chars().take(3).collect();
     ensure!(
-        counts == [3, 2, 1] && first.len() == 3 && classes(&recommended, "seed_id") == turns,
-        "{recommended}"
+        counts == [3, 2, 1] && leading_classes.len() == 3 && classes(&recommendations, "seed_id") == hit_classes,
+        "{recommendations}"
     );
     home.says("recommend 1 gone", "Ignored 1 id")?;
     home.says("recommend 1 --where knid=1", "No image has an attribute")?;
     home.fails("recommend gone", "none of the likes")?;
-    ensure!(found("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
+    ensure!(search_classes("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
 
     home.says("backup photos --to backups", "")?;
     home.says("collection delete photos", "")?;
     home.says("restore --from backups", "")?;
     omma.upsert_images("photos", images(210..220)).await?;
-    ensure!(found("--id 213")? == "3".repeat(10));
+    ensure!(search_classes("--id 213")? == "3".repeat(10));
     home.says("collection drop-field photos learned", "The default is default")?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -> Result<()> {
+async fn recommendations_fill_the_page_despite_a_long_history() -> Result<()> {
     let home = Home::start("long_history").await?;
     let omma = home.client().await?;
-    let all = images(0..1_030);
+    let dataset = images(0..1_030);
     omma.create_collection(
         "photos",
         Some(VectorSpace {
@@ -127,15 +130,15 @@ async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -
         }),
     )
     .await?;
-    for some in all.chunks(250) {
-        omma.upsert_images("photos", some.to_vec()).await?;
+    for batch in dataset.chunks(250) {
+        omma.upsert_images("photos", batch.to_vec()).await?;
     }
     for (history, k, distinct, diversity) in [
         (1_000, 10, false, None),
         (1_000, 1_000, false, None),
         (990, 20, true, Some(0.5)),
     ] {
-        let mut likes = Vec::from_iter((0..history).map(|n| n.to_string()));
+        let mut likes: Vec<_> = (0..history).map(|n| n.to_string()).collect();
         let dislikes = likes.split_off(900);
         let request = RecommendRequest {
             collection: "photos".into(),
@@ -146,7 +149,7 @@ async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -
             diversity,
             ..Default::default()
         };
-        let found: BTreeSet<usize> = omma
+        let hit_ids: BTreeSet<usize> = omma
             .recommend(request)
             .await?
             .hits
@@ -154,15 +157,15 @@ async fn a_long_history_of_one_taste_leaves_as_many_hits_as_there_are_images() -
             .map(|hit| hit.id.parse())
             .collect::<Result<_, _>>()?;
         ensure!(
-            found.len() == (k as usize).min(all.len() - history) && found.first() >= Some(&history),
-            "{k}: {found:?}"
+            hit_ids.len() == (k as usize).min(dataset.len() - history) && hit_ids.first() >= Some(&history),
+            "{k}: {hit_ids:?}"
         );
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Result<()> {
+async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> Result<()> {
     let home = Home::start("projected_pictures").await?;
     home.says("index pictures", "")?;
     let omma = home.client().await?;
@@ -181,12 +184,13 @@ async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Resu
     ensure!(
         omma.add_field("photos", zeros)
             .await
-            .is_err_and(|refused| refused.message().contains("rows of zeros"))
+            .is_err_and(|error| error.message().contains("rows of zeros"))
     );
-    // No center, and the first half of the numbers.
-    let numbers = (0..dimension * (1 + dimension / 2)).map(|at| f32::from(at / dimension == at % dimension + 1));
+    // The projection has a zero center, and keeps the first half of the dimensions.
+    let weights =
+        (0..dimension * (1 + dimension / 2)).map(|index| f32::from(index / dimension == index % dimension + 1));
     let projection = Some(Projection {
-        weights: to_bytes(&Vec::from_iter(numbers)),
+        weights: to_bytes(&weights.collect::<Vec<_>>()),
         ..Default::default()
     });
     let job = omma
@@ -205,11 +209,11 @@ async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Resu
     home.draw(9)?;
     home.says("index pictures", "")?;
     for name in ["2.jpg", "9.jpg"] {
-        let found = home.json(&format!("search pictures/{name}"))?;
-        let best = &found["hits"][0];
+        let response = home.json(&format!("search pictures/{name}"))?;
+        let top_hit = &response["hits"][0];
         ensure!(
-            found["fields"][0] == "half" && best["id"] == name && best["score"].as_f64() > Some(0.999),
-            "{found}"
+            response["fields"][0] == "half" && top_hit["id"] == name && top_hit["score"].as_f64() > Some(0.999),
+            "{response}"
         );
     }
     ensure!(home.json("search --text dog")?["fields"][0] == source.name.as_str());
@@ -218,7 +222,7 @@ async fn pictures_pass_through_a_projection_and_words_go_to_its_source() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no_second_one() -> Result<()> {
+async fn offline_node_receives_the_projection_and_learning_is_idempotent() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("learning")).await?;
     let client = cluster.client()?;
     client.create("things", Some(DIMENSION as u32)).await?;
@@ -239,8 +243,8 @@ async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no
         .await?
         .into_inner();
     client.store("things", images(210..220), PATIENCE).await?;
-    let again = client.collections().learn_projection(request).await?.into_inner();
-    ensure!(again == first, "{first:?}, then {again:?}");
+    let replay = client.collections().learn_projection(request).await?.into_inner();
+    ensure!(replay == first, "{first:?}, then {replay:?}");
     client.wait_for_job(first.job_id, PATIENCE).await?;
 
     cluster.restart(0)?;
@@ -248,10 +252,10 @@ async fn a_node_that_was_away_gets_the_projection_and_a_repeated_request_adds_no
     shared(&cluster, 2).await?;
     cluster.kill(1)?;
     client.store("things", images(220..240), PATIENCE).await?;
-    let found = client.search("things", Target::ImageId("233".into()), 23).await?;
+    let response = client.search("things", Target::ImageId("233".into()), 23).await?;
     ensure!(
-        found.fields == ["learned"] && ids(&found).iter().all(|id| id.ends_with('3')),
-        "{found:?}"
+        response.fields == ["learned"] && ids(&response).iter().dataset(|id| id.ends_with('3')),
+        "{response:?}"
     );
     Ok(())
 }

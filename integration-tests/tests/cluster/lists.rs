@@ -1,5 +1,4 @@
-//! Lists images in all orders, counts and deletes by filter, and searches with several terms and with grouped hits. Meanwhile
-//! images are replaced, added and deleted. There are three shard groups.
+//! Tests listing in every order and counting, while images are concurrently replaced, added and deleted in three shard groups. Also tests grouped hits, weighted targets, and deletion by filter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,11 +17,11 @@ use tokio::sync::watch;
 const COLLECTION: &str = "lists";
 const DIMENSION: usize = 16;
 const IMAGES: usize = 500;
-/// Images of one request.
-const AT_ONCE: usize = 50;
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The number of images per request.
+const BATCH_SIZE: usize = 50;
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Product and price of each image. Only its vector changes. Images whose ids begin with "other" are added and deleted.
+/// Product and price of each image. Only its vector changes. Images whose IDs begin with "other" are added and deleted.
 type Model = BTreeMap<String, (i64, f64)>;
 
 fn value(kind: Kind) -> AttributeValue {
@@ -49,7 +48,7 @@ fn cheap() -> Filter {
     }))
 }
 
-async fn listed(client: &Client, request: ListImagesRequest) -> Result<Vec<String>> {
+async fn list_ids(client: &Client, request: ListImagesRequest) -> Result<Vec<String>> {
     let mut page_token = String::new();
     let mut ids = Vec::new();
     loop {
@@ -76,27 +75,33 @@ async fn every_image_is_listed_and_counted_once_while_all_are_replaced() -> Resu
     let ids: Vec<_> = (0..IMAGES).map(|i| format!("i{i}")).collect();
     let mut draw = || (rng.random_range(0..20), f64::from(rng.random_range(0..40)) / 4.0);
     let model: Model = ids.iter().map(|id| (id.clone(), draw())).collect();
-    let put_all = async |rng: &mut StdRng| -> Result<()> {
-        for some in ids.chunks(AT_ONCE) {
-            let images = some.iter().map(|id| image(id, model[id], rng)).collect();
-            client.store(COLLECTION, images, PATIENCE).await?;
+    let upsert_all = async |rng: &mut StdRng| -> Result<()> {
+        for batch in ids.chunks(BATCH_SIZE) {
+            let images = batch.iter().map(|id| image(id, model[id], rng)).collect();
+            client.store(COLLECTION, images, TIMEOUT).await?;
         }
         Ok(())
     };
-    put_all(&mut rng).await?;
+    upsert_all(&mut rng).await?;
     let (done, is_done) = watch::channel(false);
-    let mut other = generator(seed("lists"), 1);
+    let mut writer_rng = generator(seed("lists"), 1);
     let write = async {
         for round in 0..3 {
-            let others: Vec<_> = (0..40).map(|i| format!("other{}", i + round * 20)).collect();
-            let images = others.iter().map(|id| image(id, (99, 99.0), &mut other)).collect();
-            client.store(COLLECTION, images, PATIENCE).await?;
-            put_all(&mut other).await?;
+            let temporary_ids: Vec<_> = (0..40).map(|i| format!("other{}", i + round * 20)).collect();
+            let images = temporary_ids
+                .iter()
+                .map(|id| image(id, (99, 99.0), &mut writer_rng))
+                .collect();
+            client.store(COLLECTION, images, TIMEOUT).await?;
+            upsert_all(&mut writer_rng).await?;
             client
-                .delete(COLLECTION, &others.iter().map(String::as_str).collect::<Vec<_>>())
+                .delete(
+                    COLLECTION,
+                    &temporary_ids.iter().map(String::as_str).collect::<Vec<_>>(),
+                )
                 .await?;
         }
-        done.send(true).context("nobody reads")
+        done.send(true).context("the reader has stopped")
     };
     let read = async {
         while !*is_done.borrow() {
@@ -105,27 +110,30 @@ async fn every_image_is_listed_and_counted_once_while_all_are_replaced() -> Resu
         Ok(())
     };
     tokio::try_join!(write, read)?;
-    few_of_each_value(&client, &model, &mut rng).await?;
-    several_terms(&client, &ids).await?;
+    check_group_by(&client, &model, &mut rng).await?;
+    check_weighted_targets(&client, &ids).await?;
     delete_cheap(&client, &model).await
 }
 
 async fn check(client: &Client, model: &Model) -> Result<()> {
     let is_cheap = |id: &String| model[id].1 < 5.0;
-    let all = ListImagesRequest {
+    let base_request = ListImagesRequest {
         page_size: 70,
         ..Default::default()
     };
-    let mut ids = listed(client, all.clone()).await?;
+    let mut ids = list_ids(client, base_request.clone()).await?;
     ids.retain(|id| !id.starts_with("other"));
-    ensure!(ids.iter().eq(model.keys()), "all by id");
-    let some = ListImagesRequest {
+    ensure!(ids.iter().eq(model.keys()), "wrong listing by ID");
+    let filtered_request = ListImagesRequest {
         filter: Some(cheap()),
         id_prefix: "i1".into(),
-        ..all.clone()
+        ..base_request.clone()
     };
-    let want = model.keys().filter(|id| id.starts_with("i1") && is_cheap(id));
-    ensure!(listed(client, some).await?.iter().eq(want), "some by id");
+    let expected = model.keys().filter(|id| id.starts_with("i1") && is_cheap(id));
+    ensure!(
+        list_ids(client, filtered_request).await?.iter().eq(expected),
+        "wrong filtered listing"
+    );
 
     let order = Some(ImageOrder {
         attribute: "price".into(),
@@ -136,17 +144,17 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
     let by_price = ListImagesRequest {
         order,
         page_size: 600,
-        ..all.clone()
+        ..base_request.clone()
     };
-    let mut by_price = listed(client, by_price).await?;
+    let mut by_price = list_ids(client, by_price).await?;
     by_price.retain(|id| !id.starts_with("other"));
     ensure!(
         by_price.iter().map(|id| model[id].1).is_sorted_by(|a, b| a >= b),
-        "by price"
+        "wrong order by price"
     );
     ensure!(
         by_price.iter().collect::<BTreeSet<_>>().len() == IMAGES,
-        "each once by price"
+        "missing or repeated images in the listing by price"
     );
 
     // The order stays the same, although all images are replaced between two pages.
@@ -157,27 +165,27 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
             by_create_time: true,
             shuffled: false,
         });
-        let mut by_age = listed(
+        let mut by_age = list_ids(
             client,
             ListImagesRequest {
                 order,
                 filter: filter.clone(),
-                ..all.clone()
+                ..base_request.clone()
             },
         )
         .await?;
         by_age.retain(|id| !id.starts_with("other"));
-        let request_of = |id: &String| id[1..].parse::<usize>().map(|i| i / AT_ONCE);
-        let requests = by_age.iter().map(request_of).collect::<Result<Vec<_>, _>>()?;
+        let batch_index = |id: &String| id[1..].parse::<usize>().map(|i| i / BATCH_SIZE);
+        let requests = by_age.iter().map(batch_index).collect::<Result<Vec<_>, _>>()?;
         ensure!(
             requests.is_sorted_by(|a, b| if descending { a >= b } else { a <= b }),
-            "by age: {by_age:?}"
+            "wrong order by age: {by_age:?}"
         );
-        let mut want: Vec<_> = model.keys().filter(|id| filter.is_none() || is_cheap(id)).collect();
-        let mut got: Vec<_> = by_age.iter().collect();
-        want.sort_unstable();
-        got.sort_unstable();
-        ensure!(got == want, "each once by age");
+        let mut expected: Vec<_> = model.keys().filter(|id| filter.is_none() || is_cheap(id)).collect();
+        let mut actual: Vec<_> = by_age.iter().collect();
+        expected.sort_unstable();
+        actual.sort_unstable();
+        ensure!(actual == expected, "missing or repeated images in the listing by age");
     }
 
     let attributes = vec!["product".to_owned()];
@@ -192,12 +200,12 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
         counts.image_count as usize == model.keys().filter(|id| is_cheap(id)).count(),
         "{counts:?}"
     );
-    for counted in &counts.attributes[0].values {
-        let has =
-            |(product, price): &&(i64, f64)| Some(value(Kind::IntegerValue(*product))) == counted.value && *price < 5.0;
+    for bucket in &counts.attributes[0].values {
+        let is_in_bucket =
+            |(product, price): &&(i64, f64)| Some(value(Kind::IntegerValue(*product))) == bucket.value && *price < 5.0;
         ensure!(
-            counted.image_count as usize == model.values().filter(has).count(),
-            "{counted:?}"
+            bucket.image_count as usize == model.values().filter(is_in_bucket).count(),
+            "{bucket:?}"
         );
     }
     Ok(())
@@ -213,9 +221,9 @@ async fn search(client: &Client, query: Query) -> Result<Vec<Hit>> {
 }
 
 /// Searches for one hit per product: its nearest image.
-async fn few_of_each_value(client: &Client, model: &Model, rng: &mut StdRng) -> Result<()> {
+async fn check_group_by(client: &Client, model: &Model, rng: &mut StdRng) -> Result<()> {
     let target = Some(by_vector(&unit_vector(rng, DIMENSION)));
-    let all = search(
+    let ranking = search(
         client,
         Query {
             target: target.clone(),
@@ -224,14 +232,17 @@ async fn few_of_each_value(client: &Client, model: &Model, rng: &mut StdRng) -> 
         },
     )
     .await?;
-    ensure!(all.len() == IMAGES, "{} hits", all.len());
+    ensure!(ranking.len() == IMAGES, "{} hits", ranking.len());
     let mut seen = BTreeSet::new();
-    let want: Vec<_> = all.into_iter().filter(|hit| seen.insert(model[&hit.id].0)).collect();
+    let expected: Vec<_> = ranking
+        .into_iter()
+        .filter(|hit| seen.insert(model[&hit.id].0))
+        .collect();
     let group_by = Some(GroupBy {
         attribute: "product".into(),
         max_hits: 0,
     });
-    let got = search(
+    let actual = search(
         client,
         Query {
             target,
@@ -241,23 +252,23 @@ async fn few_of_each_value(client: &Client, model: &Model, rng: &mut StdRng) -> 
         },
     )
     .await?;
-    let of = |hits: &[Hit]| hits.iter().map(|hit| hit.id.clone()).collect::<Vec<_>>();
-    ensure!(of(&got) == of(&want), "{got:?}\n{want:?}");
+    let hit_ids = |hits: &[Hit]| hits.iter().map(|hit| hit.id.clone()).collect::<Vec<_>>();
+    ensure!(hit_ids(&actual) == hit_ids(&expected), "{actual:?}\n{expected:?}");
     Ok(())
 }
 
 /// Searches for images that are similar to one image but not to another one.
-async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
-    let part = |id: &String, weight| WeightedTarget {
+async fn check_weighted_targets(client: &Client, ids: &[String]) -> Result<()> {
+    let target = |id: &String, weight| WeightedTarget {
         target: Some(weighted_target::Target::ImageId(id.clone())),
         weight: Some(weight),
         r#box: None,
     };
-    let terms = vec![part(&ids[0], 1.0), part(&ids[1], -0.5)];
-    let got = search(
+    let targets = vec![target(&ids[0], 1.0), target(&ids[1], -0.5)];
+    let actual = search(
         client,
         Query {
-            targets: terms,
+            targets,
             k: 20,
             ..Default::default()
         },
@@ -265,13 +276,13 @@ async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
     .await?;
     let mut sum = vec![0.0; DIMENSION];
     for (id, weight) in [(&ids[0], 1.0), (&ids[1], -0.5)] {
-        let image = client.get(COLLECTION, id).await?.context("it is gone")?;
+        let image = client.get(COLLECTION, id).await?.context("the image is missing")?;
         let values = image.embeddings["default"].values.clone();
-        sum.iter_mut()
-            .zip(values)
-            .for_each(|(sum, value)| *sum += weight * value);
+        for (sum, value) in sum.iter_mut().zip(values) {
+            *sum += weight * value;
+        }
     }
-    let want = search(
+    let expected = search(
         client,
         Query {
             target: Some(by_vector(&sum)),
@@ -280,15 +291,15 @@ async fn several_terms(client: &Client, ids: &[String]) -> Result<()> {
         },
     )
     .await?;
-    let want: Vec<_> = want
+    let expected: Vec<_> = expected
         .iter()
         .map(|hit| &hit.id)
         .filter(|id| **id != ids[0] && **id != ids[1])
         .take(20)
         .collect();
     ensure!(
-        got.iter().map(|hit| &hit.id).eq(want.iter().copied()),
-        "{got:?}\n{want:?}"
+        actual.iter().map(|hit| &hit.id).eq(expected.iter().copied()),
+        "{actual:?}\n{expected:?}"
     );
     Ok(())
 }
@@ -304,9 +315,9 @@ async fn delete_cheap(client: &Client, model: &Model) -> Result<()> {
         filter,
         ..Default::default()
     };
-    let refused = client.images().delete_matching_images(request).await;
+    let result = client.images().delete_matching_images(request).await;
     ensure!(
-        refused.is_err_and(|error| error.message().contains("prise")),
+        result.is_err_and(|error| error.message().contains("prise")),
         "a misspelled name deletes nothing"
     );
 
@@ -322,20 +333,23 @@ async fn delete_cheap(client: &Client, model: &Model) -> Result<()> {
         .into_inner()
         .job
         .unwrap_or_default();
-    let answer = client.wait_for_job(job.job_id, Duration::from_secs(60)).await?;
-    let left: Vec<_> = model
+    let response = client.wait_for_job(job.job_id, Duration::from_secs(60)).await?;
+    let remaining: Vec<_> = model
         .iter()
         .filter(|(_, (_, price))| *price >= 5.0)
         .map(|(id, _)| id)
         .collect();
-    let deleted = (model.len() - left.len()) as u64;
+    let deleted = (model.len() - remaining.len()) as u64;
     ensure!(
-        (answer.done_count, answer.remaining_count) == (deleted, 0),
-        "{answer:?}, not {deleted}"
+        (response.done_count, response.remaining_count) == (deleted, 0),
+        "{response:?}, not {deleted}"
     );
     ensure!(
-        listed(client, ListImagesRequest::default()).await?.iter().eq(left),
-        "what is left"
+        list_ids(client, ListImagesRequest::default())
+            .await?
+            .iter()
+            .eq(remaining),
+        "the wrong images remain"
     );
     Ok(())
 }

@@ -3,21 +3,21 @@
 //! `.ci/run` also runs the ignored tests, except those whose names start with `nightly_`: see *Test tiers* in docs/internals/testing.md.
 
 mod accessibility;
-mod acknowledged_means_found;
+mod acknowledged_writes;
 mod alias_switches;
-mod another_cluster;
-mod another_model;
 mod attacks;
 mod backup;
 mod bad_input;
 mod bench;
 mod browser;
 mod clients;
+mod cluster_replacement;
 mod collections;
 mod conditional_upserts;
 mod damage;
-mod dates_in_words;
+mod date_parsing;
 mod deadlines;
+mod different_model;
 mod disk_faults;
 mod documents;
 mod duplicates;

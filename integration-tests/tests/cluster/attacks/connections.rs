@@ -1,4 +1,4 @@
-//! Connections and streams that are opened but hardly used.
+//! Attacks that hold connections and streams open while barely using them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,21 +18,22 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 
-use super::{COLLECTION, REQUEST_MEMORY};
+use super::{COLLECTION, REQUEST_MEMORY_MIB};
 
-/// Most connections of the public port.
-pub(crate) const CONNECTIONS: usize = 500;
-/// Connections that one attack opens at once: in most tests, and in the test with ten thousand.
-pub(crate) const MANY_CONNECTIONS: usize = 2_000;
-pub(crate) const MOST_CONNECTIONS: usize = 10_000;
+/// The connection limit of the public port.
+pub(crate) const MAX_CONNECTIONS: usize = 500;
+/// The number of idle connections in the full attack test.
+pub(crate) const ATTACK_CONNECTIONS: usize = 2_000;
+/// The number of idle connections in the nightly test.
+pub(crate) const NIGHTLY_ATTACK_CONNECTIONS: usize = 10_000;
 
 /// The start of an HTTP/2 connection: the preface and empty settings. RFC 9113, 3.4.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
-/// Time for which a client does not read its answers.
-const UNREAD: Duration = Duration::from_secs(8);
+/// Time for which a client does not read its responses.
+const READ_DELAY: Duration = Duration::from_secs(8);
 /// Interval of the messages that keep a stream alive.
-const QUIET: Duration = Duration::from_millis(500);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Raises this process's limit of open files: each connection needs one.
 pub(crate) fn allow_many_connections() -> Result<()> {
@@ -40,13 +41,13 @@ pub(crate) fn allow_many_connections() -> Result<()> {
     let command = format!(
         "prlimit --pid {} --nofile={}:",
         std::process::id(),
-        MOST_CONNECTIONS + 5_000
+        NIGHTLY_ATTACK_CONNECTIONS + 5_000
     );
-    let raised = std::process::Command::new("sh").args(["-c", &command]).output()?;
+    let output = std::process::Command::new("sh").args(["-c", &command]).output()?;
     ensure!(
-        raised.status.success(),
+        output.status.success(),
         "cannot open enough files: {}",
-        String::from_utf8_lossy(&raised.stderr)
+        String::from_utf8_lossy(&output.stderr)
     );
     Ok(())
 }
@@ -66,7 +67,7 @@ pub(crate) async fn silent_streams(client: &Client) -> Result<String> {
     Ok(format!("{ended} ended with DEADLINE_EXCEEDED"))
 }
 
-/// Sends answers to pings that the server never sent. The transport logs a warning for each. RFC 9113, 6.7.
+/// Sends acknowledgments for pings that the server never sent (RFC 9113, 6.7). The transport logs a warning for each.
 pub(crate) async fn unsolicited_pongs(cluster: &Cluster) -> Result<String> {
     let lines = || Ok::<_, anyhow::Error>(cluster.coordinator_process(0)?.log()?.lines().count());
     let before = lines()?;
@@ -76,64 +77,64 @@ pub(crate) async fn unsolicited_pongs(cluster: &Cluster) -> Result<String> {
     for _ in 0..200 {
         tcp.write_all(&pong.repeat(1_000)).await?;
     }
-    // The answer to this ping shows that the server has read everything before it.
+    // The response to this ping shows that the server has read everything before it.
     tcp.write_all(&[&[0, 0, 8, 6, 0, 0, 0, 0, 0][..], b"are here"].concat())
         .await?;
-    let mut read = Vec::new();
-    while !read.ends_with(b"are here") {
-        ensure!(tcp.read_buf(&mut read).await? > 0, "the connection ended");
+    let mut received = Vec::new();
+    while !received.ends_with(b"are here") {
+        ensure!(tcp.read_buf(&mut received).await? > 0, "the connection ended");
     }
-    let told = lines()? - before;
-    ensure!(told < 2_000, "{told} lines in the log");
-    Ok(format!("nothing; {told} lines in the log"))
+    let new_lines = lines()? - before;
+    ensure!(new_lines < 2_000, "{new_lines} lines in the log");
+    Ok(format!("nothing; {new_lines} lines in the log"))
 }
 
 /// Opens streams that send a large message first, and then just enough to stay open.
 pub(crate) async fn full_streams(client: &Client) -> Result<String> {
-    let large = || IngestImagesRequest {
+    let large_request = || IngestImagesRequest {
         collection: COLLECTION.into(),
         image: Some(image_with_content("", vec![7; 25 << 20].into())),
         ..Default::default()
     };
-    let over = Arc::new(AtomicBool::new(false));
+    let stop = Arc::new(AtomicBool::new(false));
     let mut streams = Vec::new();
-    let mut refused = 0;
+    let mut rejected = 0;
     for _ in 0..40 {
-        let over = over.clone();
-        let small = futures::stream::repeat(()).then(async |()| {
-            tokio::time::sleep(QUIET).await;
+        let stop = stop.clone();
+        let keep_alives = futures::stream::repeat(()).then(async |()| {
+            tokio::time::sleep(KEEP_ALIVE_INTERVAL).await;
             IngestImagesRequest::default()
         });
-        let small = small.take_while(move |_| std::future::ready(!over.load(Ordering::Relaxed)));
-        let images = tokio_stream::iter([large()]).chain(small);
-        let mut answers = client.images().ingest_images(images).await?.into_inner();
-        match answers.message().await {
-            Ok(answer) => ensure!(answer.is_some(), "a stream ended well"),
+        let keep_alives = keep_alives.take_while(move |_| std::future::ready(!stop.load(Ordering::Relaxed)));
+        let images = tokio_stream::iter([large_request()]).chain(keep_alives);
+        let mut responses = client.images().ingest_images(images).await?.into_inner();
+        match responses.message().await {
+            Ok(response) => ensure!(response.is_some(), "a stream ended without an error"),
             Err(status) => {
                 ensure!(
                     metadata_of(&status, "limit_name").as_deref() == Some("request-memory-mib"),
                     "{status:?}"
                 );
-                refused += 1;
+                rejected += 1;
                 continue;
             }
         }
         streams.push(tokio::spawn(async move {
-            while answers.message().await.is_ok_and(|answer| answer.is_some()) {}
+            while responses.message().await.is_ok_and(|response| response.is_some()) {}
         }));
     }
     let alive = streams.iter().filter(|stream| !stream.is_finished()).count();
     // Ends the streams, so that their memory is free for the next attack.
-    over.store(true, Ordering::Relaxed);
+    stop.store(true, Ordering::Relaxed);
     futures::future::join_all(streams).await;
-    ensure!(alive > 0 && refused > 0, "{alive} go on, {refused} refused");
+    ensure!(alive > 0 && rejected > 0, "{alive} still open, {rejected} rejected");
     Ok(format!(
-        "{refused} refused with `RESOURCE_EXHAUSTED`, as one client's share of {REQUEST_MEMORY} MiB"
+        "{rejected} rejected with `RESOURCE_EXHAUSTED`, as one client's share of {REQUEST_MEMORY_MIB} MiB"
     ))
 }
 
-/// Requests answers with many small parts, and reads none: the flow-control window of each stream is 0.
-pub(crate) async fn unread_answers(cluster: &Cluster, client: &Client) -> Result<String> {
+/// Requests responses with many small fields, and never reads them: the flow-control window of each stream is 0.
+pub(crate) async fn unread_responses(cluster: &Cluster, client: &Client) -> Result<String> {
     let image = |n: usize| {
         let attributes = [(
             "a".to_owned(),
@@ -158,7 +159,7 @@ pub(crate) async fn unread_answers(cluster: &Cluster, client: &Client) -> Result
             .await?;
     }
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address()?))?;
-    let closed = endpoint.initial_stream_window_size(0).connect_lazy();
+    let blocked_channel = endpoint.initial_stream_window_size(0).connect_lazy();
     let query = Query {
         target: Some(by_vector(&[1.0, 0.5])),
         k: 1_000,
@@ -171,27 +172,31 @@ pub(crate) async fn unread_answers(cluster: &Cluster, client: &Client) -> Result
         ..Default::default()
     };
     let searches = (0..20).map(|_| {
-        let mut searches = SearchServiceClient::new(closed.clone());
+        let mut searches = SearchServiceClient::new(blocked_channel.clone());
         let batch = batch.clone();
         // Errors still arrive, because they are sent as headers, to which the window does not apply.
-        async move { tokio::time::timeout(UNREAD, searches.batch_search(batch)).await.ok() }
+        async move {
+            tokio::time::timeout(READ_DELAY, searches.batch_search(batch))
+                .await
+                .ok()
+        }
     });
-    let mut refused = 0;
-    for answer in futures::future::join_all(searches).await.into_iter().flatten() {
-        let status = answer.err().context("an answer came for which there was no room")?;
+    let mut rejected = 0;
+    for response in futures::future::join_all(searches).await.into_iter().flatten() {
+        let status = response.err().context("a response arrived despite the closed window")?;
         match reason_of(&status) {
-            Some(Reason::Overloaded) => refused += 1,
+            Some(Reason::Overloaded) => rejected += 1,
             Some(Reason::DeadlineExceeded) => {}
             _ => bail!("{status:?}"),
         }
     }
-    Ok(format!("nothing; {refused} refused with `RESOURCE_EXHAUSTED`"))
+    Ok(format!("nothing; {rejected} rejected with `RESOURCE_EXHAUSTED`"))
 }
 
 /// Opens streams of invalid images, and does not read the errors.
 pub(crate) async fn unread_streams(cluster: &Cluster) -> Result<String> {
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address()?))?;
-    // The window has room for a few answers.
+    // The window has room for a few responses.
     let channel = endpoint.initial_stream_window_size(1 << 10).connect_lazy();
     let mut streams = Vec::new();
     for _ in 0..50 {
@@ -208,11 +213,11 @@ pub(crate) async fn unread_streams(cluster: &Cluster) -> Result<String> {
                 .into_inner(),
         );
     }
-    tokio::time::sleep(UNREAD).await;
+    tokio::time::sleep(READ_DELAY).await;
     for stream in &mut streams {
         let status = loop {
             match stream.message().await {
-                Ok(answer) => ensure!(answer.is_some(), "a stream that was not read ended well"),
+                Ok(response) => ensure!(response.is_some(), "a stream that was not read ended without an error"),
                 Err(status) => break status,
             }
         };
@@ -222,7 +227,7 @@ pub(crate) async fn unread_streams(cluster: &Cluster) -> Result<String> {
 }
 
 /// Waits until the server closes or resets the connection.
-async fn closed_by_server(mut connection: TcpStream) {
+async fn wait_for_close(mut connection: TcpStream) {
     let _ = connection.read_to_end(&mut Vec::new()).await;
 }
 
@@ -230,13 +235,16 @@ async fn closed_by_server(mut connection: TcpStream) {
 pub(crate) async fn idle_connections(cluster: &Cluster, count: usize) -> Result<String> {
     let mut open = FuturesUnordered::new();
     for _ in 0..count {
-        open.push(closed_by_server(TcpStream::connect(cluster.address()?).await?));
+        open.push(wait_for_close(TcpStream::connect(cluster.address()?).await?));
     }
 
-    while open.len() > CONNECTIONS {
+    while open.len() > MAX_CONNECTIONS {
         open.next().await;
     }
-    Ok(format!("{} closed, to keep to {CONNECTIONS}", count - CONNECTIONS))
+    Ok(format!(
+        "{} closed, to stay within the limit of {MAX_CONNECTIONS}",
+        count - MAX_CONNECTIONS
+    ))
 }
 
 /// Opens connections that send garbage instead of the HTTP/2 preface, and waits until the server has closed each.
@@ -250,7 +258,7 @@ pub(crate) async fn random_bytes(cluster: &Cluster) -> Result<String> {
             .collect();
         // The server may have closed the connection already.
         let _ = connection.write_all(&bytes).await;
-        closed_by_server(connection).await;
+        wait_for_close(connection).await;
     }
     Ok(format!("{COUNT} closed"))
 }

@@ -1,4 +1,4 @@
-//! Messages that never end, are too large, nested too deeply, or repeated.
+//! Attacks with messages that are incomplete, oversized, too deeply nested, or replayed.
 
 use std::io::ErrorKind;
 
@@ -21,7 +21,7 @@ use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tower::{Service, ServiceExt};
 
-use super::{COLLECTION, REQUEST_MEMORY, REQUEST_TIMEOUT};
+use super::{COLLECTION, REQUEST_MEMORY_MIB, REQUEST_TIMEOUT};
 use crate::raw::Raw;
 
 /// Starts 100 requests of 16 MiB, and sends only the first byte of each.
@@ -34,7 +34,7 @@ pub(crate) async fn endless_messages(cluster: &Cluster) -> Result<String> {
     // Memory is reserved for the announced length, and one client gets half of it.
     let admitted = REQUESTS - rejected;
     ensure!(
-        (1..=REQUEST_MEMORY / 2 / 16 + 1).contains(&admitted),
+        (1..=REQUEST_MEMORY_MIB / 2 / 16 + 1).contains(&admitted),
         "{admitted} requests were admitted"
     );
     Ok(format!(
@@ -53,12 +53,12 @@ pub(crate) async fn incomplete_messages(cluster: &Cluster) -> Result<String> {
 
     // One client gets half of the memory.
     ensure!(
-        rejected >= REQUESTS - REQUEST_MEMORY / 2 / 8,
+        rejected >= REQUESTS - REQUEST_MEMORY_MIB / 2 / 8,
         "only {rejected} requests were rejected"
     );
     Ok(format!(
-        "{rejected} rejected with `RESOURCE_EXHAUSTED`, to keep to {} MiB",
-        REQUEST_MEMORY / 2
+        "{rejected} rejected with `RESOURCE_EXHAUSTED`, to stay within {} MiB",
+        REQUEST_MEMORY_MIB / 2
     ))
 }
 
@@ -91,20 +91,20 @@ async fn send_unfinished(cluster: &Cluster, method: &str, count: usize, length: 
 }
 
 /// Sends 40 complete messages of 15 MiB at once, as one client.
-pub(crate) async fn concurrent_puts(client: &Client) -> Result<String> {
-    let puts = (0..40).map(|n| {
+pub(crate) async fn concurrent_upserts(client: &Client) -> Result<String> {
+    let requests = (0..40).map(|n| {
         let image = image_with_content(&format!("w{n}"), vec![7; 15 << 20].into());
         async move { client.put(COLLECTION, vec![image]).await }
     });
-    let mut answered = 0;
-    let mut refused = 0;
-    for put in futures::future::join_all(puts).await {
-        match put {
-            // The bytes are not a picture, so the result is an error.
-            Ok(answer) => answered += answer.results.len(),
+    let mut succeeded = 0;
+    let mut rejected = 0;
+    for result in futures::future::join_all(requests).await {
+        match result {
+            // The bytes are not an image, so the result is an error.
+            Ok(response) => succeeded += response.results.len(),
             Err(status) => {
                 let limit = metadata_of(&status, "limit_name");
-                // The coordinator's share admits more than that of a node's encoder.
+                // The coordinator admits more bytes per client than a node's encoder does, so either may reject the request.
                 ensure!(
                     matches!(
                         limit.as_deref(),
@@ -112,34 +112,34 @@ pub(crate) async fn concurrent_puts(client: &Client) -> Result<String> {
                     ),
                     "{status:?}"
                 );
-                refused += 1;
+                rejected += 1;
             }
         }
     }
     ensure!(
-        answered + refused == 40 && refused > 0 && answered > 0,
-        "{answered} answered, {refused} refused"
+        succeeded + rejected == 40 && rejected > 0 && succeeded > 0,
+        "{succeeded} succeeded, {rejected} rejected"
     );
     Ok(format!(
-        "{refused} refused with `RESOURCE_EXHAUSTED`, as one client's share of {REQUEST_MEMORY} MiB"
+        "{rejected} rejected with `RESOURCE_EXHAUSTED`, as one client's share of {REQUEST_MEMORY_MIB} MiB"
     ))
 }
 
-/// Sends messages of 30 MiB that consist of empty parts, four of each kind at once.
-pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
+/// Sends 30 MiB messages that consist of empty fields, four of each kind at a time.
+pub(crate) async fn empty_fields(client: &Client) -> Result<String> {
     // Each message repeats an empty field 2. For a search it is in an InCondition, within SearchRequest.query (2), Query.filter
     // (6) and Filter.in (2).
     let search = "/omma.v1.SearchService/Search";
     let batch = "/omma.v1.SearchService/BatchSearch";
-    let put = "/omma.v1.ImageService/UpsertImages";
-    for (path, within) in [(batch, &[][..]), (search, &[0x12, 0x32, 0x12]), (put, &[])] {
+    let upsert = "/omma.v1.ImageService/UpsertImages";
+    for (path, enclosing_keys) in [(batch, &[][..]), (search, &[0x12, 0x32, 0x12]), (upsert, &[])] {
         let mut message = [0x12, 0].repeat(15 << 20);
-        for key in within {
+        for key in enclosing_keys {
             let mut head = vec![*key];
             prost::encoding::encode_varint(message.len() as u64, &mut head);
             message = [head, message].concat();
         }
-        let calls = (0..4).map(|_| {
+        let requests = (0..4).map(|_| {
             let mut grpc = tonic::client::Grpc::new(client.channel());
             let message = message.clone();
             async move {
@@ -148,11 +148,11 @@ pub(crate) async fn tiny_parts(client: &Client) -> Result<String> {
                 grpc.unary(Request::new(message), path, Raw)
                     .await
                     .err()
-                    .context("taken")
+                    .context("the request was accepted")
             }
         });
         let mut too_large = 0;
-        for status in futures::future::try_join_all(calls).await? {
+        for status in futures::future::try_join_all(requests).await? {
             match (reason_of(&status), metadata_of(&status, "limit_name").as_deref()) {
                 (Some(Reason::MessageTooLarge), Some("message fields")) => too_large += 1,
                 // The messages of one client share its memory.
@@ -175,17 +175,17 @@ pub(crate) async fn huge_headers(client: &Client) -> Result<String> {
         .get_cluster_status(request)
         .await
         .err()
-        .context("1 MiB of headers were taken")?;
+        .context("1 MiB of headers were accepted")?;
     // The transport sends an error and closes the connection. A client that is still sending may notice that first.
     ensure!(
-        status.code() == Code::ResourceExhausted || broken_off(&status),
+        status.code() == Code::ResourceExhausted || is_connection_closed(&status),
         "{status:?}"
     );
     Ok("`RESOURCE_EXHAUSTED` from the transport, or the end of the connection".into())
 }
 
-/// Whether the connection closed while the client was sending.
-fn broken_off(status: &Status) -> bool {
+/// Returns whether the connection closed while the client was sending.
+fn is_connection_closed(status: &Status) -> bool {
     let causes = std::iter::successors(std::error::Error::source(status), |cause| cause.source());
     let kinds = causes
         .filter_map(|cause| cause.downcast_ref::<std::io::Error>())
@@ -200,39 +200,39 @@ pub(crate) async fn reflection(client: &Client) -> Result<String> {
         host: String::new(),
         message_request: Some(MessageRequest::FileByFilename(format!("{n}{}", "x".repeat(1000)))),
     });
-    let mut answers = ServerReflectionClient::new(client.channel())
+    let mut responses = ServerReflectionClient::new(client.channel())
         .server_reflection_info(tokio_stream::iter(requests))
         .await?
         .into_inner();
-    let mut answered = 0;
+    let mut response_count = 0;
     let outcome = loop {
-        match answers.message().await {
-            Ok(Some(_)) => answered += 1,
-            Ok(None) => bail!("the stream ended well after {answered} answers"),
+        match responses.message().await {
+            Ok(Some(_)) => response_count += 1,
+            Ok(None) => bail!("the stream ended without an error after {response_count} responses"),
             Err(status) => break status,
         }
     };
     ensure!(
-        answered == 0 && outcome.code() == Code::NotFound,
-        "after {answered} answers: {outcome:?}"
+        response_count == 0 && outcome.code() == Code::NotFound,
+        "after {response_count} responses: {outcome:?}"
     );
     Ok("the stream ends with `NOT_FOUND`".into())
 }
 
-pub(crate) async fn oversize(client: &Client) -> Result<String> {
-    let picture = vec![0xFF; 40 << 20];
+pub(crate) async fn oversized_message(client: &Client) -> Result<String> {
+    let content = vec![0xFF; 40 << 20];
     let status = client
-        .put(COLLECTION, vec![image_with_content("a", picture.into())])
+        .put(COLLECTION, vec![image_with_content("a", content.into())])
         .await
         .err()
-        .context("taken")?;
+        .context("the request was accepted")?;
     ensure!(status.code() == Code::InvalidArgument, "{status:?}");
     ensure!(reason_of(&status) == Some(Reason::MessageTooLarge), "{status:?}");
     Ok("INVALID_ARGUMENT, MESSAGE_TOO_LARGE".into())
 }
 
 pub(crate) async fn long_name(client: &Client) -> Result<String> {
-    let named = |length: usize| {
+    let with_name_length = |length: usize| {
         let mut image = vector_image("a", vec![1.0; 1280]);
         let value = AttributeValue {
             kind: Some(attribute_value::Kind::BoolValue(true)),
@@ -240,16 +240,20 @@ pub(crate) async fn long_name(client: &Client) -> Result<String> {
         image.attributes.insert("n".repeat(length), value);
         image
     };
-    for images in [vec![named(8 << 20)], vec![named(64 << 10); 200]] {
-        let status = client.put(COLLECTION, images).await.err().context("taken")?;
-        let said = status.message().len() + status.details().len();
+    for images in [vec![with_name_length(8 << 20)], vec![with_name_length(64 << 10); 200]] {
+        let status = client
+            .put(COLLECTION, images)
+            .await
+            .err()
+            .context("the request was accepted")?;
+        let error_bytes = status.message().len() + status.details().len();
         ensure!(
-            status.code() == Code::InvalidArgument && said < 6 << 10,
-            "{said} bytes: {:?}",
+            status.code() == Code::InvalidArgument && error_bytes < 6 << 10,
+            "{error_bytes} bytes: {:?}",
             status.code()
         );
     }
-    Ok("`INVALID_ARGUMENT`, in few words".into())
+    Ok("`INVALID_ARGUMENT`, with a short message".into())
 }
 
 pub(crate) async fn many_queries(client: &Client) -> Result<String> {
@@ -259,7 +263,12 @@ pub(crate) async fn many_queries(client: &Client) -> Result<String> {
         queries,
         ..Default::default()
     };
-    let status = client.searches().batch_search(request).await.err().context("taken")?;
+    let status = client
+        .searches()
+        .batch_search(request)
+        .await
+        .err()
+        .context("the request was accepted")?;
     ensure!(status.code() == Code::InvalidArgument, "{status:?}");
     Ok("INVALID_ARGUMENT".into())
 }
@@ -269,14 +278,14 @@ pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
     // Keys of Filter.not, Query.filter and SearchRequest.query: the field's number, and the wire type 2 (length-delimited).
     let [negation, filter, query] = [7u8, 6, 2].map(|field| field << 3 | 2);
     let mut grpc = tonic::client::Grpc::new(channel(cluster.address()?)?);
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for depth in [9, 60, 100_000] {
         // Built from the innermost level outwards, with reversed bytes: a recursive encoder would overflow the stack.
-        let mut backwards = Vec::new();
+        let mut reversed = Vec::new();
         for number in std::iter::repeat_n(negation, depth).chain([filter, query]) {
             let mut head = vec![number];
-            prost::encoding::encode_varint(backwards.len() as u64, &mut head);
-            backwards.extend(head.into_iter().rev());
+            prost::encoding::encode_varint(reversed.len() as u64, &mut head);
+            reversed.extend(head.into_iter().rev());
         }
         // Protobuf merges the two occurrences of the query, so the filter is all that is wrong with the request.
         let valid = SearchRequest {
@@ -289,23 +298,23 @@ pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
             ..Default::default()
         };
         let mut bytes = valid.encode_to_vec();
-        bytes.extend(backwards.into_iter().rev());
+        bytes.extend(reversed.into_iter().rev());
         grpc.ready().await?;
         let path = http::uri::PathAndQuery::from_static("/omma.v1.SearchService/Search");
-        let answer = grpc
+        let response = grpc
             .unary(Request::new(bytes), path, Raw)
             .await
             .err()
-            .context("taken")?;
-        ensure!(answer.code() == Code::InvalidArgument, "{depth} levels: {answer:?}");
-        answers.push(answer);
+            .context("the request was accepted")?;
+        ensure!(response.code() == Code::InvalidArgument, "{depth} levels: {response:?}");
+        responses.push(response);
     }
-    ensure!(answers[0].message().contains("deeper than 8 levels"), "{answers:?}");
+    ensure!(responses[0].message().contains("deeper than 8 levels"), "{responses:?}");
     Ok("`INVALID_ARGUMENT`".into())
 }
 
 pub(crate) async fn replay(client: &Client) -> Result<String> {
-    let put = |ids: &[&str], request_id: &str| {
+    let upsert = |ids: &[&str], request_id: &str| {
         let images = ids.iter().map(|id| vector_image(id, vec![1.0; 1280])).collect();
         let request = UpsertImagesRequest {
             collection: COLLECTION.into(),
@@ -316,16 +325,16 @@ pub(crate) async fn replay(client: &Client) -> Result<String> {
         async move { images.upsert_images(request).await.map(tonic::Response::into_inner) }
     };
     let id = "11111111-1111-4111-8111-111111111111";
-    let first = put(&["r1"], id).await?;
-    let again = put(&["r1"], id).await?;
+    let first = upsert(&["r1"], id).await?;
+    let replayed = upsert(&["r1"], id).await?;
     ensure!(
-        first.results[0].effect == again.results[0].effect,
-        "{first:?} {again:?}"
+        first.results[0].effect == replayed.results[0].effect,
+        "{first:?} {replayed:?}"
     );
-    let other = put(&["r1", "r2"], id)
+    let status = upsert(&["r1", "r2"], id)
         .await
         .err()
-        .context("a used request id was taken for other images")?;
-    ensure!(other.code() == Code::InvalidArgument, "{other:?}");
-    Ok("the first answer again; for other images INVALID_ARGUMENT".into())
+        .context("a used request ID was accepted for other images")?;
+    ensure!(status.code() == Code::InvalidArgument, "{status:?}");
+    Ok("the original response; `INVALID_ARGUMENT` if the images differ".into())
 }

@@ -1,15 +1,14 @@
-//! Runs attacks one after the other, while another client (the neighbor) searches through the same coordinator. Checks that
-//! the neighbor is served and that the servers stay within their memory. Prints the first table of `docs/internals/security-testing.md`.
+//! Runs denial-of-service attacks one at a time, while a well-behaved client (the neighbor) searches through the same coordinator. Checks that the neighbor is served, and that the servers stay within their memory limits. Prints the first table of `docs/internals/security-testing.md`.
 //!
-//! More tests: `hostile.rs` for pictures, `security.rs` for certificates, and the coordinator's tests for tokens and keys.
+//! See also `hostile.rs` for malicious images, `security.rs` for certificates, and the coordinator's tests for tokens and keys.
 
-mod answers;
 mod connections;
+mod images;
 mod messages;
 mod neighbor;
-mod pictures;
-mod strangers;
+mod responses;
 mod tiffs;
+mod unauthenticated;
 
 use std::time::Duration;
 
@@ -17,41 +16,43 @@ use anyhow::Result;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::{shared_data, target_folder};
 
-use answers::{BATCHES, large_answers, many_batches};
 use connections::{
-    CONNECTIONS, MANY_CONNECTIONS, MOST_CONNECTIONS, allow_many_connections, full_streams, idle_connections,
-    random_bytes, silent_streams, unread_answers, unread_streams, unsolicited_pongs,
+    ATTACK_CONNECTIONS, MAX_CONNECTIONS, NIGHTLY_ATTACK_CONNECTIONS, allow_many_connections, full_streams,
+    idle_connections, random_bytes, silent_streams, unread_responses, unread_streams, unsolicited_pongs,
 };
+use images::{BOMBS, bomb, malformed_files, nested_color_profiles};
 use messages::{
-    concurrent_puts, deep_filters, endless_messages, huge_headers, incomplete_messages, long_name, many_queries,
-    oversize, reflection, replay, tiny_parts,
+    concurrent_upserts, deep_filters, empty_fields, endless_messages, huge_headers, incomplete_messages, long_name,
+    many_queries, oversized_message, reflection, replay,
 };
-use neighbor::{attack, prepared};
-use pictures::{BOMBS, bomb, hostile, nested};
-use strangers::{JWKS, expired, forged, peer_port, unsigned, without_credentials, wrong_name};
-use tiffs::lying_tiffs;
+use neighbor::{attack, prepare};
+use responses::{BATCHES, large_responses, many_batches};
+use tiffs::tiff_bombs;
+use unauthenticated::{
+    JWKS, expired_certificate, forged_tokens, peer_port, unsigned_token, without_credentials, wrong_name,
+};
 
 const COLLECTION: &str = "attacked";
 /// Memory limit of the shard node, in MiB. The test fails above it.
-const NODE_MEMORY: u64 = 1024;
+const NODE_MEMORY_MIB: u64 = 1024;
 /// Memory for requests at the coordinator, in MiB; one client gets half.
-const REQUEST_MEMORY: usize = 128;
-/// Longest time from a request's first byte to the start of its answer.
+const REQUEST_MEMORY_MIB: usize = 128;
+/// The maximum time from a request's first byte to the start of its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts a shard node and a coordinator with low limits.
 async fn start(name: &str) -> Result<Cluster> {
     allow_many_connections()?;
-    let connections = CONNECTIONS.to_string();
-    let request_memory = REQUEST_MEMORY.to_string();
-    let memory = NODE_MEMORY.to_string();
-    let request = REQUEST_TIMEOUT.as_secs().to_string();
+    let connections = MAX_CONNECTIONS.to_string();
+    let request_memory = REQUEST_MEMORY_MIB.to_string();
+    let memory = NODE_MEMORY_MIB.to_string();
+    let request_seconds = REQUEST_TIMEOUT.as_secs().to_string();
     let mut flags = vec!["--max-connections", &connections, "--idle-stream-seconds", "2"];
     flags.extend([
         "--request-memory-mib",
         &request_memory,
         "--max-request-seconds",
-        &request,
+        &request_seconds,
     ]);
     let options = ClusterOptions::single(name)
         .coordinator_flags(&flags)
@@ -62,13 +63,13 @@ async fn start(name: &str) -> Result<Cluster> {
 /// The attacks of the default run: slow readers, idle connections, huge messages, many streams and a decompression bomb. The
 /// benchmark `overload` has clients that ignore `RetryInfo`.
 #[tokio::test(flavor = "multi_thread")]
-async fn attacks_cost_the_attacker_and_not_the_neighbor() -> Result<()> {
+async fn common_attacks_do_not_affect_other_clients() -> Result<()> {
     let cluster = start("attacks").await?;
-    let client = prepared(&cluster).await?;
+    let client = prepare(&cluster).await?;
     attack(
         &cluster,
         "unread streams",
-        "50 ingest streams whose answers are not read",
+        "50 ingest streams whose responses are not read",
         unread_streams(&cluster),
     )
     .await?;
@@ -79,34 +80,40 @@ async fn attacks_cost_the_attacker_and_not_the_neighbor() -> Result<()> {
         silent_streams(&client),
     )
     .await?;
-    let sent = "messages of 30 MiB of empty queries, values of a filter, images";
-    attack(&cluster, "tiny parts", sent, tiny_parts(&client)).await?;
-    let idle = idle_connections(&cluster, CONNECTIONS + 100);
+    let description = "30 MiB messages of empty queries, filter values or images";
+    attack(&cluster, "empty fields", description, empty_fields(&client)).await?;
+    let idle = idle_connections(&cluster, MAX_CONNECTIONS + 100);
     attack(
         &cluster,
         "idle connections",
-        "100 connections too many, which say nothing",
+        "100 idle connections above the limit",
         idle,
     )
     .await?;
-    attack(&cluster, "oversize message", "a picture of 40 MiB", oversize(&client)).await?;
-    let sent = "an image with 32,000 strings, and 8 searches for 1,000 with as many bytes as may be";
-    attack(&cluster, "large answers", sent, large_answers(&client)).await?;
-    let sent =
+    attack(
+        &cluster,
+        "oversize message",
+        "an image of 40 MiB",
+        oversized_message(&client),
+    )
+    .await?;
+    let description = "an image with 32,000 strings, and 8 searches for 1,000 images with maximum-size attributes";
+    attack(&cluster, "large responses", description, large_responses(&client)).await?;
+    let description =
         "50 TIFFs of 8 x 8 pixels with a JPEG of 16,384 x 16,384 inside, 50 of 8 x 4,096 in a tile of 65,536 x 4,096";
-    attack(&cluster, "bomb in a TIFF", sent, lying_tiffs(&client)).await
+    attack(&cluster, "bomb in a TIFF", description, tiff_bombs(&client)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: runs about 25 attacks in turn"]
-async fn every_attack_costs_the_attacker_and_not_the_neighbor() -> Result<()> {
+async fn no_attack_affects_other_clients() -> Result<()> {
     let cluster = start("every_attack").await?;
-    let client = prepared(&cluster).await?;
-    let quiet = async {
+    let client = prepare(&cluster).await?;
+    let baseline = async {
         tokio::time::sleep(Duration::from_secs(2)).await;
         Ok("".into())
     };
-    attack(&cluster, "none", "nothing", quiet).await?;
+    attack(&cluster, "none", "nothing", baseline).await?;
     attack(
         &cluster,
         "silent streams",
@@ -117,45 +124,57 @@ async fn every_attack_costs_the_attacker_and_not_the_neighbor() -> Result<()> {
     attack(
         &cluster,
         "unread streams",
-        "50 ingest streams whose answers are not read",
+        "50 ingest streams whose responses are not read",
         unread_streams(&cluster),
     )
     .await?;
-    let sent = "40 ingest streams that go on slowly after a picture of 25 MiB";
-    attack(&cluster, "full streams", sent, full_streams(&client)).await?;
-    let sent = "20 batches of 32 searches for 1,000 images with attributes, whose answers are not read";
-    attack(&cluster, "unread answers", sent, unread_answers(&cluster, &client)).await?;
+    let description = "40 ingest streams that trickle messages after an image of 25 MiB";
+    attack(&cluster, "full streams", description, full_streams(&client)).await?;
+    let description = "20 batches of 32 searches for 1,000 images with attributes, whose responses are not read";
+    attack(
+        &cluster,
+        "unread responses",
+        description,
+        unread_responses(&cluster, &client),
+    )
+    .await?;
     attack(
         &cluster,
         "slow loris",
-        "100 requests of 16 MiB, of which one byte comes",
+        "100 requests of 16 MiB, stalled after one byte",
         endless_messages(&cluster),
     )
     .await?;
     attack(
         &cluster,
         "incomplete messages",
-        "20 messages of 30 MiB, of which 8 MiB come",
+        "20 messages of 30 MiB, stalled after 8 MiB",
         incomplete_messages(&cluster),
     )
     .await?;
     attack(
         &cluster,
-        "tiny parts",
-        "messages of 30 MiB of empty queries, values of a filter, images",
-        tiny_parts(&client),
+        "empty fields",
+        "30 MiB messages of empty queries, filter values or images",
+        empty_fields(&client),
     )
     .await?;
     attack(
         &cluster,
-        "concurrent puts",
-        "40 puts of 15 MiB at once",
-        concurrent_puts(&client),
+        "concurrent upserts",
+        "40 upserts of 15 MiB at once",
+        concurrent_upserts(&client),
     )
     .await?;
     attack(&cluster, "huge headers", "headers of 1 MiB", huge_headers(&client)).await?;
-    let idle = idle_connections(&cluster, MANY_CONNECTIONS);
-    attack(&cluster, "idle connections", "2,000 connections that say nothing", idle).await?;
+    let idle = idle_connections(&cluster, ATTACK_CONNECTIONS);
+    attack(
+        &cluster,
+        "idle connections",
+        "2,000 connections that send nothing",
+        idle,
+    )
+    .await?;
     attack(
         &cluster,
         "random bytes",
@@ -166,7 +185,7 @@ async fn every_attack_costs_the_attacker_and_not_the_neighbor() -> Result<()> {
     attack(
         &cluster,
         "unsolicited pongs",
-        "200,000 answers to pings that nobody sent",
+        "200,000 acknowledgments of pings that were never sent",
         unsolicited_pongs(&cluster),
     )
     .await?;
@@ -177,20 +196,26 @@ async fn every_attack_costs_the_attacker_and_not_the_neighbor() -> Result<()> {
         reflection(&client),
     )
     .await?;
-    attack(&cluster, "oversize message", "a picture of 40 MiB", oversize(&client)).await?;
-    let sent = "an attribute's name of 8 MiB, and 200 of 64 KiB";
-    attack(&cluster, "oversize field", sent, long_name(&client)).await?;
     attack(
         &cluster,
-        "too many parts",
+        "oversize message",
+        "an image of 40 MiB",
+        oversized_message(&client),
+    )
+    .await?;
+    let description = "an attribute's name of 8 MiB, and 200 of 64 KiB";
+    attack(&cluster, "oversize field", description, long_name(&client)).await?;
+    attack(
+        &cluster,
+        "too many queries",
         "a batch of 100,000 empty queries",
         many_queries(&client),
     )
     .await?;
-    let sent = "an image with 32,000 strings, and 8 searches for 1,000 with as many bytes as may be";
-    attack(&cluster, "large answers", sent, large_answers(&client)).await?;
-    let sent = format!("{BATCHES} batches at once of 16 searches each for 20 images with 64 KB of attributes");
-    attack(&cluster, "many large answers", &sent, many_batches(&client)).await?;
+    let description = "an image with 32,000 strings, and 8 searches for 1,000 images with maximum-size attributes";
+    attack(&cluster, "large responses", description, large_responses(&client)).await?;
+    let description = format!("{BATCHES} batches at once of 16 searches each for 20 images with 64 KB of attributes");
+    attack(&cluster, "many large responses", &description, many_batches(&client)).await?;
     attack(
         &cluster,
         "deep filter",
@@ -201,35 +226,35 @@ async fn every_attack_costs_the_attacker_and_not_the_neighbor() -> Result<()> {
     attack(
         &cluster,
         "replay",
-        "a request id again, and for other images",
+        "a request ID that is reused for the same and for other images",
         replay(&client),
     )
     .await?;
     attack(
         &cluster,
         "nested profiles",
-        "20 pictures with profiles in profiles",
-        nested(&client),
+        "20 images with profiles in profiles",
+        nested_color_profiles(&client),
     )
     .await?;
-    let sent =
+    let description =
         "50 TIFFs of 8 x 8 pixels with a JPEG of 16,384 x 16,384 inside, 50 of 8 x 4,096 in a tile of 65,536 x 4,096";
-    attack(&cluster, "bomb in a TIFF", sent, lying_tiffs(&client)).await?;
+    attack(&cluster, "bomb in a TIFF", description, tiff_bombs(&client)).await?;
     if let Some(folder) = shared_data("malformed/synthetic") {
-        for (name, sent, file) in BOMBS {
+        for (name, description, file) in BOMBS {
             attack(
                 &cluster,
                 name,
-                sent,
+                description,
                 bomb(&client, std::fs::read(folder.join(file))?.into()),
             )
             .await?;
         }
         attack(
             &cluster,
-            "hostile pictures",
-            "all synthetic ones, 8 at once",
-            hostile(&client, &folder),
+            "hostile images",
+            "all synthetic malformed files, 8 at once",
+            malformed_files(&client, &folder),
         )
         .await?;
     }
@@ -240,15 +265,15 @@ async fn every_attack_costs_the_attacker_and_not_the_neighbor() -> Result<()> {
 #[ignore = "nightly: repeats an attack with five times as many connections"]
 async fn nightly_ten_thousand_idle_connections_do_not_hurt_the_neighbor() -> Result<()> {
     allow_many_connections()?;
-    let connections = CONNECTIONS.to_string();
+    let connections = MAX_CONNECTIONS.to_string();
     let options = ClusterOptions::single("idle").coordinator_flags(&["--max-connections", &connections]);
     let cluster = Cluster::start(options).await?;
-    prepared(&cluster).await?;
-    let idle = idle_connections(&cluster, MOST_CONNECTIONS);
+    prepare(&cluster).await?;
+    let idle = idle_connections(&cluster, NIGHTLY_ATTACK_CONNECTIONS);
     attack(
         &cluster,
         "idle connections",
-        "10,000 connections that say nothing",
+        "10,000 connections that send nothing",
         idle,
     )
     .await
@@ -256,7 +281,7 @@ async fn nightly_ten_thousand_idle_connections_do_not_hurt_the_neighbor() -> Res
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: sends 40,000 unauthenticated requests"]
-async fn strangers_cost_themselves_and_not_the_neighbor() -> Result<()> {
+async fn unauthenticated_clients_do_not_affect_other_clients() -> Result<()> {
     let folder = target_folder()?.join("cluster-logs/strangers-jwks");
     std::fs::create_dir_all(&folder)?;
     let jwks = folder.join("jwks.json");
@@ -271,7 +296,7 @@ async fn strangers_cost_themselves_and_not_the_neighbor() -> Result<()> {
         &jwks,
     ];
     let cluster = Cluster::start(ClusterOptions::single("strangers").secured().coordinator_flags(&flags)).await?;
-    prepared(&cluster).await?;
+    prepare(&cluster).await?;
     attack(
         &cluster,
         "client at the peer port",
@@ -282,31 +307,31 @@ async fn strangers_cost_themselves_and_not_the_neighbor() -> Result<()> {
     attack(
         &cluster,
         "expired certificate",
-        "100 handshakes with a node's, over since yesterday",
-        expired(&cluster),
+        "100 handshakes with a node certificate that expired yesterday",
+        expired_certificate(&cluster),
     )
     .await?;
     attack(
         &cluster,
         "wrong name",
-        "a node's certificate for another host, dialled 100 times",
+        "a node's certificate for another host, dialed 100 times",
         wrong_name(&cluster),
     )
     .await?;
     attack(
         &cluster,
         "unsigned token",
-        "500 calls with an unsigned token of all roles",
-        unsigned(&cluster),
+        "500 requests with an unsigned token that claims all roles",
+        unsigned_token(&cluster),
     )
     .await?;
-    let sent = "20,000 calls with a token whose signature is somebody else's";
-    attack(&cluster, "forged tokens", sent, forged(&cluster)).await?;
-    let sent = "20,000 calls without credentials, 50 at once over each of 30 connections";
+    let description = "20,000 requests with a token signed by another key";
+    attack(&cluster, "forged tokens", description, forged_tokens(&cluster)).await?;
+    let description = "20,000 requests without credentials, 50 at once over each of 30 connections";
     attack(
         &cluster,
-        "calls without credentials",
-        sent,
+        "requests without credentials",
+        description,
         without_credentials(&cluster),
     )
     .await?;

@@ -7,31 +7,29 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::cluster::Cluster;
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::note;
-use omma_integration_tests::pictures::{draw, jpeg};
 use omma_proto::v1::query::Target;
 
-use super::{COLLECTION, NODE_MEMORY};
+use super::{COLLECTION, NODE_MEMORY_MIB};
 
 /// Address of the neighbor. Without API keys, the coordinator identifies clients by their addresses.
-const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Most memory of the coordinator, in MiB.
-const COORDINATOR_MEMORY: u64 = 512;
+const NEIGHBOR_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum memory of the coordinator, in MiB.
+const MAX_COORDINATOR_MEMORY_MIB: u64 = 512;
 /// Time after which an attack counts as hung.
 const ATTACK_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Stores one picture and prints the head of the table. Returns a client of the cluster.
-pub(crate) async fn prepared(cluster: &Cluster) -> Result<Client> {
+/// Stores one image and prints the table header. Returns a client for the attacker.
+pub(crate) async fn prepare(cluster: &Cluster) -> Result<Client> {
     let client = cluster.client()?;
     client.create(COLLECTION, None).await?;
-    let known = jpeg(&draw(1, 200, 200), 90)?;
+    let content = jpeg(&draw(1, 200, 200), 90)?;
     client
-        .store(COLLECTION, vec![image_with_content("known", known)], PATIENCE)
+        .store(COLLECTION, vec![image_with_content("known", content)], TIMEOUT)
         .await?;
-    note!(
-        "| attack | what was sent | what came back | time | memory at peak, coordinator and node | neighbor's slowest search |"
-    );
+    note!("| attack | input | result | duration | peak memory, coordinator and node | neighbor's maximum latency |");
     note!("|---|---|---|---|---|---|");
     Ok(client)
 }
@@ -41,16 +39,16 @@ pub(crate) async fn prepared(cluster: &Cluster) -> Result<Client> {
 pub(crate) async fn attack(
     cluster: &Cluster,
     name: &str,
-    sent: &str,
+    description: &str,
     work: impl Future<Output = Result<String>>,
 ) -> Result<()> {
-    let polite = match cluster.secured() {
+    let neighbor_client = match cluster.secured() {
         Ok(_) => cluster.client()?,
-        Err(_) => Client::from(ADDRESS, cluster.address()?)?,
+        Err(_) => Client::from(NEIGHBOR_ADDRESS, cluster.address()?)?,
     };
     let stop = AtomicBool::new(false);
-    let begin = Instant::now();
-    let attacking = async {
+    let started_at = Instant::now();
+    let attacker = async {
         let outcome = tokio::time::timeout(ATTACK_TIMEOUT, work).await;
         stop.store(true, Ordering::Relaxed);
         outcome
@@ -58,33 +56,37 @@ pub(crate) async fn attack(
             .with_context(|| name.to_owned())
     };
     let neighbor = async {
-        let mut slowest = Duration::ZERO;
-        let picture = jpeg(&draw(1, 200, 200), 90)?;
+        let mut max_latency = Duration::ZERO;
+        let content = jpeg(&draw(1, 200, 200), 90)?;
         while !stop.load(Ordering::Relaxed) {
-            let begin = Instant::now();
-            let found = polite.search(COLLECTION, Target::Image(picture.clone()), 1).await;
-            let found = found.with_context(|| format!("{name}: the neighbor was refused"))?;
-            ensure!(found.hits.first().is_some_and(|h| h.id == "known"), "{name}: {found:?}");
-            slowest = slowest.max(begin.elapsed());
+            let started_at = Instant::now();
+            let response = neighbor_client
+                .search(COLLECTION, Target::Image(content.clone()), 1)
+                .await;
+            let response = response.with_context(|| format!("{name}: the neighbor was rejected"))?;
+            ensure!(
+                response.hits.first().is_some_and(|h| h.id == "known"),
+                "{name}: {response:?}"
+            );
+            max_latency = max_latency.max(started_at.elapsed());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        Ok(slowest)
+        Ok(max_latency)
     };
-    let (outcome, slowest) = tokio::join!(attacking, neighbor);
+    let (outcome, max_latency) = tokio::join!(attacker, neighbor);
     let outcome = outcome?;
-    let slowest = slowest?;
-    let took = begin.elapsed();
+    let max_latency = max_latency?;
+    let elapsed = started_at.elapsed();
     let coordinator = cluster.coordinator_process(0)?.memory()?;
     let node = cluster.shard_process(0)?.memory()?;
-    let peak = (coordinator.peak >> 20, node.peak >> 20);
+    let coordinator_mib = coordinator.peak >> 20;
+    let node_mib = node.peak >> 20;
     note!(
-        "| {name} | {sent} | {outcome} | {took:.1?} | {} and {} MiB | {slowest:.0?} |",
-        peak.0,
-        peak.1
+        "| {name} | {description} | {outcome} | {elapsed:.1?} | {coordinator_mib} and {node_mib} MiB | {max_latency:.0?} |"
     );
     ensure!(
-        peak.0 < COORDINATOR_MEMORY && peak.1 < NODE_MEMORY,
-        "{name}: {peak:?} MiB"
+        coordinator_mib < MAX_COORDINATOR_MEMORY_MIB && node_mib < NODE_MEMORY_MIB,
+        "{name}: the coordinator used {coordinator_mib} MiB, and the node {node_mib} MiB"
     );
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! TIFFs whose content is far larger than their header says.
+//! TIFF files whose content is far larger than their header declares.
 
 use std::io::Write;
 
@@ -9,30 +9,30 @@ use flate2::write::ZlibEncoder;
 use image::DynamicImage;
 use image::codecs::jpeg::JpegEncoder;
 use omma_integration_tests::client::Client;
-use omma_integration_tests::pictures::draw;
+use omma_integration_tests::images::draw;
 
-use super::pictures::bomb;
+use super::images::bomb;
 
-/// Numbers of tags. TIFF 6.0, sections 8 and 15.
+// Tag numbers from TIFF 6.0, sections 8 and 15.
 const WIDTH: u16 = 256;
 const HEIGHT: u16 = 257;
 const BITS: u16 = 258;
 const COMPRESSION: u16 = 259;
-const COLORS: u16 = 262;
+const PHOTOMETRIC: u16 = 262;
 const STRIPS: [u16; 3] = [273, 278, 279];
 const TILES: [u16; 4] = [322, 323, 324, 325];
 
 const DEFLATE: u32 = 8;
 const JPEG: u32 = 7;
 
-/// A greyscale TIFF with `data` after its header, and these tags, which must be in ascending order.
+/// Builds a grayscale TIFF with `data` after its header. The tags must be in ascending order.
 fn tiff(data: &[u8], tags: &[(u16, u32)]) -> Result<Bytes> {
     let directory = 8 + u32::try_from(data.len())?;
     let mut bytes = [b"II*\0", &directory.to_le_bytes()[..], data].concat();
     bytes.extend(u16::try_from(tags.len())?.to_le_bytes());
     for (tag, value) in tags {
         // Type of the value: 3 for 16 bits, 4 for 32 bits.
-        let kind: u16 = if [BITS, COMPRESSION, COLORS].contains(tag) {
+        let kind: u16 = if [BITS, COMPRESSION, PHOTOMETRIC].contains(tag) {
             3
         } else {
             4
@@ -44,8 +44,8 @@ fn tiff(data: &[u8], tags: &[(u16, u32)]) -> Result<Bytes> {
     Ok(bytes.into())
 }
 
-/// A TIFF of 8 × 8 pixels with a JPEG inside whose header says 16,384 × 16,384.
-fn lying_jpeg() -> Result<Bytes> {
+/// Builds a TIFF of 8 × 8 pixels with an embedded JPEG that declares 16,384 × 16,384.
+fn oversized_embedded_jpeg() -> Result<Bytes> {
     let mut jpeg = Vec::new();
     DynamicImage::from(draw(1, 8, 8))
         .to_luma8()
@@ -58,26 +58,32 @@ fn lying_jpeg() -> Result<Bytes> {
     jpeg[frame + 5..frame + 9].copy_from_slice(&[0x40, 0, 0x40, 0]);
     let [offset, rows, length] = STRIPS;
     let size = u32::try_from(jpeg.len())?;
-    let tags = [(WIDTH, 8), (HEIGHT, 8), (BITS, 8), (COMPRESSION, JPEG), (COLORS, 1)];
+    let tags = [
+        (WIDTH, 8),
+        (HEIGHT, 8),
+        (BITS, 8),
+        (COMPRESSION, JPEG),
+        (PHOTOMETRIC, 1),
+    ];
     tiff(&jpeg, &[&tags[..], &[(offset, 8), (rows, 8), (length, size)]].concat())
 }
 
-/// A TIFF of 8 × 4,096 pixels, in one tile of 65,536 × 4,096.
+/// Builds a TIFF of 8 × 4,096 pixels that is stored in one tile of 65,536 × 4,096.
 fn wide_tile() -> Result<Bytes> {
-    let mut packed = ZlibEncoder::new(Vec::new(), Compression::best());
-    packed.write_all(&vec![0; 1 << 28])?;
-    let packed = packed.finish()?;
+    let mut compressed = ZlibEncoder::new(Vec::new(), Compression::best());
+    compressed.write_all(&vec![0; 1 << 28])?;
+    let compressed = compressed.finish()?;
     let [width, height, offset, length] = TILES;
-    let size = u32::try_from(packed.len())?;
+    let size = u32::try_from(compressed.len())?;
     let tags = [
         (WIDTH, 8),
         (HEIGHT, 4096),
         (BITS, 8),
         (COMPRESSION, DEFLATE),
-        (COLORS, 1),
+        (PHOTOMETRIC, 1),
     ];
     tiff(
-        &packed,
+        &compressed,
         &[
             &tags[..],
             &[(width, 1 << 16), (height, 4096), (offset, 8), (length, size)],
@@ -86,12 +92,15 @@ fn wide_tile() -> Result<Bytes> {
     )
 }
 
-pub(crate) async fn lying_tiffs(client: &Client) -> Result<String> {
-    let mut answers = Vec::new();
-    for (picture, rejection) in [(lying_jpeg()?, "embedded JPEGs"), (wide_tile()?, "tiles")] {
-        let answer = bomb(client, picture).await?;
-        ensure!(answer.starts_with("50 ") && answer.contains(rejection), "{answer}");
-        answers.push(answer);
+pub(crate) async fn tiff_bombs(client: &Client) -> Result<String> {
+    let mut responses = Vec::new();
+    for (content, expected_error) in [(oversized_embedded_jpeg()?, "embedded JPEGs"), (wide_tile()?, "tiles")] {
+        let response = bomb(client, content).await?;
+        ensure!(
+            response.starts_with("50 ") && response.contains(expected_error),
+            "{response}"
+        );
+        responses.push(response);
     }
-    Ok(answers.join("; "))
+    Ok(responses.join("; "))
 }

@@ -1,4 +1,4 @@
-//! Random collections and images, many of them at the limits.
+//! Generates random collections and images, many of them at the size limits.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -8,8 +8,8 @@ use omma_client::CollectionOptions;
 use omma_client::attributes::{boolean, float, integer, string, strings, timestamp};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_DIMENSION, MAX_ID_BYTES, MAX_LIST_STRINGS};
 use omma_integration_tests::client::{image_with_content, vector_image};
-use omma_integration_tests::pictures::{draw, png};
 use omma_integration_tests::vectors::unit_vector;
+use omma_integration_tests::with_content::{draw, png};
 use omma_proto::v1::{AttributeValue, Collection, NewImage, Quantization, VectorSpace};
 use prost::Message;
 use prost_types::Timestamp;
@@ -18,21 +18,21 @@ use rand::rngs::StdRng;
 
 type Attributes = BTreeMap<String, AttributeValue>;
 
-/// Makes attributes, given the name of the collection's expiry attribute.
-type Shape = fn(&mut StdRng, &str) -> Attributes;
+/// Generates attributes, given the name of the collection's expiry attribute.
+type AttributeGenerator = fn(&mut StdRng, &str) -> Attributes;
 
-const SHAPES: [Shape; 9] = [
+const ATTRIBUTE_GENERATORS: [AttributeGenerator; 9] = [
     |_, _| Attributes::new(),
-    |rng, _| some(rng, 5),
-    |rng, _| some(rng, MAX_ATTRIBUTES),
-    |rng, _| largest(some(rng, MAX_ATTRIBUTES - 2)),
-    |rng, _| largest([("tags".to_owned(), strings((0..MAX_LIST_STRINGS).map(|_| text(rng, 9))))].into()),
-    // A client may use the name of an attribute that files know.
-    |rng, _| largest([("width".to_owned(), value(rng))].into()),
-    |_, until| [(until.to_owned(), timestamp(SystemTime::now().into()))].into(),
-    |_, until| {
+    |rng, _| random_attributes(rng, 5),
+    |rng, _| random_attributes(rng, MAX_ATTRIBUTES),
+    |rng, _| pad_to_limit(random_attributes(rng, MAX_ATTRIBUTES - 2)),
+    |rng, _| pad_to_limit([("tags".to_owned(), strings((0..MAX_LIST_STRINGS).map(|_| text(rng, 9))))].into()),
+    // A client attribute may have the same name as a file metadata attribute.
+    |rng, _| pad_to_limit([("width".to_owned(), value(rng))].into()),
+    |_, expiry_attribute| [(expiry_attribute.to_owned(), timestamp(SystemTime::now().into()))].into(),
+    |_, expiry_attribute| {
         [(
-            until.to_owned(),
+            expiry_attribute.to_owned(),
             timestamp((SystemTime::now() + Duration::from_secs(86_400)).into()),
         )]
         .into()
@@ -45,7 +45,7 @@ fn one_of<T: Clone, const N: usize>(rng: &mut StdRng, choices: [T; N]) -> T {
     choices[rng.random_range(0..N)].clone()
 }
 
-/// A text of exactly `bytes` bytes.
+/// Generates a string of exactly `bytes` bytes.
 fn text(rng: &mut StdRng, bytes: usize) -> String {
     let mut text = String::new();
     while text.len() + 4 <= bytes {
@@ -68,15 +68,15 @@ fn value(rng: &mut StdRng) -> AttributeValue {
     one_of(rng, choices)
 }
 
-fn some(rng: &mut StdRng, count: usize) -> Attributes {
+fn random_attributes(rng: &mut StdRng, count: usize) -> Attributes {
     (0..count)
         .map(|n| (format!("{n}{}", text(rng, 12)), value(rng)))
         .collect()
 }
 
-/// Adds a text with which the attributes have the most bytes allowed.
-fn largest(mut attributes: Attributes) -> Attributes {
-    // The name of the text, its tag and its length.
+/// Adds a string attribute that brings the attributes to their maximum size.
+fn pad_to_limit(mut attributes: Attributes) -> Attributes {
+    // The attribute's name, and the Protobuf tag and length of its value.
     const OVERHEAD: usize = 4 + 1 + 3;
     let bytes: usize = attributes
         .iter()
@@ -89,9 +89,9 @@ fn largest(mut attributes: Attributes) -> Attributes {
     attributes
 }
 
-/// The settings of collection number `n`. The first has all settings, and the second is for pictures.
+/// Generates the settings of collection `n`. Collection 0 uses every setting. Collections 0 and 1 store image files.
 pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
-    let [without_thumbnails, links, expires, quantized] = [(); 4].map(|()| n == 0 || rng.random());
+    let [without_thumbnails, has_optional_settings, expires, quantized] = [(); 4].map(|()| n == 0 || rng.random());
     let space = VectorSpace {
         id: format!("space-{n}"),
         dimension: one_of(rng, [1, 3, 64, MAX_DIMENSION]),
@@ -108,36 +108,45 @@ pub(super) fn settings(rng: &mut StdRng, n: usize) -> CollectionOptions {
             Quantization::Unspecified
         },
         without_thumbnails: without_thumbnails && n != 1,
-        keep_gps: links,
-        text_attributes: Vec::from_iter(links.then(|| "brand".to_owned())),
-        target_recall: links.then_some(0.9),
-        image_url: if links { image_url } else { String::new() },
+        keep_gps: has_optional_settings,
+        text_attributes: if has_optional_settings {
+            vec!["brand".to_owned()]
+        } else {
+            Vec::new()
+        },
+        target_recall: has_optional_settings.then_some(0.9),
+        image_url: if has_optional_settings {
+            image_url
+        } else {
+            String::new()
+        },
         expiry_attribute: if expires { text(rng, 20) } else { String::new() },
     }
 }
 
-/// One image for each shape of attributes: pictures, or embeddings.
-pub(super) fn images(rng: &mut StdRng, collection: &Collection, pictures: bool) -> Result<Vec<NewImage>> {
+/// Generates one image for each attribute generator, with either an image file or an embedding.
+pub(super) fn images(rng: &mut StdRng, collection: &Collection, with_content: bool) -> Result<Vec<NewImage>> {
     let dimension = collection
         .vector_space
         .as_ref()
         .map_or(0, |space| space.dimension as usize);
-    let until = if collection.expiry_attribute.is_empty() {
+    let expiry_attribute = if collection.expiry_attribute.is_empty() {
         "until"
     } else {
         &collection.expiry_attribute
     };
-    let image = |(n, shape): (usize, &Shape)| {
+    let image = |(n, generate): (usize, &AttributeGenerator)| {
         let bytes = one_of(rng, [0, 20, MAX_ID_BYTES - 1]);
         let id = format!("{n}{}", text(rng, bytes));
-        let image = match pictures {
-            true => image_with_content(&id, png(&draw(rng.random(), 64, 48))?),
-            false => vector_image(&id, unit_vector(rng, dimension)),
+        let image = if with_content {
+            image_with_content(&id, png(&draw(rng.random(), 64, 48))?)
+        } else {
+            vector_image(&id, unit_vector(rng, dimension))
         };
         Ok(NewImage {
-            attributes: shape(rng, until),
+            attributes: generate(rng, expiry_attribute),
             ..image
         })
     };
-    SHAPES.iter().enumerate().map(image).collect()
+    ATTRIBUTE_GENERATORS.iter().enumerate().map(image).collect()
 }

@@ -13,7 +13,7 @@ use omma_proto::v1::{BackupImage, BackupValue};
 use rustix::fs::{Mode, OFlags};
 use serde_json::{Value, json};
 
-use super::{Backups, PATIENCE, connect, create, failed, output};
+use super::{Backups, TIMEOUT, check_failure, connect, create, output};
 
 async fn start(name: &str) -> Result<Cluster> {
     Cluster::start(ClusterOptions {
@@ -23,42 +23,44 @@ async fn start(name: &str) -> Result<Cluster> {
     .await
 }
 
-/// Runs a backup, and `change` after the snapshots for `folder` were taken and before they are read. The backup looks for
-/// the manifests of both groups in between, and waits there because they are named pipes.
+/// Runs a backup, and calls `change` after the snapshots for `folder` are taken but before they are read. At that point the backup opens the manifests of both groups, which this function replaces with named pipes to pause it.
+// RENAME: backup_with_concurrent_change
 pub(crate) async fn during(backup: Command, folder: &Path, change: impl AsyncFnOnce() -> Result<()>) -> Result<Output> {
     let pipes = ["group-1.json", "group-2.json"].map(|name| folder.join(name));
     std::fs::create_dir_all(folder)?;
     ensure!(Command::new("mkfifo").args(&pipes).status()?.success());
-    let running = tokio::spawn(output(backup));
-    let let_pass = async |pipe: &Path| {
-        let begun = Instant::now();
+    let backup_task = tokio::spawn(output(backup));
+    let unblock = async |pipe: &Path| {
+        let started_at = Instant::now();
         while rustix::fs::open(pipe, OFlags::WRONLY | OFlags::NONBLOCK, Mode::empty()).is_err() {
             ensure!(
-                !running.is_finished() && begun.elapsed() < PATIENCE,
+                !backup_task.is_finished() && started_at.elapsed() < TIMEOUT,
                 "the backup does not read {pipe:?}"
             );
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         Ok(())
     };
-    let_pass(&pipes[0]).await?;
-    let changed = change().await;
-    let_pass(&pipes[1]).await?;
-    changed?;
-    running.await?
+    unblock(&pipes[0]).await?;
+    let change_result = change().await;
+    unblock(&pipes[1]).await?;
+    change_result?;
+    backup_task.await?
 }
 
+/// Parses the JSON output of a command.
+// RENAME: parse_output
 pub(crate) fn printed(output: &Output) -> Result<Value> {
     serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
+async fn backup_stays_on_its_original_collections() -> Result<()> {
     let cluster = start("backup_identity").await?;
     let folder = tempfile::tempdir()?;
     let omma = connect(&cluster).await?;
     let backups = Backups::in_folder(folder.path());
-    let command = |what: &str, to: &str| backups.omma(&cluster, &["backup", what, "--to", &backups.place(to)?]);
+    let command = |source: &str, to: &str| backups.omma(&cluster, &["backup", source, "--to", &backups.place(to)?]);
     let switch = async |to: &str| Ok(omma.set_alias("live", to).await.map(drop)?);
     for (name, ids) in [
         ("a", &["1"][..]),
@@ -69,20 +71,20 @@ async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
         create(&cluster, name, ids).await?;
     }
     switch("a").await?;
-    let taken = printed(
+    let report = printed(
         &during(command("live", "one")?, &backups.folder("one"), async || {
             switch("b").await
         })
         .await?,
     )?;
-    ensure!(taken["images"] == 1 && taken["collection"] == "a", "{taken}");
+    ensure!(report["images"] == 1 && report["collection"] == "a", "{report}");
 
     let recreate = async || {
-        failed(&output(command("a", "recreated")?).await?, "another backup")?;
+        check_failure(&output(command("a", "recreated")?).await?, "another backup")?;
         omma.delete_collection("d").await?;
         create(&cluster, "d", &["new"]).await
     };
-    failed(
+    check_failure(
         &during(command("d", "recreated")?, &backups.folder("recreated"), recreate).await?,
         "no longer",
     )?;
@@ -92,15 +94,15 @@ async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
         switch("c").await?;
         Ok(omma.delete_collection("d").await?)
     };
-    let taken = during(command("--all", "all")?, &backups.folder("all/collections/a"), change).await?;
+    let report = during(command("--all", "all")?, &backups.folder("all/collections/a"), change).await?;
     ensure!(
-        String::from_utf8_lossy(&taken.stderr).contains("\"d\" is left out"),
-        "{taken:?}"
+        String::from_utf8_lossy(&report.stderr).contains("\"d\" is left out"),
+        "{report:?}"
     );
-    let taken = printed(&taken)?;
+    let report = printed(&report)?;
     ensure!(
-        taken["images"] == 6 && taken["aliases"] == json!({ "live": "b" }),
-        "{taken}"
+        report["images"] == 6 && report["aliases"] == json!({ "live": "b" }),
+        "{report}"
     );
 
     let replace = async || {
@@ -108,7 +110,7 @@ async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
         switch("e").await?;
         Ok(omma.delete_collection("c").await?)
     };
-    failed(
+    check_failure(
         &during(
             command("--all", "late")?,
             &backups.folder("late/collections/a"),
@@ -119,7 +121,7 @@ async fn a_backup_keeps_the_collections_that_it_began_with() -> Result<()> {
     )?;
     omma.delete_collection("a").await?;
     create(&cluster, "a", &["x", "y", "z"]).await?;
-    failed(&output(command("--all", "late")?).await?, "move that backup away")?;
+    check_failure(&output(command("--all", "late")?).await?, "move that backup away")?;
     std::fs::rename(backups.folder("late/collections/a"), backups.folder("old-a"))?;
     let resumed = output(command("--all", "late")?).await?;
     ensure!(
@@ -143,8 +145,8 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let omma = connect(&cluster).await?;
     let backups = Backups::in_folder(folder.path());
-    let one = backups.place("one")?;
-    let all = backups.place("all")?;
+    let single_location = backups.place("one")?;
+    let full_location = backups.place("all")?;
     create(&cluster, "a", &["1"]).await?;
     let changes = CollectionChanges {
         expiry_attribute: Some("until".into()),
@@ -152,46 +154,67 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     };
     let first = omma.update_collection("a", changes).await?;
     omma.set_alias("live", "a").await?;
-    backups.succeed(&cluster, &["backup", "live", "--to", &one]).await?;
+    backups
+        .succeed(&cluster, &["backup", "live", "--to", &single_location])
+        .await?;
     cluster.client()?.create("empty", Some(2)).await?;
     backups
         .fail(
             &cluster,
-            &["restore", "--from", &one, "--as", "empty"],
+            &["restore", "--from", &single_location, "--as", "empty"],
             "expiry_attribute",
         )
         .await?;
     backups
         .fail(
             &cluster,
-            &["restore", "--from", &one, "--as", "live", "--resume"],
+            &["restore", "--from", &single_location, "--as", "live", "--resume"],
             "is an alias",
         )
         .await?;
 
-    backups.succeed(&cluster, &["backup", "--all", "--to", &all]).await?;
-    backups.fail(&cluster, &["restore", "--from", &all], "--resume").await?;
+    backups
+        .succeed(&cluster, &["backup", "--all", "--to", &full_location])
+        .await?;
+    backups
+        .fail(&cluster, &["restore", "--from", &full_location], "--resume")
+        .await?;
     omma.set_alias("live", "empty").await?;
     omma.delete_collection("a").await?;
     backups
         .fail(
             &cluster,
-            &["restore", "--from", &all, "--resume"],
+            &["restore", "--from", &full_location, "--resume"],
             "names the collection \"empty\"",
         )
         .await?;
     backups
-        .fail(&cluster, &["restore", "--from", &all, "--as", "b"], "collections/NAME")
+        .fail(
+            &cluster,
+            &["restore", "--from", &full_location, "--as", "b"],
+            "collections/NAME",
+        )
         .await?;
     ensure!(
         omma.list_collections().await?.len() == 1,
-        "a refused restore has created a collection"
+        "a rejected restore has created a collection"
     );
-    ensure!(backups.succeed(&cluster, &["restore", "--from", &one]).await?["collection"] == "a");
+    ensure!(
+        backups
+            .succeed(&cluster, &["restore", "--from", &single_location])
+            .await?["collection"]
+            == "a"
+    );
     backups
         .succeed(
             &cluster,
-            &["restore", "--from", &format!("{all}/collections/a"), "--as", "b"],
+            &[
+                "restore",
+                "--from",
+                &format!("{full_location}/collections/a"),
+                "--as",
+                "b",
+            ],
         )
         .await?;
 
@@ -204,12 +227,12 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
         values: vec![value],
         ..Default::default()
     };
-    let late = omma
+    let error = omma
         .restore_images(&first, vec![image])
         .await
         .err()
-        .context("it went to the new collection")?;
-    ensure!(late.reason() == Some(Reason::CollectionNotFound), "{late}");
+        .context("the image was restored into the new collection")?;
+    ensure!(error.reason() == Some(Reason::CollectionNotFound), "{error}");
     Ok(())
 }
 
@@ -217,15 +240,20 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
 async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    let one = backups.place("one")?;
-    let all = backups.place("all")?;
+    let single_location = backups.place("one")?;
+    let full_location = backups.place("all")?;
     let series = backups.place("series")?;
     let staging = start("backup_staging").await?;
     create(&staging, "a", &["test"]).await?;
-    backups.succeed(&staging, &["backup", "a", "--to", &one]).await?;
+    backups
+        .succeed(&staging, &["backup", "a", "--to", &single_location])
+        .await?;
     std::fs::remove_file(backups.folder("one/manifest.json"))?;
     backups
-        .succeed(&staging, &["backup", "a", "--to", &format!("{all}/collections/a")])
+        .succeed(
+            &staging,
+            &["backup", "a", "--to", &format!("{full_location}/collections/a")],
+        )
         .await?;
     let back_up_series = async |cluster: &Cluster| {
         backups
@@ -240,10 +268,16 @@ async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Resul
 
     let production = start("backup_production").await?;
     create(&production, "a", &["1", "2", "3"]).await?;
-    let taken = backups.succeed(&production, &["backup", "a", "--to", &one]).await?;
-    ensure!(taken["images"] == 3, "{taken}");
+    let report = backups
+        .succeed(&production, &["backup", "a", "--to", &single_location])
+        .await?;
+    ensure!(report["images"] == 3, "{report}");
     backups
-        .fail(&production, &["backup", "--all", "--to", &all], "another collection")
+        .fail(
+            &production,
+            &["backup", "--all", "--to", &full_location],
+            "another collection",
+        )
         .await?;
     back_up_series(&production).await?;
     ensure!(

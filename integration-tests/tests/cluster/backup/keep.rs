@@ -1,4 +1,4 @@
-//! `omma backup --keep`, in a folder and in an object store.
+//! Tests backup retention (`omma backup --keep`), in a folder and in an object store.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use super::{Backups, connect, create, parts};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_series_in_a_folder_keeps_its_newest_backups() -> Result<()> {
-    series(&Backups::in_folder(tempfile::tempdir()?.path()), "keep_folder").await
+    check_retention(&Backups::in_folder(tempfile::tempdir()?.path()), "keep_folder").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -18,7 +18,7 @@ async fn a_series_in_a_folder_keeps_its_newest_backups() -> Result<()> {
 async fn a_series_in_an_object_store_keeps_its_newest_backups() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let store = Some(ObjectStore::start(folder.path(), false).await?);
-    series(
+    check_retention(
         &Backups {
             folder: folder.path().to_owned(),
             store,
@@ -28,15 +28,15 @@ async fn a_series_in_an_object_store_keeps_its_newest_backups() -> Result<()> {
     .await
 }
 
-async fn series(backups: &Backups, name: &str) -> Result<()> {
+async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single(name)).await?;
     let omma = connect(&cluster).await?;
-    let place = backups.place("series")?;
-    let back_up = async |what: &str, keep: &str| -> Result<String> {
-        let taken = backups
-            .succeed(&cluster, &["backup", what, "--to", &place, "--keep", keep])
+    let location = backups.place("series")?;
+    let back_up = async |source: &str, keep: &str| -> Result<String> {
+        let report = backups
+            .succeed(&cluster, &["backup", source, "--to", &location, "--keep", keep])
             .await?;
-        Ok(taken["location"]
+        Ok(report["location"]
             .as_str()
             .and_then(|path| path.rsplit('/').next())
             .context("no location")?
@@ -50,32 +50,32 @@ async fn series(backups: &Backups, name: &str) -> Result<()> {
     };
 
     create(&cluster, "a", &["1"]).await?;
-    let of_deleted = back_up("a", "1").await?;
+    let deleted_collection_backup = back_up("a", "1").await?;
     omma.delete_collection("a").await?;
     backups
-        .fail(&cluster, &["backup", "a", "--to", &place, "--keep", "1"], "\"a\"")
+        .fail(&cluster, &["backup", "a", "--to", &location, "--keep", "1"], "\"a\"")
         .await?;
     create(&cluster, "a", &["2"]).await?;
-    let of_one = [back_up("a", "1").await?, back_up("a", "1").await?];
-    let of_all = [
+    let single_backups = [back_up("a", "1").await?, back_up("a", "1").await?];
+    let full_backups = [
         back_up("--all", "2").await?,
         back_up("--all", "2").await?,
         back_up("--all", "2").await?,
     ];
-    ensure!(exists(&of_deleted) && of_one.each_ref().map(exists) == [false, true]);
-    ensure!(of_all.each_ref().map(exists) == [false, true, true]);
+    ensure!(exists(&deleted_collection_backup) && single_backups.each_ref().map(exists) == [false, true]);
+    ensure!(full_backups.each_ref().map(exists) == [false, true, true]);
     let has_parts = |backup: &String| parts(&file(backup, "collections/a")).is_ok_and(|parts| !parts.is_empty());
-    ensure!(of_all.each_ref().map(has_parts) == [false, true, true]);
+    ensure!(full_backups.each_ref().map(has_parts) == [false, true, true]);
 
-    std::fs::remove_file(file(&of_all[2], "manifest.json"))?;
+    std::fs::remove_file(file(&full_backups[2], "manifest.json"))?;
     backups
         .fail(
             &cluster,
-            &["restore", "--from", &place],
-            &format!("--from {place}/{}", of_all[1]),
+            &["restore", "--from", &location],
+            &format!("--from {location}/{}", full_backups[1]),
         )
         .await?;
-    let unfinished = format!("{place}/{}", of_all[2]);
+    let unfinished = format!("{location}/{}", full_backups[2]);
     backups
         .fail(&cluster, &["backup", "a", "--to", &unfinished], "of other collections")
         .await?;

@@ -27,7 +27,7 @@ use serde_json::Value;
 
 const COLLECTION: &str = "photos";
 const DIMENSION: usize = 64;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Location of a test's backups.
 pub(crate) struct Backups {
@@ -50,23 +50,25 @@ impl Backups {
             .map_or_else(|| self.folder.join(name), |store| store.folder(name))
     }
 
-    /// The backup's location for the command line.
+    /// Returns the location of the backup `name`, as a command-line argument.
+    // RENAME: location
     pub(crate) fn place(&self, name: &str) -> Result<String> {
         match self.store {
             Some(_) => Ok(format!("s3://{}/{name}", ObjectStore::BUCKET)),
-            None => Ok(text(&self.folder(name))?.to_owned()),
+            None => Ok(path_str(&self.folder(name))?.to_owned()),
         }
     }
 
-    /// Name of a file of the backup `name` in error messages.
-    fn shown(&self, name: &str, file: &Path) -> Result<String> {
+    /// Returns the path by which error messages refer to a file of the backup `name`.
+    fn display_path(&self, name: &str, file: &Path) -> Result<String> {
         Ok(format!(
             "{}/{}",
             self.place(name)?,
-            text(Path::new(file.file_name().context("no name")?))?
+            path_str(Path::new(file.file_name().context("no name")?))?
         ))
     }
 
+    // RENAME: command
     pub(crate) fn omma(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Command> {
         let mut command = Command::new(binary("omma")?);
         command
@@ -80,24 +82,27 @@ impl Backups {
         output(self.omma(cluster, arguments)?).await
     }
 
+    /// Runs a command that must succeed, and returns its JSON output.
+    // RENAME: expect_success
     pub(crate) async fn succeed(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
         let output = self.run(cluster, arguments).await?;
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        ensure!(output.status.success(), "{arguments:?}: {said}");
-        serde_json::from_slice(&output.stdout).with_context(|| format!("{arguments:?} printed no JSON; {said}"))
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        ensure!(output.status.success(), "{arguments:?}: {stderr}");
+        serde_json::from_slice(&output.stdout).with_context(|| format!("{arguments:?} printed no JSON; {stderr}"))
     }
 
-    /// Runs a command that must fail, and say `expected`.
+    /// Runs a command that must fail with `expected` in its error message.
+    // RENAME: expect_failure
     pub(crate) async fn fail(&self, cluster: &Cluster, arguments: &[&str], expected: &str) -> Result<()> {
-        failed(&self.run(cluster, arguments).await?, expected).with_context(|| format!("{arguments:?}"))
+        check_failure(&self.run(cluster, arguments).await?, expected).with_context(|| format!("{arguments:?}"))
     }
 }
 
-fn failed(output: &Output, expected: &str) -> Result<()> {
-    let said = String::from_utf8_lossy(&output.stderr);
+fn check_failure(output: &Output, expected: &str) -> Result<()> {
+    let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(
-        !output.status.success() && said.contains(expected),
-        "{}, and not {expected:?}: {said}",
+        !output.status.success() && stderr.contains(expected),
+        "{}, expected the error {expected:?}: {stderr}",
         output.status
     );
     Ok(())
@@ -107,7 +112,7 @@ async fn connect(cluster: &Cluster) -> Result<Omma> {
     Ok(Omma::connect(format!("http://{}", cluster.address()?)).await?)
 }
 
-/// Creates a collection with images of these ids.
+/// Creates a collection with one image for each ID.
 async fn create(cluster: &Cluster, name: &str, ids: &[&str]) -> Result<()> {
     let client = cluster.client()?;
     client.create(name, Some(2)).await?;
@@ -115,7 +120,7 @@ async fn create(cluster: &Cluster, name: &str, ids: &[&str]) -> Result<()> {
         .store(
             name,
             ids.iter().map(|id| vector_image(id, vec![1.0, 0.0])).collect(),
-            PATIENCE,
+            TIMEOUT,
         )
         .await?;
     Ok(())
@@ -125,8 +130,8 @@ async fn output(mut command: Command) -> Result<Output> {
     Ok(tokio::task::spawn_blocking(move || command.output()).await??)
 }
 
-fn text(path: &Path) -> Result<&str> {
-    path.to_str().context("a path is no text")
+fn path_str(path: &Path) -> Result<&str> {
+    path.to_str().context("the path is not valid UTF-8")
 }
 
 fn parts(folder: &Path) -> Result<Vec<PathBuf>> {
@@ -141,7 +146,7 @@ fn parts(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(parts)
 }
 
-fn flip(file: &Path) -> Result<()> {
+fn flip_bit(file: &Path) -> Result<()> {
     let mut bytes = std::fs::read(file)?;
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -175,10 +180,10 @@ async fn round_trip(backups: &Backups, name: &str) -> Result<()> {
     let seed = seed("backup");
     let source = Cluster::start(ClusterOptions::named(&format!("backup_source_{name}"))).await?;
     fill(&source, seed).await?;
-    let taken = back_up_while_everything_changes(backups, &source, seed).await?;
-    interrupt(backups, &source).await?;
+    let report = back_up_during_writes(backups, &source, seed).await?;
+    check_interrupted_backup(backups, &source).await?;
     drop(source);
-    restore_elsewhere(backups, name, &taken).await
+    restore_into_new_cluster(backups, name, &report).await
 }
 
 async fn fill(source: &Cluster, seed: u64) -> Result<()> {
@@ -200,7 +205,7 @@ async fn fill(source: &Cluster, seed: u64) -> Result<()> {
 }
 
 /// Makes the backup "first" while images are added and older ones are deleted. Returns the command's output.
-async fn back_up_while_everything_changes(backups: &Backups, source: &Cluster, seed: u64) -> Result<Value> {
+async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -> Result<Value> {
     let client = source.client()?;
     let options = IngestOptions {
         collection: COLLECTION.to_owned(),
@@ -209,144 +214,156 @@ async fn back_up_while_everything_changes(backups: &Backups, source: &Cluster, s
         seed,
     };
     let ingest = Ingest::begin(&client, &options);
-    ingest.wait_for(200, PATIENCE).await?;
-    let deleting = tokio::spawn(async move {
+    ingest.wait_for(200, TIMEOUT).await?;
+    let delete_task = tokio::spawn(async move {
         for first in (0..200).step_by(4) {
-            let of_each_batch = |i| (0..8).map(move |batch| format!("fixed-{batch}-{i}"));
-            let ids: Vec<String> = (first..first + 4).flat_map(of_each_batch).collect();
+            let ids_at_index = |i| (0..8).map(move |batch| format!("fixed-{batch}-{i}"));
+            let ids: Vec<String> = (first..first + 4).flat_map(ids_at_index).collect();
             let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
             client.delete(COLLECTION, &ids).await?;
         }
         Ok::<_, tonic::Status>(())
     });
-    let before = ingest.count();
-    let taken = backups
+    let count_before = ingest.count();
+    let report = backups
         .succeed(source, &["backup", COLLECTION, "--to", &backups.place("first")?])
         .await?;
-    let images = taken["images"].as_u64().context("no count")?;
-    deleting.await??;
+    let images = report["images"].as_u64().context("no count")?;
+    delete_task.await??;
     ensure!(
-        images >= before,
-        "{images} images, and {before} were acknowledged before"
+        images >= count_before,
+        "{images} images, and {count_before} were acknowledged before"
     );
     note!(
-        "{images} images while {before} became {}, groups {}",
+        "{images} images backed up while the write count grew from {count_before} to {}, groups {}",
         ingest.count(),
-        taken["groups"]
+        report["groups"]
     );
     ingest.finish().await?;
-    Ok(taken)
+    Ok(report)
 }
 
 /// Checks that an unfinished backup cannot be restored, and that `omma backup` continues it.
-async fn interrupt(backups: &Backups, source: &Cluster) -> Result<()> {
-    let place = backups.place("quiet")?;
-    let backup = ["backup", COLLECTION, "--to", &place];
+async fn check_interrupted_backup(backups: &Backups, source: &Cluster) -> Result<()> {
+    let location = backups.place("quiet")?;
+    let backup = ["backup", COLLECTION, "--to", &location];
     if let Some(store) = &backups.store {
         store.stop_after(10)?;
-        let mut killed = backups.omma(source, &backup)?.spawn()?;
-        let held = tokio::time::timeout(PATIENCE, async {
+        let mut child = backups.omma(source, &backup)?.spawn()?;
+        let stall = tokio::time::timeout(TIMEOUT, async {
             while !store.holds_requests() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
-        held.await.context("the backup does not get as far as that")?;
-        killed.kill()?;
-        killed.wait()?;
+        stall.await.context("the backup never reached the request limit")?;
+        child.kill()?;
+        child.wait()?;
         ensure!(!backups.folder("quiet").join("manifest.json").exists());
         store.go_on()?;
     }
-    let taken = backups.succeed(source, &backup).await?;
-    let again = backups.run(source, &backup).await?;
-    ensure!(!again.status.success() && String::from_utf8_lossy(&again.stderr).contains("finished"));
+    let report = backups.succeed(source, &backup).await?;
+    let output = backups.run(source, &backup).await?;
+    ensure!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("finished"));
 
     // Group 1 is complete, group 2 lacks its manifest, group 3 has a damaged part. There is also a partly written file.
-    let quiet = backups.folder("quiet");
-    std::fs::remove_file(quiet.join("manifest.json"))?;
-    let refused = backups.run(source, &["restore", "--from", &place, "--as", "x"]).await?;
-    ensure!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("not finished"));
-    std::fs::remove_file(quiet.join("group-2.json"))?;
-    let third = std::fs::read_to_string(quiet.join("group-3.json"))?;
-    let damaged = quiet.join(
-        third
+    let backup_folder = backups.folder("quiet");
+    std::fs::remove_file(backup_folder.join("manifest.json"))?;
+    let output = backups
+        .run(source, &["restore", "--from", &location, "--as", "x"])
+        .await?;
+    ensure!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("not finished"));
+    std::fs::remove_file(backup_folder.join("group-2.json"))?;
+    let group_manifest = std::fs::read_to_string(backup_folder.join("group-3.json"))?;
+    let damaged = backup_folder.join(
+        group_manifest
             .split('"')
             .find(|word| word.starts_with("group-3-"))
             .context("no part")?,
     );
-    flip(&damaged)?;
-    let unfinished = quiet.join("group-2-00000.part#1");
+    flip_bit(&damaged)?;
+    let unfinished = backup_folder.join("group-2-00000.part#1");
     if backups.store.is_none() {
         std::fs::write(&unfinished, "half a part")?;
     }
     let resumed = backups.run(source, &backup).await?;
-    let said = String::from_utf8_lossy(&resumed.stderr).into_owned();
+    let stderr = String::from_utf8_lossy(&resumed.stderr).into_owned();
     ensure!(
-        resumed.status.success() && said.contains("group 1: ") && said.contains("are there already"),
-        "{said}"
+        resumed.status.success() && stderr.contains("group 1: ") && stderr.contains("are there already"),
+        "{stderr}"
     );
-    ensure!(said.contains(&backups.shown("quiet", &damaged)?), "{said}");
-    ensure!(!said.contains("group 2: ") && !said.contains("group 3: "), "{said}");
+    ensure!(stderr.contains(&backups.display_path("quiet", &damaged)?), "{stderr}");
+    ensure!(
+        !stderr.contains("group 2: ") && !stderr.contains("group 3: "),
+        "{stderr}"
+    );
     ensure!(!unfinished.exists());
     let resumed: Value = serde_json::from_slice(&resumed.stdout)?;
-    ensure!(resumed["digest"] == taken["digest"], "{resumed} {taken}");
+    ensure!(resumed["digest"] == report["digest"], "{resumed} {report}");
     Ok(())
 }
 
 /// Restores the backup "first" into a cluster with other numbers of nodes and groups.
-async fn restore_elsewhere(backups: &Backups, name: &str, taken: &Value) -> Result<()> {
-    let images = taken["images"].as_u64().context("no count")?;
-    let named = ClusterOptions::named(&format!("backup_target_{name}"));
+async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value) -> Result<()> {
+    let images = report["images"].as_u64().context("no count")?;
+    let options = ClusterOptions::named(&format!("backup_target_{name}"));
     let target = Cluster::start(ClusterOptions {
         shard_nodes: 1,
         groups: 5,
         replication: 1,
-        ..named
+        ..options
     })
     .await?;
-    let place = backups.place("first")?;
+    let location = backups.place("first")?;
     let part = parts(&backups.folder("first"))?.pop().context("no part")?;
-    flip(&part)?;
-    let refused = backups
-        .run(&target, &["restore", "--from", &place, "--as", "damaged"])
+    flip_bit(&part)?;
+    let output = backups
+        .run(&target, &["restore", "--from", &location, "--as", "damaged"])
         .await?;
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    let shown = backups.shown("first", &part)?;
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    let display_path = backups.display_path("first", &part)?;
     ensure!(
-        !refused.status.success() && said.contains(&shown) && said.contains("damaged"),
-        "{said}"
+        !output.status.success() && stderr.contains(&display_path) && stderr.contains("damaged"),
+        "{stderr}"
     );
-    flip(&part)?;
+    flip_bit(&part)?;
 
-    let restore = ["restore", "--from", &place, "--as", "again"];
-    let mut killed = backups.omma(&target, &restore)?.spawn()?;
+    let restore = ["restore", "--from", &location, "--as", "again"];
+    let mut child = backups.omma(&target, &restore)?.spawn()?;
     tokio::time::sleep(Duration::from_millis(250)).await;
-    killed.kill()?;
-    killed.wait()?;
-    let resume = ["restore", "--from", &place, "--as", "again", "--resume"];
+    child.kill()?;
+    child.wait()?;
+    let resume = ["restore", "--from", &location, "--as", "again", "--resume"];
     let restored = backups.succeed(&target, &resume).await?;
     ensure!(restored["images"].as_u64() == Some(images));
-    let other = backups
+    let second_report = backups
         .succeed(&target, &["backup", "again", "--to", &backups.place("again")?])
         .await?;
     ensure!(
-        other["digest"] == taken["digest"] && other["images"] == taken["images"],
-        "{other} {taken}"
+        second_report["digest"] == report["digest"] && second_report["images"] == report["images"],
+        "{second_report} {report}"
     );
     ensure!(
-        other["groups"].as_array().is_some_and(|groups| groups.len() == 5),
-        "{other}"
+        second_report["groups"]
+            .as_array()
+            .is_some_and(|groups| groups.len() == 5),
+        "{second_report}"
     );
     ensure!(target.client()?.count("again").await? == images);
-    changes_are_kept(backups, &target, &restore, images).await?;
+    check_restore_preserves_changes(backups, &target, &restore, images).await?;
     note!(
         "{name}: restored {images} images into 5 groups on one node: digest {}",
-        taken["digest"]
+        report["digest"]
     );
     Ok(())
 }
 
 /// Checks that a restore does not overwrite a collection that has changed since, unless `--resume` is given.
-async fn changes_are_kept(backups: &Backups, target: &Cluster, restore: &[&str], images: u64) -> Result<()> {
+async fn check_restore_preserves_changes(
+    backups: &Backups,
+    target: &Cluster,
+    restore: &[&str],
+    images: u64,
+) -> Result<()> {
     let client = target.client()?;
     let vector = unit_vector(&mut generator(seed("backup_live"), 1), DIMENSION);
     let first = client.search("again", by_vector(&vector), 2).await?;
@@ -355,27 +372,27 @@ async fn changes_are_kept(backups: &Backups, target: &Cluster, restore: &[&str],
     };
     client.delete("again", &[deleted]).await?;
     client.put("again", vec![vector_image(changed, vector.clone())]).await?;
-    let refused = backups.run(target, restore).await?;
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
+    let output = backups.run(target, restore).await?;
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     ensure!(
-        refused.status.code() == Some(1) && said.contains("--as") && said.contains("--resume"),
-        "{said}"
+        output.status.code() == Some(1) && stderr.contains("--as") && stderr.contains("--resume"),
+        "{stderr}"
     );
     ensure!(client.count("again").await? == images - 1, "a deleted image is back");
-    let now = client.search("again", by_vector(&vector), 1).await?;
+    let response = client.search("again", by_vector(&vector), 1).await?;
     ensure!(
-        ids(&now) == [changed] && now.hits[0].score > 0.999,
-        "a changed image is as before: {now:?}"
+        ids(&response) == [changed] && response.hits[0].score > 0.999,
+        "a changed image was overwritten: {response:?}"
     );
     Ok(())
 }
 
-/// Location of the backup, the store, more environment variables, the expected exit code, and a part of the expected error.
+/// A test case: the backup location, the store, extra environment variables, the expected exit code, and the expected error text.
 type Case<'a> = (&'a str, &'a ObjectStore, &'a [(&'a str, &'a str)], i32, &'a str);
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: needs a build of integration-tests/object-store"]
-async fn an_object_store_that_does_not_do_it_is_a_clear_error() -> Result<()> {
+async fn object_store_failures_produce_clear_errors() -> Result<()> {
     let folder = target_folder()?
         .join("cluster-data")
         .join(format!("backup-errors-{}", std::process::id()));
@@ -383,62 +400,68 @@ async fn an_object_store_that_does_not_do_it_is_a_clear_error() -> Result<()> {
     let secure = folder.join("secure");
     let store = ObjectStore::start(&plain, false).await?;
     let secure = ObjectStore::start(&secure, true).await?;
-    let here = "s3://backups/x";
-    let there = "s3://missing/x";
-    let nobody = format!("http://127.0.0.1:{}", free_port()?);
+    let existing_bucket = "s3://backups/x";
+    let missing_bucket = "s3://missing/x";
+    let closed_endpoint = format!("http://127.0.0.1:{}", free_port()?);
     let cases: [Case<'_>; 9] = [
         (
-            here,
+            existing_bucket,
             &store,
             &[],
             1,
             "s3://backups/x/manifest.json: the place is wrong, or the backup was not finished",
         ),
         (
-            there,
+            missing_bucket,
             &store,
             &[],
             1,
             "there is no bucket \"missing\" at http://127.0.0.1:",
         ),
         (
-            here,
+            existing_bucket,
             &store,
             &[("AWS_SECRET_ACCESS_KEY", "other")],
             1,
             "(SignatureDoesNotMatch): check AWS_ACCESS_KEY_ID",
         ),
         (
-            here,
+            existing_bucket,
             &store,
             &[("AWS_ACCESS_KEY_ID", "other")],
             1,
             "(NotSignedUp): check AWS_ACCESS_KEY_ID",
         ),
-        (here, &store, &[("AWS_SECRET_ACCESS_KEY", "")], 1, "SecretAccessKey"),
         (
-            here,
+            existing_bucket,
             &store,
-            &[("AWS_ENDPOINT_URL", nobody.as_str())],
+            &[("AWS_SECRET_ACCESS_KEY", "")],
+            1,
+            "SecretAccessKey",
+        ),
+        (
+            existing_bucket,
+            &store,
+            &[("AWS_ENDPOINT_URL", closed_endpoint.as_str())],
             3,
             "cannot be reached: Connection refused",
         ),
         (
-            here,
+            existing_bucket,
             &store,
             &[("AWS_ENDPOINT_URL", "http://192.0.2.1:9000")],
             1,
             "AWS_ALLOW_HTTP=true",
         ),
-        (here, &secure, &[("AWS_CA_BUNDLE", "")], 3, "certificate"),
+        (existing_bucket, &secure, &[("AWS_CA_BUNDLE", "")], 3, "certificate"),
         ("gs://backups/x", &store, &[], 2, "s3://BUCKET/PREFIX"),
     ];
-    for (place, store, variables, code, hint) in cases {
+    for (location, store, variables, code, hint) in cases {
         for arguments in [
-            ["restore", "--from", place, "--as", "y"],
-            ["backup", "y", "--to", place, "--json"],
+            ["restore", "--from", location, "--as", "y"],
+            ["backup", "y", "--to", location, "--json"],
         ] {
-            // A new backup may be made at a location without one.
+            // A missing manifest is only an error for a restore.
             if hint.contains("not finished") && arguments[0] == "backup" {
                 continue;
             }
@@ -448,10 +471,10 @@ async fn an_object_store_that_does_not_do_it_is_a_clear_error() -> Result<()> {
                 .envs(store.environment())
                 .envs(variables.iter().copied());
             let output = output(command).await?;
-            let said = String::from_utf8_lossy(&output.stderr);
+            let stderr = String::from_utf8_lossy(&output.stderr);
             ensure!(
-                output.status.code() == Some(code) && said.contains(hint),
-                "{arguments:?} {variables:?}: {said}"
+                output.status.code() == Some(code) && stderr.contains(hint),
+                "{arguments:?} {variables:?}: {stderr}"
             );
         }
     }

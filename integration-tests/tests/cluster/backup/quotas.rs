@@ -6,7 +6,7 @@ use omma_client::image_from_embedding;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::v1::{NewImage, UpdateCollectionRequest};
 
-use super::{Backups, PATIENCE};
+use super::{Backups, TIMEOUT};
 
 const IMAGE_COUNT: u64 = 30;
 
@@ -26,7 +26,7 @@ async fn an_admin_restores_a_tenant_beyond_its_share_and_its_storage_limit() -> 
     let client = cluster.client()?;
     client.create("large", Some(2)).await?;
     client
-        .store("large", (0..IMAGE_COUNT).map(large_image).collect(), PATIENCE)
+        .store("large", (0..IMAGE_COUNT).map(large_image).collect(), TIMEOUT)
         .await?;
 
     let assign_tenant = UpdateCollectionRequest {
@@ -36,24 +36,26 @@ async fn an_admin_restores_a_tenant_beyond_its_share_and_its_storage_limit() -> 
     };
     client.collections().update_collection(assign_tenant).await?;
     let is_over_limit = async |_: &Cluster, _| {
-        let outcome = client.store("large", vec![large_image(0)], PATIENCE).await;
+        let outcome = client.store("large", vec![large_image(0)], TIMEOUT).await;
         let error = outcome.err().map(|error| format!("{error:#}")).unwrap_or_default();
         ensure!(error.contains("--max-tenant-disk-mib"), "unexpected outcome: {error:?}");
         Ok(())
     };
     cluster
-        .wait_until("the tenant is over its limit", PATIENCE, is_over_limit)
+        .wait_until("the tenant is over its limit", TIMEOUT, is_over_limit)
         .await?;
 
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    let place = backups.place("large")?;
-    backups.succeed(&cluster, &["backup", "large", "--to", &place]).await?;
+    let location = backups.place("large")?;
     backups
-        .succeed(&cluster, &["restore", "--from", &place, "--as", "copy"])
+        .succeed(&cluster, &["backup", "large", "--to", &location])
+        .await?;
+    backups
+        .succeed(&cluster, &["restore", "--from", &location, "--as", "copy"])
         .await?;
     ensure!(client.count("copy").await? == IMAGE_COUNT);
 
-    let exceed_total = ["restore", "--from", &place, "--as", "third"];
+    let exceed_total = ["restore", "--from", &location, "--as", "third"];
     backups.fail(&cluster, &exceed_total, "--max-collections").await
 }

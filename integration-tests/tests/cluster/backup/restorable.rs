@@ -1,4 +1,4 @@
-//! What was accepted can be restored: random collections and aliases are backed up, restored, and compared.
+//! Checks that any data the cluster accepts can be restored, by round-tripping random collections and aliases.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +17,10 @@ use rand::RngExt;
 
 use super::{Backups, arbitrary, connect};
 
-/// More than the snapshots that a shard group can have at once.
+/// Exceeds the number of snapshots that a shard group can hold at once.
 const COLLECTIONS: usize = 10;
 
-/// All that clients can see of a collection.
+/// The client-visible state of a collection.
 #[derive(Debug)]
 struct Content {
     settings: Collection,
@@ -29,7 +29,7 @@ struct Content {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_accepted_is_restored() -> Result<()> {
+async fn random_collections_survive_backup_and_restore() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     let source = Cluster::start(ClusterOptions {
@@ -39,41 +39,45 @@ async fn what_was_accepted_is_restored() -> Result<()> {
     .await?;
     let omma = connect(&source).await?;
     let (contents, aliases) = fill(&omma, seed("restorable")).await?;
-    every_setting_is_tried(&contents)?;
+    check_all_settings_covered(&contents)?;
 
     let Alias {
         name: alias,
         collection,
     } = &aliases[0];
-    let one = backups.place("one")?;
-    let all = backups.place("all")?;
-    backups.succeed(&source, &["backup", alias, "--to", &one]).await?;
+    let single_location = backups.place("one")?;
+    let full_location = backups.place("all")?;
     backups
-        .succeed(&source, &["restore", "--from", &one, "--as", "again"])
+        .succeed(&source, &["backup", alias, "--to", &single_location])
+        .await?;
+    backups
+        .succeed(&source, &["restore", "--from", &single_location, "--as", "again"])
         .await?;
     compare(&omma, "again", &contents[collection]).await?;
     omma.delete_collection("again").await?;
-    backups.succeed(&source, &["backup", "--all", "--to", &all]).await?;
+    backups
+        .succeed(&source, &["backup", "--all", "--to", &full_location])
+        .await?;
     drop(source);
 
-    let lower = ["--max-attributes=1", "--max-attribute-bytes=9", "--max-id-bytes=1"];
-    let options = ClusterOptions::single("restorable_target").coordinator_flags(&lower);
+    let lower_limits = ["--max-attributes=1", "--max-attribute-bytes=9", "--max-id-bytes=1"];
+    let options = ClusterOptions::single("restorable_target").coordinator_flags(&lower_limits);
     let target = Cluster::start(ClusterOptions { groups: 3, ..options }).await?;
     let omma = connect(&target).await?;
-    // The second time is as after an interruption.
+    // The second run simulates resuming an interrupted restore.
     for resume in [&[][..], &["--resume"]] {
         let restored = backups
-            .succeed(&target, &[&["restore", "--from", &all], resume].concat())
+            .succeed(&target, &[&["restore", "--from", &full_location], resume].concat())
             .await?;
         let restored = restored["collections"].as_array().context("no collections")?;
         ensure!(omma.list_collections().await?.len() == COLLECTIONS && restored.len() == COLLECTIONS);
-        for ((name, content), said) in contents.iter().zip(restored) {
+        for ((name, content), report) in contents.iter().zip(restored) {
             compare(&omma, name, content).await?;
-            let alive = said["images"]
+            let live_count = report["images"]
                 .as_u64()
-                .zip(said["expired"].as_u64())
-                .map(|(all, expired)| all - expired);
-            ensure!(alive == Some(content.images.len() as u64), "{said}");
+                .zip(report["expired"].as_u64())
+                .map(|(total, expired)| total - expired);
+            ensure!(live_count == Some(content.images.len() as u64), "{report}");
         }
         ensure!(omma.list_aliases().await? == aliases);
     }
@@ -81,19 +85,20 @@ async fn what_was_accepted_is_restored() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_largest_images_are_restored_at_the_lowest_limit_of_messages() -> Result<()> {
+async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     let options = ClusterOptions::single("restorable_largest").coordinator_flags(&["--max-message-bytes=17825792"]);
     let cluster = Cluster::start(options).await?;
     let omma = connect(&cluster).await?;
-    let place = backups.place("a")?;
+    let location = backups.place("a")?;
     let collection = cluster.client()?.create("a", Some(MAX_DIMENSION)).await?;
     let text = AttributeValue {
         kind: Some(Kind::StringValue("x".repeat(MAX_ATTRIBUTE_BYTES - 16))),
     };
-    // Floats take twice the bytes of what a put stores.
-    let embedding = Embeddings::from(Vec::from_iter((0..MAX_DIMENSION).map(|n| f32::from(n == 0)))).to_message(false);
+    // 32-bit floats take twice as many bytes as the encoding that an upsert stores.
+    let embedding =
+        Embeddings::from((0..MAX_DIMENSION).map(|n| f32::from(n == 0)).collect::<Vec<_>>()).to_message(false);
     let values = [
         ("default", embedding.encode_to_vec().into()),
         (
@@ -122,17 +127,17 @@ async fn the_largest_images_are_restored_at_the_lowest_limit_of_messages() -> Re
         )
         .await?;
     }
-    backups.succeed(&cluster, &["backup", "a", "--to", &place]).await?;
+    backups.succeed(&cluster, &["backup", "a", "--to", &location]).await?;
     ensure!(
         backups
-            .succeed(&cluster, &["restore", "--from", &place, "--as", "b"])
+            .succeed(&cluster, &["restore", "--from", &location, "--as", "b"])
             .await?["images"]
             == 20
     );
     Ok(())
 }
 
-/// Creates the collections, of which the last stays empty, and their aliases. The first alias leads to pictures.
+/// Creates the collections and their aliases. The last collection stays empty. The first alias points to one with image files.
 async fn fill(omma: &Omma, seed: u64) -> Result<(BTreeMap<String, Content>, Vec<Alias>)> {
     let mut rng = generator(seed, 0);
     let mut contents = BTreeMap::new();
@@ -157,17 +162,17 @@ async fn fill(omma: &Omma, seed: u64) -> Result<(BTreeMap<String, Content>, Vec<
     Ok((contents, omma.list_aliases().await?))
 }
 
-/// Fails when the protocol gets a setting that no collection of this test has.
-fn every_setting_is_tried(contents: &BTreeMap<String, Content>) -> Result<()> {
+/// Fails if the API gains a collection setting that this test does not cover.
+fn check_all_settings_covered(contents: &BTreeMap<String, Content>) -> Result<()> {
     let pool = DescriptorPool::decode(omma_proto::DESCRIPTORS)?;
     let descriptor = pool
         .get_message_by_name("omma.v1.Collection")
         .context("no such message")?;
-    let mut all = DynamicMessage::new(descriptor.clone());
-    contents
-        .values()
-        .try_for_each(|content| all.transcode_from(&content.settings))?;
-    let no_settings = [
+    let mut merged = DynamicMessage::new(descriptor.clone());
+    for content in contents.values() {
+        merged.transcode_from(&content.settings)?;
+    }
+    let non_settings = [
         "name",
         "uid",
         "create_time",
@@ -176,9 +181,12 @@ fn every_setting_is_tried(contents: &BTreeMap<String, Content>) -> Result<()> {
         "thumbnail_bytes",
         "memory_bytes",
     ];
-    for field in descriptor.fields().filter(|field| !no_settings.contains(&field.name())) {
+    for field in descriptor
+        .fields()
+        .filter(|field| !non_settings.contains(&field.name()))
+    {
         ensure!(
-            all.has_field(&field),
+            merged.has_field(&field),
             "no collection has the setting {}: add it to `arbitrary`",
             field.name()
         );
@@ -188,26 +196,29 @@ fn every_setting_is_tried(contents: &BTreeMap<String, Content>) -> Result<()> {
 
 async fn content(omma: &Omma, name: &str) -> Result<Content> {
     let mut settings = omma.get_collection(name).await?;
-    (settings.name, settings.uid, settings.create_time) = Default::default();
-    // These include expired images until they are deleted.
-    (
-        settings.image_count,
-        settings.digest,
-        settings.thumbnail_bytes,
-        settings.memory_bytes,
-    ) = Default::default();
-    settings.fields.iter_mut().for_each(|field| field.image_count = None);
+    settings.name.clear();
+    settings.uid = 0;
+    settings.create_time = None;
+    // These statistics include expired images until they are deleted.
+    settings.image_count = None;
+    settings.digest = Default::default();
+    settings.thumbnail_bytes = Default::default();
+    settings.memory_bytes = Default::default();
+    for field in &mut settings.fields {
+        field.image_count = None;
+    }
+
     let options = ListOptions {
         include_embeddings: true,
         include_thumbnail: true,
         ..ListOptions::default()
     };
     let mut images = Vec::new();
-    let take = |image| {
+    let collect_image = |image| {
         images.push(image);
         true
     };
-    omma.each_image(name, &options, take).await?;
+    omma.each_image(name, &options, collect_image).await?;
     let colors = omma.count_images(name, None, vec!["omma.colors".to_owned()], 0).await?;
     Ok(Content {
         settings,

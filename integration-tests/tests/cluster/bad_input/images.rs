@@ -1,4 +1,4 @@
-//! Invalid images and pictures in puts and ingest streams.
+//! Tests invalid images and image files in upserts and ingest streams.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use omma_common::error::Reason;
 use omma_common::limits::DEFAULT_MAX_IMAGE_BYTES;
 use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, request_id, vector_image};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::pictures::{draw, jpeg, lying_png, png};
+use omma_integration_tests::images::{draw, jpeg, lying_png, png};
 use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::query::Target;
@@ -16,17 +16,17 @@ use omma_proto::v1::{AttributeValue, IngestImagesRequest, NewImage, WriteEffect,
 use tokio_stream::StreamExt;
 use tonic::Status;
 
-use super::PATIENCE;
+use super::TIMEOUT;
 
-/// An image that must be refused, with the expected reason and the wrong field ("" for the image itself).
-struct Bad {
+/// An image that must be rejected, with the expected reason and field path ("" for the image itself).
+struct InvalidCase {
     image: NewImage,
     reason: Reason,
     field: &'static str,
 }
 
-fn bad(image: NewImage, reason: Reason, field: &'static str) -> Bad {
-    Bad { image, reason, field }
+fn bad(image: NewImage, reason: Reason, field: &'static str) -> InvalidCase {
+    InvalidCase { image, reason, field }
 }
 
 fn with_attributes(attributes: impl IntoIterator<Item = (String, Option<Kind>)>) -> NewImage {
@@ -40,13 +40,13 @@ fn with_attributes(attributes: impl IntoIterator<Item = (String, Option<Kind>)>)
     }
 }
 
-/// Invalid images for a collection with dimension 4.
-fn bad_images() -> Vec<Bad> {
+/// Returns invalid images for a collection with dimension 4.
+fn bad_images() -> Vec<InvalidCase> {
     use Reason::{InvalidArgument, InvalidEmbedding};
     let vector = |values: &[f32]| vector_image("bad", values.to_vec());
     let id = |id: &str| vector_image(id, vec![1.0, 0.0, 0.0, 0.0]);
-    let one = |name: &str, kind| with_attributes([(name.to_owned(), kind)]);
-    let mut rows = vec![
+    let with_attribute = |name: &str, kind| with_attributes([(name.to_owned(), kind)]);
+    let mut cases = vec![
         bad(vector(&[]), InvalidEmbedding, ".embedding"),
         bad(vector(&[1.0, 0.0, 0.0]), InvalidEmbedding, ".embedding"),
         bad(vector(&[1.0, 0.0, 0.0, 0.0, 0.0]), InvalidEmbedding, ".embedding"),
@@ -84,22 +84,26 @@ fn bad_images() -> Vec<Bad> {
             ".rename_token",
         ),
         bad(
-            one("omma.colors", Some(Kind::BoolValue(true))),
+            with_attribute("omma.colors", Some(Kind::BoolValue(true))),
             InvalidArgument,
             ".attributes",
         ),
         bad(id(""), InvalidArgument, ".id"),
         bad(id(&"x".repeat(257)), InvalidArgument, ".id"),
         bad(id(&"é".repeat(129)), InvalidArgument, ".id"),
-        bad(one("", Some(Kind::BoolValue(true))), InvalidArgument, ".attributes"),
-        bad(one("nothing", None), InvalidArgument, ".attributes"),
         bad(
-            one("nan", Some(Kind::FloatValue(f64::NAN))),
+            with_attribute("", Some(Kind::BoolValue(true))),
+            InvalidArgument,
+            ".attributes",
+        ),
+        bad(with_attribute("nothing", None), InvalidArgument, ".attributes"),
+        bad(
+            with_attribute("nan", Some(Kind::FloatValue(f64::NAN))),
             InvalidArgument,
             ".attributes",
         ),
         bad(
-            one("large", Some(Kind::StringValue("x".repeat(65 << 10)))),
+            with_attribute("large", Some(Kind::StringValue("x".repeat(65 << 10)))),
             InvalidArgument,
             ".attributes",
         ),
@@ -109,35 +113,35 @@ fn bad_images() -> Vec<Bad> {
             ".attributes",
         ),
     ];
-    rows.extend(["a\0b", "a\nb", "\u{7f}", "\u{85}"].map(|odd| bad(id(odd), InvalidArgument, ".id")));
-    rows
+    cases.extend(["a\0b", "a\nb", "\u{7f}", "\u{85}"].map(|text| bad(id(text), InvalidArgument, ".id")));
+    cases
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_image_is_refused_and_nothing_of_it_is_stored() -> Result<()> {
+async fn invalid_image_is_rejected_and_not_stored() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("bad-images", Some(4)).await?;
     let good = || vector_image("good", vec![0.0, 1.0, 0.0, 0.0]);
-    client.store("bad-images", vec![good()], PATIENCE).await?;
-    for row in bad_images() {
-        let what = format!("{:?}", row.image);
-        let what = &what[..what.floor_char_boundary(200)];
-        // In one call with a valid image, the whole call fails before anything is written.
-        let beside = vector_image("beside", vec![0.0, 0.0, 1.0, 0.0]);
-        let outcome = client.put("bad-images", vec![beside, row.image.clone()]).await;
-        let rejection = Rejection::of_call(outcome).with_context(|| what.to_owned())?;
+    client.store("bad-images", vec![good()], TIMEOUT).await?;
+    for case in bad_images() {
+        let description = format!("{:?}", case.image);
+        let description = &description[..description.floor_char_boundary(200)];
+        // In a batch with a valid image, the whole request fails before anything is written.
+        let valid_image = vector_image("beside", vec![0.0, 0.0, 1.0, 0.0]);
+        let outcome = client.put("bad-images", vec![valid_image, case.image.clone()]).await;
+        let rejection = Rejection::of_call(outcome).with_context(|| description.to_owned())?;
         rejection
-            .is(row.reason, &format!("images[1]{}", row.field))
-            .with_context(|| what.to_owned())?;
+            .is(case.reason, &format!("images[1]{}", case.field))
+            .with_context(|| description.to_owned())?;
         ensure!(!rejection.retry, "a retry cannot help: {rejection:?}");
         // In a stream, only the invalid image fails.
-        let (error, next) = in_stream(&client, "bad-images", row.image, good()).await?;
+        let (error, next) = ingest_pair(&client, "bad-images", case.image, good()).await?;
         Rejection::of_part(error.as_ref())?
-            .is(row.reason, &format!("image{}", row.field))
-            .context(what.to_owned())?;
+            .is(case.reason, &format!("image{}", case.field))
+            .context(description.to_owned())?;
         ensure!(
             next.error.is_none_or(|e| e.code == 0),
-            "{what}: the next image failed too"
+            "{description}: the next image failed too"
         );
     }
     ensure!(client.count("bad-images").await? == 1);
@@ -148,7 +152,7 @@ async fn a_bad_image_is_refused_and_nothing_of_it_is_stored() -> Result<()> {
 }
 
 /// Sends `bad`, then `good`; returns the error of the first and the result of the second.
-async fn in_stream(
+async fn ingest_pair(
     client: &Client,
     collection: &str,
     bad: NewImage,
@@ -165,27 +169,31 @@ async fn in_stream(
             request_id: request_id(),
             ..Default::default()
         });
-    let answers = client
+    let responses = client
         .images()
         .ingest_images(tokio_stream::iter(requests))
         .await?
         .into_inner();
-    let mut answers: Vec<_> = answers.collect::<Result<_, Status>>().await?;
-    answers.sort_by_key(|a| a.sequence);
-    let mut results = answers.into_iter().filter_map(|a| a.result);
-    let first = results.next().context("no answer")?;
-    let second = results.next().context("no second answer")?;
+    let mut responses: Vec<_> = responses.collect::<Result<_, Status>>().await?;
+    responses.sort_by_key(|response| response.sequence);
+    let mut results = responses.into_iter().filter_map(|response| response.result);
+    let first = results.next().context("no response")?;
+    let second = results.next().context("no second response")?;
     Ok((first.error, second))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_picture_fails_alone() -> Result<()> {
+async fn undecodable_file_fails_only_its_own_image() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("bad-pictures", None).await?;
-    let whole = jpeg(&draw(1, 300, 200), 85)?;
+    let valid_jpeg = jpeg(&draw(1, 300, 200), 85)?;
     let photoshop = Bytes::from_static(b"8BPS\0\x01");
-    let rows = [
-        ("truncated JPEG", whole.slice(..whole.len() / 2), Reason::InvalidImage),
+    let cases = [
+        (
+            "truncated JPEG",
+            valid_jpeg.slice(..valid_jpeg.len() / 2),
+            Reason::InvalidImage,
+        ),
         (
             "truncated PNG",
             png(&draw(2, 300, 200))?.slice(..2000),
@@ -204,36 +212,38 @@ async fn a_bad_picture_fails_alone() -> Result<()> {
         ("PNG that claims 300 x 300", lying_png(300, 300)?, Reason::InvalidImage),
         ("Photoshop", photoshop, Reason::UnsupportedImage),
     ];
-    let bad_ids: Vec<_> = rows.iter().map(|row| format!("bad {}", row.0)).collect();
-    for (i, (what, bytes, reason)) in rows.into_iter().enumerate() {
+    let bad_ids: Vec<_> = cases.iter().map(|case| format!("bad {}", case.0)).collect();
+    for (i, (description, bytes, reason)) in cases.into_iter().enumerate() {
         let good = image_with_content(&format!("good-{i}"), png(&draw(10 + i as u64, 100, 100))?);
-        let answer = client
+        let response = client
             .put(
                 "bad-pictures",
-                vec![good, image_with_content(&format!("bad {what}"), bytes.clone())],
+                vec![good, image_with_content(&format!("bad {description}"), bytes.clone())],
             )
             .await?;
-        ensure!(answer.results[0].effect() == WriteEffect::Created, "{what}: {answer:?}");
-        let rejection = Rejection::of_part(answer.results[1].error.as_ref()).context(what)?;
-        rejection.is(reason, "").context(what)?;
         ensure!(
-            !rejection.retry && answer.results[1].effect() == WriteEffect::Unspecified,
-            "{what}: {answer:?}"
+            response.results[0].effect() == WriteEffect::Created,
+            "{description}: {response:?}"
         );
-        // The same picture as a query.
+        let rejection = Rejection::of_part(response.results[1].error.as_ref()).context(description)?;
+        rejection.is(reason, "").context(description)?;
+        ensure!(
+            !rejection.retry && response.results[1].effect() == WriteEffect::Unspecified,
+            "{description}: {response:?}"
+        );
+        // The same image as a query.
         let rejection =
-            Rejection::of_call(client.search("bad-pictures", Target::Image(bytes), 1).await).context(what)?;
-        rejection.is(reason, "").context(what)?;
+            Rejection::of_call(client.search("bad-pictures", Target::Image(bytes), 1).await).context(description)?;
+        rejection.is(reason, "").context(description)?;
     }
-    // Too large or empty pictures are noticed without decoding, so the whole call fails.
+    // Oversized and empty files are detected without decoding, so the whole request fails.
     let large = Bytes::from(vec![0; DEFAULT_MAX_IMAGE_BYTES + 1]);
     for (bytes, reason) in [(large, Reason::ImageTooLarge), (Bytes::new(), Reason::InvalidImage)] {
-        let put = client
+        let upsert = client
             .put("bad-pictures", vec![image_with_content("bad", bytes.clone())])
             .await;
-        Rejection::of_call(put)?.is(reason, "images[0].picture")?;
-        Rejection::of_call(client.search("bad-pictures", Target::Image(bytes), 1).await)?
-            .is(reason, "query.picture")?;
+        Rejection::of_call(upsert)?.is(reason, "images[0].content")?;
+        Rejection::of_call(client.search("bad-pictures", Target::Image(bytes), 1).await)?.is(reason, "query.image")?;
     }
     for id in bad_ids {
         ensure!(client.get("bad-pictures", &id).await?.is_none(), "{id} is stored");
@@ -243,20 +253,20 @@ async fn a_bad_picture_fails_alone() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn odd_but_allowed_ids_are_kept_byte_by_byte() -> Result<()> {
+async fn unusual_ids_are_preserved_exactly() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("odd-ids", Some(8)).await?;
-    // Composed and decomposed é look the same, but are different ids.
+    // Composed and decomposed é look the same, but are different IDs.
     let longest = "x".repeat(256);
-    let odd = ["é", "e\u{301}", "👁️‍🗨️", "\u{202e}abc", " ", "a/b\\c", &longest];
+    let unusual_ids = ["é", "e\u{301}", "👁️‍🗨️", "\u{202e}abc", " ", "a/b\\c", &longest];
     let vector = |i: usize| (0..8).map(|j| if i == j { 1.0 } else { 0.0 }).collect::<Vec<f32>>();
-    let images = odd
+    let images = unusual_ids
         .iter()
         .enumerate()
         .map(|(i, id)| vector_image(id, vector(i)))
         .collect();
-    client.store("odd-ids", images, PATIENCE).await?;
-    for (i, id) in odd.iter().enumerate() {
+    client.store("odd-ids", images, TIMEOUT).await?;
+    for (i, id) in unusual_ids.iter().enumerate() {
         ensure!(
             ids(&client.search("odd-ids", by_vector(&vector(i)), 1).await?) == [*id],
             "{id:?}"

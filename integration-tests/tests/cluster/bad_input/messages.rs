@@ -14,17 +14,17 @@ use omma_proto::v1::{AttributeValue, BatchSearchRequest, IngestImagesRequest, Ne
 use tokio_stream::StreamExt;
 use tonic::Code;
 
-use super::PATIENCE;
+use super::TIMEOUT;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_over_the_limit_is_refused() -> Result<()> {
+async fn oversized_message_is_rejected() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("large", None).await?;
-    let piece = Bytes::from(vec![7; DEFAULT_MAX_IMAGE_BYTES - 1]);
+    let content = Bytes::from(vec![7; DEFAULT_MAX_IMAGE_BYTES - 1]);
     let images: Vec<_> = (0..3)
-        .map(|i| image_with_content(&format!("p{i}"), piece.clone()))
+        .map(|i| image_with_content(&format!("p{i}"), content.clone()))
         .collect();
-    ensure!(images.len() * piece.len() > MAX_MESSAGE_BYTES);
+    ensure!(images.len() * content.len() > MAX_MESSAGE_BYTES);
     let rejection = Rejection::of_call(client.put("large", images).await)?;
     rejection.is(Reason::MessageTooLarge, "")?;
     ensure!(client.count("large").await? == 0);
@@ -33,7 +33,7 @@ async fn a_message_over_the_limit_is_refused() -> Result<()> {
 
 /// The client of a stream disconnects. Acknowledged images are stored, and each other one is stored completely or not at all.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_that_stops_half_way_leaves_nothing_half_written() -> Result<()> {
+async fn interrupted_stream_leaves_no_partial_writes() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("half-way", Some(64)).await?;
     let vector = |i: usize| (0..64).map(|j| if i == j { 1.0 } else { 0.0 }).collect::<Vec<f32>>();
@@ -48,77 +48,77 @@ async fn a_stream_that_stops_half_way_leaves_nothing_half_written() -> Result<()
     let requests = tokio_stream::iter(requests).chain(tokio_stream::pending());
     let mut acknowledged = Vec::new();
     {
-        let mut answers = client.images().ingest_images(requests).await?.into_inner();
+        let mut responses = client.images().ingest_images(requests).await?.into_inner();
         while acknowledged.len() < 20 {
-            let answer = answers.next().await.context("the stream ended")??;
-            acknowledged.push(answer.result.context("result")?.id);
+            let response = responses.next().await.context("the stream ended")??;
+            acknowledged.push(response.result.context("result")?.id);
         }
     }
     // Images that were in flight may still be stored, even while they are compared.
-    let begin = Instant::now();
+    let started_at = Instant::now();
     loop {
         tokio::time::sleep(Duration::from_millis(500)).await;
         let count = client.count("half-way").await?;
-        let mut there = 0;
-        let mut half_there = Vec::new();
+        let mut found_count = 0;
+        let mut partially_written = Vec::new();
         for i in 0..64 {
             let id = format!("i{i}");
             let stored = client.get("half-way", &id).await?;
             ensure!(
                 stored.is_some() || !acknowledged.contains(&id),
-                "{id} was acknowledged and is not there"
+                "{id} was acknowledged but is missing"
             );
             let hits = client.search("half-way", by_vector(&vector(i)), 1).await?;
-            let found = ids(&hits).first() == Some(&id.as_str());
-            there += u64::from(found);
-            if found != stored.is_some() {
-                half_there.push((id, stored, hits));
+            let is_found = ids(&hits).first() == Some(&id.as_str());
+            found_count += u64::from(is_found);
+            if is_found != stored.is_some() {
+                partially_written.push((id, stored, hits));
             }
         }
-        if count == there && half_there.is_empty() {
+        if count == found_count && partially_written.is_empty() {
             return Ok(());
         }
         ensure!(
-            begin.elapsed() < PATIENCE,
-            "{count} images counted, {there} found, half there: {half_there:?}"
+            started_at.elapsed() < TIMEOUT,
+            "{count} images counted, {found_count} found, partially written: {partially_written:?}"
         );
     }
 }
 
 /// Sends a truncated frame, and one that is not valid Protobuf.
 #[tokio::test(flavor = "multi_thread")]
-async fn frames_that_are_no_messages_end_their_call_alone() -> Result<()> {
+async fn malformed_frames_fail_only_their_request() -> Result<()> {
     use prost::Message;
     let client = Cluster::shared().await?.client()?;
     client.create("frames", Some(2)).await?;
-    let whole = IngestImagesRequest {
+    let valid_request = IngestImagesRequest {
         collection: "frames".to_owned(),
         sequence: 1,
         image: Some(vector_image("whole", vec![1.0, 0.0])),
         request_id: String::new(),
         ..Default::default()
     };
-    let whole = frame(&whole.encode_to_vec(), None);
-    let cut = frame(&[1; 100], Some(1000));
+    let valid_request = frame(&valid_request.encode_to_vec(), None);
+    let truncated = frame(&[1; 100], Some(1000));
     let noise = frame(&[0xff; 100], None);
-    for (what, tail) in [("cut off", cut), ("noise", noise)] {
-        let bytes = [whole.clone(), tail].concat();
-        let code = raw_call(&client, "/omma.v1.ImageService/IngestImages", bytes)
+    for (description, tail) in [("cut off", truncated), ("noise", noise)] {
+        let bytes = [valid_request.clone(), tail].concat();
+        let code = send_raw(&client, "/omma.v1.ImageService/IngestImages", bytes)
             .await
-            .context(what)?;
-        ensure!(code != Code::Ok, "{what}: {code:?}");
+            .context(description)?;
+        ensure!(code != Code::Ok, "{description}: {code:?}");
         ensure!(
             client.get("frames", "whole").await?.is_some(),
-            "{what}: the image before it is lost"
+            "{description}: the image before it is lost"
         );
     }
     ensure!(client.count("frames").await? == 1);
     Ok(())
 }
 
-/// An answer that does not fit into a message gets the error for that, and not one that suggests a retry.
+/// An oversized response must fail with `MESSAGE_TOO_LARGE`, and not with an error that suggests a retry.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
+async fn oversized_response_is_reported_as_too_large() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     client.create("large-answers", Some(2)).await?;
     let text = AttributeValue {
@@ -132,7 +132,7 @@ async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
         }
     });
     for batch in images.collect::<Vec<_>>().chunks(200) {
-        client.store("large-answers", batch.to_vec(), PATIENCE).await?;
+        client.store("large-answers", batch.to_vec(), TIMEOUT).await?;
     }
     let query = |k| Query {
         target: Some(by_vector(&[1.0, 1.0])),
@@ -151,59 +151,31 @@ async fn an_answer_that_is_too_large_is_told_as_such() -> Result<()> {
         include_attributes: true,
         ..Default::default()
     };
-    // Each group's part of it is too large.
-    let rejection = Rejection::of(
-        &client
-            .searches()
-            .batch_search(batch)
-            .await
-            .err()
-            .context("a batch of 168 MB")?,
-    )?;
+    // Even one shard group's part of the response exceeds the limit.
+    let result = client.searches().batch_search(batch).await;
+    let rejection = Rejection::of(&result.err().context("a batch response of 168 MB succeeded")?)?;
     ensure!(
         rejection.reason == Reason::MessageTooLarge.name() && !rejection.retry,
         "{rejection:?}"
     );
-    ensure!(
-        client
-            .searches()
-            .search(search(700, true))
-            .await?
-            .into_inner()
-            .truncated,
-        "a search of 42 MB"
-    );
-    ensure!(
-        client
-            .searches()
-            .search(search(700, false))
-            .await?
-            .into_inner()
-            .hits
-            .len()
-            > 600
-    );
-    ensure!(
-        client
-            .searches()
-            .search(search(50, true))
-            .await?
-            .into_inner()
-            .hits
-            .len()
-            == 50
-    );
+
+    let response = client.searches().search(search(700, true)).await?.into_inner();
+    ensure!(response.truncated, "a response of 42 MB was not truncated");
+    let response = client.searches().search(search(700, false)).await?.into_inner();
+    ensure!(response.hits.len() > 600);
+    let response = client.searches().search(search(50, true)).await?.into_inner();
+    ensure!(response.hits.len() == 50);
     Ok(())
 }
 
-/// A gRPC frame. Its header has `length`, if that is set, instead of the real one.
+/// Builds a gRPC frame. If `length` is set, the header declares it instead of the real length.
 fn frame(message: &[u8], length: Option<u32>) -> Vec<u8> {
     let length = length.unwrap_or(message.len() as u32);
     [&[0], length.to_be_bytes().as_slice(), message].concat()
 }
 
 /// Sends `body` unchanged; returns the `grpc-status`.
-async fn raw_call(client: &Client, path: &str, body: Vec<u8>) -> Result<Code> {
+async fn send_raw(client: &Client, path: &str, body: Vec<u8>) -> Result<Code> {
     use http_body_util::{BodyExt, Full};
     use tower::{Service, ServiceExt};
     let request = http::Request::post(path)
@@ -211,9 +183,9 @@ async fn raw_call(client: &Client, path: &str, body: Vec<u8>) -> Result<Code> {
         .header("te", "trailers")
         .body(tonic::body::Body::new(Full::new(Bytes::from(body))))?;
     let mut channel = client.channel();
-    let answer = channel.ready().await?.call(request).await?;
-    let in_headers = answer.headers().get("grpc-status").cloned();
-    let collected = answer.into_body().collect().await?;
-    let status = in_headers.or_else(|| collected.trailers().and_then(|t| t.get("grpc-status").cloned()));
+    let response = channel.ready().await?.call(request).await?;
+    let in_headers = response.headers().get("grpc-status").cloned();
+    let body = response.into_body().collect().await?;
+    let status = in_headers.or_else(|| body.trailers().and_then(|t| t.get("grpc-status").cloned()));
     Ok(Code::from_bytes(status.context("no grpc-status")?.as_bytes()))
 }

@@ -1,4 +1,4 @@
-//! Invalid requests. Each must be refused with the right code, reason and field, and store nothing.
+//! Invalid requests. Each must be rejected with the right code, reason and field, and store nothing.
 
 mod bounds;
 mod images;
@@ -9,4 +9,4 @@ mod requests;
 
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);

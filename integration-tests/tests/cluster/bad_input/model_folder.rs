@@ -1,4 +1,4 @@
-//! An incomplete model folder.
+//! Tests starting a node with an incomplete model folder.
 
 use anyhow::{Result, ensure};
 use omma_integration_tests::folders::{binary, target_folder};
@@ -6,7 +6,7 @@ use omma_integration_tests::ports::free_port;
 
 /// If the model folder lacks a file, the node names it and exits.
 #[test]
-fn an_incomplete_model_folder_ends_the_node_with_a_message() -> Result<()> {
+fn node_with_incomplete_model_folder_exits_with_clear_error() -> Result<()> {
     let folder = target_folder()?
         .join("cluster-data")
         .join(format!("model-{}", std::process::id()));
@@ -28,11 +28,11 @@ fn an_incomplete_model_folder_ends_the_node_with_a_message() -> Result<()> {
             std::fs::write(model.join(name), b"")?;
         }
         let output = run()?;
-        let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8_lossy(&said);
-        ensure!(!output.status.success(), "it started without {missing}: {said}");
-        ensure!(said.contains(missing), "the message does not name {missing}: {said}");
-        ensure!(!said.contains("panicked"), "{said}");
+        let log = [output.stdout, output.stderr].concat();
+        let log = String::from_utf8_lossy(&log);
+        ensure!(!output.status.success(), "it started without {missing}: {log}");
+        ensure!(log.contains(missing), "the message does not name {missing}: {log}");
+        ensure!(!log.contains("panicked"), "{log}");
     }
     std::fs::remove_dir_all(folder)?;
     Ok(())

@@ -1,4 +1,4 @@
-//! Invalid queries and filters.
+//! Tests invalid queries and filters.
 
 use anyhow::{Context, Result};
 use omma_client::query::using;
@@ -10,7 +10,7 @@ use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_queries_are_refused_by_field() -> Result<()> {
+async fn invalid_queries_are_rejected_with_field_path() -> Result<()> {
     use Reason::{InvalidArgument, InvalidEmbedding};
     let client = Cluster::shared().await?.client()?;
     client.create("bad-queries", Some(4)).await?;
@@ -20,29 +20,29 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
         k: 1,
         ..Default::default()
     };
-    let with = |target| Query { target, ..good.clone() };
-    let rows = [
-        (with(None), InvalidArgument, "query"),
-        (with(vector(&[1.0; 3])), InvalidEmbedding, "query.embedding"),
-        (with(vector(&[f32::NAN; 4])), InvalidEmbedding, "query.embedding"),
-        (with(vector(&[0.0; 4])), InvalidEmbedding, "query.embedding"),
+    let with_target = |target| Query { target, ..good.clone() };
+    let cases = [
+        (with_target(None), InvalidArgument, "query"),
+        (with_target(vector(&[1.0; 3])), InvalidEmbedding, "query.embedding"),
+        (with_target(vector(&[f32::NAN; 4])), InvalidEmbedding, "query.embedding"),
+        (with_target(vector(&[0.0; 4])), InvalidEmbedding, "query.embedding"),
         (
-            with(Some(Target::ImageId(String::new()))),
+            with_target(Some(Target::ImageId(String::new()))),
             InvalidArgument,
             "query.image_id",
         ),
         (
-            with(Some(Target::ImageId("x".repeat(257)))),
+            with_target(Some(Target::ImageId("x".repeat(257)))),
             InvalidArgument,
             "query.image_id",
         ),
         (
             Query {
                 targets: vec![WeightedTarget::default()],
-                ..with(None)
+                ..with_target(None)
             },
             InvalidArgument,
-            "query.terms[0]",
+            "query.targets[0]",
         ),
         (
             Query {
@@ -50,7 +50,7 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
                 ..good.clone()
             },
             InvalidArgument,
-            "query.terms",
+            "query.targets",
         ),
         (
             using(good.clone(), [("other", 1.0)]),
@@ -111,7 +111,7 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
             "query.min_score",
         ),
     ];
-    let filtered = bad_filters().map(|(filter, field)| {
+    let filter_cases = bad_filters().map(|(filter, field)| {
         (
             Query {
                 filter: Some(filter),
@@ -126,24 +126,25 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
         query,
         ..Default::default()
     };
-    for (query, reason, field) in rows.into_iter().chain(filtered) {
-        let what = format!("{query:?}");
+    for (query, reason, field) in cases.into_iter().chain(filter_cases) {
+        let description = format!("{query:?}");
         let outcome = client.searches().search(request(Some(query))).await;
-        let rejection = Rejection::of_call(outcome).with_context(|| what[..what.len().min(200)].to_owned())?;
+        let rejection =
+            Rejection::of_call(outcome).with_context(|| description[..description.len().min(200)].to_owned())?;
         rejection.is(reason, field)?;
     }
     Rejection::of_call(client.searches().search(request(None)).await)?.is(InvalidArgument, "query")?;
-    let odd = SearchRequest {
+    let invalid_request = SearchRequest {
         consistency: 99,
         ..request(Some(good.clone()))
     };
-    Rejection::of_call(client.searches().search(odd).await)?.is(InvalidArgument, "consistency")?;
+    Rejection::of_call(client.searches().search(invalid_request).await)?.is(InvalidArgument, "consistency")?;
     let token = SessionToken { value: vec![9, 9, 9] };
-    let odd = SearchRequest {
+    let invalid_request = SearchRequest {
         session_tokens: vec![token],
         ..request(Some(good.clone()))
     };
-    Rejection::of_call(client.searches().search(odd).await)?.is(InvalidArgument, "session_tokens")?;
+    Rejection::of_call(client.searches().search(invalid_request).await)?.is(InvalidArgument, "session_tokens")?;
     for n in [0, 65] {
         let queries = vec![good.clone(); n];
         let request = BatchSearchRequest {
@@ -156,28 +157,27 @@ async fn bad_queries_are_refused_by_field() -> Result<()> {
     Ok(())
 }
 
-/// Filters that exceed each of the limits, with the wrong field.
+/// Returns invalid filters, each with the field path that its error must name.
 fn bad_filters() -> [(Filter, &'static str); 9] {
     use omma_proto::v1::filter::Condition;
-    let of = Filter::from;
     let value = |n| AttributeValue {
         kind: Some(attribute_value::Kind::IntegerValue(n)),
     };
     let exists = |name: &str| {
-        of(Condition::Exists(ExistsCondition {
+        Filter::from(Condition::Exists(ExistsCondition {
             attribute: name.to_owned(),
         }))
     };
     let equals = |value| {
-        of(Condition::Equals(EqualsCondition {
+        Filter::from(Condition::Equals(EqualsCondition {
             attribute: "a".to_owned(),
             value,
         }))
     };
-    let all_of = |filters| of(Condition::AllOf(FilterList { filters }));
+    let all_of = |filters| Filter::from(Condition::AllOf(FilterList { filters }));
     let values = (0..10_001).map(value).collect();
     let list = attribute_value::Kind::StringListValue(StringList::default());
-    let deep = (0..8).fold(exists("a"), |inner, _| of(Condition::Not(Box::new(inner))));
+    let deep = (0..8).fold(exists("a"), |inner, _| Filter::from(Condition::Not(Box::new(inner))));
     [
         (Filter::default(), "query.filter"),
         (exists(""), "query.filter.exists.attribute"),
@@ -187,14 +187,14 @@ fn bad_filters() -> [(Filter, &'static str); 9] {
             "query.filter.equals.value",
         ),
         (
-            of(Condition::In(InCondition {
+            Filter::from(Condition::In(InCondition {
                 attribute: "a".to_owned(),
                 values,
             })),
             "query.filter.in.values",
         ),
         (
-            of(Condition::Range(RangeCondition {
+            Filter::from(Condition::Range(RangeCondition {
                 attribute: "a".to_owned(),
                 ..Default::default()
             })),

@@ -1,4 +1,4 @@
-//! Calls for missing collections, and requests with too many or invalid names and ids.
+//! Tests requests for missing collections, and requests with too many or invalid names and IDs.
 
 use anyhow::{Context, Result, ensure};
 use omma_common::error::Reason;
@@ -10,7 +10,7 @@ use tokio_stream::StreamExt;
 use tonic::Status;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
+async fn every_rpc_reports_unknown_collection() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     let name = "no-such-collection".to_owned();
     let vector = || vector_image("a", vec![1.0, 0.0]);
@@ -40,12 +40,12 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
         ..Default::default()
     };
     let stream = async {
-        let answers = client
+        let responses = client
             .images()
             .ingest_images(tokio_stream::iter([message]))
             .await?
             .into_inner();
-        answers.collect::<Result<Vec<_>, Status>>().await
+        responses.collect::<Result<Vec<_>, Status>>().await
     };
     let rejections = [
         Rejection::of_call(client.put(&name, vec![vector()]).await),
@@ -74,47 +74,47 @@ async fn an_unknown_collection_is_not_found_by_any_call() -> Result<()> {
         ),
     ];
     for (i, rejection) in rejections.into_iter().enumerate() {
-        let rejection = rejection.with_context(|| format!("call {i}"))?;
+        let rejection = rejection.with_context(|| format!("request {i}"))?;
         rejection
             .is(Reason::CollectionNotFound, "")
-            .with_context(|| format!("call {i}"))?;
+            .with_context(|| format!("request {i}"))?;
         ensure!(
             rejection.message.contains(&name),
-            "call {i}: the message does not name it: {rejection:?}"
+            "request {i}: the message does not name it: {rejection:?}"
         );
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_requests_are_refused_by_field() -> Result<()> {
+async fn invalid_requests_are_rejected_with_field_path() -> Result<()> {
     use Reason::InvalidArgument;
     let client = Cluster::shared().await?.client()?;
     client.create("bad-requests", Some(2)).await?;
     let vector = |id: &str| vector_image(id, vec![1.0, 0.0]);
-    let put = |images, request_id: &str| UpsertImagesRequest {
+    let upsert = |images, request_id: &str| UpsertImagesRequest {
         collection: "bad-requests".to_owned(),
         images,
         request_id: request_id.to_owned(),
     };
-    let many = (0..257).map(|i| vector(&i.to_string())).collect();
+    let too_many_images = (0..257).map(|i| vector(&i.to_string())).collect();
     let mut images = client.images();
     for (request, field) in [
-        (put(vec![], ""), "images"),
-        (put(many, ""), "images"),
-        (put(vec![vector("a"), vector("b"), vector("a")], ""), "images[2].id"),
-        (put(vec![vector("a")], "not a request id"), "request_id"),
+        (upsert(vec![], ""), "images"),
+        (upsert(too_many_images, ""), "images"),
+        (upsert(vec![vector("a"), vector("b"), vector("a")], ""), "images[2].id"),
+        (upsert(vec![vector("a")], "not a request id"), "request_id"),
         (
             UpsertImagesRequest {
                 collection: "No Name".to_owned(),
-                ..put(vec![vector("a")], "")
+                ..upsert(vec![vector("a")], "")
             },
             "collection",
         ),
         (
             UpsertImagesRequest {
                 collection: String::new(),
-                ..put(vec![vector("a")], "")
+                ..upsert(vec![vector("a")], "")
             },
             "collection",
         ),
@@ -124,18 +124,21 @@ async fn bad_requests_are_refused_by_field() -> Result<()> {
     Rejection::of_call(client.delete("bad-requests", &[]).await)?.is(InvalidArgument, "ids")?;
     Rejection::of_call(client.delete("bad-requests", &["ok", ""]).await)?.is(InvalidArgument, "ids[1]")?;
     Rejection::of_call(client.delete("bad-requests", &["a"; 1001]).await)?.is(InvalidArgument, "ids")?;
-    let nameless = IngestImagesRequest {
+    let without_collection = IngestImagesRequest {
         image: Some(vector("a")),
         ..Default::default()
     };
-    let answers = images.ingest_images(tokio_stream::iter([nameless])).await?.into_inner();
-    Rejection::of_call(answers.collect::<Result<Vec<_>, Status>>().await)?.is(InvalidArgument, "collection")?;
+    let responses = images
+        .ingest_images(tokio_stream::iter([without_collection]))
+        .await?
+        .into_inner();
+    Rejection::of_call(responses.collect::<Result<Vec<_>, Status>>().await)?.is(InvalidArgument, "collection")?;
     ensure!(client.count("bad-requests").await? == 0);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_collections_are_refused_by_field() -> Result<()> {
+async fn invalid_collections_are_rejected_with_field_path() -> Result<()> {
     use Reason::InvalidArgument;
     let client = Cluster::shared().await?.client()?;
     let space = |id: &str, dimension| {

@@ -1,8 +1,6 @@
-//! A driver turns a command of `scenarios.rs` into a call of its client, and has no retries of its own. An error is the answer
-//! `{"error": REASON}`.
+//! Drivers execute the commands of `scenarios.rs` with a client library, and add no retries of their own. They report an error as the response `{"error": REASON}`.
 //!
-//! That of another language is a program. It finds `OMMA_ADDRESS`, `OMMA_CA` and `OMMA_API_KEY` in its environment, and answers each
-//! line of JSON with one.
+//! The drivers for other languages are separate programs. They read `OMMA_ADDRESS`, `OMMA_CA` and `OMMA_API_KEY` from the environment, and write one line of JSON for each line of JSON that they read.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -13,15 +11,15 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, Command};
 
-use super::{PATIENCE, rust};
+use super::{TIMEOUT, rust};
 
 #[derive(Clone, PartialEq)]
 pub(super) enum Kind {
     Rust,
-    /// A deliberate bug: each retry has a new request id.
-    Doubling,
+    /// A deliberate bug: each retry has a new request ID.
+    DuplicatesWrites,
     /// A deliberate bug: an upload reports its last image as stored without sending it.
-    Losing,
+    LosesWrites,
     Program(PathBuf),
 }
 
@@ -50,8 +48,8 @@ impl Driver {
         let builder = Omma::builder(format!("https://{address}"))
             .ca(ca)
             .api_key(key)
-            .timeout(PATIENCE);
-        let builder = if *kind == Kind::Doubling {
+            .timeout(TIMEOUT);
+        let builder = if *kind == Kind::DuplicatesWrites {
             builder.retries(0)
         } else {
             builder
@@ -59,20 +57,20 @@ impl Driver {
         Ok(Self::Rust(Box::new(builder.connect_lazily()?), kind.clone()))
     }
 
-    pub(super) async fn ask(&mut self, mut command: Value) -> Result<Value> {
+    pub(super) async fn execute(&mut self, mut command: Value) -> Result<Value> {
         let child = match self {
             Self::Program(child) => child,
-            Self::Rust(omma, Kind::Losing) if command["op"] == "upload" => {
+            Self::Rust(omma, Kind::LosesWrites) if command["op"] == "upload" => {
                 let images = command["images"].as_array_mut().context("no images")?;
                 let count = images.len();
                 images.pop();
-                rust::answer(omma, &command).await?;
+                rust::execute(omma, &command).await?;
                 return Ok(json!({ "created": count, "count": count }));
             }
             Self::Rust(omma, kind) => loop {
-                let answer = rust::answer(omma, &command).await?;
-                if *kind != Kind::Doubling || answer["is_temporary"] != true {
-                    return Ok(answer);
+                let response = rust::execute(omma, &command).await?;
+                if *kind != Kind::DuplicatesWrites || response["is_temporary"] != true {
+                    return Ok(response);
                 }
             },
         };

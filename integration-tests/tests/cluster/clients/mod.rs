@@ -1,11 +1,10 @@
-//! One list of scenarios runs through all clients at once, with TLS and keys, while a coordinator and shard nodes are killed.
+//! Runs the same scenarios through all client libraries concurrently, with TLS and API keys, while a coordinator and shard nodes are killed.
 //!
-//! `scripts/check-clients` builds the drivers for Go, Python and TypeScript, and names their folder in `OMMA_TEST_DRIVERS`. Two clients
-//! with deliberate bugs always take part, and must be caught.
+//! `scripts/check-clients` builds the drivers for Go, Python and TypeScript, and passes their folder in `OMMA_TEST_DRIVERS`. Two clients with deliberate bugs always run as well, to prove that the checks detect lost and duplicated writes.
 
 mod balancer;
+mod checker;
 mod driver;
-mod lane;
 mod rust;
 mod scenarios;
 
@@ -22,24 +21,24 @@ use omma_integration_tests::ports::free_port;
 use serde_json::json;
 
 use self::balancer::Balancer;
+use self::checker::Checker;
 use self::driver::{Driver, Kind};
-use self::lane::Lane;
 use self::scenarios::{Fault, Scenario};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// The coordinator that is killed, and the one that takes over.
 const VICTIM: usize = 1;
 const SURVIVOR: usize = 0;
 
-struct Run {
+struct TestRun {
     cluster: Cluster,
     /// The coordinators' HTTP addresses.
     http: [String; 2],
-    lanes: Vec<Lane>,
+    checkers: Vec<Checker>,
     drivers: Vec<Driver>,
 }
 
-impl Run {
+impl TestRun {
     async fn start() -> Result<Self> {
         let cluster = Cluster::start(ClusterOptions {
             coordinators: 2,
@@ -51,18 +50,18 @@ impl Run {
             cluster.coordinator_process(i)?.kill();
             cluster.coordinator_process(i)?.start_with(&["--http", address])?;
         }
-        cluster.wait_ready(PATIENCE).await?;
+        cluster.wait_ready(TIMEOUT).await?;
         Ok(Self {
             cluster,
             http,
-            lanes: Vec::new(),
+            checkers: Vec::new(),
             drivers: Vec::new(),
         })
     }
 
-    /// Lets a client take part, once it has reported a wrong key.
+    /// Checks that a client reports an invalid API key, and adds it to the test.
     async fn add(&mut self, name: &str, kind: Kind) -> Result<()> {
-        let secured = self.cluster.secured()?;
+        let secrets = self.cluster.secured()?;
         let grpc = |i| self.cluster.coordinator_address(i);
         let address = |i: usize| {
             if name == "typescript" {
@@ -72,107 +71,118 @@ impl Run {
             }
         };
         let balancer = Balancer::start(address(VICTIM)?, address(SURVIVOR)?).await?;
-        let ca = secured.file("ca.pem");
-        let mut stranger = Driver::start(&kind, &balancer.address, &ca, "wrong")?;
-        let rejection = stranger
-            .ask(json!({ "op": "get", "collection": name, "id": "a" }))
+        let ca = secrets.file("ca.pem");
+        let mut unauthorized_driver = Driver::start(&kind, &balancer.address, &ca, "wrong")?;
+        let rejection = unauthorized_driver
+            .execute(json!({ "op": "get", "collection": name, "id": "a" }))
             .await?;
         ensure!(
             rejection["error"] == "UNAUTHENTICATED",
             "{name} with a wrong key: {rejection}"
         );
 
-        let rival = Omma::builder(format!("https://{}", grpc(SURVIVOR)?))
+        let other_client = Omma::builder(format!("https://{}", grpc(SURVIVOR)?))
             .ca(&ca)
-            .api_key(secured.other_key());
+            .api_key(secrets.other_key());
         self.drivers
-            .push(Driver::start(&kind, &balancer.address, &ca, secured.key())?);
-        self.lanes.push(Lane::new(
+            .push(Driver::start(&kind, &balancer.address, &ca, secrets.key())?);
+        self.checkers.push(Checker::new(
             name,
             balancer,
-            rival.connect().await?.with_unlimited_retries(PATIENCE),
+            other_client.connect().await?.with_unlimited_retries(TIMEOUT),
         ));
         Ok(())
     }
 
-    async fn play(&mut self, scenario: &Scenario) -> Result<()> {
-        let commands: Vec<_> = self.lanes.iter_mut().map(|lane| lane.begin(scenario)).collect();
-        let killed = &Cell::new(None);
-        let calls = self
+    async fn run_scenario(&mut self, scenario: &Scenario) -> Result<()> {
+        let commands: Vec<_> = self
+            .checkers
+            .iter_mut()
+            .map(|checker| checker.begin(scenario))
+            .collect();
+        let killed_node = &Cell::new(None);
+        let requests = self
             .drivers
             .iter_mut()
             .zip(commands)
             .map(|(driver, command)| async move {
                 let name = command["collection"].to_string();
-                let answer = tokio::time::timeout(PATIENCE, driver.ask(command))
+                let response = tokio::time::timeout(TIMEOUT, driver.execute(command))
                     .await
                     .context(name.clone())?
                     .context(name.clone())?;
                 ensure!(
-                    scenario.fault == Fault::None || killed.get().is_some(),
-                    "{name} has answered before the kills: {answer}"
+                    scenario.fault == Fault::None || killed_node.get().is_some(),
+                    "{name} responded before the kills: {response}"
                 );
-                Ok(answer)
+                Ok(response)
             });
-        let (answers, ()) = tokio::try_join!(
-            try_join_all(calls),
-            inject(&self.cluster, &self.lanes, scenario, killed)
+        let (responses, ()) = tokio::try_join!(
+            try_join_all(requests),
+            inject(&self.cluster, &self.checkers, scenario, killed_node)
         )?;
         try_join_all(
-            self.lanes
+            self.checkers
                 .iter_mut()
-                .zip(answers)
-                .map(|(lane, answer)| lane.end(scenario, answer)),
+                .zip(responses)
+                .map(|(checker, response)| checker.end(scenario, response)),
         )
         .await?;
-        if let Some(node) = killed.get() {
-            self.lanes.iter().for_each(|lane| lane.balancer.reset(false));
+        if let Some(node) = killed_node.get() {
+            for checker in &self.checkers {
+                checker.balancer.reset(false);
+            }
             self.cluster.restart(node)?;
             self.cluster
                 .coordinator_process(VICTIM)?
                 .start_with(&["--http", &self.http[VICTIM]])?;
-            self.cluster.wait_ready(PATIENCE).await?;
-            self.cluster.wait_caught_up(PATIENCE).await?;
+            self.cluster.wait_ready(TIMEOUT).await?;
+            self.cluster.wait_caught_up(TIMEOUT).await?;
         }
         Ok(())
     }
 
-    /// Takes the last client out, which must have a finding that begins with each of these texts.
-    async fn convict(&mut self, expected: &[&str]) -> Result<()> {
-        let (mut lane, _) = self.lanes.pop().zip(self.drivers.pop()).context("no client")?;
-        lane.check_events().await?;
-        for text in expected {
+    /// Removes the last client, and checks that it has a violation that starts with each of the `expected` prefixes.
+    async fn expect_violations(&mut self, expected: &[&str]) -> Result<()> {
+        let (mut checker, _) = self.checkers.pop().zip(self.drivers.pop()).context("no client")?;
+        checker.check_events().await?;
+        for prefix in expected {
             ensure!(
-                lane.findings.iter().any(|found| found.starts_with(text)),
-                "{text} is not in {:#?}",
-                lane.findings
+                checker.violations.iter().any(|violation| violation.starts_with(prefix)),
+                "{prefix} is not in {:#?}",
+                checker.violations
             );
         }
         Ok(())
     }
 }
 
-/// Waits until all clients are where the scenario's fault needs them. Then kills their coordinator, and the leader of a shard group.
-async fn inject(cluster: &Cluster, lanes: &[Lane], scenario: &Scenario, killed: &Cell<Option<usize>>) -> Result<()> {
+/// Waits until all clients have reached the scenario's fault point. Then kills their coordinator and a shard group's leader.
+async fn inject(
+    cluster: &Cluster,
+    checkers: &[Checker],
+    scenario: &Scenario,
+    killed_node: &Cell<Option<usize>>,
+) -> Result<()> {
     let pause = || tokio::time::sleep(Duration::from_millis(20));
-    for lane in lanes {
+    for checker in checkers {
         match scenario.fault {
             Fault::None => return Ok(()),
             Fault::AfterWriteOf(id) => {
-                while lane.stored(id).await? != scenario.writes[id] {
+                while checker.stored_attributes(id).await? != scenario.writes[id] {
                     pause().await;
                 }
-                lane.rival_writes(id).await?;
+                checker.write_from_other_client(id).await?;
             }
-            // More than a handshake, so the client has got events.
+            // This is more than a handshake, so the client has received events.
             Fault::BeforeEventOf(_) => {
-                while lane.balancer.answered_bytes() < 4_000 {
+                while checker.balancer.response_bytes() < 4_000 {
                     pause().await;
                 }
             }
         }
     }
-    let leader = cluster.wait_until("led", PATIENCE, async |cluster, status| {
+    let leader = cluster.wait_until("a leader is elected", TIMEOUT, async |cluster, status| {
         let mut shard_groups = status.groups.iter().filter(|group| group.group_id != 0).cycle();
         cluster.node_by_id(
             &status,
@@ -182,51 +192,56 @@ async fn inject(cluster: &Cluster, lanes: &[Lane], scenario: &Scenario, killed: 
     let node = leader.await?;
     cluster.kill(node)?;
     cluster.coordinator_process(VICTIM)?.kill();
-    killed.set(Some(node));
+    killed_node.set(Some(node));
     if let Fault::BeforeEventOf(id) = scenario.fault {
-        try_join_all(lanes.iter().map(|lane| lane.rival_writes(id))).await?;
+        try_join_all(checkers.iter().map(|checker| checker.write_from_other_client(id))).await?;
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/check-clients runs it with the clients of all languages"]
-async fn no_client_loses_or_doubles_a_write() -> Result<()> {
-    let mut run = Run::start().await?;
+async fn no_client_loses_or_duplicates_a_write() -> Result<()> {
+    let mut run = TestRun::start().await?;
     run.add("rust", Kind::Rust).await?;
     if let Some(folder) = std::env::var_os("OMMA_TEST_DRIVERS") {
         for name in ["go", "python", "typescript"] {
             run.add(name, Kind::Program(Path::new(&folder).join(name))).await?;
         }
     }
-    run.add("doubling", Kind::Doubling).await?;
-    run.add("losing", Kind::Losing).await?;
+    run.add("doubling", Kind::DuplicatesWrites).await?;
+    run.add("losing", Kind::LosesWrites).await?;
 
     let scenarios =
         scenarios::all(&omma_test_support::repository().join("integration-tests/tests/cluster/real_models"));
     for scenario in &scenarios {
-        run.play(scenario).await.context(scenario.name)?;
+        run.run_scenario(scenario).await.context(scenario.name)?;
         // This is the last write during kills.
         if scenario.command["op"] == "upload" {
-            run.convict(&["upload during kills: the images", "events made"]).await?;
-            run.convict(&[
-                "put during kills: the images",
+            run.expect_violations(&["upload during kills: the images", "events emitted"])
+                .await?;
+            run.expect_violations(&[
+                "upsert during kills: the images",
                 "update during kills: the images",
                 "delete during kills: the images",
-                "events made",
+                "events emitted",
             ])
             .await?;
         }
     }
-    run.cluster.wait_converged(PATIENCE).await?;
-    for lane in &mut run.lanes {
-        lane.check_images("at the end").await?;
-        lane.check_events().await?;
+    run.cluster.wait_converged(TIMEOUT).await?;
+    for checker in &mut run.checkers {
+        checker.check_images("at the end").await?;
+        checker.check_events().await?;
     }
-    let (names, findings): (Vec<_>, Vec<_>) = run.lanes.iter().map(|lane| (&*lane.name, &lane.findings)).unzip();
+    let (names, violations): (Vec<_>, Vec<_>) = run
+        .checkers
+        .iter()
+        .map(|checker| (&*checker.name, &checker.violations))
+        .unzip();
     ensure!(
-        findings.iter().all(|found| found.is_empty()),
-        "{names:?}: {findings:#?}"
+        violations.iter().all(|list| list.is_empty()),
+        "{names:?}: {violations:#?}"
     );
     note!(
         "{} scenarios and {} kills of a coordinator and a shard node: {}",

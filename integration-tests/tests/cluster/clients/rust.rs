@@ -10,27 +10,27 @@ use omma_client::{
 use omma_common::error::Reason;
 use serde_json::{Value, from_value, json};
 
-/// The value of a command's key, in the type that its place needs.
-macro_rules! given {
+/// Deserializes one argument of a command into the inferred type.
+macro_rules! argument {
     ($command:ident.$key:ident) => {
         from_value($command[stringify!($key)].clone())?
     };
 }
 
-pub(super) async fn answer(omma: &Omma, command: &Value) -> Result<Value> {
-    call(omma, command).await.or_else(|error| {
+pub(super) async fn execute(omma: &Omma, command: &Value) -> Result<Value> {
+    dispatch(omma, command).await.or_else(|error| {
         let error = error.downcast::<ClientError>()?;
         let is_temporary = error.origin() == Origin::Transport || error.retry_after().is_some();
         Ok(json!({ "error": error.reason().map_or("", Reason::name), "message": error.message(), "is_temporary": is_temporary }))
     })
 }
 
-async fn call(omma: &Omma, command: &Value) -> Result<Value> {
+async fn dispatch(omma: &Omma, command: &Value) -> Result<Value> {
     let text = |key: &str| command[key].as_str().unwrap_or_default();
     let collection = text("collection");
     Ok(match text("op") {
         "create" => {
-            let dimension: Option<u32> = given!(command.dimension);
+            let dimension: Option<u32> = argument!(command.dimension);
             let space = dimension.map(|dimension| VectorSpace {
                 id: "scenarios".into(),
                 dimension,
@@ -39,7 +39,7 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
         }
         "put" => {
             let image = NewImage {
-                if_absent: given!(command.if_absent),
+                if_absent: argument!(command.if_absent),
                 ..image(&command["image"])?
             };
             json!({ "effect": omma.upsert_images(collection, vec![image]).await?.remove(0).result? })
@@ -58,11 +58,11 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
         }
         "get" => json!(omma.get_image(collection, text("id"), &ReadOptions::default()).await?),
         "update" => {
-            let set = given!(command.set);
-            let remove = given!(command.remove);
-            let if_match = given!(command.if_match);
+            let set = argument!(command.set);
+            let remove = argument!(command.remove);
+            let if_match = argument!(command.if_match);
             let update = AttributeUpdate {
-                id: given!(command.id),
+                id: argument!(command.id),
                 set,
                 remove,
                 if_match,
@@ -70,11 +70,11 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
             };
             json!({ "effect": omma.update_attributes(collection, vec![update]).await?.remove(0).result? })
         }
-        "delete" => json!({ "deleted_count": omma.delete_images(collection, given!(command.ids)).await? }),
+        "delete" => json!({ "deleted_count": omma.delete_images(collection, argument!(command.ids)).await? }),
         "search" => json!({ "ids": search(omma, collection, command).await? }),
         "list" => {
             let options = ListOptions {
-                page_size: given!(command.page_size),
+                page_size: argument!(command.page_size),
                 ..Default::default()
             };
             let mut ids = Vec::new();
@@ -86,8 +86,8 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
             json!({ "ids": ids })
         }
         "events" => {
-            let subscription = given!(command.subscription);
-            let cursor = given!(command.cursor);
+            let subscription = argument!(command.subscription);
+            let cursor = argument!(command.cursor);
             let request = ListEventsRequest {
                 collection: collection.into(),
                 subscription,
@@ -97,7 +97,7 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
             let pages = omma
                 .follow_events(request)
                 .map_ok(|page| stream::iter(page.events).map(Ok::<_, ClientError>));
-            let events: Vec<_> = pages.try_flatten().take(given!(command.count)).try_collect().await?;
+            let events: Vec<_> = pages.try_flatten().take(argument!(command.count)).try_collect().await?;
             let ids: Vec<_> = events.iter().map(|event| &event.image_id).collect();
             json!({ "ids": ids, "cursor": events.last().map(|event| &event.cursor) })
         }
@@ -106,26 +106,26 @@ async fn call(omma: &Omma, command: &Value) -> Result<Value> {
 }
 
 fn image(image: &Value) -> Result<NewImage> {
-    let id: String = given!(image.id);
-    let bare = match image["picture"].as_str() {
+    let id: String = argument!(image.id);
+    let base = match image["picture"].as_str() {
         Some(path) => image_from_content(id, std::fs::read(path)?),
-        None => image_from_embedding(id, given!(image.embedding)),
+        None => image_from_embedding(id, argument!(image.embedding)),
     };
     Ok(NewImage {
-        attributes: given!(image.attributes),
-        ..bare
+        attributes: argument!(image.attributes),
+        ..base
     })
 }
 
 async fn search(omma: &Omma, collection: &str, command: &Value) -> Result<Vec<String>> {
     let mut query = match command["picture"].as_str() {
-        Some(path) => query::picture(std::fs::read(path)?, given!(command.k)),
-        None => query::embedding(given!(command.embedding), given!(command.k)),
+        Some(path) => query::picture(std::fs::read(path)?, argument!(command.k)),
+        None => query::embedding(argument!(command.embedding), argument!(command.k)),
     };
     query.filter = from_value(json!({ "text": command["filter"], "parameters": command["parameters"] }))?;
     let mut token = String::new();
     let mut ids = Vec::new();
-    for _ in 0_u32..given!(command.pages) {
+    for _ in 0_u32..argument!(command.pages) {
         let page = omma
             .search_page(collection, query.clone(), &SearchOptions::default(), &token)
             .await?;

@@ -1,40 +1,39 @@
-//! The list of scenarios. Each builds on those before it.
+//! The scenarios that each client runs. Each one depends on the state that the previous ones leave.
 
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::balancer::LOSS_BYTES;
+use super::balancer::DROP_THRESHOLD_BYTES;
 
-const UPLOADED: usize = 30;
+const UPLOAD_COUNT: usize = 30;
 
 /// When a coordinator and a shard node are killed.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Fault {
     None,
-    /// After the write of this image has taken effect, its answer was lost, and a rival has overwritten the image. A second effect
-    /// would undo the rival's write.
+    /// After the write to this image has been applied, its response was dropped, and another client has overwritten the image. Applying the retry a second time would undo the other client's write.
     AfterWriteOf(&'static str),
-    /// While the client follows events. Then the rival stores this image.
+    /// While the client streams events. Another client then upserts this image.
     BeforeEventOf(&'static str),
 }
 
 pub(super) struct Scenario {
     pub(super) name: &'static str,
-    /// For the driver. A value such as `"$etag"` is that of an earlier answer.
+    /// The command for the driver. A value such as `"$etag"` is replaced with that key of an earlier response.
     pub(super) command: Value,
-    /// What the answer must have.
-    pub(super) answer: Value,
-    /// The attributes of the images that it writes, by their ids; null for a deletion.
+    /// The keys and values that the response must contain.
+    pub(super) response: Value,
+    /// The attributes that the scenario writes, by image ID. Null stands for a deletion.
     pub(super) writes: Value,
     pub(super) fault: Fault,
 }
 
-fn scenario(name: &'static str, command: Value, answer: Value) -> Scenario {
+fn scenario(name: &'static str, command: Value, response: Value) -> Scenario {
     Scenario {
         name,
         command,
-        answer,
+        response,
         writes: json!({}),
         fault: Fault::None,
     }
@@ -45,18 +44,18 @@ impl Scenario {
         Self { writes, ..self }
     }
 
-    fn killing(self, fault: Fault) -> Self {
+    fn with_fault(self, fault: Fault) -> Self {
         Self { fault, ..self }
     }
 }
 
-/// The greater `rank`, the further the image is from the embedding `[1, 0]`.
+/// Builds an image whose distance from the embedding `[1, 0]` grows with `rank`.
 fn image(id: &str, rank: usize, attributes: &Value) -> Value {
     let angle = 0.5 + rank as f64 / 20.0;
     json!({ "id": id, "embedding": [angle.cos(), angle.sin()], "attributes": attributes })
 }
 
-fn put(id: &str, attributes: &Value, if_absent: bool) -> Value {
+fn upsert(id: &str, attributes: &Value, if_absent: bool) -> Value {
     json!({ "op": "put", "image": image(id, 0, attributes), "if_absent": if_absent })
 }
 
@@ -68,14 +67,14 @@ fn error(reason: &str) -> Value {
     json!({ "error": reason })
 }
 
-/// The later ids are long, so that the balancer can tell their events from a handshake.
-fn uploaded(n: usize) -> String {
+/// Returns the ID of uploaded image `n`. Most IDs are long, so that the balancer can distinguish their events from a handshake by size.
+fn upload_id(n: usize) -> String {
     format!("u{n:02}{}", "-".repeat(if n < 10 { 0 } else { 250 }))
 }
 
-/// `pictures` is a folder with `cat.jpg`, `cup.jpg` and `make.py`.
-pub(super) fn all(pictures: &Path) -> Vec<Scenario> {
-    [single_images(), lost_answers(), reads(), of_pictures(pictures)]
+/// Returns all scenarios. `folder` must contain `cat.jpg`, `cup.jpg` and `make.py`.
+pub(super) fn all(folder: &Path) -> Vec<Scenario> {
+    [single_images(), lost_responses(), reads(), image_files(folder)]
         .into_iter()
         .flatten()
         .collect()
@@ -87,74 +86,80 @@ fn single_images() -> Vec<Scenario> {
     let after = json!({ "brand": "Levi's", "price": 7.5, "stock": 3, "tags": ["x", "y"] });
     let create = json!({ "op": "create", "dimension": 2 });
     let get = json!({ "op": "get", "id": id });
-    let cheaper = update(id, &json!({ "price": 7.5 }), &["sale"], "$etag");
+    let lower_price = update(id, &json!({ "price": 7.5 }), &["sale"], "$etag");
     vec![
         scenario("get without a collection", get.clone(), error("COLLECTION_NOT_FOUND")),
         scenario("create", create, json!({})),
-        scenario("put", put(id, &before, true), json!({ "effect": "created" })).writes(json!({ id: before })),
+        scenario("upsert", upsert(id, &before, true), json!({ "effect": "created" })).writes(json!({ id: before })),
         scenario(
-            "put the same",
-            put(id, &before, false),
+            "upsert the same image",
+            upsert(id, &before, false),
             json!({ "effect": "unchanged" }),
         ),
-        scenario("put if absent", put(id, &after, true), error("IMAGE_CHANGED")),
+        scenario("upsert if absent", upsert(id, &after, true), error("IMAGE_CHANGED")),
         scenario("get", get.clone(), json!({ "attributes": before })),
-        scenario("update", cheaper.clone(), json!({})).writes(json!({ id: after })),
-        scenario("update with an old etag", cheaper, error("IMAGE_CHANGED")),
+        scenario("update", lower_price.clone(), json!({})).writes(json!({ id: after })),
+        scenario("update with an old etag", lower_price, error("IMAGE_CHANGED")),
         scenario(
             "delete",
             json!({ "op": "delete", "ids": [id] }),
             json!({ "deleted_count": 1 }),
         )
         .writes(json!({ id: null })),
-        scenario("get what is deleted", get, error("IMAGE_NOT_FOUND")),
+        scenario("get a deleted image", get, error("IMAGE_NOT_FOUND")),
         scenario(
-            "update what is deleted",
+            "update a deleted image",
             update(id, &after, &[], ""),
             error("IMAGE_NOT_FOUND"),
         ),
     ]
 }
 
-/// Each of these writes is so long that the balancer loses its answer.
-fn lost_answers() -> Vec<Scenario> {
-    let padding: Vec<_> = (0..LOSS_BYTES / 200).map(|n| format!("{n:0200}")).collect();
-    let long = json!({ "padding": padding });
+/// Returns writes that are large enough for the balancer to drop their responses.
+fn lost_responses() -> Vec<Scenario> {
+    let padding: Vec<_> = (0..DROP_THRESHOLD_BYTES / 200).map(|n| format!("{n:0200}")).collect();
+    let large_attributes = json!({ "padding": padding });
     let ids = [padding, vec!["x".to_owned()]].concat();
     let brands = ["Levi's", "Lee"];
     let attributes = |n: usize| {
         if n == 5 {
-            long.clone()
+            large_attributes.clone()
         } else {
             json!({ "n": n, "brand": brands[n % 2] })
         }
     };
-    let images: Vec<_> = (0..UPLOADED).map(|n| image(&uploaded(n), n, &attributes(n))).collect();
+    let images: Vec<_> = (0..UPLOAD_COUNT)
+        .map(|n| image(&upload_id(n), n, &attributes(n)))
+        .collect();
     vec![
         scenario(
-            "put during kills",
-            put("x", &long, false),
+            "upsert during kills",
+            upsert("x", &large_attributes, false),
             json!({ "effect": "created" }),
         )
-        .writes(json!({ "x": long }))
-        .killing(Fault::AfterWriteOf("x")),
-        scenario("update during kills", update("x", &long, &["rival"], ""), json!({}))
-            .writes(json!({ "x": long }))
-            .killing(Fault::AfterWriteOf("x")),
+        .writes(json!({ "x": large_attributes }))
+        .with_fault(Fault::AfterWriteOf("x")),
+        scenario(
+            "update during kills",
+            update("x", &large_attributes, &["rival"], ""),
+            json!({}),
+        )
+        .writes(json!({ "x": large_attributes }))
+        .with_fault(Fault::AfterWriteOf("x")),
         scenario(
             "delete during kills",
             json!({ "op": "delete", "ids": ids }),
             json!({ "deleted_count": 1 }),
         )
         .writes(json!({ "x": null }))
-        .killing(Fault::AfterWriteOf("x")),
+        .with_fault(Fault::AfterWriteOf("x")),
         scenario(
             "upload during kills",
             json!({ "op": "upload", "images": images }),
-            json!({ "created": UPLOADED, "count": UPLOADED }),
+            json!({ "created": UPLOAD_COUNT, "count": UPLOAD_COUNT }),
         )
-        .writes((0..UPLOADED).map(|n| (uploaded(n), attributes(n))).collect())
-        .killing(Fault::AfterWriteOf("u05")),
+        .writes((0..UPLOAD_COUNT).map(|n| (upload_id(n), attributes(n))).collect())
+        .with_fault(Fault::AfterWriteOf("u05")),
     ]
 }
 
@@ -166,21 +171,21 @@ fn reads() -> Vec<Scenario> {
     };
     let events =
         |cursor: &str, count: Value| json!({ "op": "events", "subscription": "all", "cursor": cursor, "count": count });
-    let hits: Vec<_> = (4..).step_by(2).take(12).map(uploaded).collect();
-    let ids: Vec<_> = (0..UPLOADED).map(uploaded).chain(["x".to_owned()]).collect();
+    let hits: Vec<_> = (4..).step_by(2).take(12).map(upload_id).collect();
+    let ids: Vec<_> = (0..UPLOAD_COUNT).map(upload_id).chain(["x".to_owned()]).collect();
     vec![
         scenario("three pages of hits", search("Levi's"), json!({ "ids": hits })),
         scenario("a hostile parameter", search("' or brand != '"), json!({ "ids": [] })),
         scenario("list", json!({ "op": "list", "page_size": 7 }), json!({ "ids": ids })),
-        // The ids of both are compared with all writes at the end.
+        // The IDs that these two scenarios receive are compared with all writes at the end.
         scenario("the first events", events("", json!(5)), json!({})),
         scenario("events during kills", events("$cursor", json!("$unread")), json!({}))
-            .killing(Fault::BeforeEventOf("last")),
+            .with_fault(Fault::BeforeEventOf("last")),
     ]
 }
 
-fn of_pictures(folder: &Path) -> Vec<Scenario> {
-    let put = |id: &str| {
+fn image_files(folder: &Path) -> Vec<Scenario> {
+    let upsert = |id: &str| {
         let image = json!({ "id": id, "picture": folder.join(id), "attributes": { "price": 5 } });
         json!({ "op": "put", "collection": "pictures", "image": image, "if_absent": false })
     };
@@ -194,9 +199,13 @@ fn of_pictures(folder: &Path) -> Vec<Scenario> {
             json!({ "op": "create", "collection": "pictures" }),
             json!({}),
         ),
-        scenario("put a picture", put("cat.jpg"), json!({ "effect": "created" })),
-        scenario("put another picture", put("cup.jpg"), json!({ "effect": "created" })),
-        scenario("put what is no picture", put("make.py"), error("INVALID_IMAGE")),
-        scenario("search by a picture", search, json!({ "ids": ["cup.jpg", "cat.jpg"] })),
+        scenario("upsert an image", upsert("cat.jpg"), json!({ "effect": "created" })),
+        scenario(
+            "upsert another image",
+            upsert("cup.jpg"),
+            json!({ "effect": "created" }),
+        ),
+        scenario("upsert an invalid file", upsert("make.py"), error("INVALID_IMAGE")),
+        scenario("search by an image", search, json!({ "ids": ["cup.jpg", "cat.jpg"] })),
     ]
 }

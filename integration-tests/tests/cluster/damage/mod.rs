@@ -1,4 +1,4 @@
-//! Damages data in a way that the store's own checksums do not notice.
+//! Corrupts stored data in a way that the store's checksums cannot detect.
 
 use anyhow::{Context, Result, ensure};
 use omma_proto::internal::v1::StoredCollection;
@@ -6,7 +6,7 @@ use omma_shard::images::offline;
 use omma_shard::store::{Batch, Store};
 use prost::Message;
 
-/// Changes the digests of all collections of a group, as if the replica had applied different entries. The node must not run.
+/// Changes the digests of all collections of a group, as if the replica had applied different entries. The node must be stopped.
 pub(crate) fn change_digests(state: &Store, group: u32) -> Result<()> {
     let table = offline::table(state, group)?;
     let entries: Vec<_> = table.prefix(b"c").collect::<Result<_, _>>()?;
@@ -15,14 +15,14 @@ pub(crate) fn change_digests(state: &Store, group: u32) -> Result<()> {
         let (body, _) = value.split_last_chunk::<4>().context("too short")?;
         let mut stored = StoredCollection::decode(&body[1..])?;
         let mut digest = stored.digest.to_vec();
-        // A collection has none before its first image in this group.
+        // The digest is empty until the collection has an image in this group.
         let Some(first) = digest.first_mut() else { continue };
         *first ^= 1;
         stored.digest = digest.into();
-        let mut sealed = vec![body[0]];
-        stored.encode(&mut sealed)?;
-        sealed.extend(crc32fast::hash(&sealed).to_le_bytes());
-        batch.insert(key, sealed);
+        let mut record = vec![body[0]];
+        stored.encode(&mut record)?;
+        record.extend(crc32fast::hash(&record).to_le_bytes());
+        batch.insert(key, record);
     }
     ensure!(!batch.is_empty(), "group {group} has no collection with images");
     table.apply(batch)?;

@@ -1,22 +1,22 @@
-//! A user finds duplicates, and decides about them.
+//! Tests finding, keeping and hiding duplicates from the command line.
 
 use anyhow::{Result, ensure};
 use omma_client::proto::{DuplicateKind, NewImage};
 use omma_client::{ReadOptions, image_from_content, image_from_embedding};
-use omma_integration_tests::pictures::jpeg;
+use omma_integration_tests::images::jpeg;
 use serde_json::{Value, json};
 
-use super::{family, scene};
+use super::{scene, variants};
 use crate::home::Home;
 
-/// A server that has the family of scene 1, and the scenes 2 and 3 alone.
+/// Starts a server with five variants of scene 1, and one image each of scenes 2 and 3.
 async fn start(name: &str) -> Result<Home> {
     let home = Home::start(name).await?;
     std::fs::create_dir(home.folder.join("shots"))?;
-    let alone = [2, 3]
+    let unique_files = [2, 3]
         .into_iter()
         .map(|seed| Ok((format!("{seed}.jpg"), jpeg(&scene(seed), 95)?)));
-    for file in family(1)?.map(anyhow::Ok).into_iter().chain(alone) {
+    for file in variants(1)?.map(anyhow::Ok).into_iter().chain(unique_files) {
         let (name, bytes) = file?;
         std::fs::write(home.folder.join("shots").join(name), bytes)?;
     }
@@ -24,7 +24,8 @@ async fn start(name: &str) -> Result<Home> {
     Ok(home)
 }
 
-pub(super) fn all(list: &Value, field: &str) -> Vec<Value> {
+/// Returns the value at the JSON pointer `field` in each item of `list`.
+pub(super) fn pluck(list: &Value, field: &str) -> Vec<Value> {
     list.as_array()
         .into_iter()
         .flatten()
@@ -32,27 +33,27 @@ pub(super) fn all(list: &Value, field: &str) -> Vec<Value> {
         .collect()
 }
 
-fn hits(home: &Home, flags: &str) -> Result<usize> {
-    Ok(all(&home.json(&format!("search --id 2.jpg{flags}"))?["hits"], "/id").len())
+fn hit_count(home: &Home, flags: &str) -> Result<usize> {
+    Ok(pluck(&home.json(&format!("search --id 2.jpg{flags}"))?["hits"], "/id").len())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
+async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
     let home = start("duplicates").await?;
     let before = home.json("get 1-small.jpg")?;
     let groups = home.json("duplicates")?["groups"].take();
     let images = &groups[0]["images"];
-    ensure!(all(&groups, "/group_id") == ["1.jpg"], "{groups}");
+    ensure!(pluck(&groups, "/group_id") == ["1.jpg"], "{groups}");
     ensure!(
-        all(images, "/relation/kind")[1..] == ["identical", "same_image", "same_image", "part_of"],
+        pluck(images, "/relation/kind")[1..] == ["identical", "same_image", "same_image", "part_of"],
         "{images}"
     );
     ensure!(
-        all(images, "/reason")[1..] == ["first_id", "unspecified", "more_pixels", "not_cropped"],
+        pluck(images, "/reason")[1..] == ["first_id", "unspecified", "more_pixels", "not_cropped"],
         "{images}"
     );
     ensure!(
-        all(images, "/verdict") == ["keep", "spare", "look", "spare", "look"],
+        pluck(images, "/verdict") == ["keep", "redundant", "review", "redundant", "review"],
         "{images}"
     );
     ensure!(
@@ -63,13 +64,13 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     );
     ensure!(
         home.json("get 1-small.jpg")? == before,
-        "marks are no attributes, and no part of the etag"
+        "finding duplicates must not change the attributes or the etag"
     );
     home.says(
         "duplicates list --csv",
         "1.jpg,1-mirrored.jpg,true,,,same_image,,,mirrored",
     )?;
-    ensure!((hits(&home, "")?, hits(&home, " --distinct")?) == (6, 2));
+    ensure!((hit_count(&home, "")?, hit_count(&home, " --distinct")?) == (6, 2));
 
     home.says("duplicates keep 1-small.jpg", "1 image")?;
     home.says("duplicates separate 1.jpg 1-part.jpg", "no duplicates")?;
@@ -83,71 +84,79 @@ async fn groups_say_what_to_keep_and_decisions_stay() -> Result<()> {
     home.says("restore --from backups", "")?;
     let groups = home.json("duplicates")?["groups"].take();
     ensure!(
-        all(&groups[0]["images"], "/decision") == ["hidden", "hidden", "hidden", "kept"],
+        pluck(&groups[0]["images"], "/decision") == ["hidden", "hidden", "hidden", "kept"],
         "{groups}"
     );
-    ensure!((hits(&home, "")?, hits(&home, " --hidden")?) == (3, 6));
+    ensure!((hit_count(&home, "")?, hit_count(&home, " --hidden")?) == (3, 6));
 
     home.says("delete 1-small.jpg", "")?;
     ensure!(
-        hits(&home, "")? == 5,
-        "nothing stands in for the hidden ones until the next job"
+        hit_count(&home, "")? == 5,
+        "the hidden images have no kept copy until the next job"
     );
     home.says("duplicates", "")?;
     ensure!(
-        hits(&home, "")? == 3,
-        "a picture is shown again once its kept copy is gone"
+        hit_count(&home, "")? == 3,
+        "an image is shown again once its kept copy is gone"
     );
     home.says("delete 1.jpg", "")?;
     home.says("duplicates unhide --all", "2 images")?;
     home.says("duplicates", "")?;
     std::fs::copy(home.folder.join("shots/3.jpg"), home.folder.join("new.jpg"))?;
     home.says("index new.jpg", "")?;
-    let said = home.says("duplicates", "new.jpg")?;
-    ensure!(said.contains("Looked at 1 image:"), "{said}");
+    let output = home.says("duplicates", "new.jpg")?;
+    ensure!(output.contains("Looked at 1 image:"), "{output}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn copies_are_found_at_the_door_and_in_other_collections() -> Result<()> {
+async fn duplicates_are_found_on_upsert_and_across_collections() -> Result<()> {
     let home = start("copies").await?;
-    let found = home.json("search --copies shots/1-part.jpg")?["duplicates"].take();
+    let duplicates = home.json("search --copies shots/1-part.jpg")?["duplicates"].take();
     ensure!(
-        all(&found, "/relation/kind") == ["identical", "part_of", "part_of", "part_of", "part_of"],
-        "{found}"
+        pluck(&duplicates, "/relation/kind") == ["identical", "part_of", "part_of", "part_of", "part_of"],
+        "{duplicates}"
     );
-    ensure!(found[1]["relation"]["is_whole"] == true, "{found}");
+    ensure!(duplicates[1]["relation"]["is_whole"] == true, "{duplicates}");
     home.says("search --copies --id 2.jpg", "no copy")?;
     home.fails("search --copies --text dog", "one picture")?;
 
     let omma = home.client().await?;
-    let asking = |id, seed| {
+    let with_duplicate_check = |id, seed| {
         anyhow::Ok(NewImage {
             find_duplicates: true,
             ..image_from_content(id, jpeg(&scene(seed), 40)?)
         })
     };
-    let put = omma
-        .upsert_images("photos", vec![asking("known", 2)?, asking("unknown", 4)?])
+    let outcomes = omma
+        .upsert_images(
+            "photos",
+            vec![with_duplicate_check("known", 2)?, with_duplicate_check("unknown", 4)?],
+        )
         .await?;
-    let kinds = |at: usize| {
-        put[at]
-            .duplicates
-            .iter()
-            .map(|c| (c.id.as_str(), c.relation.clone().unwrap_or_default().kind()))
+    let kinds = |index: usize| {
+        outcomes[index].duplicates.iter().map(|duplicate| {
+            (
+                duplicate.id.as_str(),
+                duplicate.relation.clone().unwrap_or_default().kind(),
+            )
+        })
     };
     ensure!(
         kinds(0).eq([("2.jpg", DuplicateKind::SameImage)]) && kinds(1).count() == 0,
-        "{put:?}"
+        "{outcomes:?}"
     );
 
     home.says("model add tiny/dinov2", "")?;
     home.says("collection create test --model dinov2", "")?;
-    omma.upsert_images("test", vec![asking("leaked", 3)?, asking("fresh", 5)?])
-        .await?;
+    omma.upsert_images(
+        "test",
+        vec![with_duplicate_check("leaked", 3)?, with_duplicate_check("fresh", 5)?],
+    )
+    .await?;
     let leaks = home.json("duplicates -c test --in photos")?;
     ensure!(
-        (all(&leaks["images"], "/id"), &leaks["checked_count"]) == (vec![json!("leaked")], &json!(2)),
+        (pluck(&leaks["images"], "/id"), &leaks["checked_count"]) == (vec![json!("leaked")], &json!(2)),
         "{leaks}"
     );
 

@@ -1,4 +1,4 @@
-//! The groups depend neither on the order of insertion, nor on the shard groups, nor on kills and moves.
+//! Checks that duplicate groups do not depend on insertion order, sharding, node failures or slot moves.
 
 use std::time::Duration;
 
@@ -9,32 +9,31 @@ use omma_client::{Omma, image_from_content};
 use omma_integration_tests::client::request_id;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::{Shape, not_converged};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::vectors::{generator, seed};
 use rand::seq::SliceRandom;
 
-use super::family;
+use super::variants;
 
-const PATIENCE: Duration = Duration::from_secs(180);
-/// With more, the model would not name all copies of such alike drawings, and the test would be about the model.
+const TIMEOUT: Duration = Duration::from_secs(180);
+/// The scenes look similar to the model. With more of them, it would miss some candidates, and the test would measure the model.
 const SCENES: u64 = 3;
-/// Further drawings, which are small and quick to compare, so that the job takes several steps.
-const OTHERS: u64 = 100;
+/// The number of small, unrelated images that are added so that the job takes several steps.
+const FILLER_IMAGES: u64 = 100;
 
 async fn store(omma: &Omma, images: &[NewImage]) -> Result<()> {
-    for some in images.chunks(16) {
-        omma.upsert_images("photos", some.to_vec())
-            .await?
-            .into_iter()
-            .try_for_each(|put| put.result.map(drop))?;
+    for batch in images.chunks(16) {
+        for outcome in omma.upsert_images("photos", batch.to_vec()).await? {
+            outcome.result?;
+        }
     }
     Ok(())
 }
 
-/// Runs a job, after the one that may be running.
+/// Runs duplicate detection, after any job that is still running, and returns the groups.
 async fn groups(omma: &Omma) -> Result<Vec<DuplicateGroup>> {
     let job_id = omma.find_duplicates("photos").await?.job_id;
-    let job = tokio::time::timeout(PATIENCE, omma.wait_for_job(job_id, |_| {})).await??;
+    let job = tokio::time::timeout(TIMEOUT, omma.wait_for_job(job_id, |_| {})).await??;
     ensure!(job.state() == JobState::Done, "{job:?}");
     Ok(omma
         .list_duplicates("photos", DuplicateKind::Unspecified, String::new())
@@ -44,9 +43,7 @@ async fn groups(omma: &Omma) -> Result<Vec<DuplicateGroup>> {
 
 async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
     let cluster = Cluster::start(options).await?;
-    let omma = Omma::connect(cluster.address()?)
-        .await?
-        .with_unlimited_retries(PATIENCE);
+    let omma = Omma::connect(cluster.address()?).await?.with_unlimited_retries(TIMEOUT);
     omma.create_collection("photos", None).await?;
     Ok((cluster, omma))
 }
@@ -55,12 +52,12 @@ async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
 #[ignore = "slow: finds duplicates in two clusters"]
 async fn any_cluster_finds_the_same_groups() -> Result<()> {
     let files = (0..SCENES)
-        .map(family)
+        .map(variants)
         .collect::<Result<Vec<_>>>()?
         .into_iter()
         .flatten();
     let mut images: Vec<_> = files.map(|(id, bytes)| image_from_content(id, bytes)).collect();
-    for n in 0..OTHERS {
+    for n in 0..FILLER_IMAGES {
         images.push(image_from_content(
             format!("other-{n}"),
             jpeg(&draw(1000 + n, 120, 90), 90)?,
@@ -76,7 +73,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
         .map(|image| &image.id)
         .collect();
     ensure!(sizes == [5; SCENES as usize], "{ids:?}");
-    retries_have_no_second_effect(&single, &omma).await?;
+    check_retries_are_idempotent(&single, &omma).await?;
     drop(single);
 
     images.shuffle(&mut generator(seed("duplicates"), 0));
@@ -90,7 +87,9 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     cluster.kill_all()?;
-    (0..cluster.nodes()).try_for_each(|node| cluster.restart(node))?;
+    for node in 0..cluster.nodes() {
+        cluster.restart(node)?;
+    }
     omma.set_group_count(4).await?;
     ensure!(groups(&omma).await? == expected, "after a kill");
     let has_moved = async |_: &Cluster, status: GetClusterStatusResponse| {
@@ -100,7 +99,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
         );
         Ok(())
     };
-    cluster.wait_until("a fourth group", PATIENCE, has_moved).await?;
+    cluster.wait_until("a fourth group", TIMEOUT, has_moved).await?;
     ensure!(
         omma.list_duplicates("photos", DuplicateKind::Unspecified, String::new())
             .await?
@@ -108,8 +107,8 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
             == expected,
         "after a move"
     );
-    ensure!(groups(&omma).await? == expected, "once more");
-    let are_equal = async |cluster: &Cluster, status| {
+    ensure!(groups(&omma).await? == expected, "after another job");
+    let check_converged = async |cluster: &Cluster, status| {
         not_converged(
             &status,
             Shape {
@@ -117,18 +116,18 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
                 ..cluster.shape()
             },
         )
-        .map_or(Ok(()), |why| Err(anyhow!(why)))
+        .map_or(Ok(()), |reason| Err(anyhow!(reason)))
     };
-    cluster.wait_until("equal replicas", PATIENCE, are_equal).await
+    cluster.wait_until("equal replicas", TIMEOUT, check_converged).await
 }
 
-async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result<()> {
-    let mut raw = DuplicateServiceClient::new(cluster.client()?.link());
+async fn check_retries_are_idempotent(cluster: &Cluster, omma: &Omma) -> Result<()> {
+    let mut client = DuplicateServiceClient::new(cluster.client()?.link());
     let find = FindDuplicatesRequest {
         collection: "photos".into(),
         request_id: request_id(),
     };
-    let first = raw
+    let first = client
         .find_duplicates(find.clone())
         .await?
         .into_inner()
@@ -136,7 +135,8 @@ async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result
         .unwrap_or_default();
     omma.wait_for_job(first.job_id, |_| {}).await?;
     ensure!(
-        raw.find_duplicates(find)
+        client
+            .find_duplicates(find)
             .await?
             .into_inner()
             .job
@@ -144,19 +144,19 @@ async fn retries_have_no_second_effect(cluster: &Cluster, omma: &Omma) -> Result
     );
 
     let ids = vec!["0-small.jpg".to_owned()];
-    let about = DecideDuplicatesRequest {
+    let base = DecideDuplicatesRequest {
         collection: "photos".into(),
         ..Default::default()
     };
     let hide = DecideDuplicatesRequest {
         hide: ids.clone(),
         request_id: request_id(),
-        ..about.clone()
+        ..base.clone()
     };
-    raw.decide_duplicates(hide.clone()).await?;
-    omma.decide_duplicates(DecideDuplicatesRequest { unhide: ids, ..about })
+    client.decide_duplicates(hide.clone()).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest { unhide: ids, ..base })
         .await?;
-    raw.decide_duplicates(hide).await?;
+    client.decide_duplicates(hide).await?;
     let counts = omma
         .list_duplicates("photos", DuplicateKind::Unspecified, String::new())
         .await?

@@ -1,9 +1,9 @@
-//! A search for duplicates either finds a copy, or says that it could not look.
+//! Checks that a search for duplicates either finds an existing copy, or reports that it was incomplete.
 
 use anyhow::{Result, ensure};
 use omma_client::{CollectionOptions, Omma, image_from_content, image_from_embedding};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::pictures::{jpeg, scene};
+use omma_integration_tests::images::{jpeg, scene};
 use omma_proto::v1::{NewImage, VectorSpace};
 
 const WITH_THUMBNAILS: &str = "incomplete-with-thumbnails";
@@ -48,9 +48,9 @@ async fn a_copy_is_found_unless_the_response_is_marked_incomplete() -> Result<()
 
     let copy = jpeg(&scene(1), 80)?;
     for (name, is_complete) in [(WITH_THUMBNAILS, true), (WITHOUT_THUMBNAILS, false)] {
-        let found = omma.duplicates_of_picture(name, copy.clone()).await?;
-        ensure!(found.duplicates.is_empty() != is_complete, "{name}: {found:?}");
-        ensure!(found.incomplete != is_complete, "{name}: {found:?}");
+        let response = omma.duplicates_of_picture(name, copy.clone()).await?;
+        ensure!(response.duplicates.is_empty() != is_complete, "{name}: {response:?}");
+        ensure!(response.incomplete != is_complete, "{name}: {response:?}");
 
         let image = NewImage {
             find_duplicates: true,

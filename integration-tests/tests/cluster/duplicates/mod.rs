@@ -1,29 +1,28 @@
-//! Duplicates: what the `commands` say, and that the same groups come out of any cluster under `faults`, and that `freeing`
-//! the disk loses nothing.
+//! Tests duplicate detection and cleanup.
 
+mod clean;
 mod commands;
 mod faults;
-mod freeing;
 mod incomplete;
 mod originals;
 
 use anyhow::Result;
 use bytes::Bytes;
 use image::imageops::{FilterType, flip_horizontal, resize};
-use omma_integration_tests::pictures::{crop, jpeg, scene};
+use omma_integration_tests::images::{crop, jpeg, scene};
 
-/// The files of a scene, by their names: the original first.
-fn family(seed: u64) -> Result<[(String, Bytes); 5]> {
-    let picture = scene(seed);
-    let name = |what: &str| format!("{seed}{what}.jpg");
+/// Returns the names and contents of five variants of a scene, starting with the original.
+fn variants(seed: u64) -> Result<[(String, Bytes); 5]> {
+    let original = scene(seed);
+    let name = |suffix: &str| format!("{seed}{suffix}.jpg");
     Ok([
-        (name(""), jpeg(&picture, 95)?),
-        (name("-again"), jpeg(&picture, 95)?),
-        (name("-mirrored"), jpeg(&flip_horizontal(&picture), 70)?),
-        (name("-part"), jpeg(&crop(&picture, 0.7), 90)?),
+        (name(""), jpeg(&original, 95)?),
+        (name("-again"), jpeg(&original, 95)?),
+        (name("-mirrored"), jpeg(&flip_horizontal(&original), 70)?),
+        (name("-part"), jpeg(&crop(&original, 0.7), 90)?),
         (
             name("-small"),
-            jpeg(&resize(&picture, 300, 225, FilterType::Lanczos3), 80)?,
+            jpeg(&resize(&original, 300, 225, FilterType::Lanczos3), 80)?,
         ),
     ])
 }

@@ -1,11 +1,10 @@
-//! `omma duplicates free` moves identical and downscaled copies, and never a file that may be the original or that alone has some
-//! information. `integration-tests/python/redundant.py` measures the same on real photos.
+//! `omma duplicates clean` moves identical and downscaled copies, but never a file that may be the original or that holds unique information. `integration-tests/python/redundant.py` measures the same on real photos.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use image::imageops::{FilterType, resize};
 use image::{ImageFormat, RgbImage};
-use omma_integration_tests::pictures::{encode, jpeg, png, scene};
+use omma_integration_tests::images::{encode, jpeg, png, scene};
 
 use crate::home::Home;
 
@@ -15,8 +14,8 @@ struct TestFile {
     content: Bytes,
 }
 
-/// Indexes the files and frees the duplicates. Returns for each file whether it is still there.
-async fn free(test_name: &str, files: &[TestFile]) -> Result<Vec<bool>> {
+/// Indexes the files and cleans up duplicates. Returns for each file whether it still exists.
+async fn index_and_clean(test_name: &str, files: &[TestFile]) -> Result<Vec<bool>> {
     let home = Home::start(test_name).await?;
     let folder = home.folder.join("photos");
     std::fs::create_dir(&folder)?;
@@ -26,7 +25,7 @@ async fn free(test_name: &str, files: &[TestFile]) -> Result<Vec<bool>> {
 
     home.says("index photos", "")?;
     home.says("duplicates", "")?;
-    home.says("duplicates free --to moved --yes", "Moved")?;
+    home.says("duplicates clean --to moved --yes", "Moved")?;
     Ok(files.iter().map(|file| folder.join(&file.name).exists()).collect())
 }
 
@@ -97,7 +96,7 @@ async fn no_original_is_moved_in_favor_of_a_resaved_or_upscaled_copy() -> Result
     });
     should_stay.extend([true, true]);
 
-    let stayed = free("freeing-originals", &files).await?;
+    let stayed = index_and_clean("clean-originals", &files).await?;
     let wrong: Vec<usize> = (0..files.len())
         .filter(|index| stayed[*index] != should_stay[*index])
         .collect();
@@ -125,7 +124,7 @@ async fn no_name_and_no_embedded_metadata_is_lost() -> Result<()> {
         content: content.clone(),
     });
 
-    let stayed = free("freeing-information", &files).await?;
+    let stayed = index_and_clean("clean-information", &files).await?;
     for ((name, _, should_stay), stayed) in cases.iter().zip(stayed) {
         ensure!(stayed == *should_stay, "{name} was wrongly moved or left");
     }

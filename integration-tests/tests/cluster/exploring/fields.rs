@@ -1,4 +1,4 @@
-//! The fields that are computed from embeddings, in several shard groups: backfilled, put, restored and dropped.
+//! Tests the fields that are derived from embeddings, across several shard groups: backfills, upserts, restores and drops.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use omma_proto::v1::{CreateSubscriptionRequest, Field, Image, ImageOrder, NewIma
 
 use crate::backup::Backups;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const DIMENSION: usize = 16;
 const CLASSES: [&str; 3] = ["boot", "hat", "coat"];
 
-/// An image near an axis.
+/// Builds a labeled image whose embedding is close to a coordinate axis.
 fn image(seed: u64, number: usize, axis: usize, label: &str) -> NewImage {
     let mut values = unit_vector(&mut generator(seed, number as u64), DIMENSION);
     values[axis] += 3.0;
@@ -29,23 +29,23 @@ fn image(seed: u64, number: usize, axis: usize, label: &str) -> NewImage {
     }
 }
 
-async fn listed(omma: &Omma, collection: &str, order: ImageOrder, page_size: u32) -> Result<Vec<Image>> {
+async fn list_all(omma: &Omma, collection: &str, order: ImageOrder, page_size: u32) -> Result<Vec<Image>> {
     let options = ListOptions {
         order: Some(order),
         page_size,
         ..Default::default()
     };
-    let mut all = Vec::new();
-    let take = |image| {
-        all.push(image);
+    let mut images = Vec::new();
+    let collect_image = |image| {
+        images.push(image);
         true
     };
-    omma.each_image(collection, &options, take).await?;
-    Ok(all)
+    omma.each_image(collection, &options, collect_image).await?;
+    Ok(images)
 }
 
-async fn highest(omma: &Omma, attribute: &str) -> Result<Vec<Image>> {
-    listed(
+async fn list_descending(omma: &Omma, attribute: &str) -> Result<Vec<Image>> {
+    list_all(
         omma,
         "shop",
         ImageOrder {
@@ -58,7 +58,7 @@ async fn highest(omma: &Omma, attribute: &str) -> Result<Vec<Image>> {
     .await
 }
 
-fn place(image: &Image) -> [f64; 2] {
+fn map_position(image: &Image) -> [f64; 2] {
     ["map.x", "map.y"].map(
         |name| match image.fields.get(name).and_then(|value| value.kind.as_ref()) {
             Some(Kind::FloatValue(number)) => *number,
@@ -68,14 +68,14 @@ fn place(image: &Image) -> [f64; 2] {
 }
 
 fn fields() -> [Field; 4] {
-    let axis = |axis: usize| (0..DIMENSION).map(move |at| f32::from(at + 1 == axis));
-    let weights = to_bytes(&Vec::from_iter((0..=CLASSES.len()).flat_map(axis)));
+    let axis = |axis: usize| (0..DIMENSION).map(move |index| f32::from(index + 1 == axis));
+    let weights = to_bytes(&(0..=CLASSES.len()).flat_map(axis).collect::<Vec<_>>());
     let projection = Projection {
         weights,
         match_threshold: 0.6,
         ..Default::default()
     };
-    let of = |source: &str| Field {
+    let with_source = |source: &str| Field {
         source: source.into(),
         ..Field::default()
     };
@@ -83,19 +83,19 @@ fn fields() -> [Field; 4] {
         Field {
             words: CLASSES.map(str::to_owned).into(),
             projection: Some(projection),
-            ..of("tags")
+            ..with_source("tags")
         },
-        of("map"),
-        of("outlier"),
+        with_source("map"),
+        with_source("outlier"),
         Field {
             label_attribute: "kind".into(),
-            ..of("mislabeled")
+            ..with_source("mislabeled")
         },
     ]
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn tags_places_outliers_and_wrong_labels_are_found_kept_and_dropped() -> Result<()> {
+async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions {
         groups: 3,
         ..ClusterOptions::single("exploring_fields")
@@ -105,59 +105,66 @@ async fn tags_places_outliers_and_wrong_labels_are_found_kept_and_dropped() -> R
     let omma = Omma::connect(cluster.address()?).await?;
     let seed = seed("exploring");
     client.create("shop", Some(DIMENSION as u32)).await?;
-    let usual = (0..120).map(|number| image(seed, number, number % 3, CLASSES[number % 3]));
+    let inliers = (0..120).map(|number| image(seed, number, number % 3, CLASSES[number % 3]));
     client
-        .store("shop", usual.chain([image(seed, 120, 0, "hat")]).collect(), PATIENCE)
+        .store("shop", inliers.chain([image(seed, 120, 0, "hat")]).collect(), TIMEOUT)
         .await?;
     for field in fields() {
         client
-            .wait_for_job(omma.add_field("shop", field).await?.job_id, PATIENCE)
+            .wait_for_job(omma.add_field("shop", field).await?.job_id, TIMEOUT)
             .await?;
     }
     client
         .store(
             "shop",
             vec![image(seed, 121, 1, "hat"), image(seed, 122, 9, "hat")],
-            PATIENCE,
+            TIMEOUT,
         )
         .await?;
-    let has_all = async |_: &Cluster, _| {
-        ensure!(highest(&omma, "outlier").await?.len() + highest(&omma, "mislabeled.score").await?.len() == 246);
+    let check_backfilled = async |_: &Cluster, _| {
+        ensure!(
+            list_descending(&omma, "outlier").await?.len() + list_descending(&omma, "mislabeled.score").await?.len()
+                == 246
+        );
         Ok(())
     };
-    cluster.wait_until("the jobs follow", PATIENCE, has_all).await?;
-    let odd = highest(&omma, "outlier").await?.remove(0);
-    let wrong = highest(&omma, "mislabeled.score").await?;
-    let wrong = wrong
+    cluster
+        .wait_until("the backfills have caught up", TIMEOUT, check_backfilled)
+        .await?;
+    let outlier = list_descending(&omma, "outlier").await?.remove(0);
+    let mislabeled = list_descending(&omma, "mislabeled.score").await?;
+    let mislabeled = mislabeled
         .iter()
-        .find(|image| image.id != odd.id)
+        .find(|image| image.id != outlier.id)
         .cloned()
         .unwrap_or_default();
     ensure!(
-        odd.id == "122" && odd.fields["tags"] == omma_client::attributes::strings([""; 0]),
-        "{odd:?}"
+        outlier.id == "122" && outlier.fields["tags"] == omma_client::attributes::strings([""; 0]),
+        "{outlier:?}"
     );
     ensure!(
-        wrong.id == "120" && wrong.fields["mislabeled.label"] == string("boot"),
-        "{wrong:?}"
+        mislabeled.id == "120" && mislabeled.fields["mislabeled.label"] == string("boot"),
+        "{mislabeled:?}"
     );
 
     let shuffled = ImageOrder {
         shuffled: true,
         ..Default::default()
     };
-    let all = listed(&omma, "shop", shuffled.clone(), 7).await?;
-    ensure!(all.len() == 123 && all == listed(&omma, "shop", shuffled.clone(), 0).await?);
-    let usual = Vec::from_iter(all.iter().filter(|image| image.id != odd.id));
-    for own in &usual {
-        let distance = |other: &&&Image| (place(own)[0] - place(other)[0]).hypot(place(own)[1] - place(other)[1]);
-        let nearest = usual
+    let images = list_all(&omma, "shop", shuffled.clone(), 7).await?;
+    ensure!(images.len() == 123 && images == list_all(&omma, "shop", shuffled.clone(), 0).await?);
+    let inliers: Vec<_> = images.iter().filter(|image| image.id != outlier.id).collect();
+    for image in &inliers {
+        let distance = |other: &&&Image| {
+            (map_position(image)[0] - map_position(other)[0]).hypot(map_position(image)[1] - map_position(other)[1])
+        };
+        let nearest = inliers
             .iter()
-            .filter(|other| other.id != own.id)
+            .filter(|other| other.id != image.id)
             .min_by(|a, b| distance(a).total_cmp(&distance(b)));
         ensure!(
-            nearest.is_some_and(|other| distance(&other) < 0.2 && other.fields["tags"] == own.fields["tags"]),
-            "{own:?}"
+            nearest.is_some_and(|other| distance(&other) < 0.2 && other.fields["tags"] == image.fields["tags"]),
+            "{image:?}"
         );
     }
     let hats = omma
@@ -176,9 +183,10 @@ async fn tags_places_outliers_and_wrong_labels_are_found_kept_and_dropped() -> R
             &["restore", "--from", &backups.place("one")?, "--as", "again"],
         )
         .await?;
-    let values = |all: Vec<Image>| BTreeMap::from_iter(all.into_iter().map(|image| (image.id, image.fields)));
-    let before = values(all);
-    ensure!(values(listed(&omma, "again", shuffled.clone(), 0).await?) == before);
+    let values =
+        |images: Vec<Image>| -> BTreeMap<_, _> { images.into_iter().map(|image| (image.id, image.fields)).collect() };
+    let before = values(images);
+    ensure!(values(list_all(&omma, "again", shuffled.clone(), 0).await?) == before);
     client
         .store(
             "again",
@@ -186,25 +194,25 @@ async fn tags_places_outliers_and_wrong_labels_are_found_kept_and_dropped() -> R
                 id: "twin".into(),
                 ..image(seed, 121, 1, "hat")
             }],
-            PATIENCE,
+            TIMEOUT,
         )
         .await?;
     ensure!(omma.get_image("again", "twin", &Default::default()).await?.fields["map.y"] == before["121"]["map.y"]);
-    their_names_are_taken_until_they_are_dropped(&omma, seed).await
+    check_field_names_are_reserved(&omma, seed).await
 }
 
-async fn their_names_are_taken_until_they_are_dropped(omma: &Omma, seed: u64) -> Result<()> {
-    let namesake = NewImage {
+async fn check_field_names_are_reserved(omma: &Omma, seed: u64) -> Result<()> {
+    let conflicting_image = NewImage {
         attributes: [("map.x".to_owned(), string("mine"))].into(),
         ..image(seed, 0, 0, "")
     };
-    let is_refused = async || {
+    let is_rejected = async || {
         !omma
-            .upsert_images("shop", vec![namesake.clone()])
+            .upsert_images("shop", vec![conflicting_image.clone()])
             .await
-            .is_ok_and(|all| all[0].result.is_ok())
+            .is_ok_and(|outcomes| outcomes[0].result.is_ok())
     };
-    let watch = async |condition: &str| {
+    let subscribe = async |condition: &str| {
         let collection = "shop".into();
         let subscription = "watch".into();
         let filter = Some(filter::parse(condition)?);
@@ -218,18 +226,18 @@ async fn their_names_are_taken_until_they_are_dropped(omma: &Omma, seed: u64) ->
             .await?,
         )
     };
-    ensure!(is_refused().await && watch("mislabeled.score > 0.9").await.is_err());
+    ensure!(is_rejected().await && subscribe("mislabeled.score > 0.9").await.is_err());
     ensure!(
         omma.delete_matching("shop", filter::parse("not mislabeled.score < 0.9")?, |_| {})
             .await
             .is_err()
     );
-    watch("map.y > 0.5").await?;
+    subscribe("map.y > 0.5").await?;
     ensure!(omma.drop_field("shop", "map").await.is_err());
     omma.delete_subscription("shop", "watch").await?;
     omma.drop_field("shop", "map").await?;
-    ensure!(highest(omma, "map.y").await?.is_empty() && !is_refused().await);
-    let taken = omma
+    ensure!(list_descending(omma, "map.y").await?.is_empty() && !is_rejected().await);
+    let result = omma
         .add_field(
             "shop",
             Field {
@@ -238,6 +246,6 @@ async fn their_names_are_taken_until_they_are_dropped(omma: &Omma, seed: u64) ->
             },
         )
         .await;
-    ensure!(taken.is_err_and(|error| error.to_string().contains("is that of an attribute")));
+    ensure!(result.is_err_and(|error| error.to_string().contains("is that of an attribute")));
     Ok(())
 }

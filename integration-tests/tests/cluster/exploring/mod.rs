@@ -1,4 +1,4 @@
-//! Seeing a whole collection: tags, the map, outliers, wrong labels, samples, periods and originals.
+//! Tests the features for exploring a collection: tags, the embedding map, outliers, mislabeled images, random samples, date histograms and original files.
 
 mod fields;
 mod originals;
@@ -27,14 +27,17 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         "collection add-field photos mislabeled --labels kind",
         "which no image has",
     )?;
-    for again in [
+    for arguments in [
         "tags --words dog,boat --min-score -1",
         "tags --words dog,boat",
         "map --words dog,boat",
         "map --words dog,boat",
         "map",
     ] {
-        home.says(&format!("collection add-field photos {again}"), "has seen every image")?;
+        home.says(
+            &format!("collection add-field photos {arguments}"),
+            "has seen every image",
+        )?;
     }
     home.fails("collection add-field photos tags --words dog,cat", "")?;
     home.says(
@@ -49,7 +52,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         tags.as_array()
             .into_iter()
             .flatten()
-            .filter_map(|one| one["image_count"].as_u64())
+            .filter_map(|bucket| bucket["image_count"].as_u64())
             .sum::<u64>()
             == PICTURES
     );
@@ -59,16 +62,15 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         paths == format!("{}\n", home.folder.join("pictures/3.jpg").canonicalize()?.display()),
         "{paths}"
     );
-    let [by_id, sample] = ["", " --shuffled"].map(|order| home.run(&format!("list -c photos --paths{order}")));
-    let by_id = by_id?.1;
-    let sample = sample?.1;
+    let (_, by_id, _) = home.run("list -c photos --paths")?;
+    let (_, sample, _) = home.run("list -c photos --paths --shuffled")?;
     ensure!(by_id != sample && by_id.len() == sample.len() && by_id.lines().all(|path| sample.contains(path)));
 
     std::fs::copy(home.folder.join("pictures/4.jpg"), home.folder.join("pictures/5.jpg"))?;
-    let (_, paths, note) = home.run("list -c photos --paths")?;
+    let (_, paths, stderr) = home.run("list -c photos --paths")?;
     ensure!(
-        !paths.contains("5.jpg") && note.contains("left out 1 image"),
-        "a file with another picture: {paths}"
+        !paths.contains("5.jpg") && stderr.contains("left out 1 image"),
+        "a modified file must not be listed: {paths}"
     );
 
     let omma = home.client().await?;

@@ -1,4 +1,4 @@
-//! `omma serve --originals`: who gets which file.
+//! Tests which original files `omma serve --originals` serves, and to whom.
 
 use anyhow::{Context, Result, ensure};
 use image::GenericImageView;
@@ -7,7 +7,7 @@ use omma_client::{Omma, image_from_content};
 use omma_coordinator::access::Role::{Admin, Read, Write};
 use omma_coordinator::access::keys::new_key;
 use omma_integration_tests::folders::{binary, target_folder};
-use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::ports::free_port;
 use omma_integration_tests::process::Process;
 use omma_integration_tests::runtime::onnxruntime;
@@ -18,102 +18,100 @@ use tokio::net::TcpStream;
 
 use crate::home::said;
 
-/// The status, and the size of the picture.
-async fn original(http: &str, key: &str, path: &str) -> Result<(u16, Option<(u32, u32)>)> {
+/// Requests an original file. Returns the HTTP status, and the image's dimensions if the body is an image.
+async fn get_original(http: &str, key: &str, path: &str) -> Result<(u16, Option<(u32, u32)>)> {
     let mut stream = TcpStream::connect(http).await?;
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let request = format!("GET /v1/collections/{path} HTTP/1.0\r\nhost: {http}\r\nauthorization: Bearer {key}\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
-    stream.read_to_end(&mut answer).await?;
-    let body = answer
+    stream.read_to_end(&mut response).await?;
+    let body_start = response
         .windows(4)
-        .position(|four| four == b"\r\n\r\n")
-        .context("not an answer in HTTP")?
+        .position(|window| window == b"\r\n\r\n")
+        .context("invalid HTTP response")?
         + 4;
     Ok((
-        std::str::from_utf8(&answer[9..12])?.parse()?,
-        image::load_from_memory(&answer[body..])
+        std::str::from_utf8(&response[9..12])?.parse()?,
+        image::load_from_memory(&response[body_start..])
             .ok()
-            .map(|own| own.dimensions()),
+            .map(|image| image.dimensions()),
     ))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_readers_see_only_the_indexed_files_of_the_named_folder() -> Result<()> {
-    let run = target_folder()?
+async fn originals_require_read_permission_and_stay_within_the_folder() -> Result<()> {
+    let run_folder = target_folder()?
         .join("cluster-data")
         .join(format!("originals-{}", std::process::id()));
-    let folder = run.join("pictures");
+    let folder = run_folder.join("pictures");
     let grpc = format!("127.0.0.1:{}", free_port()?);
     let http = format!("127.0.0.1:{}", free_port()?);
     std::fs::create_dir_all(folder.join("2024"))?;
-    let _watchdog = Watchdog::over(&run)?;
-    let [own, secret] = [png(&draw(1, 900, 600))?, png(&draw(2, 64, 64))?];
+    let _watchdog = Watchdog::over(&run_folder)?;
+    let public = png(&draw(1, 900, 600))?;
+    let secret = png(&draw(2, 64, 64))?;
     for (path, bytes) in [
-        ("pictures/2024/a.png", &own),
+        ("pictures/2024/a.png", &public),
         ("pictures/not-indexed.png", &secret),
         ("secret.png", &secret),
     ] {
-        std::fs::write(run.join(path), bytes)?;
+        std::fs::write(run_folder.join(path), bytes)?;
     }
-    std::os::unix::fs::symlink(run.join("secret.png"), folder.join("link.png"))?;
-    let [all, writer, stranger] = [
-        ("all", &[Read, Write, Admin][..], "*"),
-        ("writer", &[Write], "photos"),
-        ("stranger", &[Read], "other"),
-    ]
-    .map(|(id, roles, collection)| new_key(id, roles, &[collection.to_owned()], None));
-    let all = all?;
-    let writer = writer?;
-    let stranger = stranger?;
-    std::fs::write(run.join("keys"), [&*all.line, &writer.line, &stranger.line].join("\n"))?;
+    std::os::unix::fs::symlink(run_folder.join("secret.png"), folder.join("link.png"))?;
+    let admin = new_key("all", &[Read, Write, Admin], &["*".to_owned()], None)?;
+    let writer = new_key("writer", &[Write], &["photos".to_owned()], None)?;
+    let outsider = new_key("stranger", &[Read], &["other".to_owned()], None)?;
+    std::fs::write(
+        run_folder.join("keys"),
+        [&*admin.line, &writer.line, &outsider.line].join("\n"),
+    )?;
     let arguments = vec![
         "serve".to_owned(),
-        format!("--data={}", run.join("data").display()),
+        format!("--data={}", run_folder.join("data").display()),
         format!("--listen={grpc}"),
         format!("--http={http}"),
         format!("--shard-listen=127.0.0.1:{}", free_port()?),
         format!("--onnxruntime={}", onnxruntime().await?.display()),
-        format!("--api-keys={}", run.join("keys").display()),
+        format!("--api-keys={}", run_folder.join("keys").display()),
         format!("--originals=photos={}", folder.display()),
     ];
     let server = Process::new(
         "serve".to_owned(),
         binary("omma")?,
         arguments,
-        run.join("serve.log"),
-        &run,
+        run_folder.join("serve.log"),
+        &run_folder,
     );
     server.start()?;
     said(&server, "Omma answers at").await?;
     let omma = Omma::builder(format!("http://{grpc}"))
-        .api_key(&all.key)
+        .api_key(&admin.key)
         .connect()
         .await?;
-    let tricks = [
+    let path_traversals = [
         "../secret.png",
         "link.png",
-        &run.join("secret.png").display().to_string(),
+        &run_folder.join("secret.png").display().to_string(),
     ]
     .map(|id| image_from_content(id, secret.clone()));
-    let others = ["2024/a.png", "not-indexed.png"].map(|id| image_from_content(id, own.clone()));
-    let claim = [(
+    let regular_images = ["2024/a.png", "not-indexed.png"].map(|id| image_from_content(id, public.clone()));
+    let forged_digest = [(
         "file_digest".to_owned(),
         string(blake3::hash(&secret).to_hex().as_str()),
     )]
     .into();
     let forged = NewImage {
-        file_attributes: claim,
-        ..image_from_content("any/not-indexed.png", own.clone())
+        file_attributes: forged_digest,
+        ..image_from_content("any/not-indexed.png", public.clone())
     };
-    let images = [&tricks[..], &others, &[forged]].concat();
+    let images = [&path_traversals[..], &regular_images, &[forged]].concat();
     for name in ["photos", "other"] {
         omma.create_collection(name, None).await?;
         omma.upsert_images(name, images.clone()).await?;
     }
     omma.set_alias("live", "photos").await?;
 
-    let get = async |path: &str| original(&http, &all.key, path).await;
+    let get = async |path: &str| get_original(&http, &admin.key, path).await;
     ensure!(get("photos/images/2024/a.png/original").await? == (200, Some((900, 600))));
     ensure!(get("live/images/2024%2Fa.png/original?size=300").await? == (200, Some((300, 200))));
     ensure!(get("photos/images/2024/a.png/original?size=5000").await? == (400, None));
@@ -132,11 +130,11 @@ async fn only_readers_see_only_the_indexed_files_of_the_named_folder() -> Result
     for (key, collection, status) in [
         ("", "photos", 401),
         (&writer.key, "photos", 403),
-        (&stranger.key, "live", 403),
-        (&stranger.key, "other", 404),
+        (&outsider.key, "live", 403),
+        (&outsider.key, "other", 404),
     ] {
-        let answer = original(&http, key, &format!("{collection}/images/2024/a.png/original")).await?;
-        ensure!(answer == (status, None), "{collection}: {answer:?}");
+        let response = get_original(&http, key, &format!("{collection}/images/2024/a.png/original")).await?;
+        ensure!(response == (status, None), "{collection}: {response:?}");
     }
     std::fs::write(folder.join("2024/a.png"), secret)?;
     ensure!(

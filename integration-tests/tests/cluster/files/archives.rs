@@ -1,11 +1,11 @@
-//! Archives and files with pages: their pictures come, change and go with them.
+//! Tests archives and multi-page files. Their images are created, updated and deleted along with the file.
 
 use std::io::{Cursor, Write};
 
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::picture;
+use super::sample_jpeg;
 use crate::home::Home;
 
 fn tar(members: &[(&str, &[u8])]) -> Result<Vec<u8>> {
@@ -28,16 +28,16 @@ fn zip(members: &[(&str, &[u8])]) -> Result<Vec<u8>> {
 }
 
 fn gzip(bytes: &[u8]) -> Result<Vec<u8>> {
-    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-    packed.write_all(bytes)?;
-    Ok(packed.finish()?)
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+    encoder.write_all(bytes)?;
+    Ok(encoder.finish()?)
 }
 
 fn tiff(pages: &[u8]) -> Result<Vec<u8>> {
     let mut file = Cursor::new(Vec::new());
     let mut encoder = tiff::encoder::TiffEncoder::new(&mut file)?;
     for page in pages {
-        let pixels = omma_integration_tests::pictures::draw((*page).into(), 120, 90);
+        let pixels = omma_integration_tests::images::draw((*page).into(), 120, 90);
         encoder.write_image::<tiff::encoder::colortype::RGB8>(120, 90, pixels.as_raw())?;
     }
     Ok(file.into_inner())
@@ -46,16 +46,18 @@ fn tiff(pages: &[u8]) -> Result<Vec<u8>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn members_and_pages_follow_their_files() -> Result<()> {
     let home = Home::start("archives").await?;
-    let [one, two, three] = [picture(1)?, picture(2)?, picture(3)?];
-    let about = br#"{"likes": 3, "tags": ["a"], "nothing": null, "omma.file": 1}"#;
-    let shard = tar(&[
-        ("1.json", about),
+    let one = sample_jpeg(1)?;
+    let two = sample_jpeg(2)?;
+    let three = sample_jpeg(3)?;
+    let sidecar = br#"{"likes": 3, "tags": ["a"], "nothing": null, "omma.file": 1}"#;
+    let archive = tar(&[
+        ("1.json", sidecar),
         ("1.jpg", &one),
         ("1.txt", b"A cat\n"),
         ("2.jpg", &two),
         ("2.cls", b"7"),
     ])?;
-    home.write("in/0.tar.gz", gzip(&shard)?)?;
+    home.write("in/0.tar.gz", gzip(&archive)?)?;
     home.write(
         "in/a.zip",
         zip(&[
@@ -76,15 +78,15 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     home.says("index in", "8 unchanged")?;
     home.says("index in --check-all", "8 unchanged")?;
 
-    // A file that is cut off, or not yet written, loses nothing.
+    // A truncated or partially written file must not cause any image to be pruned.
     let pages = tiff(&[1, 2, 3])?;
-    for share in [0, 3, 6, 9] {
-        let blocks = shard.len() / 512 * share / 10;
+    for tenths in [0, 3, 6, 9] {
+        let blocks = archive.len() / 512 * tenths / 10;
         for zeros in [0, 1 << 20] {
-            home.write("in/0.tar.gz", [&shard[..512 * blocks], &vec![0; zeros]].concat())?;
-            home.write("in/scan.tif", &pages[..pages.len() * share / 10])?;
+            home.write("in/0.tar.gz", [&archive[..512 * blocks], &vec![0; zeros]].concat())?;
+            home.write("in/scan.tif", &pages[..pages.len() * tenths / 10])?;
             home.fails("index in --prune", "cut off")?;
-            ensure!(home.ids("").await?.len() == 8, "{share} tenths, and {zeros} zeros");
+            ensure!(home.ids("").await?.len() == 8, "{tenths} tenths, and {zeros} zeros");
         }
     }
     home.write("in/scan.tif", &pages)?;
@@ -94,26 +96,27 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     home.write("in/single.tif", tiff(&[4, 5])?)?;
     std::fs::rename(home.folder.join("in/a.zip"), home.folder.join("in/b.zip"))?;
     home.says("index in --prune", "All 6 pictures")?;
-    let left = home.ids("").await?;
+    let remaining = home.ids("").await?;
     ensure!(
-        left == [
-            "0.tar.gz#2.jpg",
-            "b.zip#../up",
-            "b.zip#x/3.jpg",
-            "scan.tif",
-            "single.tif",
-            "single.tif#page=2"
-        ],
-        "{left:?}"
+        remaining
+            == [
+                "0.tar.gz#2.jpg",
+                "b.zip#../up",
+                "b.zip#x/3.jpg",
+                "scan.tif",
+                "single.tif",
+                "single.tif#page=2"
+            ],
+        "{remaining:?}"
     );
     ensure!(home.ids("archive = 'b.zip'").await?.len() == 2);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn members_get_their_own_descriptions_and_are_left_out_like_files() -> Result<()> {
+async fn archive_members_support_sidecars_and_exclusions() -> Result<()> {
     let home = Home::start("members").await?;
-    let one = picture(1)?;
+    let one = sample_jpeg(1)?;
     let members: [(&str, &[u8]); 10] = [
         ("b(1).jpg", &one),
         ("at 10.00.jpg", &one),
@@ -127,10 +130,10 @@ async fn members_get_their_own_descriptions_and_are_left_out_like_files() -> Res
         ("b.jpg(1).json", br#"{"photoTakenTime": {"timestamp": "1714566600"}}"#),
     ];
     home.write("in/t.tar", tar(&members)?)?;
-    let told = home.says("index in --exclude private", "All 4 pictures")?;
+    let output = home.says("index in --exclude private", "All 4 pictures")?;
     ensure!(
-        told.contains("pages after the first") && !told.contains("matches nothing"),
-        "{told}"
+        output.contains("pages after the first") && !output.contains("matches nothing"),
+        "{output}"
     );
     ensure!(
         home.ids("exists(caption)").await? == ["t.tar#at 10.00.jpg"]
@@ -141,7 +144,7 @@ async fn members_get_their_own_descriptions_and_are_left_out_like_files() -> Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bomb_costs_one_error() -> Result<()> {
+async fn archive_bomb_fails_only_itself() -> Result<()> {
     let home = Home::start("bombs").await?;
     let mut header = tar::Header::new_gnu();
     header.set_size(1 << 40);
@@ -157,10 +160,10 @@ async fn a_bomb_costs_one_error() -> Result<()> {
         "pictures/name.tgz",
         [gzip(header.as_bytes())?, gzip(&[b'a'; 1 << 20])?.repeat(500)].concat(),
     )?;
-    let told = home.fails("index pictures", "6 new, 2 failed")?;
+    let output = home.fails("index pictures", "6 new, 2 failed")?;
     ensure!(
-        told.contains("2 pictures, such as data.tgz: cannot be read as an archive: it unpacks"),
-        "{told}"
+        output.contains("2 pictures, such as data.tgz: cannot be read as an archive: it unpacks"),
+        "{output}"
     );
     Ok(())
 }

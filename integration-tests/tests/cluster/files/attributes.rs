@@ -1,4 +1,4 @@
-//! What files know becomes attributes, and stays apart from those of the user.
+//! File metadata becomes filterable attributes, which are stored separately from the user's attributes.
 
 use anyhow::{Result, ensure};
 use omma_client::attributes::string;
@@ -6,7 +6,7 @@ use omma_client::image_from_content;
 use omma_client::proto::NewImage;
 use serde_json::json;
 
-use super::picture;
+use super::sample_jpeg;
 use crate::home::Home;
 
 const MUNICH: &str = "place within 5 km of (48.14, 11.58)";
@@ -15,14 +15,14 @@ fn xmp(properties: &str) -> String {
     format!("<x:xmpmeta><rdf:RDF><rdf:Description {properties}/></rdf:RDF></x:xmpmeta>")
 }
 
-/// A JPEG that was taken in Munich.
+/// Builds a JPEG whose metadata places it in Munich.
 fn photo(n: u64, year: u32) -> Result<Vec<u8>> {
     let place = r#"exif:GPSLatitude="48,8.2N" exif:GPSLongitude="11,34.5E" tiff:Model="Box""#;
     let packet = format!(
         "http://ns.adobe.com/xap/1.0/\0{}",
         xmp(&format!(r#"xmp:CreateDate="{year}-05-01" {place}"#))
     );
-    let plain = picture(n)?;
+    let plain = sample_jpeg(n)?;
     Ok([
         &plain[..2],
         b"\xFF\xE1",
@@ -34,19 +34,22 @@ fn photo(n: u64, year: u32) -> Result<Vec<u8>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<()> {
+async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> Result<()> {
     let home = Home::start("file-attributes").await?;
     home.says("collection create photos", "photos")?;
     let omma = home.client().await?;
-    let put = async |picture: Vec<u8>, own: &[&str]| {
-        let attributes = own.iter().map(|name| ((*name).to_owned(), string("mine"))).collect();
+    let upsert = async |content: Vec<u8>, attribute_names: &[&str]| {
+        let attributes = attribute_names
+            .iter()
+            .map(|name| ((*name).to_owned(), string("mine")))
+            .collect();
         let image = NewImage {
             attributes,
-            ..image_from_content("a", picture)
+            ..image_from_content("a", content)
         };
         anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0).result?)
     };
-    put(photo(1, 2019)?, &["camera"]).await?;
+    upsert(photo(1, 2019)?, &["camera"]).await?;
     let image = home.image("a")?;
     ensure!(
         image["attributes"] == json!({ "camera": "mine" }) && image["file_attributes"]["camera"] == "Box",
@@ -59,21 +62,21 @@ async fn the_users_attributes_win_and_the_files_follow_the_picture() -> Result<(
     );
     ensure!(
         home.ids(&format!("camera = 'Box' or {MUNICH}")).await?.is_empty(),
-        "no place is kept unasked"
+        "GPS coordinates must not be stored by default"
     );
-    put(photo(1, 2019)?, &[]).await?;
+    upsert(photo(1, 2019)?, &[]).await?;
     ensure!(home.ids("camera = 'Box' and taken = 2019-05-01").await? == ["a"]);
-    put(picture(2)?, &[]).await?;
+    upsert(sample_jpeg(2)?, &[]).await?;
     ensure!(home.ids("exists(taken) or exists(camera)").await?.is_empty());
-    ensure!(put(picture(2)?, &["omma.file"]).await.is_err());
+    ensure!(upsert(sample_jpeg(2)?, &["omma.file"]).await.is_err());
 
-    // A file's date never lets an image expire.
+    // File metadata cannot serve as the expiry attribute.
     home.fails(
         "collection update photos --expiry-attribute taken",
         "choose another name",
     )?;
     home.says("collection update photos --keep-gps", "keeps where")?;
-    put(photo(3, 2019)?, &["camera"]).await?;
+    upsert(photo(3, 2019)?, &["camera"]).await?;
     ensure!(home.ids(MUNICH).await? == ["a"] && home.ids("place within 5 km of (48.2, 11.58)").await?.is_empty());
     let hit = &home.json("search pictures/0.jpg")?["hits"][0];
     ensure!(

@@ -1,4 +1,4 @@
-//! Files that were once stored wrongly or not at all. They are not part of the repository: see `shared_data`.
+//! Regression tests with files that were once indexed incorrectly. The files are not in the repository: see `shared_data`.
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::folders::shared_data;
@@ -6,10 +6,10 @@ use omma_test_support::skip;
 
 use crate::home::Home;
 
-/// The case, a query, and the least score of each image that must be found by it.
+/// The folder of a case, the query file, and the ID and minimum score of each expected hit.
 type Case = (&'static str, &'static str, &'static [(&'static str, f64)]);
 
-const PICTURES: [Case; 8] = [
+const CASES: [Case; 8] = [
     ("cr3-portrait-on-its-side", "IMG_0001.JPG", &[("IMG_0001.CR3", 0.97)]),
     ("jpeg-with-a-damaged-spot", "cup-whole.jpg", &[("cup.jpg", 0.95)]),
     ("pages-after-the-first", "cup.jpg", &[("three-pages.tif#page=3", 0.9)]),
@@ -29,8 +29,8 @@ const PICTURES: [Case; 8] = [
     ("heic-mirrored-upside-down", "upright.jpg", &[("selfie.heic", 0.97)]),
 ];
 
-/// A home in which `cases` has them all.
-async fn home(name: &str) -> Result<Option<Home>> {
+/// Starts a server whose working directory links to the test files as `cases`. Returns `None` if they are missing.
+async fn start(name: &str) -> Result<Option<Home>> {
     let Some(cases) = shared_data("../cases/files") else {
         return Ok(None);
     };
@@ -39,45 +39,45 @@ async fn home(name: &str) -> Result<Option<Home>> {
     Ok(Some(home))
 }
 
-/// Indexes a folder of a case. `false` if a program or library that it needs is not installed.
+/// Indexes a folder of a case. Returns `false` if a required program or library is not installed.
 fn index(home: &Home, case: &str, folder: &str) -> Result<bool> {
-    let (succeeded, output, messages) = home.run(&format!("index cases/{case}/{folder} -c {case}"))?;
-    let needs = [
+    let (succeeded, stdout, stderr) = home.run(&format!("index cases/{case}/{folder} -c {case}"))?;
+    let requirements = [
         ("libheif: install it", "libheif"),
         ("needs ffmpeg", "ffmpeg"),
         ("need ffmpeg", "ffmpeg"),
     ];
-    if let Some((_, need)) = needs.iter().find(|(words, _)| output.contains(words)) {
-        skip(need);
+    if let Some((_, requirement)) = requirements.iter().find(|(message, _)| stdout.contains(message)) {
+        skip(requirement);
         return Ok(false);
     }
-    ensure!(succeeded, "{case}: {output}{messages}");
+    ensure!(succeeded, "{case}: {stdout}{stderr}");
     Ok(true)
 }
 
 fn check_scores(home: &Home, (case, query, expected): Case) -> Result<()> {
-    let answer = home.json(&format!("search cases/{case}/{query} -c {case}"))?;
-    for (id, least) in expected {
-        let hit = answer["hits"]
+    let response = home.json(&format!("search cases/{case}/{query} -c {case}"))?;
+    for (id, min_score) in expected {
+        let hit = response["hits"]
             .as_array()
             .into_iter()
             .flatten()
             .find(|hit| hit["id"] == *id);
         ensure!(
-            hit.and_then(|hit| hit["score"].as_f64()) >= Some(*least),
+            hit.and_then(|hit| hit["score"].as_f64()) >= Some(*min_score),
             "{case}: {id} in {}",
-            answer["hits"]
+            response["hits"]
         );
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pictures_are_stored_as_viewers_show_them() -> Result<()> {
-    let Some(home) = home("pictures").await? else {
+async fn images_are_decoded_as_viewers_display_them() -> Result<()> {
+    let Some(home) = start("pictures").await? else {
         return Ok(());
     };
-    for case in PICTURES {
+    for case in CASES {
         if !index(&home, case.0, "pictures")? {
             return Ok(());
         }
@@ -100,7 +100,7 @@ async fn pictures_are_stored_as_viewers_show_them() -> Result<()> {
     ensure!(
         bars.iter()
             .zip([0, 8, 16, 64, 128, 235, 245, 255])
-            .all(|(bar, real)| bar.abs_diff(real) <= 3),
+            .all(|(bar, expected)| bar.abs_diff(expected) <= 3),
         "{bars:?}"
     );
     Ok(())
@@ -108,7 +108,7 @@ async fn pictures_are_stored_as_viewers_show_them() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn large_heics_are_scaled_down() -> Result<()> {
-    let Some(home) = home("large").await? else {
+    let Some(home) = start("large").await? else {
         return Ok(());
     };
     if index(&home, "heic-too-large", "pictures")? {
@@ -124,8 +124,8 @@ async fn large_heics_are_scaled_down() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dates_captions_and_videos() -> Result<()> {
-    let Some(home) = home("others").await? else {
+async fn dates_captions_and_videos_are_indexed() -> Result<()> {
+    let Some(home) = start("others").await? else {
         return Ok(());
     };
     home.says("index cases/no-filter-by-date-taken/pictures", "2 new")?;
@@ -147,10 +147,10 @@ async fn dates_captions_and_videos() -> Result<()> {
             "count -c hdr-video-washed-out --by omma.colors --where video='hdr10.mp4'",
             "red",
         )?;
-        let live = home.json("index cases/takeout-live-photos-twice/pictures -c live")?;
+        let report = home.json("index cases/takeout-live-photos-twice/pictures -c live")?;
         ensure!(
-            live["created"] == 2 && live["left_out"][0].get("count").context("left out")? == 2,
-            "{live}"
+            report["created"] == 2 && report["left_out"][0].get("count").context("left out")? == 2,
+            "{report}"
         );
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Files of all kinds, as a user indexes them: formats, archives, what files know, and decoders that misbehave.
+//! Tests indexing files from the command line: formats, archives, file metadata, and compromised decoders.
 
 mod archives;
 mod attributes;
@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::home::Home;
 
 impl Home {
-    /// The ids of the images of `photos` that satisfy a filter, ordered.
+    /// Returns the sorted IDs of the images in `photos` that match `filter`.
     async fn ids(&self, filter: &str) -> Result<Vec<String>> {
         let filter = (!filter.is_empty())
             .then(|| omma_common::filter::parse(filter))
@@ -37,7 +37,7 @@ impl Home {
     }
 }
 
-fn picture(n: u64) -> Result<Vec<u8>> {
-    use omma_integration_tests::pictures::{draw, jpeg};
+fn sample_jpeg(n: u64) -> Result<Vec<u8>> {
+    use omma_integration_tests::images::{draw, jpeg};
     Ok(jpeg(&draw(n, 120, 90), 90)?.to_vec())
 }

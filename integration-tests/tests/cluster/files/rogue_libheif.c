@@ -1,4 +1,5 @@
-// Stands in for libheif, and does what a picture would make a decoder do that it has taken over. Byte 16 says what.
+// A fake libheif that simulates a compromised decoder. Byte 16 of the file selects the action: crash, loop forever,
+// allocate without bound, open a file, or connect a socket.
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <stdlib.h>

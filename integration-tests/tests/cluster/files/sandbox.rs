@@ -1,4 +1,4 @@
-//! A real node whose libheif misbehaves.
+//! Tests the decoder sandbox of a real node, with a malicious replacement for libheif.
 
 use std::net::TcpListener;
 use std::process::Command;
@@ -8,11 +8,11 @@ use omma_client::image_from_content;
 use omma_common::error::Reason;
 use omma_integration_tests::folders::{repository, target_folder};
 
-use super::picture;
+use super::sample_jpeg;
 use crate::home::Home;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn five_misdeeds_cost_five_errors() -> Result<()> {
+async fn compromised_decoder_fails_only_its_own_image() -> Result<()> {
     let libraries = target_folder()?.join("rogue-libheif");
     std::fs::create_dir_all(&libraries)?;
     let source = repository().join("integration-tests/tests/cluster/files/rogue_libheif.c");
@@ -31,7 +31,7 @@ async fn five_misdeeds_cost_five_errors() -> Result<()> {
 
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let port = listener.local_addr()?.port().to_be_bytes();
-    let misdeeds = [
+    let exploits = [
         (b'c', Reason::UnsupportedImage, "has crashed"),
         (b'l', Reason::ImageTooLarge, "longer than 2 s"),
         (b'a', Reason::UnsupportedImage, "exceeded its memory"),
@@ -39,20 +39,20 @@ async fn five_misdeeds_cost_five_errors() -> Result<()> {
         (b's', Reason::UnsupportedImage, "it was refused"),
     ];
     let mut images = Vec::new();
-    for (n, (deed, ..)) in (0..).zip(misdeeds) {
+    for (n, (action, ..)) in (0..).zip(exploits) {
         images.push(image_from_content(
             format!("rogue{n}"),
-            [&b"\0\0\0\x10ftypheic\0\0\0\0"[..], &[deed, 0], &port].concat(),
+            [&b"\0\0\0\x10ftypheic\0\0\0\0"[..], &[action, 0], &port].concat(),
         ));
-        images.push(image_from_content(format!("neighbor{n}"), picture(n)?));
+        images.push(image_from_content(format!("neighbor{n}"), sample_jpeg(n)?));
     }
     let outcomes = home.client().await?.upsert_images("photos", images).await?;
-    for ([rogue, neighbor], (_, reason, told)) in outcomes.as_chunks().0.iter().zip(misdeeds) {
-        let is_right = rogue
+    for ([rogue, neighbor], (_, reason, message)) in outcomes.as_chunks().0.iter().zip(exploits) {
+        let is_expected_error = rogue
             .result
             .as_ref()
-            .is_err_and(|error| error.reason() == Some(reason) && error.message().contains(told));
-        ensure!(is_right && neighbor.result.is_ok(), "{rogue:?} {neighbor:?}");
+            .is_err_and(|error| error.reason() == Some(reason) && error.message().contains(message));
+        ensure!(is_expected_error && neighbor.result.is_ok(), "{rogue:?} {neighbor:?}");
     }
     listener.set_nonblocking(true)?;
     ensure!(listener.accept().is_err() && home.server.ended().is_none());

@@ -1,6 +1,6 @@
-//! No job lies: a `disturbed` one comes to the same result or fails, and what it has `skipped` is counted and listed.
+//! Tests the guarantees of jobs: faults never change a result silently, jobs by filter run in order, and skipped images are reported.
 
-mod disturbed;
+mod faults;
 mod order;
 mod skipped;
 
@@ -10,12 +10,12 @@ use anyhow::{Context, Result, ensure};
 use omma_client::proto::*;
 use omma_client::{Omma, filter, image_from_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
+use omma_integration_tests::images::{jpeg, scene};
 use omma_integration_tests::models;
-use omma_integration_tests::pictures::{jpeg, scene};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A cluster whose default model is the tiny "clip", and whose jobs fail soon.
+/// Starts a cluster with the tiny CLIP model, in which stalled jobs fail after a few seconds.
 async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
     let options = options.shard_flags(&[
         "--model",
@@ -24,13 +24,11 @@ async fn start(options: ClusterOptions) -> Result<(Cluster, Omma)> {
         "4",
     ]);
     let cluster = Cluster::start(options).await?;
-    let omma = Omma::connect(cluster.address()?)
-        .await?
-        .with_unlimited_retries(PATIENCE);
+    let omma = Omma::connect(cluster.address()?).await?.with_unlimited_retries(TIMEOUT);
     Ok((cluster, omma))
 }
 
-/// Pairs of files with the same pixels and other bytes.
+/// Builds pairs of images with identical pixels but different bytes.
 fn pairs(count: u64) -> Result<Vec<NewImage>> {
     let mut images = Vec::new();
     for n in 0..count {
@@ -41,8 +39,8 @@ fn pairs(count: u64) -> Result<Vec<NewImage>> {
     Ok(images)
 }
 
-/// Creates a collection whose model works in the background, and returns the job for that.
-async fn create_with_late_model(cluster: &Cluster, omma: &Omma, name: &str) -> Result<u64> {
+/// Creates a collection whose embeddings are computed in the background. Returns the ID of the backfill job.
+async fn create_with_background_model(cluster: &Cluster, omma: &Omma, name: &str) -> Result<u64> {
     let fields = vec![Field {
         model: "clip".into(),
         background: true,
@@ -57,18 +55,18 @@ async fn create_with_late_model(cluster: &Cluster, omma: &Omma, name: &str) -> R
     Ok(omma.list_jobs(Some(name)).await?.first().context("no job")?.job_id)
 }
 
-async fn settled(omma: &Omma, job_id: u64) -> Result<Job> {
-    Ok(tokio::time::timeout(PATIENCE, omma.wait_for_job(job_id, |_| {})).await??)
+async fn wait_for_job(omma: &Omma, job_id: u64) -> Result<Job> {
+    Ok(tokio::time::timeout(TIMEOUT, omma.wait_for_job(job_id, |_| {})).await??)
 }
 
-async fn done(omma: &Omma, job_id: u64) -> Result<Job> {
-    let job = settled(omma, job_id).await?;
+async fn expect_done(omma: &Omma, job_id: u64) -> Result<Job> {
+    let job = wait_for_job(omma, job_id).await?;
     ensure!(job.state() == JobState::Done, "{job:?}");
     Ok(job)
 }
 
-async fn fails(omma: &Omma, job_id: u64, reason: &str) -> Result<()> {
-    let job = settled(omma, job_id).await?;
+async fn expect_failed(omma: &Omma, job_id: u64, reason: &str) -> Result<()> {
+    let job = wait_for_job(omma, job_id).await?;
     ensure!(
         job.state() == JobState::Failed && job.last_error.contains(reason),
         "{job:?}"
@@ -76,7 +74,7 @@ async fn fails(omma: &Omma, job_id: u64, reason: &str) -> Result<()> {
     Ok(())
 }
 
-/// The ids in each group of duplicates.
+/// Returns the image IDs in each group of duplicates.
 async fn groups(omma: &Omma, name: &str) -> Result<Vec<Vec<String>>> {
     let groups = omma
         .list_duplicates(name, DuplicateKind::Unspecified, String::new())

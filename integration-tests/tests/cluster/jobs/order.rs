@@ -6,12 +6,12 @@ use omma_client::proto::{JobState, NewImage, UpdateMatchingImagesRequest};
 use omma_client::{Omma, filter, image_from_embedding};
 use omma_integration_tests::cluster::ClusterOptions;
 
-use super::{PATIENCE, done, fails, start};
+use super::{TIMEOUT, expect_done, expect_failed, start};
 
 const COLLECTION: &str = "ordered";
 const IMAGE_COUNT: u64 = 60;
 
-/// Starts a job that moves the images from one stage to the next, and returns its id.
+/// Starts a job that moves the images from one stage to the next, and returns its ID.
 async fn start_next_stage(omma: &Omma, stage: i64) -> Result<u64> {
     let request = UpdateMatchingImagesRequest {
         collection: COLLECTION.into(),
@@ -35,7 +35,7 @@ async fn jobs_wait_behind_a_failed_job_and_see_its_changes_once_it_is_resumed() 
         attributes: [("stage".into(), integer(0))].into(),
         ..image_from_embedding(n.to_string(), vec![1.0, n as f32])
     });
-    client.store(COLLECTION, images.collect(), PATIENCE).await?;
+    client.store(COLLECTION, images.collect(), TIMEOUT).await?;
 
     // Without one of the shard groups, the first job cannot finish.
     cluster.kill(2)?;
@@ -47,10 +47,10 @@ async fn jobs_wait_behind_a_failed_job_and_see_its_changes_once_it_is_resumed() 
         .await?
         .job_id;
     omma.cancel_job(canceled).await?;
-    fails(&omma, first, "no leader").await?;
+    expect_failed(&omma, first, "no leader").await?;
 
     cluster.restart(2)?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_converged(TIMEOUT).await?;
     for job_id in [second, deletion] {
         let job = omma.resume_job(job_id).await?;
         ensure!(
@@ -62,7 +62,7 @@ async fn jobs_wait_behind_a_failed_job_and_see_its_changes_once_it_is_resumed() 
 
     omma.resume_job(first).await?;
     for job_id in [deletion, second, first] {
-        let job = done(&omma, job_id).await?;
+        let job = expect_done(&omma, job_id).await?;
         ensure!(job.done_count == IMAGE_COUNT, "{job:?}");
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! What a job cannot do is counted and listed, and no image is left behind for good.
+//! Checks that jobs count and list the images that they skip, and that later jobs retry them.
 
 use omma_common::vector::to_bytes;
 use omma_integration_tests::client::vector_image;
@@ -6,14 +6,14 @@ use prost::Message;
 
 use super::*;
 
-/// The skipped images of a job, read in pages of one. They must be as many as it has counted.
-async fn skipped(cluster: &Cluster, job: &Job) -> Result<Vec<String>> {
+/// Lists the skipped images of a job, one per page, and checks their number against the job's counter.
+async fn list_skipped(cluster: &Cluster, job: &Job) -> Result<Vec<String>> {
     let mut request = ListSkippedImagesRequest {
         job_id: job.job_id,
         page_size: 1,
         ..Default::default()
     };
-    let mut all = Vec::new();
+    let mut entries = Vec::new();
     loop {
         let page = cluster
             .client()?
@@ -21,21 +21,21 @@ async fn skipped(cluster: &Cluster, job: &Job) -> Result<Vec<String>> {
             .list_skipped_images(request.clone())
             .await?
             .into_inner();
-        all.extend(
+        entries.extend(
             page.images
                 .iter()
                 .map(|image| format!("{} {:?}", image.id, image.reason())),
         );
         if page.next_page_token.is_empty() {
-            ensure!(all.len() as u64 == job.skipped_count, "{all:?} of {job:?}");
-            return Ok(all);
+            ensure!(entries.len() as u64 == job.skipped_count, "{entries:?} of {job:?}");
+            return Ok(entries);
         }
         request.page_token = page.next_page_token;
     }
 }
 
-async fn find(omma: &Omma, name: &str) -> Result<Job> {
-    done(omma, omma.find_duplicates(name).await?.job_id).await
+async fn find_duplicates(omma: &Omma, name: &str) -> Result<Job> {
+    expect_done(omma, omma.find_duplicates(name).await?.job_id).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -45,16 +45,20 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
         ..ClusterOptions::single("jobs_skipped")
     })
     .await?;
-    omma.cancel_job(create_with_late_model(&cluster, &omma, "photos").await?)
+    omma.cancel_job(create_with_background_model(&cluster, &omma, "photos").await?)
         .await?;
     let client = cluster.client()?;
-    client.store("photos", pairs(1)?, PATIENCE).await?;
+    client.store("photos", pairs(1)?, TIMEOUT).await?;
     assert_eq!(
-        skipped(&cluster, &find(&omma, "photos").await?).await?,
+        list_skipped(&cluster, &find_duplicates(&omma, "photos").await?).await?,
         ["0 NoEmbedding", "0-copy NoEmbedding"]
     );
     client.add_model("photos", "clip", true).await?;
-    ensure!(skipped(&cluster, &find(&omma, "photos").await?).await?.is_empty());
+    ensure!(
+        list_skipped(&cluster, &find_duplicates(&omma, "photos").await?)
+            .await?
+            .is_empty()
+    );
     ensure!(groups(&omma, "photos").await?.len() == 1);
 
     let collection = omma.create_collection("damaged", None).await?;
@@ -83,41 +87,41 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
         .store(
             "damaged",
             vec![pairs(1)?.remove(1), vector_image("bare", embedding)],
-            PATIENCE,
+            TIMEOUT,
         )
         .await?;
-    let backfill = settled(&omma, omma.add_field("damaged", sharpness()).await?.job_id).await?;
+    let backfill = wait_for_job(&omma, omma.add_field("damaged", sharpness()).await?.job_id).await?;
     assert_eq!(
-        skipped(&cluster, &backfill).await?,
+        list_skipped(&cluster, &backfill).await?,
         ["bare NoThumbnail", "broken Unusable"]
     );
     assert_eq!(
-        skipped(&cluster, &find(&omma, "damaged").await?).await?,
+        list_skipped(&cluster, &find_duplicates(&omma, "damaged").await?).await?,
         ["0 Unusable", "bare NoThumbnail", "broken Unusable"]
     );
     client.delete("damaged", &["broken"]).await?;
     assert_eq!(
-        skipped(&cluster, &find(&omma, "damaged").await?).await?,
+        list_skipped(&cluster, &find_duplicates(&omma, "damaged").await?).await?,
         ["bare NoThumbnail"]
     );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_image_that_was_alone_joins_however_many_twins_come_later() -> Result<()> {
+async fn unique_image_joins_the_group_of_any_number_of_later_duplicates() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let client = cluster.client()?;
     let omma = Omma::connect(cluster.address()?).await?;
-    let twin = |id: &str| vector_image(id, vec![0.6, 0.8]);
+    let duplicate = |id: &str| vector_image(id, vec![0.6, 0.8]);
     for count in [2, 250] {
         let name = &format!("twins-{count}");
         client.create(name, Some(2)).await?;
-        client.store(name, vec![twin("last by id")], PATIENCE).await?;
-        find(&omma, name).await?;
+        client.store(name, vec![duplicate("last by id")], TIMEOUT).await?;
+        find_duplicates(&omma, name).await?;
         client
-            .store(name, (0..count).map(|n| twin(&n.to_string())).collect(), PATIENCE)
+            .store(name, (0..count).map(|n| duplicate(&n.to_string())).collect(), TIMEOUT)
             .await?;
-        find(&omma, name).await?;
+        find_duplicates(&omma, name).await?;
         assert_eq!(
             groups(&omma, name).await?.iter().map(Vec::len).collect::<Vec<_>>(),
             [count + 1]

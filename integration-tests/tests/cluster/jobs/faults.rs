@@ -1,4 +1,4 @@
-//! Each kind of job with killed children, a late model and full memory. Only Linux tells of children and memory.
+//! Runs each kind of job with killed sandbox processes, a paused backfill, and full memory. Linux only, because it relies on `/proc`.
 #![cfg(target_os = "linux")]
 
 use std::process::Command;
@@ -10,7 +10,7 @@ use super::*;
 
 const PAIRS: u64 = 4;
 
-/// Sends a signal to the decoders and comparers of the node.
+/// Sends a signal to the node's sandbox processes, which decode and compare images.
 fn signal_children(cluster: &Cluster, signal: &str) -> Result<()> {
     let threads = std::fs::read_dir(format!(
         "/proc/{}/task",
@@ -28,11 +28,11 @@ fn signal_children(cluster: &Cluster, signal: &str) -> Result<()> {
 }
 
 async fn fill(cluster: &Cluster, name: &str) -> Result<()> {
-    let mut doomed = image_from_content("doomed", jpeg(&scene(99), 90)?);
-    doomed.attributes.insert("doomed".into(), boolean(true));
+    let mut image_to_delete = image_from_content("doomed", jpeg(&scene(99), 90)?);
+    image_to_delete.attributes.insert("doomed".into(), boolean(true));
     cluster
         .client()?
-        .store(name, [pairs(PAIRS)?, vec![doomed]].concat(), PATIENCE)
+        .store(name, [pairs(PAIRS)?, vec![image_to_delete]].concat(), TIMEOUT)
         .await
         .map(drop)
 }
@@ -46,14 +46,14 @@ async fn start_jobs(omma: &Omma, name: &str) -> Result<[u64; 3]> {
     ])
 }
 
-/// Resumes the jobs that have failed, and describes all that they have made of the collection.
-async fn result(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result<String> {
+/// Resumes any failed jobs, waits for all of them, and returns a summary of the resulting collection.
+async fn finish_and_summarize(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result<String> {
     for job_id in jobs {
-        if settled(omma, job_id).await?.state() == JobState::Failed {
+        if wait_for_job(omma, job_id).await?.state() == JobState::Failed {
             omma.resume_job(job_id).await?;
         }
         ensure!(
-            done(omma, job_id).await?.skipped_count == 0,
+            expect_done(omma, job_id).await?.skipped_count == 0,
             "job {job_id} has skipped images"
         );
     }
@@ -71,9 +71,9 @@ async fn result(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result<String> {
     Ok(format!("{values:?} {groups:?}"))
 }
 
-/// Kills the children that do this `work`, in the job that needs them. The other job follows: it would compete for the cores.
+/// Kills the sandbox processes during the job that needs them for `work`. The other job runs afterwards, so that it does not compete for CPU.
 async fn with_killed_children(cluster: &Cluster, omma: &Omma, work: &str) -> Result<String> {
-    let were_killed = || {
+    let kill_count = || {
         anyhow::Ok(
             cluster
                 .shard_process(0)?
@@ -82,59 +82,62 @@ async fn with_killed_children(cluster: &Cluster, omma: &Omma, work: &str) -> Res
                 .count(),
         )
     };
-    // Nothing shows that a child has got its task. If it was killed too early, the next try waits longer.
+    // There is no way to observe that a child has received its task. If it was killed too early, retry with a longer wait.
     for millis in [500, 2_000, 8_000] {
         let name = &format!("{work}-{millis}");
-        let before = were_killed()?;
+        let before = kill_count()?;
         omma.create_collection(name, None).await?;
         fill(cluster, name).await?;
         let deletion = omma.start_deletion(name, filter::exists("doomed")).await?.job_id;
-        let start = async |decodes| match decodes {
-            true => anyhow::Ok(omma.add_field(name, sharpness()).await?.job_id),
-            false => Ok(omma.find_duplicates(name).await?.job_id),
+        let start = async |decodes| {
+            if decodes {
+                anyhow::Ok(omma.add_field(name, sharpness()).await?.job_id)
+            } else {
+                Ok(omma.find_duplicates(name).await?.job_id)
+            }
         };
-        // So they cannot finish their tasks before they are killed.
+        // Pause the children, so that they cannot finish their tasks before they are killed.
         signal_children(cluster, "STOP")?;
         let first = start(work == "decodes").await?;
         tokio::time::sleep(Duration::from_millis(millis)).await;
         signal_children(cluster, "KILL")?;
-        let made = result(omma, name, [deletion, first, start(work != "decodes").await?]).await?;
-        if were_killed()? > before {
-            return Ok(made);
+        let summary = finish_and_summarize(omma, name, [deletion, first, start(work != "decodes").await?]).await?;
+        if kill_count()? > before {
+            return Ok(summary);
         }
     }
-    anyhow::bail!("no child that {work} pictures was killed at work")
+    anyhow::bail!("no child that {work} images was killed during a task")
 }
 
-async fn with_a_late_model(cluster: &Cluster, omma: &Omma) -> Result<String> {
-    let late = create_with_late_model(cluster, omma, "late").await?;
-    omma.pause_job(late).await?;
+async fn with_paused_backfill(cluster: &Cluster, omma: &Omma) -> Result<String> {
+    let backfill = create_with_background_model(cluster, omma, "late").await?;
+    omma.pause_job(backfill).await?;
     fill(cluster, "late").await?;
     let jobs = start_jobs(omma, "late").await?;
-    fails(omma, jobs[2], &format!("omma jobs resume {late}")).await?;
-    omma.resume_job(late).await?;
-    result(omma, "late", jobs).await
+    expect_failed(omma, jobs[2], &format!("omma jobs resume {backfill}")).await?;
+    omma.resume_job(backfill).await?;
+    finish_and_summarize(omma, "late", jobs).await
 }
 
 async fn with_full_memory(cluster: &Cluster, omma: &Omma) -> Result<String> {
     cluster.kill(0)?;
     cluster.shard_process(0)?.start_with(&["--max-memory-mib", "64"])?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_converged(TIMEOUT).await?;
     let jobs @ [deletion, backfill, duplicates] = start_jobs(omma, "full").await?;
-    done(omma, deletion).await?;
-    fails(omma, backfill, "--max-memory-mib").await?;
-    fails(omma, duplicates, "--max-memory-mib").await?;
+    expect_done(omma, deletion).await?;
+    expect_failed(omma, backfill, "--max-memory-mib").await?;
+    expect_failed(omma, duplicates, "--max-memory-mib").await?;
     let metrics = admin::metrics(cluster.admin_ports()[0]).await?;
     ensure!(admin::sum(&metrics, "omma_jobs", &[("state", "failed")]) == Some(2.0));
     cluster.kill(0)?;
     cluster.restart(0)?;
-    cluster.wait_converged(PATIENCE).await?;
-    result(omma, "full", jobs).await
+    cluster.wait_converged(TIMEOUT).await?;
+    finish_and_summarize(omma, "full", jobs).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: runs each kind of job five times"]
-async fn a_disturbed_job_has_the_undisturbed_result_or_says_why_not() -> Result<()> {
+async fn interrupted_jobs_produce_the_same_result_or_fail_with_a_reason() -> Result<()> {
     let (cluster, omma) = start(ClusterOptions {
         groups: 2,
         ..ClusterOptions::single("jobs_disturbed")
@@ -144,11 +147,11 @@ async fn a_disturbed_job_has_the_undisturbed_result_or_says_why_not() -> Result<
         omma.create_collection(name, None).await?;
         fill(&cluster, name).await?;
     }
-    let expected = result(&omma, "undisturbed", start_jobs(&omma, "undisturbed").await?).await?;
+    let expected = finish_and_summarize(&omma, "undisturbed", start_jobs(&omma, "undisturbed").await?).await?;
     for work in ["decodes", "compares"] {
         assert_eq!(with_killed_children(&cluster, &omma, work).await?, expected);
     }
-    assert_eq!(with_a_late_model(&cluster, &omma).await?, expected);
+    assert_eq!(with_paused_backfill(&cluster, &omma).await?, expected);
     assert_eq!(with_full_memory(&cluster, &omma).await?, expected);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Small requests with large answers.
+//! Amplification attacks: small requests with large responses.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use omma_integration_tests::client::{Client, by_vector, vector_image};
 use omma_proto::v1::*;
 use tonic::Code;
 
-/// Puts an image with too many strings, then searches for more than fits into one answer.
-pub(crate) async fn large_answers(client: &Client) -> Result<String> {
+/// Upserts an image with too many strings, and then runs searches whose results exceed the message size limit.
+pub(crate) async fn large_responses(client: &Client) -> Result<String> {
     let image = |n: usize, values: Vec<String>| {
         let list = attribute_value::Kind::StringListValue(StringList { values });
         let attributes = [("a".to_owned(), AttributeValue { kind: Some(list) })].into();
@@ -23,7 +23,7 @@ pub(crate) async fn large_answers(client: &Client) -> Result<String> {
         .put("lists", vec![image(0, vec![String::new(); 32_000])])
         .await
         .err()
-        .context("taken")?;
+        .context("the request was accepted")?;
     ensure!(status.code() == Code::InvalidArgument, "{status:?}");
     for first in (0..1_000).step_by(100) {
         let images = (first..first + 100).map(|n| image(n, vec!["x".repeat(250); 256]));
@@ -40,39 +40,39 @@ pub(crate) async fn large_answers(client: &Client) -> Result<String> {
         include_attributes: true,
         ..Default::default()
     };
-    let mut refused = 0;
-    let mut at_once = 8;
-    while refused == 0 {
-        let searches = (0..at_once).map(|_| {
+    let mut rejected = 0;
+    let mut concurrency = 8;
+    while rejected == 0 {
+        let searches = (0..concurrency).map(|_| {
             let mut searches = client.searches();
             let request = request.clone();
             async move { searches.search(request).await }
         });
-        for answer in futures::future::join_all(searches).await {
-            if answer
+        for response in futures::future::join_all(searches).await {
+            if response
                 .as_ref()
                 .is_ok_and(|page| page.get_ref().truncated && page.get_ref().hits.len() < 64)
             {
-                refused += 1;
+                rejected += 1;
                 continue;
             }
-            let status = answer.err().context("an answer was larger than a message may be")?;
+            let status = response.err().context("a response exceeded the message size limit")?;
             match reason_of(&status) {
-                Some(Reason::MessageTooLarge) => refused += 1,
-                // On a slow machine, some searches reach their deadline first. If all do, one follows alone.
+                Some(Reason::MessageTooLarge) => rejected += 1,
+                // On a slow machine, some searches time out first. If all of them do, retry with a single search.
                 Some(Reason::DeadlineExceeded) => {}
                 _ => bail!("{status:?}"),
             }
         }
-        at_once = 1;
+        concurrency = 1;
     }
-    Ok("`INVALID_ARGUMENT`; the answers truncated, or `MESSAGE_TOO_LARGE`".into())
+    Ok("`INVALID_ARGUMENT`; truncated responses, or `MESSAGE_TOO_LARGE`".into())
 }
 
-/// Number of concurrent batches, each with an answer of 20 MB.
+/// Number of concurrent batches, each with a response of 20 MB.
 pub(crate) const BATCHES: usize = 100;
 
-/// Sends [`BATCHES`] batches of searches for the images of [`large_answers`].
+/// Sends [`BATCHES`] batches of searches for the images that [`large_responses`] has stored.
 pub(crate) async fn many_batches(client: &Client) -> Result<String> {
     let query = Query {
         target: Some(by_vector(&[1.0, 0.5])),
@@ -85,7 +85,7 @@ pub(crate) async fn many_batches(client: &Client) -> Result<String> {
         include_attributes: true,
         ..Default::default()
     };
-    let (answered, refused, late) = loop {
+    let (succeeded, rejected, timed_out) = loop {
         let searches = (0..BATCHES).map(|_| {
             let mut searches = client.searches();
             let batch = batch.clone();
@@ -93,28 +93,31 @@ pub(crate) async fn many_batches(client: &Client) -> Result<String> {
                 searches
                     .batch_search(batch)
                     .await
-                    .map(|answer| answer.into_inner().results.len())
+                    .map(|response| response.into_inner().results.len())
             }
         });
-        let mut answered = 0;
-        let mut refused = 0;
-        let mut late = 0;
+        let mut succeeded = 0;
+        let mut rejected = 0;
+        let mut timed_out = 0;
         for outcome in futures::future::join_all(searches).await {
             match outcome {
-                Ok(16) => answered += 1,
-                Err(status) if reason_of(&status) == Some(Reason::Overloaded) => refused += 1,
-                // On a slow machine, some batches reach `--max-request-seconds` first. If all others are refused, the
+                Ok(16) => succeeded += 1,
+                Err(status) if reason_of(&status) == Some(Reason::Overloaded) => rejected += 1,
+                // On a slow machine, some batches reach `--max-request-seconds` first. If all others are rejected, the
                 // attack is repeated.
-                Err(status) if reason_of(&status) == Some(Reason::DeadlineExceeded) => late += 1,
+                Err(status) if reason_of(&status) == Some(Reason::DeadlineExceeded) => timed_out += 1,
                 other => bail!("{other:?}"),
             }
         }
-        if answered > 0 || late == 0 {
-            break (answered, refused, late);
+        if succeeded > 0 || timed_out == 0 {
+            break (succeeded, rejected, timed_out);
         }
     };
-    ensure!(answered > 0 && refused > 0, "{answered} answered, {refused} refused");
+    ensure!(
+        succeeded > 0 && rejected > 0,
+        "{succeeded} succeeded, {rejected} rejected"
+    );
     Ok(format!(
-        "{answered} answered, {refused} refused with `RESOURCE_EXHAUSTED`, {late} with `DEADLINE_EXCEEDED`"
+        "{succeeded} succeeded, {rejected} rejected with `RESOURCE_EXHAUSTED`, {timed_out} with `DEADLINE_EXCEEDED`"
     ))
 }

@@ -18,17 +18,17 @@ use tokio_stream::wrappers::ReceiverStream;
 const COLLECTION: &str = "acknowledged";
 const DIMENSION: usize = 64;
 const WRITERS: u64 = 8;
-const PER_WRITER: usize = 100;
-/// Unanswered images of one stream.
-const WINDOW: usize = 16;
-const STALL: Duration = Duration::from_secs(30);
+const IMAGES_PER_WRITER: usize = 100;
+/// The number of requests that each stream buffers.
+const STREAM_BUFFER: usize = 16;
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_acknowledged_image_is_at_rank_one_of_a_search_that_starts_then() -> Result<()> {
-    let seed = seed("acknowledged_means_found");
+async fn acknowledged_image_is_immediately_searchable() -> Result<()> {
+    let seed = seed("acknowledged_writes");
     let cluster = Cluster::shared().await?;
     cluster.client()?.create(COLLECTION, Some(DIMENSION as u32)).await?;
-    let begin = Instant::now();
+    let started_at = Instant::now();
     let mut writers = JoinSet::new();
     for writer in 0..WRITERS {
         writers.spawn(stream_and_search(cluster.client()?, seed, writer));
@@ -41,11 +41,11 @@ async fn every_acknowledged_image_is_at_rank_one_of_a_search_that_starts_then() 
     }
     note!(
         "{checks} searches, each found its image at rank 1, in {:.1?}",
-        begin.elapsed()
+        started_at.elapsed()
     );
-    let expected = WRITERS * PER_WRITER as u64;
+    let expected = WRITERS * IMAGES_PER_WRITER as u64;
     ensure!(checks >= expected, "{checks} checks");
-    cluster.wait_converged(STALL).await?;
+    cluster.wait_converged(STALL_TIMEOUT).await?;
     ensure!(cluster.client()?.count(COLLECTION).await? == expected);
     Ok(())
 }
@@ -53,34 +53,42 @@ async fn every_acknowledged_image_is_at_rank_one_of_a_search_that_starts_then() 
 /// Streams vectors, and searches for each as soon as it is acknowledged, sometimes also for an older one.
 async fn stream_and_search(client: Client, seed: u64, writer: u64) -> Result<u64> {
     let mut rng = generator(seed, writer);
-    let vectors: Vec<_> = (0..PER_WRITER).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
-    let (sender, receiver) = mpsc::channel(WINDOW);
-    let sending = tokio::spawn(send(sender, writer, vectors.clone()));
-    let mut answers = client
+    let vectors: Vec<_> = (0..IMAGES_PER_WRITER)
+        .map(|_| unit_vector(&mut rng, DIMENSION))
+        .collect();
+    let (sender, receiver) = mpsc::channel(STREAM_BUFFER);
+    let send_task = tokio::spawn(send(sender, writer, vectors.clone()));
+    let mut responses = client
         .images()
         .ingest_images(ReceiverStream::new(receiver))
         .await?
         .into_inner();
     let mut checks = 0;
     let mut acknowledged = Vec::new();
-    while let Some(answer) = timeout(STALL, answers.next()).await.context("the stream stalled")? {
-        let answer = answer?;
-        let result = answer.result.context("an answer without a result")?;
-        ensure!(result.error.as_ref().is_none_or(|e| e.code == 0), "refused: {result:?}");
-        let this = usize::try_from(answer.sequence)?;
-        acknowledged.push(this);
-        must_be_first(&client, writer, this, &vectors).await?;
+    while let Some(response) = timeout(STALL_TIMEOUT, responses.next())
+        .await
+        .context("the stream stalled")?
+    {
+        let response = response?;
+        let result = response.result.context("a response without a result")?;
+        ensure!(
+            result.error.as_ref().is_none_or(|e| e.code == 0),
+            "rejected: {result:?}"
+        );
+        let index = usize::try_from(response.sequence)?;
+        acknowledged.push(index);
+        check_top_hit(&client, writer, index, &vectors).await?;
         checks += 1;
         if acknowledged.len() % 4 == 0 {
             let older = acknowledged[rng.random_range(0..acknowledged.len())];
-            must_be_first(&client, writer, older, &vectors).await?;
+            check_top_hit(&client, writer, older, &vectors).await?;
             checks += 1;
         }
     }
-    sending.await?;
+    send_task.await?;
     ensure!(
-        acknowledged.len() == PER_WRITER,
-        "{} of {PER_WRITER} answered",
+        acknowledged.len() == IMAGES_PER_WRITER,
+        "{} of {IMAGES_PER_WRITER} images were acknowledged",
         acknowledged.len()
     );
     Ok(checks)
@@ -101,12 +109,12 @@ async fn send(sender: mpsc::Sender<IngestImagesRequest>, writer: u64, vectors: V
     }
 }
 
-async fn must_be_first(client: &Client, writer: u64, i: usize, vectors: &[Vec<f32>]) -> Result<()> {
-    let found = client.search(COLLECTION, by_vector(&vectors[i]), 1).await?;
+async fn check_top_hit(client: &Client, writer: u64, i: usize, vectors: &[Vec<f32>]) -> Result<()> {
+    let response = client.search(COLLECTION, by_vector(&vectors[i]), 1).await?;
     ensure!(
-        ids(&found) == [format!("w{writer}-{i}").as_str()],
-        "w{writer}-{i} is acknowledged, but found: {found:?}"
+        ids(&response) == [format!("w{writer}-{i}").as_str()],
+        "w{writer}-{i} is acknowledged, but found: {response:?}"
     );
-    ensure!(found.hits[0].score > 0.995, "{found:?}");
+    ensure!(response.hits[0].score > 0.995, "{response:?}");
     Ok(())
 }

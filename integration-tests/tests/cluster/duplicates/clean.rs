@@ -1,4 +1,4 @@
-//! A user frees the disk, and takes it back: in plain cases here, and in `random` folders with all that can go wrong.
+//! Tests `omma duplicates clean` and its `--undo` on hand-written cases. The `random` module adds random folders and faults.
 
 mod random;
 
@@ -11,35 +11,35 @@ use image::{Rgb, RgbImage};
 use omma_client::attributes::string;
 use omma_client::proto::{Field, NewImage, VectorSpace};
 use omma_client::{embedding_update, image_from_content};
-use omma_integration_tests::pictures::{jpeg, scene};
+use omma_integration_tests::images::{jpeg, scene};
 
 use crate::home::Home;
 
-const TAGGED: &str =
+const XMP_WITH_KEYWORD: &str =
     "<rdf:RDF><rdf:Description><dc:subject><rdf:li>holiday</rdf:li></dc:subject></rdf:Description></rdf:RDF>";
 
-/// Each file's bytes and time, or where a link leads.
-type Content = BTreeMap<PathBuf, (blake3::Hash, Option<std::time::SystemTime>)>;
+/// The hash and modification time of each file. For a symbolic link, the hash of its target path.
+type FolderSnapshot = BTreeMap<PathBuf, (blake3::Hash, Option<std::time::SystemTime>)>;
 
-fn content(folder: &Path) -> Result<Content> {
-    let mut all = Content::new();
+fn snapshot(folder: &Path) -> Result<FolderSnapshot> {
+    let mut files = FolderSnapshot::new();
     for entry in std::fs::read_dir(folder).into_iter().flatten() {
         let path = entry?.path();
         if path.is_symlink() {
-            all.insert(
+            files.insert(
                 path.clone(),
                 (blake3::hash(path.read_link()?.as_os_str().as_encoded_bytes()), None),
             );
         } else if path.is_dir() {
-            all.extend(content(&path)?);
+            files.extend(snapshot(&path)?);
         } else {
-            all.insert(
+            files.insert(
                 path.clone(),
                 (blake3::hash(&std::fs::read(&path)?), Some(path.metadata()?.modified()?)),
             );
         }
     }
-    Ok(all)
+    Ok(files)
 }
 
 fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
@@ -52,8 +52,8 @@ fn image_count(home: &Home) -> Result<usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes() -> Result<()> {
-    let home = Home::start("freeing").await?;
+async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_attributes() -> Result<()> {
+    let home = Home::start("clean").await?;
     let folder = home.folder.join("photos");
     // A mosaic has real detail at its full size, which an upscaled scene lacks.
     let mut large = RgbImage::new(1200, 900);
@@ -67,15 +67,15 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
     let small = resize(&decoded, 800, 600, FilterType::Triangle);
     // This spot is too small to show in a thumbnail.
     let mut retouched = small.clone();
-    let ink = Rgb([if small[(501, 401)][1] < 128 { 220 } else { 30 }; 3]);
+    let spot_color = Rgb([if small[(501, 401)][1] < 128 { 220 } else { 30 }; 3]);
     for n in 0..4 {
-        retouched[(500 + n % 2, 400 + n / 2)] = ink;
+        retouched[(500 + n % 2, 400 + n / 2)] = spot_color;
     }
     for (name, bytes) in [
         ("a.jpg", jpeg(&scene(1), 92)?),
-        ("a.xmp", TAGGED.into()),
+        ("a.xmp", XMP_WITH_KEYWORD.into()),
         ("old/a,1.jpg", jpeg(&scene(1), 92)?),
-        ("old/a,1.jpg.xmp", TAGGED.into()),
+        ("old/a,1.jpg.xmp", XMP_WITH_KEYWORD.into()),
         ("old/c.jpg", jpeg(&scene(1), 92)?),
         ("old/c.aae", "what Apple Photos has done to it".into()),
         ("b.jpg", large_file),
@@ -84,114 +84,114 @@ async fn spare_files_go_with_their_sidecars_and_come_back_with_their_attributes(
     ] {
         write(&folder.join(name), bytes)?;
     }
-    let before = content(&folder)?;
+    let before = snapshot(&folder)?;
     home.says("index photos", "")?;
     home.says("update a.jpg old/a,1.jpg --set price=5", "")?;
-    home.says("duplicates", "4 copies are spare")?;
-    let said = home.fails("duplicates free", "--yes")?;
+    home.says("duplicates", "4 copies are redundant")?;
+    let output = home.fails("duplicates clean", "--yes")?;
     ensure!(
-        said.contains("2 files (") && said.contains("lacks: c.aae") && said.contains("differ at full resolution"),
-        "{said}"
+        output.contains("2 files (") && output.contains("lacks: c.aae") && output.contains("differ at full resolution"),
+        "{output}"
     );
-    ensure!(content(&folder)? == before);
+    ensure!(snapshot(&folder)? == before);
 
-    let in_the_way = home.folder.join("shared/Trash/files/a.jpg");
-    write(&in_the_way, "older")?;
-    home.says("duplicates free --yes", "Moved 2 files")?;
-    ensure!((content(&folder)?.len(), image_count(&home)?) == (6, 4) && std::fs::read(&in_the_way)? == b"older");
-    let note = std::fs::read_to_string(home.folder.join("shared/Trash/info/2-a.jpg.trashinfo"))?;
-    ensure!(note.contains("photos/old/a.jpg\nDeletionDate=2"), "{note}");
+    let conflicting_file = home.folder.join("shared/Trash/files/a.jpg");
+    write(&conflicting_file, "older")?;
+    home.says("duplicates clean --yes", "Moved 2 files")?;
+    ensure!((snapshot(&folder)?.len(), image_count(&home)?) == (6, 4) && std::fs::read(&conflicting_file)? == b"older");
+    let trash_info = std::fs::read_to_string(home.folder.join("shared/Trash/info/2-a.jpg.trashinfo"))?;
+    ensure!(trash_info.contains("photos/old/a.jpg\nDeletionDate=2"), "{trash_info}");
     ensure!(!home.says("index photos", "4 unchanged")?.contains("missing"));
 
     write(&folder.join("old/a.jpg"), "newer")?;
-    home.fails("duplicates free --undo", "another file has its name")?;
+    home.fails("duplicates clean --undo", "another file has its name")?;
     std::fs::remove_file(folder.join("old/a.jpg"))?;
-    home.says("duplicates free --undo", "Brought back 1 file")?;
-    ensure!(content(&folder)? == before && content(&home.folder.join("shared"))?.len() == 1);
+    home.says("duplicates clean --undo", "Brought back 1 file")?;
+    ensure!(snapshot(&folder)? == before && snapshot(&home.folder.join("shared"))?.len() == 1);
     ensure!(
         home.json("list --where price=5")?["images"].as_array().map(Vec::len) == Some(2) && image_count(&home)? == 6
     );
-    home.says("duplicates free --undo", "nothing to undo")?;
+    home.says("duplicates clean --undo", "nothing to undo")?;
 
     home.says("duplicates hide old/d.jpg", "")?;
-    home.says("duplicates free --hidden --yes", "No file can be moved")?;
+    home.says("duplicates clean --hidden --yes", "No file can be moved")?;
     home.says(
-        "duplicates free --hidden --even-if-different --to spare --yes",
+        "duplicates clean --hidden --even-if-different --to moved --yes",
         "Moved 1 file",
     )?;
-    ensure!(home.folder.join("spare/old/d.jpg").exists());
-    std::fs::rename(home.folder.join("spare"), home.folder.join("renamed"))?;
-    home.fails("duplicates free --undo", "is missing")?;
-    std::fs::rename(home.folder.join("renamed"), home.folder.join("spare"))?;
-    home.says("duplicates free --undo", "Brought back 1 file")?;
-    home.says("duplicates free --undo", "nothing to undo")?;
+    ensure!(home.folder.join("moved/old/d.jpg").exists());
+    std::fs::rename(home.folder.join("moved"), home.folder.join("renamed"))?;
+    home.fails("duplicates clean --undo", "is missing")?;
+    std::fs::rename(home.folder.join("renamed"), home.folder.join("moved"))?;
+    home.says("duplicates clean --undo", "Brought back 1 file")?;
+    home.says("duplicates clean --undo", "nothing to undo")?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_way_of_indexing_makes_the_only_file_spare() -> Result<()> {
+async fn only_copy_of_a_file_is_never_redundant() -> Result<()> {
     let home = Home::start("only-file").await?;
-    let at = |name: &str| home.folder.join(name);
-    write(&at("library/new/1.jpg"), jpeg(&scene(1), 90)?)?;
-    write(&at("library/2.jpg"), jpeg(&scene(2), 90)?)?;
+    let path = |name: &str| home.folder.join(name);
+    write(&path("library/new/1.jpg"), jpeg(&scene(1), 90)?)?;
+    write(&path("library/2.jpg"), jpeg(&scene(2), 90)?)?;
     home.says("index library/new", "")?;
     home.says("index library", "")?;
-    ensure!(home.json("duplicates")?["spare_files"] == 0, "one file has two ids");
+    ensure!(home.json("duplicates")?["redundant_files"] == 0, "one file has two ids");
 
     home.says("delete 1.jpg", "")?;
-    std::fs::rename(at("library/new"), at("library/renamed"))?;
+    std::fs::rename(path("library/new"), path("library/renamed"))?;
     home.says("index library", "missing")?;
     home.says("duplicates --csv", "new/1.jpg,false,not_missing")?;
-    std::fs::rename(at("library/renamed"), at("library/new"))?;
+    std::fs::rename(path("library/renamed"), path("library/new"))?;
     home.says("index library", "missing")?;
     home.says("duplicates --csv", "renamed/1.jpg,false,not_missing")?;
 
-    write(&at("backup/2.jpg"), jpeg(&scene(2), 90)?)?;
+    write(&path("backup/2.jpg"), jpeg(&scene(2), 90)?)?;
     home.says("index backup", "--prefix backup/")?;
     home.says("index backup --prefix backup/", "")?;
-    home.says("duplicates", "1 copy is spare")?;
+    home.says("duplicates", "1 copy is redundant")?;
     home.says("duplicates hide --all", "2 images")?;
     home.says("search --id new/1.jpg --where folder='backup'", "backup/2.jpg")?;
     ensure!(!home.says("search --id new/1.jpg", "2.jpg")?.contains("backup/"));
-    home.says("duplicates free --yes", "Moved 1 file")?;
-    ensure!(at("library/2.jpg").exists() && !at("backup/2.jpg").exists());
-    home.says("duplicates free --undo", "1 file")?;
-    home.says("duplicates free library --yes", "Moved 1 file")?;
+    home.says("duplicates clean --yes", "Moved 1 file")?;
+    ensure!(path("library/2.jpg").exists() && !path("backup/2.jpg").exists());
+    home.says("duplicates clean --undo", "1 file")?;
+    home.says("duplicates clean library --yes", "Moved 1 file")?;
     ensure!(
-        !at("library/2.jpg").exists() && at("backup/2.jpg").exists(),
-        "of equal files, that in the named folder goes"
+        !path("library/2.jpg").exists() && path("backup/2.jpg").exists(),
+        "of two identical files, the one in the given folder must be moved"
     );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn freeing_a_backup_leaves_the_librarys_images_and_undoing_gives_it_its_own_back() -> Result<()> {
-    let home = Home::start("freeing-backup").await?;
+async fn cleaning_a_backup_folder_keeps_library_images_and_is_reversible() -> Result<()> {
+    let home = Home::start("clean-backup").await?;
     for name in ["library/a.jpg", "library/a(1).jpg", "backup/a.jpg", "backup/a(1).jpg"] {
         write(&home.folder.join(name), jpeg(&scene(1), 90)?)?;
     }
     write(&home.folder.join("backup/b.jpg"), jpeg(&scene(2), 90)?)?;
-    for words in [
+    for command in [
         "index library",
         "index backup",
         "delete b.jpg",
         "index backup --prefix backup/",
         "duplicates",
     ] {
-        home.says(words, "")?;
+        home.says(command, "")?;
     }
-    home.fails("duplicates free --to library/spare --yes", "inside an indexed folder")?;
-    home.says("duplicates free backup --yes", "Moved 2 files")?;
-    ensure!(super::commands::all(&home.json("list")?["images"], "/id") == ["a(1).jpg", "a.jpg", "backup/b.jpg"]);
+    home.fails("duplicates clean --to library/moved --yes", "inside an indexed folder")?;
+    home.says("duplicates clean backup --yes", "Moved 2 files")?;
+    ensure!(super::commands::pluck(&home.json("list")?["images"], "/id") == ["a(1).jpg", "a.jpg", "backup/b.jpg"]);
     home.says("index backup --prefix backup/", "1 unchanged")?;
-    home.says("duplicates free --undo", "2 files")?;
+    home.says("duplicates clean --undo", "2 files")?;
     write(&home.folder.join("backup/a.jpg"), jpeg(&scene(3), 90)?)?;
-    home.says("index backup --prefix backup/", "1 replaced").map(drop)
+    home.says("index backup --prefix backup/", "1 updated").map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hiding_overrides_no_check_and_undo_overwrites_no_update() -> Result<()> {
-    let home = Home::start("freeing-hidden").await?;
+async fn hiding_does_not_bypass_checks_and_undo_preserves_updates() -> Result<()> {
+    let home = Home::start("clean-hidden").await?;
     let path = |name: &str| home.folder.join("photos").join(name);
     let copies = [
         "more/plain.jpg",
@@ -212,7 +212,7 @@ async fn hiding_overrides_no_check_and_undo_overwrites_no_update() -> Result<()>
     home.says(&format!("duplicates hide {}", copies.join(" ")), "")?;
     home.says("update more/sold.jpg --set license=4711", "")?;
 
-    let output = home.says("duplicates free --hidden --to out --yes", "Moved 1 file")?;
+    let output = home.says("duplicates clean --hidden --to out --yes", "Moved 1 file")?;
     for reason in [
         "the attribute license",
         ".picasa.ini refers to it",
@@ -225,10 +225,10 @@ async fn hiding_overrides_no_check_and_undo_overwrites_no_update() -> Result<()>
     std::fs::copy(home.folder.join("out/more/plain.jpg"), path("more/plain.jpg"))?;
     home.says("index photos", "")?;
     home.says("update more/plain.jpg --set price=9", "")?;
-    home.says("duplicates free --undo", "")?;
-    ensure!(super::commands::all(&home.json("list --where price=9")?["images"], "/id") == ["more/plain.jpg"]);
+    home.says("duplicates clean --undo", "")?;
+    ensure!(super::commands::pluck(&home.json("list --where price=9")?["images"], "/id") == ["more/plain.jpg"]);
 
-    home.says("duplicates free --hidden --even-if-different --to out --yes", "Moved")?;
+    home.says("duplicates clean --hidden --even-if-different --to out --yes", "Moved")?;
     ensure!(!path("more/sold.jpg").exists() && !path("more/listed.jpg").exists());
     ensure!(path("more/My.photoslibrary/managed.jpg").exists());
     Ok(())
@@ -236,7 +236,7 @@ async fn hiding_overrides_no_check_and_undo_overwrites_no_update() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_stays_if_its_image_has_supplied_values_that_the_kept_image_lacks() -> Result<()> {
-    let home = Home::start("freeing-supplied").await?;
+    let home = Home::start("clean-supplied").await?;
     let path = |id: &str| home.folder.join("photos").join(id);
     let names = ["plain.jpg", "shared.jpg", "embedded.jpg", "described.jpg"];
     for (seed, name) in (1..).zip(names) {
@@ -245,7 +245,7 @@ async fn a_file_stays_if_its_image_has_supplied_values_that_the_kept_image_lacks
         write(&path(&format!("more/{name}")), &content)?;
     }
     home.says("index photos", "")?;
-    home.says("duplicates", "4 copies are spare")?;
+    home.says("duplicates", "4 copies are redundant")?;
     home.says("duplicates hide --all", "")?;
 
     let omma = home.client().await?;
@@ -271,7 +271,7 @@ async fn a_file_stays_if_its_image_has_supplied_values_that_the_kept_image_lacks
     updates.push(described);
     omma.upsert_images(&collection, updates).await?;
 
-    let output = home.says("duplicates free --hidden --to out --yes", "Moved 2 files")?;
+    let output = home.says("duplicates clean --hidden --to out --yes", "Moved 2 files")?;
     for reason in ["supplied embeddings", "the file attribute software"] {
         ensure!(output.contains(reason), "{output}");
     }

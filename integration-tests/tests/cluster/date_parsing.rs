@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use omma_client::proto::Query;
 use omma_client::{Omma, SearchOptions, filter, query};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 
 use crate::home::Home;
 
@@ -14,10 +14,10 @@ const FILE_STEMS: [&str; 5] = [
     "20210301_120000",
     "undated",
 ];
-/// What [`found_days`] returns for a search that finds every file.
+/// The result of [`found_days`] for a search that matches every file.
 const ALL_DAYS: &str = "19030 19033 19040 21030 dated";
 
-/// Reads all pages of a search, and returns a short part of each id, sorted.
+/// Reads all pages of a search, and returns a short part of each ID, sorted.
 async fn found_days(omma: &Omma, query: Query) -> Result<String> {
     let mut days = Vec::new();
     let mut token = String::new();
@@ -45,28 +45,28 @@ async fn a_date_is_a_filter_only_on_request() -> Result<()> {
     home.says("index dated", "")?;
     let omma = home.client().await?;
 
-    let parsed = |text: &str| Query {
+    let date_query = |text: &str| Query {
         parse_dates: true,
         ..query::text(text, 1)
     };
     let relevant_only = Query {
         min_relevance: Some(0.5),
-        ..parsed("March 2019")
+        ..date_query("March 2019")
     };
     let two_files = filter::ids(["20190331_235959.jpg", "undated.jpg"]);
     for (query, expected) in [
-        (parsed("dog in March 2019"), "19030 19033"),
+        (date_query("dog in March 2019"), "19030 19033"),
         (relevant_only, "19030 19033"),
-        (query::filtered(parsed("dog 2019"), two_files.clone()), "19033"),
-        (query::filtered(parsed("2019"), two_files), "19033"),
-        (parsed("dog after 2019"), "21030"),
-        (parsed("dog \"2019\""), ALL_DAYS),
-        (parsed("dog 1967"), ""),
+        (query::filtered(date_query("dog 2019"), two_files.clone()), "19033"),
+        (query::filtered(date_query("2019"), two_files), "19033"),
+        (date_query("dog after 2019"), "21030"),
+        (date_query("dog \"2019\""), ALL_DAYS),
+        (date_query("dog 1967"), ""),
         (query::text("dog 2019", 1), ALL_DAYS),
         (query::text("dog 1967", 1), ALL_DAYS),
     ] {
-        let found = found_days(&omma, query.clone()).await?;
-        ensure!(found == expected, "{query:?}: {found}");
+        let days = found_days(&omma, query.clone()).await?;
+        ensure!(days == expected, "{query:?}: {days}");
     }
     let literal = omma
         .search("photos", query::text("dog 2019", 1), &SearchOptions::default())
