@@ -89,7 +89,7 @@ fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
             ));
         }
     }
-    (group.agreement() != SyncState::InSync).then(|| format!("group {id}: sync state is {:?}", group.agreement()))
+    (group.sync_state() != SyncState::InSync).then(|| format!("group {id}: sync state is {:?}", group.sync_state()))
 }
 
 /// Returns the total number of images, according to each shard group's first replica.

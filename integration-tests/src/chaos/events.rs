@@ -90,7 +90,7 @@ fn check_groups_removed(cluster: &Cluster, status: &GetClusterStatusResponse) ->
 
 fn check_in_sync(status: &GetClusterStatusResponse) -> Result<()> {
     ensure!(
-        status.groups.iter().all(|group| group.agreement() == SyncState::InSync),
+        status.groups.iter().all(|group| group.sync_state() == SyncState::InSync),
         "{:?}",
         status.groups
     );
