@@ -20,6 +20,7 @@ pub async fn get(address: &str, path: &str) -> Result<(u16, String)> {
         stream.read_to_string(&mut response).await?;
         anyhow::Ok(response)
     };
+
     let response = tokio::time::timeout(TIMEOUT, exchange)
         .await
         .with_context(|| format!("{path} timed out"))??;

@@ -71,7 +71,8 @@ impl Client {
         })
     }
 
-    /// Creates a client that connects from `source_ip`. Without API keys, servers treat each address as a separate client.
+    /// Creates a client that connects from `source_ip`. Without API keys, servers treat each address as a separate
+    /// client.
     // RENAME: with_source_ip
     pub fn from(source_ip: IpAddr, address: &str) -> Result<Self> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?.local_address(Some(source_ip));
@@ -148,7 +149,8 @@ impl Client {
             .into_inner())
     }
 
-    /// Creates a collection for client-supplied embeddings of `dimension`, or for image files if it is `None`. Retries transient errors.
+    /// Creates a collection for client-supplied embeddings of `dimension`, or for image files if it is `None`. Retries
+    /// transient errors.
     pub async fn create(&self, name: &str, dimension: Option<u32>) -> Result<Collection> {
         let request = CreateCollectionRequest {
             collection: name.to_owned(),
@@ -197,7 +199,8 @@ impl Client {
         Ok(self.images().upsert_images(request).await?.into_inner())
     }
 
-    /// Upserts images, and fails if any of them is rejected. Retries transient errors with the same request ID until `timeout` expires.
+    /// Upserts images, and fails if any of them is rejected. Retries transient errors with the same request ID until
+    /// `timeout` expires.
     pub async fn store(
         &self,
         collection: &str,
@@ -352,5 +355,5 @@ pub fn by_vector(values: &[f32]) -> Target {
 
 /// Returns the IDs of the hits, best first.
 pub fn ids(response: &SearchResponse) -> Vec<&str> {
-    response.hits.iter().map(|h| h.id.as_str()).collect()
+    response.hits.iter().map(|hit| hit.id.as_str()).collect()
 }

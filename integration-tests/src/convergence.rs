@@ -45,7 +45,8 @@ pub fn not_caught_up(status: &GetClusterStatusResponse, shape: Shape, max_lag: u
     })
 }
 
-/// Returns why the cluster has not converged, or `None` if all replicas of each group are reachable and have the same applied index and digest.
+/// Returns why the cluster has not converged, or `None` if all replicas of each group are reachable and have the same
+/// applied index and digest.
 pub fn not_converged(status: &GetClusterStatusResponse, shape: Shape) -> Option<String> {
     not_ready(status, shape)
         .or_else(|| {
@@ -74,6 +75,7 @@ fn group_not_converged(group: &GroupStatus, shape: Shape) -> Option<String> {
             replica.node_id
         ));
     }
+
     let first = group.replicas.first()?;
     for replica in &group.replicas {
         if replica.applied_index != first.applied_index {
@@ -165,15 +167,16 @@ mod tests {
     #[test]
     fn any_difference_prevents_convergence() {
         let changes: [fn(&mut GetClusterStatusResponse); 8] = [
-            |s| s.groups[1].leader_node_id = 0,
-            |s| s.groups[1].replicas[1].reachable = false,
-            |s| s.groups[1].replicas[1].applied_index = 8,
-            |s| s.groups[1].replicas[0].digest = vec![3],
-            |s| s.groups[1].replicas[0].image_count = 5,
-            |s| s.nodes[1].reachable = false,
-            |s| drop(s.groups[1].replicas.pop()),
-            |s| s.groups[1].sync_state = SyncState::CatchingUp.into(),
+            |status| status.groups[1].leader_node_id = 0,
+            |status| status.groups[1].replicas[1].reachable = false,
+            |status| status.groups[1].replicas[1].applied_index = 8,
+            |status| status.groups[1].replicas[0].digest = vec![3],
+            |status| status.groups[1].replicas[0].image_count = 5,
+            |status| status.nodes[1].reachable = false,
+            |status| drop(status.groups[1].replicas.pop()),
+            |status| status.groups[1].sync_state = SyncState::CatchingUp.into(),
         ];
+
         for (i, change) in changes.iter().enumerate() {
             let mut status = converged_status();
             change(&mut status);

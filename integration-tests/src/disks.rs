@@ -1,5 +1,5 @@
-//! Disks that can be full or lose power: file systems that are mounted over a node's data folder. They need root on Linux;
-//! elsewhere the tests that use them are skipped.
+//! Disks that can be full or lose power: file systems that are mounted over a node's data folder. They need root on
+//! Linux; elsewhere the tests that use them are skipped.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -43,8 +43,8 @@ impl Disk {
         Self::mount_over(folder, None, &["-t", "tmpfs", "-o", &size, "tmpfs"])
     }
 
-    /// Mounts a disk that can lose power over `folder`, and moves the folder's content onto it. The file `image` contains
-    /// the disk.
+    /// Mounts a disk that can lose power over `folder`, and moves the folder's content onto it. The file `image`
+    /// contains the disk.
     pub fn with_power_switch(folder: &Path, image: &Path, bytes: u64) -> Result<Self> {
         std::fs::File::create(image)?.set_len(bytes)?;
         run(Command::new("mkfs.ext4").arg("-q").arg(image))?;
@@ -137,11 +137,13 @@ mod tests {
         let folder = run.join("data");
         std::fs::create_dir_all(&folder).unwrap();
         std::fs::write(folder.join("before"), "moved").unwrap();
+
         let disk = Disk::with_power_switch(&folder, &run.join("disk"), 32 << 20).unwrap();
         let mut synced = std::fs::File::create(folder.join("synced")).unwrap();
         synced.write_all(b"kept").unwrap();
         synced.sync_all().unwrap();
         drop(synced);
+
         // Periodic writeback, or a `sync` in another process, can persist the file, so try several times.
         let is_lost = |attempt: usize| {
             let unsynced = folder.join(format!("not-synced-{attempt}"));

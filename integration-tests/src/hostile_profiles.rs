@@ -90,7 +90,8 @@ fn many_chunks() -> Result<Bytes> {
     Ok(with_chunks(&png(&draw(4, 60, 60))?, &pair.repeat(1_000))?.into())
 }
 
-/// Builds a JPEG whose profile is split into `segments` APP2 segments of `length` bytes. The one-byte sequence numbers wrap around.
+/// Builds a JPEG whose profile is split into `segments` APP2 segments of `length` bytes. The one-byte sequence numbers
+/// wrap around.
 fn fragmented_profile(segments: usize, length: usize) -> Result<Bytes> {
     let plain = jpeg(&draw(5, 60, 60), 90)?;
     let (start, rest) = plain.split_at_checked(2).context("a JPEG without a start")?;

@@ -41,7 +41,8 @@ pub fn draw(seed: u64, width: u32, height: u32) -> RgbImage {
     })
 }
 
-/// Draws an image with enough corners for geometric verification. Embedding models distinguish these images by their large shapes.
+/// Draws an image with enough corners for geometric verification. Embedding models distinguish these images by their
+/// large shapes.
 pub fn scene(seed: u64) -> RgbImage {
     let mut rng = generator(seed, 0xD0B1);
     let mut image = draw(seed, 400, 300);

@@ -26,8 +26,8 @@ pub struct Acknowledged {
     pub at: Instant,
 }
 
-/// Writers that store random embeddings, one image per request. Each write is retried with the same request ID until it is
-/// acknowledged.
+/// Writers that store random embeddings, one image per request. Each write is retried with the same request ID until it
+/// is acknowledged.
 #[derive(Debug)]
 pub struct Ingest {
     shared: Arc<SharedState>,
@@ -97,7 +97,8 @@ impl Ingest {
         self.shared.count.load(Ordering::Relaxed)
     }
 
-    /// Waits for `additional` more acknowledgments. Fails if a write is rejected, or if there is no progress for `timeout`.
+    /// Waits for `additional` more acknowledgments. Fails if a write is rejected, or if there is no progress for
+    /// `timeout`.
     pub async fn wait_for(&self, additional: u64, timeout: Duration) -> Result<()> {
         let mut count = self.count();
         let mut last_progress = Instant::now();
@@ -119,7 +120,8 @@ impl Ingest {
         Ok(())
     }
 
-    /// Lets every writer finish its current write, and returns all writes. Writers retry until they succeed, so no write has an unknown outcome.
+    /// Lets every writer finish its current write, and returns all writes. Writers retry until they succeed, so no
+    /// write has an unknown outcome.
     pub async fn finish(mut self) -> Result<Vec<Acknowledged>> {
         self.shared.stop.store(true, Ordering::Relaxed);
         while let Some(writer) = self.writers.join_next().await {
@@ -131,7 +133,7 @@ impl Ingest {
     /// Stops the writers at once, and returns the IDs of acknowledged images. Other images may be stored as well.
     pub async fn abandon(mut self) -> Vec<String> {
         self.writers.shutdown().await;
-        self.shared.take().into_iter().map(|a| a.id).collect()
+        self.shared.take().into_iter().map(|write| write.id).collect()
     }
 }
 
@@ -169,7 +171,7 @@ async fn write(
 
 /// Returns the longest interval between two consecutive acknowledgments.
 pub fn longest_gap(acknowledged: &[Acknowledged]) -> Duration {
-    let mut times: Vec<Instant> = acknowledged.iter().map(|a| a.at).collect();
+    let mut times: Vec<Instant> = acknowledged.iter().map(|write| write.at).collect();
     times.sort_unstable();
-    times.windows(2).map(|w| w[1] - w[0]).max().unwrap_or_default()
+    times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }

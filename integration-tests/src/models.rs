@@ -6,7 +6,8 @@ use anyhow::{Context, Result};
 use omma_client::{ModelFolder, Omma};
 use omma_proto::v1::Model;
 
-/// Returns the folder of a tiny model with random weights. `siglip` and `clip` have a text encoder, but `dinov2` does not.
+/// Returns the folder of a tiny model with random weights. `siglip` and `clip` have a text encoder, but `dinov2` does
+/// not.
 pub fn tiny(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../shard/encoder/models/fixtures/publishers")

@@ -33,7 +33,8 @@ impl ObjectStore {
     /// Name of the bucket.
     pub const BUCKET: &'static str = "backups";
 
-    /// Serves `folder` on loopback, over plain HTTP or TLS. With TLS, `ca.pem` in the folder has the certificate authority.
+    /// Serves `folder` on loopback, over plain HTTP or TLS. With TLS, `ca.pem` in the folder has the certificate
+    /// authority.
     pub async fn start(folder: &Path, tls: bool) -> Result<Self> {
         std::fs::create_dir_all(folder.join(Self::BUCKET))?;
         if tls {
@@ -47,6 +48,7 @@ impl ObjectStore {
                 std::fs::write(folder.join(name), text)?;
             }
         }
+
         let binary = profile_folder()?.join("omma-test-object-store");
         let manifest = repository().join("integration-tests/object-store/Cargo.toml");
         ensure!(
@@ -56,6 +58,7 @@ impl ObjectStore {
             manifest.display(),
             build_flags()?.join(" ")
         );
+
         let process = Command::new(&binary).arg(folder).stdin(Stdio::piped()).spawn()?;
         let started_at = Instant::now();
         let address = loop {

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::{Group, Metadata};
 /// Returns the shard group that owns the slot of `id`.
 pub fn group_of<'m>(metadata: &'m Metadata, id: &str) -> Result<&'m Group> {
     let slot = u32::from(slot_of(id));
-    let owns = |g: &&Group| g.slots.iter().any(|r| (r.first..=r.last).contains(&slot));
+    let owns = |group: &&Group| group.slots.iter().any(|r| (r.first..=r.last).contains(&slot));
     metadata
         .groups
         .iter()
@@ -31,6 +31,7 @@ mod tests {
             groups: vec![group(1, 0, 2047), group(2, 2048, 4095)],
             ..Default::default()
         };
+
         for i in 0..100 {
             let id = format!("image-{i}");
             let expected = if slot_of(&id) < 2048 { 1 } else { 2 };

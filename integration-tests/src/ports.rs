@@ -1,4 +1,5 @@
-//! Allocates ports below the ephemeral range. A killed node's port must stay free until the node restarts, but the kernel could assign an ephemeral port to an outgoing connection.
+//! Allocates ports below the ephemeral range. A killed node's port must stay free until the node restarts, but the
+//! kernel could assign an ephemeral port to an outgoing connection.
 
 use std::collections::HashSet;
 use std::net::{Ipv4Addr, TcpListener};

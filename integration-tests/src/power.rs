@@ -16,7 +16,8 @@ const DISK_BYTES: u64 = 192 << 20;
 const WRITES_PER_FAILURE: u64 = 150;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Cuts the power of a single-node cluster `failures` times during writes. Returns the number of acknowledged images, and the IDs of those that were lost.
+/// Cuts the power of a single-node cluster `failures` times during writes. Returns the number of acknowledged images,
+/// and the IDs of those that were lost.
 pub async fn lost_in_power_failures(
     options: ClusterOptions,
     seed: u64,
@@ -42,6 +43,7 @@ pub async fn lost_in_power_failures(
         cluster.restart(0)?;
         cluster.wait_ready(TIMEOUT).await?;
     }
+
     let mut lost = Vec::new();
     for id in &acknowledged {
         if client.get(COLLECTION, id).await?.is_none() {

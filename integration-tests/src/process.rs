@@ -24,8 +24,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Prepares a process without starting it. `log` receives the output of all runs. The PID is written to `run_folder` for
-    /// the watchdog.
+    /// Prepares a process without starting it. `log` receives the output of all runs. The PID is written to
+    /// `run_folder` for the watchdog.
     pub fn new(name: String, binary: PathBuf, arguments: Vec<String>, log: PathBuf, run_folder: &Path) -> Self {
         let pid_file = run_folder.join(format!("{name}.pid"));
         let environment = Vec::new();

@@ -34,14 +34,15 @@ impl Rejection {
             "ErrorInfo of domain {:?} in {status:?}",
             info.domain
         );
+
         let fields = status
             .get_details_bad_request()
-            .map(|b| b.field_violations)
+            .map(|details| details.field_violations)
             .unwrap_or_default();
         Ok(Self {
             code: status.code(),
             reason: info.reason,
-            fields: fields.into_iter().map(|f| f.field).collect(),
+            fields: fields.into_iter().map(|violation| violation.field).collect(),
             message: status.message().to_owned(),
             retry: status.get_details_retry_info().is_some(),
         })
@@ -50,7 +51,7 @@ impl Rejection {
     /// Parses the error of one image or query in a batch response. Fails if the item succeeded.
     // RENAME: from_item
     pub fn of_part(error: Option<&RpcStatus>) -> Result<Self> {
-        let error = error.filter(|e| e.code != 0).context("was not rejected")?;
+        let error = error.filter(|error| error.code != 0).context("was not rejected")?;
         let info = error
             .get_details_error_info()
             .with_context(|| format!("no ErrorInfo in {error:?}"))?;
@@ -59,14 +60,15 @@ impl Rejection {
             "ErrorInfo of domain {:?} in {error:?}",
             info.domain
         );
+
         let fields = error
             .get_details_bad_request()
-            .map(|b| b.field_violations)
+            .map(|details| details.field_violations)
             .unwrap_or_default();
         Ok(Self {
             code: Code::from(error.code),
             reason: info.reason,
-            fields: fields.into_iter().map(|f| f.field).collect(),
+            fields: fields.into_iter().map(|violation| violation.field).collect(),
             message: error.message.clone(),
             retry: error.get_details_retry_info().is_some(),
         })
@@ -81,7 +83,8 @@ impl Rejection {
         }
     }
 
-    /// Checks that the error has the given reason, the matching gRPC code, and a message. Unless `field` is empty, the path of a field violation must contain it.
+    /// Checks that the error has the given reason, the matching gRPC code, and a message. Unless `field` is empty, the
+    /// path of a field violation must contain it.
     // RENAME: check
     pub fn is(&self, reason: Reason, field: &str) -> Result<()> {
         ensure!(self.reason == reason.name(), "{} expected: {self:?}", reason.name());
@@ -91,7 +94,7 @@ impl Rejection {
             reason.code()
         );
         ensure!(self.message.len() > 8, "the message is too short: {self:?}");
-        let names_field = field.is_empty() || self.fields.iter().any(|f| f.contains(field));
+        let names_field = field.is_empty() || self.fields.iter().any(|violation| violation.contains(field));
         ensure!(names_field, "expected a violation of field {field:?}: {self:?}");
         Ok(())
     }

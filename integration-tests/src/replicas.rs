@@ -69,7 +69,7 @@ pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Res
             let group = metadata
                 .groups
                 .iter()
-                .find(|g| g.group_id == group_id)
+                .find(|group| group.group_id == group_id)
                 .context("a group vanished")?;
             if !group.replicas.contains(&node_id) {
                 continue;

@@ -1,7 +1,7 @@
 //! Fails chosen requests to shard nodes.
 //!
-//! Every shard node advertises the address of a gRPC proxy in the test process. The proxies count the data requests of all nodes
-//! together, so a test can fail the n-th internal request of an operation, for each n in turn.
+//! Every shard node advertises the address of a gRPC proxy in the test process. The proxies count the data requests of
+//! all nodes together, so a test can fail the n-th internal request of an operation, for each n in turn.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -8,7 +8,8 @@ use omma_common::fetch;
 /// Environment variable with the path of an existing library.
 const LIBRARY_VARIABLE: &str = "OMMA_ONNXRUNTIME";
 
-/// Returns the path in `OMMA_ONNXRUNTIME` if it is set. Otherwise returns the pinned library in the cache folder, and downloads it if necessary.
+/// Returns the path in `OMMA_ONNXRUNTIME` if it is set. Otherwise returns the pinned library in the cache folder, and
+/// downloads it if necessary.
 pub async fn onnxruntime() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os(LIBRARY_VARIABLE) {
         return Ok(path.into());

@@ -161,7 +161,8 @@ impl Secured {
         self.channel_with_window(address, None)
     }
 
-    /// Creates a channel to a coordinator with an HTTP/2 stream window of `window` bytes, or the default if it is `None`.
+    /// Creates a channel to a coordinator with an HTTP/2 stream window of `window` bytes, or the default if it is
+    /// `None`.
     pub fn channel_with_window(&self, address: &str, window: Option<u32>) -> Result<Channel> {
         let dialer = Dialer::client(&ServerTrust {
             ca: Some(self.file("ca.pem")),

@@ -1,7 +1,7 @@
 //! Kills all processes of a cluster, however the test ends: by a panic, an abort, Ctrl-C or SIGKILL.
 //!
-//! A shell waits on a pipe that only the test process holds open. When the test process ends, the pipe closes. The shell
-//! then kills every process with a PID file in the cluster's folder, and deletes that folder.
+//! A shell waits on a pipe that only the test process holds open. When the test process ends, the pipe closes. The
+//! shell then kills every process with a PID file in the cluster's folder, and deletes that folder.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

@@ -6,7 +6,8 @@ use std::sync::LazyLock;
 
 use omma_shard::store::Store;
 
-/// Calls `work` with a store that all runs in this process share. The store is created in `TMPDIR`, which the script that starts the fuzzer must clean up.
+/// Calls `work` with a store that all runs in this process share. The store is created in `TMPDIR`, which the script
+/// that starts the fuzzer must clean up.
 pub fn with_store(work: impl FnOnce(&Store)) {
     static STORE: LazyLock<Store> = LazyLock::new(|| {
         let folder = std::env::temp_dir().join(format!("omma-fuzz-{}", std::process::id()));
@@ -15,7 +16,9 @@ pub fn with_store(work: impl FnOnce(&Store)) {
     work(&STORE);
 }
 
-/// Ignores panics in third-party decoders, which Omma catches and reports as an invalid image. Any panic in Omma's own code remains a finding, even if it is caught. Call this after libFuzzer has installed its panic hook, which aborts the process.
+/// Ignores panics in third-party decoders, which Omma catches and reports as an invalid image. Any panic in Omma's own
+/// code remains a finding, even if it is caught. Call this after libFuzzer has installed its panic hook, which aborts
+/// the process.
 pub fn ignore_decoder_panics() {
     let fuzzer_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

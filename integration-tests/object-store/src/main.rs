@@ -1,4 +1,5 @@
-//! `omma-test-object-store FOLDER`: an S3-compatible server that stores each object as a file in the folder. `omma_integration_tests::object_store` starts it, and controls it through these files in the folder:
+//! `omma-test-object-store FOLDER`: an S3-compatible server that stores each object as a file in the folder.
+//! `omma_integration_tests::object_store` starts it, and controls it through these files in the folder:
 //!
 //! - `server.pem` and `server.key`: if they exist, the server uses HTTPS.
 //! - `address`: the loopback address on which the server listens.
@@ -41,6 +42,7 @@ async fn main() -> Result<()> {
         let _ = std::io::stdin().read_to_end(&mut Vec::new());
         std::process::exit(0);
     });
+
     let store = s3s_fs::FileSystem::new(&folder).map_err(|e| anyhow!("{e:?}"))?;
     let mut builder = S3ServiceBuilder::new(store);
     builder.set_auth(SimpleAuth::from_single("test-access", "test-secret"));
@@ -55,6 +57,7 @@ async fn main() -> Result<()> {
         None
     };
     let listener = TcpListener::bind("127.0.0.1:0").await?;
+
     // Rename the file into place, so that the test never reads a partial address.
     std::fs::write(folder.join("address.new"), listener.local_addr()?.to_string())?;
     std::fs::rename(folder.join("address.new"), folder.join("address"))?;

@@ -93,15 +93,16 @@ pub(super) fn check_single_upsert(response: Response<UpsertImagesResponse>) -> R
     match response
         .results
         .first()
-        .and_then(|r| r.error.as_ref())
-        .filter(|e| e.code != 0)
+        .and_then(|result| result.error.as_ref())
+        .filter(|error| error.code != 0)
     {
         None => Ok(response),
         Some(error) => Err(to_status(error)),
     }
 }
 
-/// Sends a single update. Per-image errors become an `Err`, except for a missing image and an unmet condition, which are valid results.
+/// Sends a single update. Per-image errors become an `Err`, except for a missing image and an unmet condition, which
+/// are valid results.
 pub(super) async fn update_one(
     client: Client,
     update: UpdateAttributesRequest,

@@ -1,6 +1,9 @@
-//! A chaos test for jobs. A regions field and one model's field are computed in the background, another model's field is repeatedly added and dropped, a job deletes by filter, and slots move. Meanwhile, clients overwrite and delete images, and an encoder node fails repeatedly.
+//! A chaos test for jobs. A regions field and one model's field are computed in the background, another model's field
+//! is repeatedly added and dropped, a job deletes by filter, and slots move. Meanwhile, clients overwrite and delete
+//! images, and an encoder node fails repeatedly.
 //!
-//! At the end, every image must have the embeddings of its current file. The expected embeddings come from a reference collection that has had all fields from the start.
+//! At the end, every image must have the embeddings of its current file. The expected embeddings come from a reference
+//! collection that has had all fields from the start.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,10 +38,11 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Maps each image ID to the index of the file that it should contain.
 type ExpectedFiles = BTreeMap<String, usize>;
 
-/// Runs the chaos test, and returns the numbers of completed backfills and of writes. Errors include the seed and the fault schedule.
+/// Runs the chaos test, and returns the numbers of completed backfills and of writes. Errors include the seed and the
+/// fault schedule.
 pub async fn run(options: ClusterOptions, chaos: &ChaosOptions) -> Result<(usize, usize)> {
     let events = draw(chaos.seed, options.shard_nodes, options.groups, chaos.lasts);
-    let schedule: String = events.iter().map(|e| format!("\n  {e}")).collect();
+    let schedule: String = events.iter().map(|event| format!("\n  {event}")).collect();
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny(MODELS[0]).to_string_lossy()])).await?;
     let test = async {
         let scenario = Scenario::prepare(&cluster, chaos).await?;
@@ -101,6 +105,7 @@ impl Scenario {
         for name in &MODELS[1..] {
             models::load(&omma, name, &models::tiny(name)).await?;
         }
+
         let files = (0..FILE_COUNT as u64).map(|n| images::jpeg(&images::draw(n, 64, 48), 80));
         let files = files.collect::<Result<Vec<_>>>()?;
         let regions = Field {
@@ -108,6 +113,7 @@ impl Scenario {
             background: true,
             ..Field::default()
         };
+
         let mut fields = MODELS
             .map(|model| Field {
                 model: model.to_owned(),
@@ -126,6 +132,7 @@ impl Scenario {
                 ..Default::default()
             })
             .await?;
+
         let references = files
             .iter()
             .enumerate()
@@ -139,6 +146,7 @@ impl Scenario {
                 ..image_with_content(&format!("i{n}"), files[n % FILE_COUNT].clone())
             }
         };
+
         for batch in (0..image_count + IMAGES_TO_DELETE)
             .map(image)
             .collect::<Vec<_>>()
@@ -146,6 +154,7 @@ impl Scenario {
         {
             client.store(COLLECTION, batch.to_vec(), TIMEOUT).await?;
         }
+
         omma.add_field(COLLECTION, regions).await?;
         client.add_model(COLLECTION, MODELS[2], true).await?;
         Ok(Self {
@@ -157,7 +166,9 @@ impl Scenario {
         })
     }
 
-    /// Modifies every `writers`-th image until the faults end. Each image is overwritten, and soon afterwards overwritten again or deleted, to race with a job that is still processing the first file. Returns the expected state and the number of writes.
+    /// Modifies every `writers`-th image until the faults end. Each image is overwritten, and soon afterwards
+    /// overwritten again or deleted, to race with a job that is still processing the first file. Returns the expected
+    /// state and the number of writes.
     async fn write(&self, writer: usize, writers: usize) -> Result<(ExpectedFiles, usize)> {
         let client = &self.clients[writer % self.clients.len()];
         let mut rng = generator(self.seed, writer as u64);
@@ -243,6 +254,7 @@ impl Scenario {
             })
             .await
         };
+
         set_groups(cluster.shape().groups + 1).await?;
         tokio::time::sleep(
             chaos
@@ -250,6 +262,7 @@ impl Scenario {
                 .mul_f64(generator(self.seed, u64::MAX).random_range(0.0..0.4)),
         )
         .await;
+
         let collection = COLLECTION.into();
         let filter = Some(omma_common::filter::exists("doomed"));
         let request = DeleteMatchingImagesRequest {
@@ -295,11 +308,12 @@ impl Scenario {
                 collection
                     .fields
                     .iter()
-                    .regions_by_id(|field| field.image_count == collection.image_count),
+                    .all(|field| field.image_count == collection.image_count),
                 "{collection:?}"
             );
             Ok(())
         };
+
         cluster
             .wait_until("all images have all vectors", TIMEOUT, check_settled)
             .await?;
@@ -339,16 +353,14 @@ impl Scenario {
             images.len(),
             expected.len()
         );
+
         let references = regions(cluster, REFERENCE).await?;
         let stored = regions(cluster, COLLECTION).await?;
         for (id, file_index) in expected {
             let actual = stored.get(id).context("no regions")?;
             let reference = &references[&file_index.to_string()];
-            let is_current = actual.len() == reference.len()
-                && actual
-                    .iter()
-                    .zip(reference)
-                    .regions_by_id(|(a, b)| (a - b).abs() < 1e-3);
+            let is_current =
+                actual.len() == reference.len() && actual.iter().zip(reference).all(|(a, b)| (a - b).abs() < 1e-3);
             ensure!(is_current, "{id} has stale regions");
         }
         Ok(())
@@ -365,6 +377,7 @@ async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f
             ..Default::default()
         })
         .await?;
+
     for GroupBackup { backup_token, .. } in backup.into_inner().group_backups {
         let mut next = Some(ReadBackupRequest {
             collection: name.into(),

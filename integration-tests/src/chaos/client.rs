@@ -69,7 +69,8 @@ pub(super) async fn run(number: usize, coordinators: Vec<Client>, records: Arc<R
     }
 }
 
-/// Repeatedly reads the most recently written image through one coordinator. The other clients would detect few stale reads, because they all block on writes soon after a leader is partitioned away.
+/// Repeatedly reads the most recently written image through one coordinator. The other clients would detect few stale
+/// reads, because they all block on writes soon after a leader is partitioned away.
 pub(super) async fn read_after_writes(number: usize, coordinator: Client, records: Arc<Records>) {
     let rng = generator(records.seed, 1 + number as u64);
     let mut last_write = records.last_acknowledged.subscribe();
@@ -151,11 +152,11 @@ impl Worker {
         }
     }
 
-    /// Stores, overwrites and deletes an image that no other client changes. After each write, reads at the levels SESSION
-    /// and LINEARIZABLE must see it.
+    /// Stores, overwrites and deletes an image that no other client changes. After each write, reads at the levels
+    /// SESSION and LINEARIZABLE must see it.
     async fn exercise_private_image(&mut self, id: &str) {
-        // The state after the last acknowledged write, and the states that writes with an unknown outcome may have left or
-        // may still leave.
+        // The state after the last acknowledged write, and the states that writes with an unknown outcome may have left
+        // or may still leave.
         let mut expected: State = None;
         let mut possible_states: Vec<State> = Vec::new();
         let mut tokens = Vec::new();
@@ -262,7 +263,8 @@ impl Worker {
         .await
     }
 
-    /// Sends a write and records its outcome. Sometimes replays the request, which must return the same response and have no further effect.
+    /// Sends a write and records its outcome. Sometimes replays the request, which must return the same response and
+    /// have no further effect.
     async fn write<T, F, W>(
         &mut self,
         id: &str,
@@ -416,6 +418,7 @@ impl Worker {
         if !results.iter().any(|(hit, hit_value)| hit == id && *hit_value == value) {
             self.record(id, Input::Find(value), start, done(false));
         }
+
         for (hit, hit_value) in results
             .iter()
             .filter(|(hit, _)| hit.starts_with("hot-") || hit.starts_with("own-"))

@@ -27,6 +27,7 @@ pub async fn run(
             network.set(shard, Party::Encoder(0), link);
         }
     };
+
     for fault in (rng.random_range(0..3)..).take(fault_count) {
         before_fault().await?;
         let duration = Duration::from_millis(rng.random_range(1500..3000));

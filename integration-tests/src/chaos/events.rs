@@ -1,6 +1,9 @@
-//! A chaos test for subscriptions. Clients upsert and update images and replay their requests, while one shard group is added and then two are removed.
+//! A chaos test for subscriptions. Clients upsert and update images and replay their requests, while one shard group is
+//! added and then two are removed.
 //!
-//! Every acknowledged write that matches a subscription must produce exactly one event. A write with an unknown outcome may produce at most one. This holds both for readers that stream throughout the test and for readers that start afterwards.
+//! Every acknowledged write that matches a subscription must produce exactly one event. A write with an unknown outcome
+//! may produce at most one. This holds both for readers that stream throughout the test and for readers that start
+//! afterwards.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -39,7 +42,7 @@ struct Write {
 /// Runs the chaos test, and returns the numbers of writes and events. Errors include the seed and the fault schedule.
 pub async fn run(options: ClusterOptions, chaos: &ChaosOptions) -> Result<(usize, usize)> {
     let events = draw(chaos.seed, options.shard_nodes, options.groups, chaos.lasts);
-    let schedule: String = events.iter().map(|e| format!("\n  {e}")).collect();
+    let schedule: String = events.iter().map(|event| format!("\n  {event}")).collect();
     let cluster = Cluster::start(options).await?;
     let test = async {
         let scenario = Scenario::prepare(&cluster, chaos.seed).await?;
@@ -90,7 +93,10 @@ fn check_groups_removed(cluster: &Cluster, status: &GetClusterStatusResponse) ->
 
 fn check_in_sync(status: &GetClusterStatusResponse) -> Result<()> {
     ensure!(
-        status.groups.iter().all(|group| group.sync_state() == SyncState::InSync),
+        status
+            .groups
+            .iter()
+            .all(|group| group.sync_state() == SyncState::InSync),
         "{:?}",
         status.groups
     );
@@ -116,6 +122,7 @@ impl Scenario {
             .map(|_| unit_vector(&mut rng, DIMENSION))
             .into_iter()
             .collect();
+
         for (number, (query, (min_score, only_marked))) in queries.iter().zip(SUBSCRIPTIONS).enumerate() {
             let create = CreateSubscriptionRequest {
                 collection: COLLECTION.into(),
@@ -129,6 +136,7 @@ impl Scenario {
             let send = || async { clients[0].subscriptions().create_subscription(create.clone()).await };
             retrying("CreateSubscription", TIMEOUT, send).await?;
         }
+
         Ok(Self {
             seed,
             clients,
@@ -236,7 +244,8 @@ impl Scenario {
         Ok(())
     }
 
-    /// Streams the events of a subscription, and reconnects to the next coordinator after each failure. Sometimes disconnects in the middle of a page, to test resuming from an event's cursor.
+    /// Streams the events of a subscription, and reconnects to the next coordinator after each failure. Sometimes
+    /// disconnects in the middle of a page, to test resuming from an event's cursor.
     async fn follow(&self, number: usize) -> Result<Vec<Event>> {
         let mut events = Vec::new();
         let mut cursor = String::new();
@@ -302,6 +311,7 @@ impl Scenario {
         for event in events {
             scores.entry(&event.image_id).or_default().push(event.score);
         }
+
         for write in writes.iter().filter(|write| write.is_marked || !only_marked) {
             let score = values::dot(&write.embedding, &self.queries[number]);
             let event_scores = scores.entry(&write.id).or_default();
@@ -321,6 +331,7 @@ impl Scenario {
                 write.id
             );
         }
+
         scores.retain(|_, unmatched| !unmatched.is_empty());
         ensure!(
             scores.is_empty(),

@@ -26,7 +26,8 @@ const K: u32 = 10;
 const BASE_STREAM: u64 = 0xBA5E_0000_0000_0000;
 const QUERY_STREAM: u64 = 0x00E5_0000_0000_0000;
 
-/// Appends a final linearizable read of every image to the history, and returns the values of the images that exist. Fails if an image's attributes and embedding come from different writes.
+/// Appends a final linearizable read of every image to the history, and returns the values of the images that exist.
+/// Fails if an image's attributes and embedding come from different writes.
 pub async fn read_all(client: &Client, collection: &str, records: &Records) -> Result<BTreeMap<String, u64>> {
     let mut present = BTreeMap::new();
     for ids in records.history.images().chunks(BATCH_SIZE) {
@@ -65,7 +66,8 @@ pub async fn read_all(client: &Client, collection: &str, records: &Records) -> R
     Ok(present)
 }
 
-/// Checks that searches at consistency level ANY find the existing images and none of the deleted ones. The replicas must have converged.
+/// Checks that searches at consistency level ANY find the existing images and none of the deleted ones. The replicas
+/// must have converged.
 // RENAME: check_searches_on_any_replica
 pub async fn any_replica_agrees(
     client: &Client,
@@ -148,7 +150,8 @@ pub struct Recall {
 impl Recall {
     /// Number of images.
     pub const IMAGES: usize = 1500;
-    /// A quantized index misses about 5 in 1,000 neighbors, and different ones on each replica. With fewer queries, this noise could look like a drop in recall.
+    /// A quantized index misses about 5 in 1,000 neighbors, and different ones on each replica. With fewer queries,
+    /// this noise could look like a drop in recall.
     const QUERIES: u64 = 400;
 
     /// Stores the images.
@@ -160,6 +163,7 @@ impl Recall {
             .enumerate()
             .map(|(i, v)| vector_image(&base_id(i), v.clone()))
             .collect();
+
         for batch in images.chunks(250) {
             client.store(collection, batch.to_vec(), TIMEOUT).await?;
         }
@@ -171,7 +175,8 @@ impl Recall {
         })
     }
 
-    /// Measures recall@10 against an exact search. `others` lists the remaining images of the collection. Waits until all vectors are indexed first, because unindexed vectors are scanned exactly and would inflate the result.
+    /// Measures recall@10 against an exact search. `others` lists the remaining images of the collection. Waits until
+    /// all vectors are indexed first, because unindexed vectors are scanned exactly and would inflate the result.
     pub async fn measure(&self, cluster: &Cluster, others: &BTreeMap<String, u64>) -> Result<f64> {
         cluster
             .wait_until("indexed", TIMEOUT, async |_: &Cluster, status| all_indexed(&status))
@@ -187,6 +192,7 @@ impl Recall {
                 .iter()
                 .map(|(id, value)| (id.clone(), values::vector(self.seed, *value))),
         );
+
         let vectors = &vectors;
         let match_counts = futures::stream::iter(0..Self::QUERIES)
             .map(|query| async move {
@@ -226,7 +232,7 @@ fn all_indexed(status: &GetClusterStatusResponse) -> Result<()> {
         .groups
         .iter()
         .flat_map(|group| &group.replicas)
-        .map(|r| r.unindexed_count)
+        .map(|replica| replica.unindexed_count)
         .sum();
     ensure!(unindexed == 0, "{unindexed} images are not indexed yet");
     Ok(())

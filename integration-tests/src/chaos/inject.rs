@@ -55,7 +55,11 @@ async fn resolve_target(cluster: &Cluster, fault: Fault) -> Fault {
 
 async fn leader(cluster: &Cluster, group: u32) -> Option<usize> {
     let status = timeout(FIND_LEADER_TIMEOUT, cluster.status()).await.ok()?.ok()?;
-    let leader = status.groups.iter().find(|g| g.group_id == group)?.leader_node_id;
+    let leader = status
+        .groups
+        .iter()
+        .find(|group| group.group_id == group)?
+        .leader_node_id;
     cluster.node_by_id(&status, leader).ok()
 }
 
@@ -101,6 +105,7 @@ fn start_fault(cluster: &Cluster, fault: Fault) -> Result<()> {
     for (from, to) in links {
         network.set(from, to, state);
     }
+
     match fault {
         Fault::Kill(victim) => cluster.kill(node_index(victim, cluster))?,
         // Signaling a node that is already down fails, which is harmless.
@@ -126,6 +131,7 @@ fn end_fault(cluster: &Cluster, fault: Fault) -> Result<()> {
     for (from, to) in links {
         network.set(from, to, Link::Open);
     }
+
     match fault {
         Fault::Stop(victim) => {
             let node = node_index(victim, cluster);

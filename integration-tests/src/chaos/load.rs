@@ -163,6 +163,7 @@ impl Load {
         for number in 0..options.clients {
             clients.spawn(client::run(number, coordinators.to_vec(), records.clone()));
         }
+
         for (number, coordinator) in (options.clients..).zip(coordinators) {
             clients.spawn(client::read_after_writes(number, coordinator.clone(), records.clone()));
         }

@@ -1,6 +1,8 @@
 //! Chaos tests: inject seeded random faults while clients run a workload, and then check the cluster's guarantees.
 //!
-//! [`schedule`] generates the faults, [`inject`] applies them to a cluster, [`load`] runs the clients, and [`final_checks`] verifies the result. [`backfill`] and [`events`] are separate chaos tests for jobs and subscriptions.
+//! [`schedule`] generates the faults, [`inject`] applies them to a cluster, [`load`] runs the clients, and
+//! [`final_checks`] verifies the result. [`backfill`] and [`events`] are separate chaos tests for jobs and
+//! subscriptions.
 
 mod attempts;
 pub mod backfill;
@@ -29,7 +31,8 @@ use schedule::{Event, draw, draw_kills};
 
 /// The maximum time for the replicas to converge after the last fault.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How far recall may drop below the collection's target. A drop to the target itself is normal, because an index may lower its `ef` at any time.
+/// How far recall may drop below the collection's target. A drop to the target itself is normal, because an index may
+/// lower its `ef` at any time.
 const MAX_RECALL_LOSS: f64 = 0.005;
 const TARGET_RECALL: f64 = 0.99;
 const COLLECTION: &str = "chaos";
@@ -68,7 +71,9 @@ pub struct Report {
     pub recall: (f64, f64),
 }
 
-/// Returns the options of a cluster for chaos tests: three shard nodes and two coordinators, connected through proxies. Raft logs are kept short, so that replicas need snapshots to catch up. Exact search is disabled, so that recall is measured on the HNSW graphs.
+/// Returns the options of a cluster for chaos tests: three shard nodes and two coordinators, connected through proxies.
+/// Raft logs are kept short, so that replicas need snapshots to catch up. Exact search is disabled, so that recall is
+/// measured on the HNSW graphs.
 pub fn cluster_options(name: &str) -> ClusterOptions {
     let options = ClusterOptions {
         proxied: true,
@@ -89,7 +94,7 @@ pub fn cluster_options(name: &str) -> ClusterOptions {
 pub async fn run(cluster: ClusterOptions, chaos: &ChaosOptions) -> Result<Report> {
     let draw = if chaos.only_kills { draw_kills } else { draw };
     let events = draw(chaos.seed, cluster.shard_nodes, cluster.groups, chaos.lasts);
-    let schedule: String = events.iter().map(|e| format!("\n  {e}")).collect();
+    let schedule: String = events.iter().map(|event| format!("\n  {event}")).collect();
     let cluster = Cluster::start(cluster).await?;
     let outcome = run_and_check(&cluster, chaos, &events).await;
     outcome.with_context(|| format!("{}={}, faults:{schedule}\n", crate::vectors::SEED_VARIABLE, chaos.seed))
@@ -123,6 +128,7 @@ async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]
     load.wait_for(100, CONVERGENCE_TIMEOUT)
         .await
         .context("after the faults ended")?;
+
     let records = load.finish().await?;
     let status = cluster
         .wait_converged(CONVERGENCE_TIMEOUT.saturating_sub(started_at.elapsed()))
@@ -141,6 +147,7 @@ async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]
         bail!("{actual} images in the cluster, but reads find {expected}");
     }
     final_checks::any_replica_agrees(&clients[0], COLLECTION, &records, &present).await?;
+
     let recall_after = recall.measure(cluster, &present).await?;
     if recall_after < recall_before.min(TARGET_RECALL) - MAX_RECALL_LOSS {
         bail!("recall@10 was {recall_before:.4} before and is {recall_after:.4}");

@@ -1,4 +1,5 @@
-//! The values that chaos tests write. A value is a number that determines both the attributes and the embedding of an image, so that torn writes can be detected.
+//! The values that chaos tests write. A value is a number that determines both the attributes and the embedding of an
+//! image, so that torn writes can be detected.
 
 use omma_client::attributes::{integer, string};
 use omma_client::filter::equals;
@@ -9,7 +10,8 @@ use crate::client::vector_image;
 use crate::history::model::{marked, unmarked};
 use crate::vectors::{generator, unit_vector};
 
-/// The dimension of the embeddings. It is the lowest at which graph search reads only half of each stored vector's bytes.
+/// The dimension of the embeddings. It is the lowest at which graph search reads only half of each stored vector's
+/// bytes.
 pub const DIMENSION: usize = 128;
 /// The minimum similarity of identical embeddings. Different embeddings never reach it by chance.
 // RENAME: MIN_IDENTICAL_SCORE
@@ -66,7 +68,7 @@ pub fn of_image(seed: u64, image: &Image) -> Result<u64, String> {
         .embeddings
         .values()
         .next()
-        .map(|e| e.values.as_slice())
+        .map(|embedding| embedding.values.as_slice())
         .unwrap_or_default();
     let [first, second] = MARKS.map(
         |name| match image.attributes.get(name).and_then(|mark| mark.kind.as_ref()) {

@@ -19,7 +19,8 @@ pub struct ClusterOptions {
     pub shard_flags: Vec<String>,
     /// Whether all requests to shard nodes go through proxies that can inject network faults: see [`Network`].
     pub proxied: bool,
-    /// If set, requests to shard nodes go through gRPC proxies that fail them as this plan says. Needs plaintext, and not `proxied`.
+    /// If set, requests to shard nodes go through gRPC proxies that fail them as this plan says. Needs plaintext, and
+    /// not `proxied`.
     pub rpc_faults: Option<RpcFaults>,
     /// The binary that shard nodes run: `omma-shard`, or a build of it with a deliberate bug.
     pub shard_binary: String,
@@ -64,14 +65,14 @@ impl ClusterOptions {
     /// Adds flags for `omma-shard`.
     #[must_use]
     pub fn shard_flags(mut self, flags: &[&str]) -> Self {
-        self.shard_flags.extend(flags.iter().map(|&f| f.to_owned()));
+        self.shard_flags.extend(flags.iter().map(|&flag| flag.to_owned()));
         self
     }
 
     /// Adds flags for `omma-coordinator`.
     #[must_use]
     pub fn coordinator_flags(mut self, flags: &[&str]) -> Self {
-        self.coordinator_flags.extend(flags.iter().map(|&f| f.to_owned()));
+        self.coordinator_flags.extend(flags.iter().map(|&flag| flag.to_owned()));
         self
     }
 

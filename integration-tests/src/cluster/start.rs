@@ -25,8 +25,8 @@ fn core_count() -> u32 {
     std::thread::available_parallelism().map_or(2, |count| count.get() as u32)
 }
 
-/// Waits until `count` CPU cores are not reserved by other tests; overcommitting them would cause timeouts. A test reserves cores
-/// only once, for all of its clusters, and keeps them until it ends.
+/// Waits until `count` CPU cores are not reserved by other tests; overcommitting them would cause timeouts. A test
+/// reserves cores only once, for all of its clusters, and keeps them until it ends.
 async fn reserve_cores(count: u32) -> Result<()> {
     static CORES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(core_count() as usize));
     // Each test has its own thread.
@@ -53,7 +53,8 @@ impl Cluster {
         Self::start(options).await
     }
 
-    /// Returns the default cluster that tests without faults share. Each test must use its own collections. The cluster stops when the last test that uses it ends, because even an idle debug build takes a third of a core.
+    /// Returns the default cluster that tests without faults share. Each test must use its own collections. The cluster
+    /// stops when the last test that uses it ends, because even an idle debug build takes a third of a core.
     pub async fn shared() -> Result<Arc<Self>> {
         static SHARED: Mutex<(Weak<Cluster>, usize)> = Mutex::const_new((Weak::new(), 0));
         // Keeps the cluster alive until the test ends. Each test runs on its own thread.
@@ -90,7 +91,7 @@ impl Cluster {
         let addresses: Vec<String> = addresses(options.shard_nodes)?;
         let peers = addresses.join(",");
         let mut network = options.proxied.then(|| Network::new(&run));
-        let tls = secrets.iter().flat_map(|s| s.peer_flags("shard")).collect();
+        let tls = secrets.iter().flat_map(|secrets| secrets.peer_flags("shard")).collect();
         let runtime = runtime.to_owned();
         let paths = ClusterPaths {
             run: run.clone(),
@@ -116,7 +117,7 @@ impl Cluster {
             arguments.extend(
                 secrets
                     .iter()
-                    .flat_map(|s| [s.peer_flags("coordinator"), s.public_flags()].concat()),
+                    .flat_map(|secrets| [secrets.peer_flags("coordinator"), secrets.public_flags()].concat()),
             );
             let name = Party::Coordinator(i).to_string();
             let log = logs.join(format!("{name}.log"));
@@ -127,6 +128,7 @@ impl Cluster {
                 admin,
             });
         }
+
         let cluster = Self {
             options,
             shards,
@@ -136,6 +138,7 @@ impl Cluster {
             secrets,
             _watchdog: watchdog,
         };
+
         for process in cluster.processes() {
             process.start()?;
         }
@@ -152,7 +155,8 @@ impl Cluster {
         Ok(node)
     }
 
-    /// Starts encoder node `i`, which runs until it is dropped. `gpu` is the value of `OMMA_SIMULATED_GPU`, or empty for no GPU.
+    /// Starts encoder node `i`, which runs until it is dropped. `gpu` is the value of `OMMA_SIMULATED_GPU`, or empty
+    /// for no GPU.
     pub fn start_encoder(&self, i: usize, gpu: &str) -> Result<Process> {
         let ClusterPaths {
             run,
@@ -198,6 +202,7 @@ fn shard(
         listen = new_address()?;
         faults.start_proxy(i, address, &listen)?;
     }
+
     let mut arguments = flags(&[
         ("--listen", &listen),
         ("--advertise", address),
@@ -209,6 +214,7 @@ fn shard(
         ("--onnxruntime", &paths.runtime.display().to_string()),
     ]);
     arguments.extend(options.shard_flags.iter().chain(&paths.tls).cloned());
+
     // Not a flag, so that a test can override it.
     let environment = [
         &[("OMMA_DEVICE".to_owned(), "cpu".to_owned())],

@@ -1,4 +1,5 @@
-//! Waits until a cluster reaches a state. A wait fails on timeout or if a process exits, and its error includes the tail of each log.
+//! Waits until a cluster reaches a state. A wait fails on timeout or if a process exits, and its error includes the
+//! tail of each log.
 
 use std::time::Duration;
 
@@ -42,7 +43,8 @@ impl Cluster {
         .await
     }
 
-    /// Waits until all replicas are reachable and none lags by more than [`MAX_LAG`] entries. Use this while writes continue, when replicas never fully converge.
+    /// Waits until all replicas are reachable and none lags by more than [`MAX_LAG`] entries. Use this while writes
+    /// continue, when replicas never fully converge.
     pub async fn wait_caught_up(&self, timeout: Duration) -> Result<GetClusterStatusResponse> {
         self.wait("caught up", timeout, async |cluster: &Self| {
             let status = cluster.status().await?;

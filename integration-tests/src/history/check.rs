@@ -1,7 +1,9 @@
 //! Checks whether the operations on one image are linearizable, with the algorithm of Wing and Gong and Lowe's cache of
 //! configurations.
 //!
-//! A configuration is a set of linearized operations together with the resulting state. The search extends it with any operation that started before all other remaining ones ended, provided that the model produces the recorded output. An operation with an unknown outcome never ends, matches any output, and may be left out.
+//! A configuration is a set of linearized operations together with the resulting state. The search extends it with any
+//! operation that started before all other remaining ones ended, provided that the model produces the recorded output.
+//! An operation with an unknown outcome never ends, matches any output, and may be left out.
 
 use std::collections::HashSet;
 

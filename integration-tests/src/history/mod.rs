@@ -1,6 +1,7 @@
 //! Records client operations on images, and checks that they are linearizable.
 //!
-//! [`model`] is the sequential specification of one image. [`check`] searches for an order of the operations that is consistent with their outputs and timing.
+//! [`model`] is the sequential specification of one image. [`check`] searches for an order of the operations that is
+//! consistent with their outputs and timing.
 
 pub mod check;
 pub mod model;
@@ -101,7 +102,7 @@ impl History {
     pub fn operations(&self, image: &str) -> Vec<Operation> {
         let by_image = self.by_image.lock().unwrap_or_else(PoisonError::into_inner);
         let mut operations = by_image.get(image).cloned().unwrap_or_default();
-        operations.sort_by_key(|o| o.start);
+        operations.sort_by_key(|operation| operation.start);
         operations
     }
 
@@ -122,7 +123,8 @@ impl History {
         tally
     }
 
-    /// Checks that the history is linearizable. Linearizability is compositional, so each image is checked separately. An error lists the operations on the first image that fails.
+    /// Checks that the history is linearizable. Linearizability is compositional, so each image is checked separately.
+    /// An error lists the operations on the first image that fails.
     pub fn check(&self) -> Result<()> {
         for image in self.images() {
             let operations = self.operations(&image);
@@ -133,7 +135,7 @@ impl History {
                 }
                 Verdict::Inconclusive => format!("undecided after {MAX_CONFIGURATIONS} configurations"),
             };
-            let listing: String = operations.iter().map(|o| format!("\n  {o}")).collect();
+            let listing: String = operations.iter().map(|operation| format!("\n  {operation}")).collect();
             bail!("image {image:?}: {reason}:{listing}");
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The sequential specification of one image: a register that is empty or holds the last value written.
 
-/// State of an image; `None` if it does not exist. A value is a number that stands for an embedding and attributes. Its two highest
-/// bytes are marks: attributes that only updates set.
+/// State of an image; `None` if it does not exist. A value is a number that stands for an embedding and attributes. Its
+/// two highest bytes are marks: attributes that only updates set.
 pub type State = Option<u64>;
 
 /// Returns `value` without its marks, as it was upserted.

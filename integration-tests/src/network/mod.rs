@@ -1,8 +1,8 @@
 //! Injects network faults between the processes of a cluster.
 //!
-//! Every shard node advertises the address of a proxy in this process, so all its callers go through the proxy. The proxy
-//! identifies each caller by the process that owns the other end of the connection. So each pair of processes has its own
-//! link in either direction, and the servers under test need no changes. Linux only.
+//! Every shard node advertises the address of a proxy in this process, so all its callers go through the proxy. The
+//! proxy identifies each caller by the process that owns the other end of the connection. So each pair of processes has
+//! its own link in either direction, and the servers under test need no changes. Linux only.
 
 mod callers;
 mod pump;
@@ -160,12 +160,14 @@ async fn connection(shared: Arc<SharedState>, callee: Party, stream: TcpStream, 
     let Ok(Some(caller)) = lookup else { return };
     let forward_link = shared.watch(caller, callee);
     let return_link = shared.watch(callee, caller);
+
     // A handshake needs both directions.
     for direction in [&forward_link, &return_link] {
         if direction.clone().wait_for(|link| *link != Link::Cut).await.is_err() {
             return;
         }
     }
+
     let Ok(upstream_stream) = TcpStream::connect(upstream).await else {
         return;
     };
@@ -209,6 +211,7 @@ mod tests {
                 });
             }
         });
+
         let folder = std::env::temp_dir();
         let mut network = Network::new(&folder);
         let address = format!("127.0.0.1:{}", crate::ports::free_port().unwrap());

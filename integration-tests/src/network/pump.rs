@@ -27,6 +27,7 @@ pub(super) async fn pump(from: OwnedReadHalf, mut to: OwnedWriteHalf, mut link: 
         wait_for_delivery(&mut link, Instant::now()).await;
         let _ = to.shutdown().await;
     };
+
     tokio::pin!(writing);
     tokio::select! {
         () = &mut writing => return,

@@ -1,5 +1,5 @@
-//! Finds the socket of a connection with a single query to the kernel (`sock_diag(7)`). Reading `/proc/net/tcp` would take
-//! milliseconds, even with few connections.
+//! Finds the socket of a connection with a single query to the kernel (`sock_diag(7)`). Reading `/proc/net/tcp` would
+//! take milliseconds, even with few connections.
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
 
@@ -26,13 +26,15 @@ pub(super) fn inode(local: u16, remote: u16) -> Option<u64> {
     (kind == SOCK_DIAG_BY_FAMILY && inode != 0).then_some(inode.into())
 }
 
-/// Encodes `nlmsghdr` and `inet_diag_req_v2`. Ports and addresses use network byte order, and all else native byte order.
+/// Encodes `nlmsghdr` and `inet_diag_req_v2`. Ports and addresses use network byte order, and all else native byte
+/// order.
 fn encode_request(local: u16, remote: u16) -> Vec<u8> {
     let loopback = [127, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
     let mut bytes = Vec::with_capacity(HEADER_BYTES + REQUEST_BYTES);
     bytes.extend(((HEADER_BYTES + REQUEST_BYTES) as u32).to_ne_bytes());
     bytes.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     bytes.extend(NLM_F_REQUEST.to_ne_bytes());
+
     // Sequence number and sender: not needed for a single query.
     bytes.extend([0; 8]);
     bytes.extend([AF_INET, IPPROTO_TCP, 0, 0]);
@@ -42,6 +44,7 @@ fn encode_request(local: u16, remote: u16) -> Vec<u8> {
     bytes.extend(remote.to_be_bytes());
     bytes.extend(loopback);
     bytes.extend(loopback);
+
     // Any interface, no cookie.
     bytes.extend(0u32.to_ne_bytes());
     bytes.extend([u8::MAX; 8]);

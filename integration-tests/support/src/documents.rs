@@ -1,6 +1,7 @@
 //! Generates small PDF files for tests.
 
-/// Builds a PDF with the title "Bills" and one page of 200 x 100 points for each content stream in `contents`. Pages can use the font `/F`, and the recursive form `/Loop`, which draws itself twice.
+/// Builds a PDF with the title "Bills" and one page of 200 x 100 points for each content stream in `contents`. Pages
+/// can use the font `/F`, and the recursive form `/Loop`, which draws itself twice.
 pub fn pdf(contents: &[&str]) -> Vec<u8> {
     let stream = |entries: &str, content: &str| {
         format!(
@@ -12,6 +13,7 @@ pub fn pdf(contents: &[&str]) -> Vec<u8> {
     let kids: String = (0..contents.len())
         .map(|page| format!("{} 0 R ", 6 + 2 * page))
         .collect();
+
     let mut objects = vec![
         "<< /Type /Catalog /Pages 2 0 R >>".to_owned(),
         format!(
@@ -31,12 +33,14 @@ pub fn pdf(contents: &[&str]) -> Vec<u8> {
             stream("", content),
         ]);
     }
+
     let mut file = "%PDF-1.4\n".to_owned();
     let mut table = format!("xref\n0 {}\n0000000000 65535 f \n", objects.len() + 1);
     for (number, object) in (1..).zip(&objects) {
         table += &format!("{:010} 00000 n \n", file.len());
         file += &format!("{number} 0 obj\n{object}\nendobj\n");
     }
+
     let trailer = format!(
         "trailer\n<< /Size {} /Root 1 0 R /Info 4 0 R >>\nstartxref\n{}\n%%EOF\n",
         objects.len() + 1,

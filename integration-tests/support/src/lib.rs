@@ -15,7 +15,8 @@ pub fn repository() -> PathBuf {
     manifest_dir.ancestors().nth(2).unwrap_or(manifest_dir).to_owned()
 }
 
-/// Reports that the current test is skipped because `requirement`, a name listed in `scripts/skip`, is missing. A child process prints the message, so the test runner does not capture it.
+/// Reports that the current test is skipped because `requirement`, a name listed in `scripts/skip`, is missing. A child
+/// process prints the message, so the test runner does not capture it.
 ///
 /// # Panics
 /// Panics in CI, unless `OMMA_ALLOWED_SKIPS` lists the requirement.
@@ -42,7 +43,8 @@ fn skip_command(requirement: &str, detail: &str) -> Command {
     command
 }
 
-/// Returns the path of a test data file. Looks in `OMMA_TEST_DATA` if it is set, and otherwise in `shared/data` under the repository and each of its ancestors. Calls [`skip`] and returns `None` if the file does not exist.
+/// Returns the path of a test data file. Looks in `OMMA_TEST_DATA` if it is set, and otherwise in `shared/data` under
+/// the repository and each of its ancestors. Calls [`skip`] and returns `None` if the file does not exist.
 #[track_caller]
 pub fn shared_data(relative: &str) -> Option<PathBuf> {
     let path = match std::env::var_os("OMMA_TEST_DATA") {

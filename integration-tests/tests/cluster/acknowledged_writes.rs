@@ -33,6 +33,7 @@ async fn acknowledged_image_is_immediately_searchable() -> Result<()> {
     for writer in 0..WRITERS {
         writers.spawn(stream_and_search(cluster.client()?, seed, writer));
     }
+
     let mut checks = 0;
     while let Some(writer) = writers.join_next().await {
         checks += writer
@@ -43,6 +44,7 @@ async fn acknowledged_image_is_immediately_searchable() -> Result<()> {
         "{checks} searches, each found its image at rank 1, in {:.1?}",
         started_at.elapsed()
     );
+
     let expected = WRITERS * IMAGES_PER_WRITER as u64;
     ensure!(checks >= expected, "{checks} checks");
     cluster.wait_converged(STALL_TIMEOUT).await?;
@@ -72,7 +74,7 @@ async fn stream_and_search(client: Client, seed: u64, writer: u64) -> Result<u64
         let response = response?;
         let result = response.result.context("a response without a result")?;
         ensure!(
-            result.error.as_ref().is_none_or(|e| e.code == 0),
+            result.error.as_ref().is_none_or(|error| error.code == 0),
             "rejected: {result:?}"
         );
         let index = usize::try_from(response.sequence)?;
@@ -85,6 +87,7 @@ async fn stream_and_search(client: Client, seed: u64, writer: u64) -> Result<u64
             checks += 1;
         }
     }
+
     send_task.await?;
     ensure!(
         acknowledged.len() == IMAGES_PER_WRITER,

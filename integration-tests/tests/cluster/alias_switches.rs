@@ -10,7 +10,8 @@ use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// Creates the collections `NAME-1` and `NAME-2`, each with the images `a` and `b`. The alias `NAME` points to the first.
+/// Creates the collections `NAME-1` and `NAME-2`, each with the images `a` and `b`. The alias `NAME` points to the
+/// first.
 async fn prepare(name: &str) -> Result<(Omma, [pb::Collection; 2])> {
     let cluster = Cluster::shared().await?;
     let omma = Omma::connect(cluster.address()?).await?;
@@ -67,6 +68,7 @@ async fn a_stream_keeps_its_collection_without_a_uid() -> Result<()> {
     };
     let (requests, source) = mpsc::channel(1);
     requests.send(request("c")).await?;
+
     let mut responses = Cluster::shared()
         .await?
         .client()?
@@ -101,6 +103,7 @@ async fn a_replayed_stream_keeps_its_collection() -> Result<()> {
                 .await?,
         )
     };
+
     send(&["c", "d"]).await?;
     omma.set_alias("switch-again", &second.name).await?;
     ensure!(send(&["c", "d", "e", "f"]).await? == [first.uid; 4]);
@@ -136,6 +139,7 @@ async fn later_requests_of_a_deletion_keep_its_collection() -> Result<()> {
     };
     let collection_uid = client.delete_images(by_id).await?.get_ref().collection_uid;
     omma.set_alias(&collection, &second.name).await?;
+
     let filter = Some(exists("old"));
     let by_filter = pb::DeleteMatchingImagesRequest {
         collection,
@@ -145,6 +149,7 @@ async fn later_requests_of_a_deletion_keep_its_collection() -> Result<()> {
     };
     client.delete_matching_images(by_filter.clone()).await?;
     ensure!([ids(&omma, &first).await?, ids(&omma, &second).await?] == ["", "ab"]);
+
     omma.delete_collection(&first.name).await?;
     let error = client
         .delete_matching_images(by_filter)
@@ -178,6 +183,7 @@ async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
         .into_inner()
         .next_page_token;
     omma.set_alias("switch-compare", &second.name).await?;
+
     let page = client.compare_collections(request.clone()).await?.into_inner();
     ensure!(
         page.images
@@ -185,6 +191,7 @@ async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
             .is_some_and(|image| image.id == "b" && image.duplicates[0].id == "a"),
         "{page:?}"
     );
+
     let result = client
         .compare_collections(pb::CompareCollectionsRequest {
             reference: first.name,

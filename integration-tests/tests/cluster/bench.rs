@@ -1,4 +1,5 @@
-//! Runs `omma-bench` against a real cluster, and checks that its reports are consistent and match the cluster's content.
+//! Runs `omma-bench` against a real cluster, and checks that its reports are consistent and match the cluster's
+//! content.
 
 use std::process::Command;
 
@@ -206,10 +207,11 @@ async fn check_image_workload(bench: &Bench) -> Result<()> {
         "--queries",
         "6",
         "--collection",
-        "pictures",
+        "images",
     ];
     let (report, code) = bench.run(&[&["ingest"], &dataset_flags[..]].concat()).await?;
     ensure!(code == Some(0) && number(&report, "/images") == 24.0, "{report}");
+
     let request_flags = ["--requests", "6", "--warm-up", "0s"];
     let (report, code) = bench
         .run(&[&["search"], &dataset_flags[..], &request_flags].concat())

@@ -1,5 +1,5 @@
-//! All shard nodes lose their disks and form a new cluster at the same addresses, while a coordinator keeps running. The
-//! coordinator must not confuse the two clusters.
+//! All shard nodes lose their disks and form a new cluster at the same addresses, while a coordinator keeps running.
+//! The coordinator must not confuse the two clusters.
 
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ async fn stale_coordinator_does_not_write_to_wrong_collection() -> Result<()> {
     .await?;
     let stale_client = cluster.client_of(0)?;
     let fresh_client = cluster.client_of(1)?;
+
     // Both clusters assign the same UIDs in order of creation, so the two collections swap their UIDs.
     for name in ["a", "b"] {
         stale_client.create(name, Some(2)).await?;

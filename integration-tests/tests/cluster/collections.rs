@@ -21,6 +21,7 @@ async fn collections_are_paginated_and_permanently_deleted() -> Result<()> {
     for name in &names {
         client.create(name, Some(2)).await?;
     }
+
     let mut listed_names = Vec::new();
     let mut page_token = String::new();
     let mut pages = 0;
@@ -62,6 +63,7 @@ async fn collections_are_paginated_and_permanently_deleted() -> Result<()> {
         .await?;
     Rejection::of_call(client.put(&name, vec![vector_image("b", vec![1.0, 0.0])]).await)?
         .is(Reason::CollectionNotFound, "")?;
+
     let recreated = client.create(&name, Some(2)).await?;
     ensure!(
         recreated.uid != original.collection.context("collection")?.uid,

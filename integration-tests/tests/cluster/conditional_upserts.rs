@@ -13,7 +13,8 @@ use tonic_types::RpcStatusExt;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Upserts an image with retries, and checks that a replay has the same result. Returns `None` if the precondition failed.
+/// Upserts an image with retries, and checks that a replay has the same result. Returns `None` if the precondition
+/// failed.
 async fn upsert(client: &Client, collection: &str, image: NewImage) -> Result<Option<WriteEffect>> {
     let request = UpsertImagesRequest {
         collection: collection.into(),
@@ -31,6 +32,7 @@ async fn upsert(client: &Client, collection: &str, image: NewImage) -> Result<Op
         (result.effect, result.error.is_some()) == (replay.effect, replay.error.is_some()),
         "{result:?} {replay:?}"
     );
+
     let Some(error) = &result.error else {
         return Ok(Some(result.effect()));
     };
@@ -95,6 +97,7 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
         }
         anyhow::Ok(())
     };
+
     try_join_all(names.map(write)).await?;
     let stored = retrying("GetImage", TIMEOUT, || client.get("counted", "a"))
         .await?
@@ -103,10 +106,12 @@ async fn no_update_is_lost_while_slots_move_and_a_node_dies() -> Result<()> {
         stored.attributes == [("n".to_owned(), integer(4 * ROUNDS))].into(),
         "{stored:?}"
     );
+
     cluster.restart(0)?;
     let check_in_sync = async |_: &Cluster, status: GetClusterStatusResponse| {
-        let is_in_sync =
-            |group: &GroupStatus| group.sync_state() == SyncState::InSync && group.replicas.iter().all(|r| r.reachable);
+        let is_in_sync = |group: &GroupStatus| {
+            group.sync_state() == SyncState::InSync && group.replicas.iter().all(|replica| replica.reachable)
+        };
         ensure!(status.groups.iter().all(is_in_sync), "{:?}", status.groups);
         Ok(())
     };
@@ -123,6 +128,7 @@ async fn preconditions_apply_to_the_visible_image() -> Result<()> {
         ..Default::default()
     };
     client.collections().update_collection(update).await?;
+
     let upsert = |image| upsert(&client, "conditions", image);
     let image = |x, etag: &str| NewImage {
         if_match: etag.into(),
@@ -163,6 +169,7 @@ async fn preconditions_apply_to_the_visible_image() -> Result<()> {
         upsert(image(4.0, "")).await?.is_some(),
         "an image that has expired is absent"
     );
+
     let last_etag = etag().await?;
     for (etag, deleted_count) in [(&first_etag, 0), (&last_etag, 1)] {
         let collection = "conditions".into();

@@ -1,4 +1,5 @@
-//! With `parse_dates`, a date in the query text is a filter. Without it, the date is text. Neither depends on the stored images.
+//! With `parse_dates`, a date in the query text is a filter. Without it, the date is text. Neither depends on the
+//! stored images.
 
 use anyhow::{Result, ensure};
 use omma_client::proto::Query;
@@ -68,6 +69,7 @@ async fn a_date_is_a_filter_only_on_request() -> Result<()> {
         let days = found_days(&omma, query.clone()).await?;
         ensure!(days == expected, "{query:?}: {days}");
     }
+
     let literal = omma
         .search("photos", query::text("dog 2019", 1), &SearchOptions::default())
         .await?;

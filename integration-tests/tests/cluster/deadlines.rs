@@ -29,7 +29,8 @@ async fn start(name: &str) -> Result<(Cluster, Client)> {
     Ok((cluster, client))
 }
 
-/// Sends a batch with increasing deadlines until some of its items succeed, and checks that the others are retryable. Returns the number of successful items.
+/// Sends a batch with increasing deadlines until some of its items succeed, and checks that the others are retryable.
+/// Returns the number of successful items.
 async fn send_until_partial_success<M: Clone, A, F: Future<Output = Result<Response<A>, Status>>>(
     message: &M,
     send: impl Fn(Request<M>) -> F,
@@ -50,7 +51,7 @@ async fn send_until_partial_success<M: Clone, A, F: Future<Output = Result<Respo
         ensure!(
             failures
                 .iter()
-                .results(|error| error.reason() == Some(Reason::Overloaded) && error.retry_after().is_some()),
+                .all(|error| error.reason() == Some(Reason::Overloaded) && error.retry_after().is_some()),
             "{failures:?}"
         );
         if failures.len() < errors.len() {
@@ -91,10 +92,11 @@ async fn partial_upsert_is_completed_by_its_retry() -> Result<()> {
         .into_inner()
         .results;
     ensure!(
-        results.iter().results(|result| result.effect() == WriteEffect::Created),
+        results.iter().all(|result| result.effect() == WriteEffect::Created),
         "{results:?}"
     );
     ensure!(client.all_images("c").await?.len() == 128);
+
     upsert.images = vec![image(999)?];
     ensure!(
         send(Request::new(upsert))

@@ -1,4 +1,5 @@
-//! Tests nodes that start with a different model than the rest of the cluster. Both models have the same ONNX graph, and differ only in its external weights file.
+//! Tests nodes that start with a different model than the rest of the cluster. Both models have the same ONNX graph,
+//! and differ only in its external weights file.
 
 use std::path::Path;
 use std::time::Duration;
@@ -60,13 +61,14 @@ async fn start(name: &str) -> Result<(Cluster, tempfile::TempDir)> {
 async fn leader_with_mismatched_model_transfers_leadership() -> Result<()> {
     let (cluster, model) = start("different_model_leads").await?;
     let client = cluster.client()?;
-    client.create("pictures", None).await?;
+    client.create("images", None).await?;
     client.create("vectors", Some(2)).await?;
     // Otherwise, leadership could move simply because another node is the group's preferred leader.
     Omma::connect(format!("http://{}", cluster.address()?))
         .await?
         .pause_moves()
         .await?;
+
     // Of the two nodes that are left, only the first has this write, so only it can win the election.
     cluster.kill(2)?;
     client
@@ -76,7 +78,7 @@ async fn leader_with_mismatched_model_transfers_leadership() -> Result<()> {
     write_weights(model.path(), 1.0)?;
     cluster.restart(2)?;
     let image = image_with_content("a", png(&draw(1, 64, 64))?);
-    let store = async |_: &Cluster, _| client.store("pictures", vec![image.clone()], TIMEOUT).await;
+    let store = async |_: &Cluster, _| client.store("images", vec![image.clone()], TIMEOUT).await;
     cluster.wait_until("an image is stored", TIMEOUT, store).await.map(drop)
 }
 

@@ -1,4 +1,5 @@
-//! Corrupts the files of nodes. A node must detect the corruption, never serve corrupt data, and be rebuilt from other replicas. If there are none, it must exit and explain why.
+//! Corrupts the files of nodes. A node must detect the corruption, never serve corrupt data, and be rebuilt from other
+//! replicas. If there are none, it must exit and explain why.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -42,7 +43,8 @@ fn files(folder: &Path, pattern: &str) -> Result<Vec<PathBuf>> {
     Ok(paths.into_iter().rev().map(|(_, path)| path).collect())
 }
 
-/// Compacts the records of a stopped node into table files, and returns their paths. Otherwise, so few records would stay in the store's journal, which is loaded into memory at startup.
+/// Compacts the records of a stopped node into table files, and returns their paths. Otherwise, so few records would
+/// stay in the store's journal, which is loaded into memory at startup.
 fn record_files(data: &Path) -> Result<Vec<PathBuf>> {
     let store = Store::open(&data.join("state"), 16 << 20)?;
     for group in 1..=GROUPS {
@@ -57,7 +59,8 @@ fn record_files(data: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Flips one bit in every `chunk_bytes` bytes of the first half of a file. The second half holds block lengths, and a wrong length could make the store run out of memory (see `docs/internals/reliability.md`).
+/// Flips one bit in every `chunk_bytes` bytes of the first half of a file. The second half holds block lengths, and a
+/// wrong length could make the store run out of memory (see `docs/internals/reliability.md`).
 fn flip_bits(file: &Path, chunk_bytes: usize, rng: &mut impl RngExt) -> Result<()> {
     let mut bytes = std::fs::read(file)?;
     let half = bytes.len() / 2;
@@ -102,7 +105,8 @@ fn check_exited_with_error(process: &Process, expected: &str) -> Result<()> {
     Ok(())
 }
 
-/// Restarts a node until it has joined with a new ID and has all replicas. The process may exit several times when it finds damage.
+/// Restarts a node until it has joined with a new ID and has all replicas. The process may exit several times when it
+/// finds damage.
 async fn restart_until_rebuilt(cluster: &Cluster, node: usize, old_node_id: u64) -> Result<()> {
     let started_at = Instant::now();
     let mut exit_count = 0;
@@ -144,6 +148,7 @@ async fn node_with_corrupt_storage_rejoins_and_is_rebuilt() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("damaged_stores").shard_flags(&flags)).await?;
     let client = cluster.client()?;
     let ingest = ingest(&cluster, &client, seed).await?;
+
     // Node 1 has a damaged header in its Raft log, which could hide all later entries. Node 2 has damaged records.
     for node in [1, 2] {
         let old_node_id =
@@ -167,6 +172,7 @@ async fn node_with_corrupt_storage_rejoins_and_is_rebuilt() -> Result<()> {
         );
         ingest.wait_for(50, TIMEOUT).await?;
     }
+
     let acknowledged = ingest.finish().await?;
     let status = cluster.wait_converged(TIMEOUT).await?;
     ensure!(
@@ -174,7 +180,8 @@ async fn node_with_corrupt_storage_rejoins_and_is_rebuilt() -> Result<()> {
         "{} images",
         image_count(&status)
     );
-    let acknowledged_ids: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
+
+    let acknowledged_ids: Vec<_> = acknowledged.iter().map(|write| write.id.clone()).collect();
     let lost = missing(&cluster, COLLECTION, &acknowledged_ids).await?;
     ensure!(
         lost.is_empty(),
@@ -186,8 +193,8 @@ async fn node_with_corrupt_storage_rejoins_and_is_rebuilt() -> Result<()> {
     Ok(())
 }
 
-/// A damaged vote is noticed when the logs are opened. A damaged entry is noticed when the metadata replica starts, which is the
-/// first replica to start.
+/// A damaged vote is noticed when the logs are opened. A damaged entry is noticed when the metadata replica starts,
+/// which is the first replica to start.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: rebuilds two nodes"]
 async fn node_with_corrupt_metadata_log_rejoins() -> Result<()> {
@@ -226,6 +233,7 @@ async fn node_with_corrupt_metadata_log_rejoins() -> Result<()> {
         );
         ingest.wait_for(50, TIMEOUT).await?;
     }
+
     let acknowledged = ingest.finish().await?;
     let status = cluster.wait_converged(TIMEOUT).await?;
     ensure!(
@@ -248,6 +256,7 @@ async fn node_whose_files_are_truncated_exits_and_rejoins() -> Result<()> {
     let client = cluster.client()?;
     let ingest = ingest(&cluster, &client, seed).await?;
     client.create(LARGE_COLLECTION, Some(LARGE_DIMENSION as u32)).await?;
+
     let large_ids: Vec<String> = (0..2_000).map(|i| format!("large{i}")).collect();
     for ids in large_ids.chunks(200) {
         let images = ids
@@ -256,6 +265,7 @@ async fn node_whose_files_are_truncated_exits_and_rejoins() -> Result<()> {
             .collect();
         client.store(LARGE_COLLECTION, images, TIMEOUT).await?;
     }
+
     let old_node_id = node_id_at(&cluster.status().await?, cluster.shard_address(2)?).context("not in the status")?;
     let process = cluster.shard_process(2)?;
     process.terminate(TIMEOUT)?;
@@ -265,6 +275,7 @@ async fn node_whose_files_are_truncated_exits_and_rejoins() -> Result<()> {
     for file in files {
         std::fs::File::options().write(true).open(file)?.set_len(0)?;
     }
+
     let started_at = Instant::now();
     while process.ended().is_none() {
         ensure!(
@@ -277,6 +288,7 @@ async fn node_whose_files_are_truncated_exits_and_rejoins() -> Result<()> {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     note!("noticed after {:.1?}", started_at.elapsed());
+
     check_exited_with_error(process, "start the node again; it joins as a new one")?;
     process.kill();
     restart_until_rebuilt(&cluster, 2, old_node_id).await?;
@@ -317,6 +329,7 @@ async fn only_corrupt_replicas_are_rebuilt() -> Result<()> {
     cluster.shard_process(2)?.terminate(TIMEOUT)?;
     let data = cluster.data_folder(2)?;
     let open = |name: &str| Store::open(&data.join(name), 16 << 20);
+
     // Damages a Raft log entry of group 1, a digest of group 2, and a record of group 3.
     raft_log::flip_last(&data.join("raft"), 1, raft_log::ENTRY)?;
     damage::change_digests(&open("state")?, 2)?;
@@ -337,6 +350,7 @@ async fn only_corrupt_replicas_are_rebuilt() -> Result<()> {
         "three replicas discarded {:.1?} after the restart",
         started_at.elapsed()
     );
+
     ingest.wait_for(50, TIMEOUT).await?;
     let acknowledged = ingest.finish().await?;
     let status = cluster.wait_converged(TIMEOUT).await?;
@@ -351,7 +365,8 @@ async fn only_corrupt_replicas_are_rebuilt() -> Result<()> {
         "{} images",
         image_count(&status)
     );
-    let acknowledged_ids: Vec<_> = acknowledged.iter().map(|a| a.id.clone()).collect();
+
+    let acknowledged_ids: Vec<_> = acknowledged.iter().map(|write| write.id.clone()).collect();
     let lost = missing(&cluster, COLLECTION, &acknowledged_ids).await?;
     ensure!(lost.is_empty(), "{} acknowledged images are missing", lost.len());
     Ok(())
@@ -371,6 +386,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
             .put(COLLECTION, batch.iter().enumerate().map(image).collect())
             .await?;
     }
+
     let state = cluster.data_folder(0)?.join("state");
     let started_at = Instant::now();
     while !cluster.shard_process(0)?.log()?.contains("checkpoint written") {
@@ -390,6 +406,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
         "{}",
         process.log_tail(4_000)
     );
+
     for (i, vector) in vectors.iter().enumerate().step_by(101) {
         let response = client.search(COLLECTION, by_vector(vector), 1).await?;
         ensure!(ids(&response) == [format!("i{i}")], "i{i} is not found: {response:?}");
@@ -411,6 +428,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
         );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+
     let log_tail = process.log_tail(2_000);
     for expected in [
         &log.display().to_string(),
@@ -423,6 +441,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
             "the log does not contain {expected:?}: {log_tail}"
         );
     }
+
     process.kill();
     std::fs::write(&log, original_bytes)?;
     cluster.restart(0)?;

@@ -1,4 +1,5 @@
-//! PDFs and SVGs are indexed page by page with their embedded text. A malicious document fails without affecting others.
+//! PDFs and SVGs are indexed page by page with their embedded text. A malicious document fails without affecting
+//! others.
 
 use anyhow::{Result, ensure};
 use omma_client::image_from_content;
@@ -33,6 +34,7 @@ async fn pages_are_searchable_by_text_and_only_identical_documents_are_redundant
             "{text}: {top_hit}"
         );
     }
+
     home.says("duplicates", "")?;
     let groups = home.json("duplicates list")?.to_string();
     ensure!(
@@ -92,6 +94,7 @@ async fn malicious_document_fails_only_itself() -> Result<()> {
         ("forms", pdf(&[&"/Loop Do 0 0 200 100 re f ".repeat(300_000)])),
         ("no pages", pdf(&[])),
     ];
+
     for (name, file) in cases {
         let images = vec![
             image_from_content(name, file),

@@ -12,9 +12,9 @@ use futures::future::join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use omma_integration_tests::client::{Client, by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::image_searches::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::metric_names::{documented, whole};
-use omma_integration_tests::vector_searches::{generator, seed, unit_vector};
+use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_integration_tests::{admin, note};
 use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use omma_proto::v1::query::Target;
@@ -121,7 +121,7 @@ async fn upsert(client: &Client, prefix: &str, count: usize, batch_size: usize, 
 /// Writes, searches and deletes, and sends more concurrent requests than the limits allow.
 async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Result<()> {
     client.create("vectors", Some(DIMENSION as u32)).await?;
-    client.create("pictures", None).await?;
+    client.create("images", None).await?;
     upsert(client, "v", CHECKPOINT_THRESHOLD * GROUPS * 11 / 10, 200, rng).await?;
     let checkpoint_metrics = [
         "omma_checkpoint_seconds",
@@ -135,13 +135,14 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
     let content = png(&draw(3, 200, 200))?;
     let vector = unit_vector(rng, DIMENSION);
     client
-        .store("pictures", vec![image_with_content("p", content.clone())], TIMEOUT)
+        .store("images", vec![image_with_content("p", content.clone())], TIMEOUT)
         .await?;
-    client.search("pictures", Target::Image(content.clone()), 5).await?;
+    client.search("images", Target::Image(content.clone()), 5).await?;
     ensure!(
         client.search("nowhere", by_vector(&vector), 5).await.is_err(),
         "there is no such collection"
     );
+
     let overload_metrics = [
         "omma_shard_rejected_total",
         "omma_coordinator_rejected_total",
@@ -171,6 +172,7 @@ async fn generate_events(client: &Client, watcher: &Watcher, rng: &mut StdRng) -
         .await?;
     client.delete("vectors", &ids[100..]).await?;
     upsert(client, "again", 1_000, 200, rng).await?;
+
     let more_ids: Vec<String> = (0..1_000).map(|i| format!("again{i}")).collect();
     client
         .delete("vectors", &more_ids.iter().map(String::as_str).collect::<Vec<_>>())
@@ -193,6 +195,7 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
         ..Default::default()
     };
     client.collections().create_collection(create).await?;
+
     let jobs = client
         .jobs()
         .list_jobs(ListJobsRequest {
@@ -209,6 +212,7 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
             ..Default::default()
         })
         .await?;
+
     let images = vec![
         image_with_content("p", png(&draw(3, 200, 200))?),
         vector_image("v", unit_vector(rng, 1280)),
@@ -219,6 +223,7 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
         ..Default::default()
     };
     DuplicateServiceClient::new(client.link()).find_duplicates(find).await?;
+
     let names = [
         "omma_jobs",
         "omma_job_remaining_images",
@@ -239,7 +244,7 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
 }
 
 async fn send_search_burst(client: &Client, content: &Bytes, vector: &[f32]) -> Result<()> {
-    let image_searches = (0..16).map(|_| client.search("pictures", Target::Image(content.clone()), 5));
+    let image_searches = (0..16).map(|_| client.search("images", Target::Image(content.clone()), 5));
     let vector_searches = (0..16).map(|_| client.search("vectors", by_vector(vector), 5));
     let _ = tokio::join!(join_all(image_searches), join_all(vector_searches));
     Ok(())
@@ -266,7 +271,11 @@ async fn search(client: &Client, consistency: Consistency, vector: &[f32]) {
 async fn leader(cluster: &Cluster) -> Result<usize> {
     cluster
         .wait_until("a leader is elected", TIMEOUT, async |cluster: &Cluster, status| {
-            let group = status.groups.iter().find(|g| g.group_id == 1).context("no group 1")?;
+            let group = status
+                .groups
+                .iter()
+                .find(|group| group.group_id == 1)
+                .context("no group 1")?;
             cluster.node_by_id(&status, group.leader_node_id)
         })
         .await
@@ -287,6 +296,7 @@ async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rn
         .await?;
     cluster.kill(victim)?;
     upsert(client, "more", WRITES_BEYOND_LOG, 1, rng).await?;
+
     let offline_metrics = ["omma_node_request_failures_total", "omma_raft_follower_lag_entries"];
     watcher
         .until_seen("an offline node", &offline_metrics, async || Ok(()))
@@ -299,7 +309,8 @@ async fn lose_a_leader(cluster: &Cluster, client: &Client, watcher: &Watcher, rn
     cluster.wait_converged(TIMEOUT).await.map(drop)
 }
 
-/// Corrupts the digests of a follower, and waits until it is rebuilt. If the follower detects the mismatch first, the leader counts nothing, so this may have to be repeated.
+/// Corrupts the digests of a follower, and waits until it is rebuilt. If the follower detects the mismatch first, the
+/// leader counts nothing, so this may have to be repeated.
 async fn diverge_follower(cluster: &Cluster) -> Result<()> {
     let leader = leader(cluster).await?;
     let follower = (0..cluster.nodes()).find(|&n| n != leader).context("no other node")?;

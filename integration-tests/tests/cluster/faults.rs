@@ -1,7 +1,7 @@
 //! Kills, pauses and restarts nodes during writes. No replica may lose an acknowledged image.
 //!
-//! Each write is retried with the same request ID until it is acknowledged. So at the end, the cluster must have exactly the
-//! acknowledged images.
+//! Each write is retried with the same request ID until it is acknowledged. So at the end, the cluster must have
+//! exactly the acknowledged images.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,7 +26,8 @@ const DIMENSION: usize = 32;
 const WRITERS: usize = 8;
 /// The maximum time for the replicas to converge after the last fault.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum time for writes to resume after a node fails. The guarantee is two election timeouts, but the machine may be busy. The tests print the measured time.
+/// The maximum time for writes to resume after a node fails. The guarantee is two election timeouts, but the machine
+/// may be busy. The tests print the measured time.
 const RESUME_TIMEOUT: Duration = Duration::from_secs(30);
 
 async fn start(name: &str, flags: &[&str]) -> Result<(Cluster, Client, IngestOptions)> {
@@ -56,12 +57,14 @@ async fn check_no_data_loss(cluster: &Cluster, acknowledged: &[Acknowledged]) ->
         lost.len(),
         &lost[..lost.len().min(10)]
     );
+
     let distinct_count = acknowledged_ids.iter().collect::<BTreeSet<_>>().len() as u64;
     ensure!(
         image_count(&status) == distinct_count,
         "{} images for {distinct_count} acknowledged",
         image_count(&status)
     );
+
     let client = cluster.client()?;
     for write in acknowledged.iter().step_by(acknowledged.len().div_ceil(200).max(1)) {
         let response = client.search(COLLECTION, by_vector(&write.vector), 1).await?;
@@ -77,20 +80,21 @@ async fn check_no_data_loss(cluster: &Cluster, acknowledged: &[Acknowledged]) ->
 
 /// Returns a shard group that `node` leads, if there is one.
 fn group_led_by<'s>(cluster: &Cluster, status: &'s GetClusterStatusResponse, node: usize) -> Option<&'s GroupStatus> {
-    let mut shard_groups = status.groups.iter().filter(|g| g.group_id != 0);
-    shard_groups.find(|g| cluster.node_by_id(status, g.leader_node_id).ok() == Some(node))
+    let mut shard_groups = status.groups.iter().filter(|group| group.group_id != 0);
+    shard_groups.find(|group| cluster.node_by_id(status, group.leader_node_id).ok() == Some(node))
 }
 
 /// Repeats a write to `group_id` until it is acknowledged. Returns how long that took.
 async fn time_to_first_write(client: &Client, metadata: &Metadata, group_id: u32) -> Result<Duration> {
     let started_at = Instant::now();
-    let in_group = |i: &u32| group_of(metadata, &format!("probe-{i}")).is_ok_and(|g| g.group_id == group_id);
+    let in_group = |i: &u32| group_of(metadata, &format!("probe-{i}")).is_ok_and(|group| group.group_id == group_id);
     let i = (0..10_000).find(in_group).context("no id in the group")?;
     let message = UpsertImagesRequest {
         collection: COLLECTION.to_owned(),
         images: vec![vector_image(&format!("probe-{i}"), vec![1.0; DIMENSION])],
         request_id: request_id(),
     };
+
     loop {
         let mut request = Request::new(message.clone());
         request.set_timeout(Duration::from_millis(500));
@@ -100,7 +104,7 @@ async fn time_to_first_write(client: &Client, metadata: &Metadata, group_id: u32
                 .into_inner()
                 .results
                 .iter()
-                .acknowledged_ids(|r| r.error.as_ref().is_none_or(|e| e.code == 0))
+                .all(|result| result.error.as_ref().is_none_or(|error| error.code == 0))
         }) {
             // Delete the probe, so that the cluster holds only the ingested images.
             client.delete(COLLECTION, &[&format!("probe-{i}")]).await?;
@@ -124,7 +128,7 @@ async fn each_node_in_turn_is_killed_during_ingest() -> Result<()> {
     for node in order {
         ingest.wait_for(50, RESUME_TIMEOUT).await?;
         let status = cluster.status().await?;
-        let group = group_led_by(&cluster, &status, node).map(|g| g.group_id);
+        let group = group_led_by(&cluster, &status, node).map(|group| group.group_id);
         cluster.kill(node)?;
         if let Some(group) = group {
             let elapsed = time_to_first_write(&client, &metadata, group).await?;
@@ -135,6 +139,7 @@ async fn each_node_in_turn_is_killed_during_ingest() -> Result<()> {
         cluster.restart(node)?;
         cluster.wait_caught_up(CATCH_UP_TIMEOUT).await?;
     }
+
     let acknowledged = ingest.finish().await?;
     note!(
         "longest time without any acknowledgment: {:.2?}",
@@ -206,6 +211,7 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
             at: Instant::now(),
         });
     }
+
     cluster.resume(leader)?;
     for _ in 0..5 {
         for write in &fresh_writes {
@@ -222,7 +228,8 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
     check_no_data_loss(&cluster, &acknowledged).await
 }
 
-/// Any replica can serve a search at level `ANY`, so none may fail. A linearizable search needs the new leader, and may be retried until the election ends.
+/// Any replica can serve a search at level `ANY`, so none may fail. A linearizable search needs the new leader, and may
+/// be retried until the election ends.
 #[tokio::test(flavor = "multi_thread")]
 async fn searches_continue_while_a_node_is_down() -> Result<()> {
     let (cluster, client, options) = start("search_while_down", &[]).await?;

@@ -1,6 +1,4 @@
-=> { model.insert(id.clone(), replacement); }
-_ => { model.remove(&id); client.delete(COLLECTION, &[&id]).await?; }
-}
+//! Tests filtered searches. Filters must see each write immediately, on every replica, and also after all nodes were
 //! killed.
 
 use std::collections::BTreeMap;
@@ -115,14 +113,17 @@ fn filters() -> Vec<(Filter, Predicate)> {
             range("stock", Some(Lower::AtLeast(value(Kind::FloatValue(89.5)))), None),
             |product| product.stock >= 90,
         ),
-        (Filter::from(Condition::Not(Box::new(in_stock()))), |product| product.stock == 0),
+        (Filter::from(Condition::Not(Box::new(in_stock()))), |product| {
+            product.stock == 0
+        }),
         (
             Filter::from(Condition::AllOf(list(vec![cats(), equals("color", text("green"))]))),
             |product| product.tags.contains(&"cat") && product.color == "green",
         ),
-        (Filter::from(Condition::AnyOf(list(vec![cats(), in_stock()]))), |product| {
-            product.tags.contains(&"cat") || product.stock > 0
-        }),
+        (
+            Filter::from(Condition::AnyOf(list(vec![cats(), in_stock()]))),
+            |product| product.tags.contains(&"cat") || product.stock > 0,
+        ),
         (equals("color", text("pink")), |_| false),
         (equals("price", text("5")), |_| false),
     ]
@@ -132,7 +133,13 @@ fn filters() -> Vec<(Filter, Predicate)> {
 const TOLERANCE: f32 = 1e-5;
 
 /// Checks that the hits are the best `k` images that satisfy the filter.
-fn check_top_hits(response: &SearchResponse, model: &Model, query: &[f32], predicate: Predicate, k: usize) -> Result<()> {
+fn check_top_hits(
+    response: &SearchResponse,
+    model: &Model,
+    query: &[f32],
+    predicate: Predicate,
+    k: usize,
+) -> Result<()> {
     let score = |product: &Product| product.vector.iter().zip(query).map(|(a, b)| a * b).sum::<f32>();
     let mut best: Vec<_> = model.values().filter(|product| predicate(product)).map(score).collect();
     best.sort_by(|a, b| b.total_cmp(a));
@@ -143,6 +150,7 @@ fn check_top_hits(response: &SearchResponse, model: &Model, query: &[f32], predi
         response.hits.len(),
         best.len()
     );
+
     for (hit, best) in response.hits.iter().zip(best) {
         let is_correct = model
             .get(&hit.id)
@@ -152,7 +160,8 @@ fn check_top_hits(response: &SearchResponse, model: &Model, query: &[f32], predi
     Ok(())
 }
 
-/// Compares the hits of every filter with an exact search. Runs several queries per filter, to reach all replicas at level `ANY`.
+/// Compares the hits of every filter with an exact search. Runs several queries per filter, to reach all replicas at
+/// level `ANY`.
 async fn check(client: &Client, model: &Model, rng: &mut StdRng, consistency: Consistency) -> Result<()> {
     for (filter, predicate) in filters() {
         for _ in 0..5 {
@@ -168,7 +177,8 @@ async fn check(client: &Client, model: &Model, rng: &mut StdRng, consistency: Co
                 ..Default::default()
             };
             let response = client.searches().search(request).await?.into_inner();
-            check_top_hits(&response, model, &query, predicate, 10).with_context(|| format!("{filter:?} at {consistency:?}"))?;
+            check_top_hits(&response, model, &query, predicate, 10)
+                .with_context(|| format!("{filter:?} at {consistency:?}"))?;
         }
     }
     Ok(())
@@ -180,7 +190,9 @@ async fn filters_see_what_was_written() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("filters")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
-    let mut model: Model = (0..IMAGE_COUNT).map(|i| (format!("i{i}"), random_product(&mut rng))).collect();
+    let mut model: Model = (0..IMAGE_COUNT)
+        .map(|i| (format!("i{i}"), random_product(&mut rng)))
+        .collect();
     let images: Vec<_> = model.iter().map(|(id, product)| image(id, product)).collect();
     for batch in images.chunks(100) {
         client.store(COLLECTION, batch.to_vec(), TIMEOUT).await?;
@@ -190,8 +202,20 @@ async fn filters_see_what_was_written() -> Result<()> {
     // The next search must see changed attributes, replaced images and deletions.
     for i in 0..60 {
         let id = format!("i{}", i * 7);
-let mut replacement = random_product(&mut rng);
-match i % 3 {
+        let mut replacement = random_product(&mut rng);
+        match i % 3 {
+            0 => {
+                replacement.vector.clone_from(&model[&id].vector);
+                model.insert(id.clone(), replacement);
+            }
+            1 => {
+                model.insert(id.clone(), replacement);
+            }
+            _ => {
+                model.remove(&id);
+                client.delete(COLLECTION, &[&id]).await?;
+            }
+        }
         if let Some(product) = model.get(&id) {
             client.store(COLLECTION, vec![image(&id, product)], TIMEOUT).await?;
             let filter = equals("color", text(product.color));
@@ -206,9 +230,12 @@ match i % 3 {
     check(&client, &model, &mut rng, Consistency::Any).await?;
 
     cluster.kill_all()?;
-for node in 0..cluster.nodes() { cluster.restart(node)?; }
+    for node in 0..cluster.nodes() {
+        cluster.restart(node)?;
+    }
     cluster.wait_ready(TIMEOUT).await?;
-// Run linearizable searches first. Until then, replicas may not know that the last entries are committed.
+
+    // Run linearizable searches first. Until then, replicas may not know that the last entries are committed.
     check(&client, &model, &mut rng, Consistency::Linearizable).await?;
     cluster.wait_converged(TIMEOUT).await?;
     check(&client, &model, &mut rng, Consistency::Any).await?;
@@ -224,7 +251,8 @@ async fn check_batch_filters(client: &Client, model: &Model, rng: &mut StdRng) -
         ..Default::default()
     };
     let filters = filters();
-    let queries = std::iter::once(with_filter(None)).chain(filters.iter().map(|(filter, _)| with_filter(Some(filter.clone()))));
+    let queries =
+        std::iter::once(with_filter(None)).chain(filters.iter().map(|(filter, _)| with_filter(Some(filter.clone()))));
     let request = BatchSearchRequest {
         collection: COLLECTION.to_owned(),
         queries: queries.collect(),
@@ -236,9 +264,8 @@ async fn check_batch_filters(client: &Client, model: &Model, rng: &mut StdRng) -
         .chain(filters.iter().map(|(_, predicate)| *predicate))
         .zip(responses)
     {
-let response = result.response.unwrap_or_default();
+        let response = result.response.unwrap_or_default();
         check_top_hits(&response, model, &query, predicate, 5)?;
     }
     Ok(())
 }
-=> { replacement.vector.clone_from(&model[&id].vector); model.insert(id.clone(), replacement); }

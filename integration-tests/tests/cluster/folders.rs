@@ -119,6 +119,7 @@ async fn check_interruptions(cluster: &Cluster, shell: &Shell) -> Result<()> {
         }
         Ok(())
     };
+
     let mut child = index()?;
     wait_for_count(30).await?;
     child.kill()?;
@@ -131,6 +132,7 @@ async fn check_interruptions(cluster: &Cluster, shell: &Shell) -> Result<()> {
         tokio::task::spawn_blocking(move || child.wait()).await??.success(),
         "it did not wait for the server"
     );
+
     let (listing, _) = shell.omma(&["list", "-c", "many", "-n", "0"]).await?;
     let ids = listing["images"]
         .as_array()
@@ -150,6 +152,7 @@ async fn check_name_collisions(shell: &Shell) -> Result<()> {
         shell.omma(&["index", "camera-b", "-c", "cards"]).await?.1 == Some(1),
         "an image from another folder was overwritten"
     );
+
     let (report, code) = shell
         .omma(&["index", "camera-b", "-c", "cards", "--prefix", "camera-b/"])
         .await?;
@@ -172,6 +175,7 @@ async fn check_mixed_folder(shell: &Shell) -> Result<()> {
     std::fs::write(shell.path("mixed/IMG_1.PSD")?, b"8BPS\0\x01")?;
     std::os::unix::fs::symlink("../other-disk", shell.path("mixed/linked")?)?;
     std::os::unix::fs::symlink("..", shell.path("mixed/loop")?)?;
+
     let (report, code) = shell.omma(&["index", "mixed", "-c", "mixed"]).await?;
     let unreadable = json!([{ "id": "IMG_1.PSD", "format": "Photoshop" }]);
     ensure!(code == Some(1) && report["unreadable"] == unreadable, "{report}");
@@ -179,6 +183,7 @@ async fn check_mixed_folder(shell: &Shell) -> Result<()> {
         select(&report, &["pictures", "created", "scaled_down"]) == json!([4, 3, 1]),
         "{report}"
     );
+
     let (response, _) = shell
         .omma(&["search", "mixed/large.png", "-c", "mixed", "-k", "1"])
         .await?;
@@ -202,12 +207,14 @@ async fn check_attribute_table(shell: &Shell) -> Result<()> {
         .omma(&["index", "shop", "-c", "shop", "--attributes", "table.csv"])
         .await?;
     ensure!(code == Some(0) && report["created"] == 2, "{report}");
+
     for filter in ["sku = '00417'", "price < 10", "taken >= 2024-01-01"] {
         let (response, _) = shell
             .omma(&["search", "shop/house.png", "-c", "shop", "--where", filter])
             .await?;
         ensure!(hits(&response) == ["boat.png"], "{filter}: {response}");
     }
+
     let (response, _) = shell
         .omma(&["search", "shop/house.png", "-c", "shop", "--where", "prize < 10"])
         .await?;
@@ -219,7 +226,8 @@ async fn check_attribute_table(shell: &Shell) -> Result<()> {
     Ok(())
 }
 
-/// Checks that individually indexed files cannot share an ID, and that a later run over their folder recognizes them. If all files of the folder were replaced, `--prune` deletes nothing.
+/// Checks that individually indexed files cannot share an ID, and that a later run over their folder recognizes them.
+/// If all files of the folder were replaced, `--prune` deletes nothing.
 async fn check_single_files(shell: &Shell) -> Result<()> {
     for (name, seed) in [("a/1", 20), ("b/1", 21), ("b/2", 22)] {
         shell.write_image(&format!("cards/{name}.png"), seed)?;
@@ -235,6 +243,7 @@ async fn check_single_files(shell: &Shell) -> Result<()> {
             .1
             == Some(0)
     );
+
     let (report, _) = shell.omma(&["index", "cards/a", "-c", "single", "--prune"]).await?;
     ensure!(select(&report, &["unchanged", "deleted"]) == json!([1, 0]), "{report}");
     std::fs::rename(shell.path("cards/a/1.png")?, shell.path("cards/away.png")?)?;
@@ -244,6 +253,7 @@ async fn check_single_files(shell: &Shell) -> Result<()> {
         code == Some(1) && select(&report, &["created", "deleted"]) == json!([1, 0]),
         "{report}"
     );
+
     let (listing, _) = shell.omma(&["list", "-c", "single"]).await?;
     ensure!(listing["images"].as_array().map(Vec::len) == Some(3), "{listing}");
     let (_, code) = shell.omma(&["delete", "-c", "single", "--where", "prize != 3"]).await?;
@@ -261,6 +271,7 @@ async fn check_pruning(shell: &Shell) -> Result<()> {
     index(&[]).await?;
     std::fs::remove_file(shell.path("album/boat.png")?)?;
     std::fs::rename(shell.path("album/house.png")?, shell.path("album/home.png")?)?;
+
     let (report, _) = index(&[]).await?;
     ensure!(report["gone"] == json!(["boat.png", "house.png"]), "{report}");
     let (report, _) = index(&["--prune"]).await?;
@@ -272,6 +283,7 @@ async fn check_pruning(shell: &Shell) -> Result<()> {
     std::fs::create_dir(&album)?;
     let (report, code) = index(&["--prune"]).await?;
     ensure!(code == Some(1) && report["deleted"] == 0, "{report}");
+
     let (report, code) = index(&["--prune=most"]).await?;
     ensure!(
         code == Some(1) && report["deleted"] == 0,

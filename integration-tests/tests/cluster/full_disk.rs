@@ -100,6 +100,7 @@ async fn nearly_full_disk_rejects_writes_and_recovers() -> Result<()> {
     let mut images = Images::new(seed("nearly_full"));
     images.upsert(&client, 200).await?;
     fill_disk(&disk, &folder, 12 << 20)?;
+
     let rejection = Rejection::of_call(images.upsert(&client, 10).await);
     let result = client
         .put(COLLECTION, vec![vector_image("x", images.vectors[0].clone())])
@@ -110,6 +111,7 @@ async fn nearly_full_disk_rejects_writes_and_recovers() -> Result<()> {
         rejection.message.contains("Free some space") && rejection.message.contains("--min-free-disk"),
         "{rejection:?}"
     );
+
     images.check_stored(&client).await?;
     ensure!(
         client.delete(COLLECTION, &["i199"]).await?.deleted_count == 1,
@@ -131,6 +133,7 @@ async fn nearly_full_disk_rejects_writes_and_recovers() -> Result<()> {
         ensure!(started_at.elapsed() < TIMEOUT && cluster.shard_process(0)?.ended().is_none());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+
     // Meanwhile its metrics show the free space, for alerts.
     let metrics = admin::metrics(cluster.admin_ports()[0]).await?;
     let [free, reserved] =
@@ -139,6 +142,7 @@ async fn nearly_full_disk_rejects_writes_and_recovers() -> Result<()> {
         free.zip(reserved).is_some_and(|(free, reserved)| free < reserved),
         "{free:?} free, {reserved:?} reserved"
     );
+
     release_space(&folder)?;
     cluster.wait_ready(TIMEOUT).await?;
     images.upsert(&client, 100).await?;
@@ -160,6 +164,7 @@ async fn completely_full_disk_loses_no_acknowledged_writes() -> Result<()> {
     let mut images = Images::new(seed("really_full"));
     images.upsert(&client, 200).await?;
     fill_disk(&disk, &folder, 1 << 20)?;
+
     let process = cluster.shard_process(0)?;
     let started_at = Instant::now();
     while process.ended().is_none() {
@@ -171,6 +176,7 @@ async fn completely_full_disk_loses_no_acknowledged_writes() -> Result<()> {
         // Succeeds until the disk is full. After that the outcome is unknown, until the process ends.
         let _ = tokio::time::timeout(Duration::from_secs(2), images.upsert(&client, 20)).await;
     }
+
     let log = process.log_tail(3_000);
     ensure!(log.contains("is full: free up disk space"), "{log}");
     note!("{} images acknowledged before the disk was full", images.stored_count);
@@ -191,7 +197,7 @@ async fn leadership_count(cluster: &Cluster, node: usize) -> Result<usize> {
     Ok(status
         .groups
         .iter()
-        .filter(|g| g.group_id != 0 && leads(g.leader_node_id))
+        .filter(|group| group.group_id != 0 && leads(group.leader_node_id))
         .count())
 }
 
@@ -214,6 +220,7 @@ async fn leader_with_full_disk_transfers_leadership() -> Result<()> {
     let (cluster, client, disk) = start(options, 0).await?;
     let folder = cluster.data_folder(0)?.to_owned();
     wait_for_leadership(&cluster, 0).await.context("after the restart")?;
+
     let mut images = Images::new(seed("full_leader"));
     images.upsert(&client, 200).await?;
     fill_disk(&disk, &folder, 10 << 20)?;
@@ -230,6 +237,7 @@ async fn leader_with_full_disk_transfers_leadership() -> Result<()> {
         "all groups accepted writes {:.1?} after the disk of a leader was nearly full",
         started_at.elapsed()
     );
+
     for _ in 0..10 {
         images.upsert(&client, 20).await?;
     }
@@ -237,6 +245,7 @@ async fn leader_with_full_disk_transfers_leadership() -> Result<()> {
         leadership_count(&cluster, 0).await? == 0,
         "the node with the full disk is still a leader"
     );
+
     images.check_stored(&client).await?;
     release_space(&folder)?;
     wait_for_leadership(&cluster, 0)
@@ -264,16 +273,18 @@ async fn follower_with_full_disk_lags_and_catches_up() -> Result<()> {
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
+
     let status = cluster.status().await?;
     let leader = status
         .groups
         .iter()
-        .find(|g| g.group_id == 1)
-        .map_or(0, |g| g.leader_node_id);
+        .find(|group| group.group_id == 1)
+        .map_or(0, |group| group.leader_node_id);
     let follower = (0..3)
         .find(|n| cluster.node_by_id(&status, leader).is_ok_and(|index| index != *n))
         .unwrap_or_default();
     cluster.kill(follower)?;
+
     let folder = cluster.data_folder(follower)?.to_owned();
     let disk = Disk::in_memory(&folder, DISK_BYTES)?;
     cluster.restart(follower)?;
@@ -288,10 +299,11 @@ async fn follower_with_full_disk_lags_and_catches_up() -> Result<()> {
         cluster.shard_process(follower)?.ended().is_none(),
         "the node with the full disk has ended"
     );
+
     let lag = |status: &omma_proto::v1::GetClusterStatusResponse| {
-        let group = status.groups.iter().find(|g| g.group_id == 1);
+        let group = status.groups.iter().find(|group| group.group_id == 1);
         let applied = |r: &omma_proto::v1::ReplicaStatus| r.applied_index;
-        let indexes: Vec<u64> = group.iter().flat_map(|g| &g.replicas).map(applied).collect();
+        let indexes: Vec<u64> = group.iter().flat_map(|group| &group.replicas).map(applied).collect();
         indexes.iter().max().unwrap_or(&0) - indexes.iter().min().unwrap_or(&0)
     };
     let lag_entries = lag(&cluster.status().await?);
@@ -299,6 +311,7 @@ async fn follower_with_full_disk_lags_and_catches_up() -> Result<()> {
         lag_entries >= 30,
         "the follower accepts entries despite its full disk: {lag_entries} behind"
     );
+
     release_space(&folder)?;
     let started_at = Instant::now();
     cluster.wait_converged(TIMEOUT).await?;
@@ -306,6 +319,7 @@ async fn follower_with_full_disk_lags_and_catches_up() -> Result<()> {
         "{lag_entries} entries behind, caught up {:.1?} after space was freed",
         started_at.elapsed()
     );
+
     images.check_stored(&client).await?;
     cluster.kill(follower)?;
     drop(disk);

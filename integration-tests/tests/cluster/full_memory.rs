@@ -1,4 +1,5 @@
-//! When memory is nearly full, upserts are rejected with a helpful error, while reads and deletions continue. Upserts resume once memory is available.
+//! When memory is nearly full, upserts are rejected with a helpful error, while reads and deletions continue. Upserts
+//! resume once memory is available.
 //!
 //! Omma measures memory use only on Linux.
 #![cfg(target_os = "linux")]
@@ -34,6 +35,7 @@ async fn replica_with_full_memory_blocks_upserts_until_it_recovers() -> Result<(
             .collect()
     };
     client.store(COLLECTION, images(), TIMEOUT).await?;
+
     let response = client
         .collections()
         .get_collection(GetCollectionRequest {
@@ -66,6 +68,7 @@ async fn replica_with_full_memory_blocks_upserts_until_it_recovers() -> Result<(
         rejection.message.contains(cluster.shard_address(2)?) && rejection.message.contains("give it more"),
         "{rejection:?}"
     );
+
     let metrics = admin::metrics(cluster.admin_ports()[2]).await?;
     ensure!(admin::sum(&metrics, "omma_memory_free_bytes", &[]) == Some(0.0));
     ensure!(ids(&client.search(COLLECTION, by_vector(&vectors[7]), 1).await?) == ["i7"]);
@@ -79,7 +82,7 @@ async fn replica_with_full_memory_blocks_upserts_until_it_recovers() -> Result<(
     ensure!(
         results
             .iter()
-            .images(|result| result.effect() == WriteEffect::Unchanged || result.id == "i7"),
+            .all(|result| result.effect() == WriteEffect::Unchanged || result.id == "i7"),
         "{results:?}"
     );
     Ok(())

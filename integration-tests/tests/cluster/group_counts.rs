@@ -1,4 +1,5 @@
-//! Checks that results depend neither on the number of shard groups, nor on slots moving between two pages. The images have few distinct embeddings, prices and tags, so that ties are common.
+//! Checks that results depend neither on the number of shard groups, nor on slots moving between two pages. The images
+//! have few distinct embeddings, prices and tags, so that ties are common.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -21,7 +22,8 @@ const DIMENSION: usize = 8;
 const IMAGES: usize = 300;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Builds an image with a price from 0 to 2 (an integer or a float), up to three of twelve tags, and four unique codes. The codes exceed the number of distinct values that a shard group counts.
+/// Builds an image with a price from 0 to 2 (an integer or a float), up to three of twelve tags, and four unique codes.
+/// The codes exceed the number of distinct values that a shard group counts.
 fn image(i: usize, embedding: Vec<f32>, rng: &mut StdRng) -> NewImage {
     let price = rng.random_range(0..3);
     let price = if rng.random_bool(0.97) {
@@ -83,7 +85,7 @@ fn expected_hits<'a>(ranking: &'a [Hit], k: u32, group_by: Option<&GroupBy>) -> 
         values.dedup();
         let has_room = values
             .iter()
-            .ranking(|value| counts.get(value).is_none_or(|count| *count < group_by.max_hits));
+            .all(|value| counts.get(value).is_none_or(|count| *count < group_by.max_hits));
         if has_room {
             for value in values {
                 *counts.entry(value).or_insert(0) += 1;
@@ -237,6 +239,7 @@ impl Listing {
             .filter_map(|image| Some((key(&image.attributes)?, &image.id)))
             .collect();
         expected.sort_unstable();
+
         let mut actual: Vec<_> = self.images.iter().map(|image| &image.id).collect();
         if order.as_ref().is_some_and(|order| order.by_create_time) {
             let time = |image: &Image| {
@@ -266,6 +269,7 @@ async fn results_do_not_depend_on_the_number_of_groups() -> Result<()> {
     for batch in images.chunks(100) {
         client.store(COLLECTION, batch.to_vec(), TIMEOUT).await?;
     }
+
     let targets = [
         by_vector(&unit_vector(&mut rng, DIMENSION)),
         Target::ImageId(images[0].id.clone()),
@@ -296,6 +300,7 @@ async fn results_do_not_depend_on_the_number_of_groups() -> Result<()> {
             list.read_page(&client, rng.random_range(10..25)).await?;
         }
     }
+
     for list in &mut lists {
         while !list.request.page_token.is_empty() {
             list.read_page(&client, 70).await?;

@@ -20,6 +20,7 @@ async fn compressed_requests_are_accepted_up_to_the_message_limit() -> Result<()
         ..Default::default()
     };
     images.upsert_images(upsert(vector_image("a", vec![1.0, 0.0]))).await?;
+
     let messages = ["b", "c"].map(|id| IngestImagesRequest {
         collection: "gzip".into(),
         image: Some(vector_image(id, vec![0.0, 1.0])),
@@ -30,6 +31,7 @@ async fn compressed_requests_are_accepted_up_to_the_message_limit() -> Result<()
         .await?
         .into_inner();
     while responses.message().await?.is_some() {}
+
     for id in ["a", "b", "c"] {
         client.get("gzip", id).await?.context(id)?;
     }

@@ -44,6 +44,7 @@ impl Home {
         for name in ["siglip", "clip", "dinov2"] {
             copy_model(name, &folder.join("tiny").join(name))?;
         }
+
         let address = format!("127.0.0.1:{}", free_port()?);
         let mut arguments = vec![
             "serve".to_owned(),
@@ -54,6 +55,7 @@ impl Home {
             "--http=off".to_owned(),
         ];
         arguments.extend(flags.iter().map(|flag| (*flag).to_owned()));
+
         let server = Process::new(
             "serve".to_owned(),
             binary("omma")?,
@@ -64,6 +66,7 @@ impl Home {
         let server = server.environment(environment);
         server.start()?;
         said(&server, "Omma answers at").await?;
+
         let home = Self {
             folder,
             endpoint: format!("http://{address}"),

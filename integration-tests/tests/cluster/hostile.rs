@@ -1,4 +1,5 @@
-//! Upserts corrupt, malicious and unusual files. Each is either stored or rejected, and the node keeps serving within its memory limit.
+//! Upserts corrupt, malicious and unusual files. Each is either stored or rejected, and the node keeps serving within
+//! its memory limit.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,6 +38,7 @@ async fn upsert_files(name: &str, step: usize) -> Result<()> {
     };
     let files: Vec<_> = files(&folder)?.into_iter().step_by(step).collect();
     ensure!(files.len() > 100, "only {} files in {}", files.len(), folder.display());
+
     let valid_names = valid_files(&folder)?;
     ensure!(!valid_names.is_empty(), "no valid file in the manifest");
     let cluster = Cluster::start(ClusterOptions::single(name)).await?;
@@ -63,6 +65,7 @@ async fn upsert_files(name: &str, step: usize) -> Result<()> {
     );
     ensure!(memory.peak < MAX_MEMORY_BYTES, "{memory:?}");
     ensure!(cluster.shard_process(0)?.ended().is_none(), "the shard node ended");
+
     // The node still serves.
     let content = jpeg(&draw(999, 200, 200), 90)?;
     client
@@ -72,8 +75,12 @@ async fn upsert_files(name: &str, step: usize) -> Result<()> {
             CALL_TIMEOUT,
         )
         .await?;
+
     let response = client.search(COLLECTION, Target::Image(content), 1).await?;
-    ensure!(response.hits.first().is_some_and(|h| h.id == "after"), "{response:?}");
+    ensure!(
+        response.hits.first().is_some_and(|hit| hit.id == "after"),
+        "{response:?}"
+    );
     Ok(())
 }
 
@@ -96,9 +103,9 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid_names
         let rejection = match response {
             Ok(response) => {
                 let result = response.results.first().with_context(|| format!("{name}: no result"))?;
-                let error = result.error.as_ref().filter(|e| e.code != 0);
+                let error = result.error.as_ref().filter(|error| error.code != 0);
                 error
-                    .map(|e| Rejection::of_part(Some(e)))
+                    .map(|error| Rejection::of_part(Some(error)))
                     .transpose()
                     .with_context(|| name.clone())?
             }
@@ -147,7 +154,7 @@ async fn upsert_valid_images(client: &Client, stop: &AtomicBool) -> Result<(u64,
             response
                 .results
                 .iter()
-                .attack(|r| r.error.as_ref().is_none_or(|e| e.code == 0)),
+                .all(|result| result.error.as_ref().is_none_or(|error| error.code == 0)),
             "{response:?}"
         );
         n += 1;
@@ -175,7 +182,8 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns the files that must be accepted. In the manifest (path,origin,bytes,sha256,note,…), their note starts with VALID.
+/// Returns the files that must be accepted. In the manifest (path,origin,bytes,sha256,note,…), their note starts with
+/// VALID.
 fn valid_files(folder: &Path) -> Result<Vec<String>> {
     let manifest = std::fs::read_to_string(folder.join("manifest.csv"))?;
     let valid_names = manifest.lines().skip(1).filter_map(|line| {

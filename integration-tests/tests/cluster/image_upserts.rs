@@ -68,6 +68,7 @@ async fn images_have_thumbnails() -> Result<()> {
             }
         }
     }
+
     let invalid_request = CreateCollectionRequest {
         collection: "script".to_owned(),
         image_url: "javascript:alert(1)".to_owned(),
@@ -133,13 +134,18 @@ async fn concurrent_large_upserts_wait_for_the_encoder_queue() -> Result<()> {
         client.store("places", images(0)?, TIMEOUT),
         client.store("places", images(1)?, TIMEOUT)
     );
+
     for response in [first, second] {
         let response = response?;
         ensure!(
-            response.results.iter().all(|r| r.effect() == WriteEffect::Created),
+            response
+                .results
+                .iter()
+                .all(|result| result.effect() == WriteEffect::Created),
             "{response:?}"
         );
     }
+
     // A stored image is encoded again only if the client requests it.
     let encoded_count = async || {
         let samples = admin::metrics(cluster.admin_ports()[0]).await?;
@@ -150,7 +156,10 @@ async fn concurrent_large_upserts_wait_for_the_encoder_queue() -> Result<()> {
         let same_images = images(0)?.into_iter().map(|image| NewImage { reencode, ..image });
         let response = client.store("places", same_images.collect(), TIMEOUT).await?;
         ensure!(
-            response.results.iter().all(|r| r.effect() != WriteEffect::Created),
+            response
+                .results
+                .iter()
+                .all(|result| result.effect() != WriteEffect::Created),
             "{response:?}"
         );
         let increase = encoded_count().await? - before;

@@ -18,7 +18,8 @@ use crate::slots::{set_groups, shared};
 const DIMENSION: usize = 24;
 const CLASSES: usize = 10;
 
-/// Builds images in which image `n` has the class `n % CLASSES`. Strong noise in the first three dimensions obscures the classes.
+/// Builds images in which image `n` has the class `n % CLASSES`. Strong noise in the first three dimensions obscures
+/// the classes.
 fn images(range: std::ops::Range<usize>) -> Vec<NewImage> {
     let image = |n: usize| {
         let class = unit_vector(&mut generator(0, (n % CLASSES) as u64), DIMENSION);
@@ -72,11 +73,13 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
         home.folder.join("all.csv"),
         format!("id,class\n{}gone,c1\n199,alone\n", table(199)),
     )?;
+
     let output = home.says("learn all.csv --dry-run", "Nothing was added")?;
     ensure!(
         output.contains("1 id of no image, such as gone") && output.contains("1 class with only one image"),
         "{output}"
     );
+
     let eval = "eval --label kind --queries 8 --worst 0";
     ensure!(!home.says(eval, "RECALL")?.contains("(!)"));
     home.fails("eval --label color", "no image has")?;
@@ -86,6 +89,7 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
         output.contains("learned (!)") && !output.contains("default (!)"),
         "{output}"
     );
+
     let comparison_run = &home.json(&format!("{eval} --against-accuracy 2"))?["runs"][1];
     ensure!(
         comparison_run["learned_fields"][0] == "learned" && comparison_run["images"] == 200,
@@ -103,6 +107,7 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
         counts == [3, 2, 1] && leading_classes.len() == 3 && classes(&recommendations, "seed_id") == hit_classes,
         "{recommendations}"
     );
+
     home.says("recommend 1 gone", "Ignored 1 id")?;
     home.says("recommend 1 --where knid=1", "No image has an attribute")?;
     home.fails("recommend gone", "none of the likes")?;
@@ -130,6 +135,7 @@ async fn recommendations_fill_the_page_despite_a_long_history() -> Result<()> {
         }),
     )
     .await?;
+
     for batch in dataset.chunks(250) {
         omma.upsert_images("photos", batch.to_vec()).await?;
     }
@@ -166,7 +172,7 @@ async fn recommendations_fill_the_page_despite_a_long_history() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> Result<()> {
-    let home = Home::start("projected_pictures").await?;
+    let home = Home::start("projected_images").await?;
     home.says("index pictures", "")?;
     let omma = home.client().await?;
     let source = omma.get_collection("photos").await?.fields.remove(0);
@@ -186,6 +192,7 @@ async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> 
             .await
             .is_err_and(|error| error.message().contains("rows of zeros"))
     );
+
     // The projection has a zero center, and keeps the first half of the dimensions.
     let weights =
         (0..dimension * (1 + dimension / 2)).map(|index| f32::from(index / dimension == index % dimension + 1));
@@ -254,7 +261,7 @@ async fn offline_node_receives_the_projection_and_learning_is_idempotent() -> Re
     client.store("things", images(220..240), PATIENCE).await?;
     let response = client.search("things", Target::ImageId("233".into()), 23).await?;
     ensure!(
-        response.fields == ["learned"] && ids(&response).iter().dataset(|id| id.ends_with('3')),
+        response.fields == ["learned"] && ids(&response).iter().all(|id| id.ends_with('3')),
         "{response:?}"
     );
     Ok(())

@@ -1,4 +1,5 @@
-//! Tests listing in every order and counting, while images are concurrently replaced, added and deleted in three shard groups. Also tests grouped hits, weighted targets, and deletion by filter.
+//! Tests listing in every order and counting, while images are concurrently replaced, added and deleted in three shard
+//! groups. Also tests grouped hits, weighted targets, and deletion by filter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -83,6 +84,7 @@ async fn every_image_is_listed_and_counted_once_while_all_are_replaced() -> Resu
         Ok(())
     };
     upsert_all(&mut rng).await?;
+
     let (done, is_done) = watch::channel(false);
     let mut writer_rng = generator(seed("lists"), 1);
     let write = async {
@@ -103,6 +105,7 @@ async fn every_image_is_listed_and_counted_once_while_all_are_replaced() -> Resu
         }
         done.send(true).context("the reader has stopped")
     };
+
     let read = async {
         while !*is_done.borrow() {
             check(&client, &model).await?;
@@ -124,6 +127,7 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
     let mut ids = list_ids(client, base_request.clone()).await?;
     ids.retain(|id| !id.starts_with("other"));
     ensure!(ids.iter().eq(model.keys()), "wrong listing by ID");
+
     let filtered_request = ListImagesRequest {
         filter: Some(cheap()),
         id_prefix: "i1".into(),
@@ -146,6 +150,7 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
         page_size: 600,
         ..base_request.clone()
     };
+
     let mut by_price = list_ids(client, by_price).await?;
     by_price.retain(|id| !id.starts_with("other"));
     ensure!(
@@ -200,6 +205,7 @@ async fn check(client: &Client, model: &Model) -> Result<()> {
         counts.image_count as usize == model.keys().filter(|id| is_cheap(id)).count(),
         "{counts:?}"
     );
+
     for bucket in &counts.attributes[0].values {
         let is_in_bucket =
             |(product, price): &&(i64, f64)| Some(value(Kind::IntegerValue(*product))) == bucket.value && *price < 5.0;
@@ -233,6 +239,7 @@ async fn check_group_by(client: &Client, model: &Model, rng: &mut StdRng) -> Res
     )
     .await?;
     ensure!(ranking.len() == IMAGES, "{} hits", ranking.len());
+
     let mut seen = BTreeSet::new();
     let expected: Vec<_> = ranking
         .into_iter()
@@ -274,6 +281,7 @@ async fn check_weighted_targets(client: &Client, ids: &[String]) -> Result<()> {
         },
     )
     .await?;
+
     let mut sum = vec![0.0; DIMENSION];
     for (id, weight) in [(&ids[0], 1.0), (&ids[1], -0.5)] {
         let image = client.get(COLLECTION, id).await?.context("the image is missing")?;
@@ -282,6 +290,7 @@ async fn check_weighted_targets(client: &Client, ids: &[String]) -> Result<()> {
             *sum += weight * value;
         }
     }
+
     let expected = search(
         client,
         Query {

@@ -77,6 +77,7 @@ pub(crate) async fn unsolicited_pongs(cluster: &Cluster) -> Result<String> {
     for _ in 0..200 {
         tcp.write_all(&pong.repeat(1_000)).await?;
     }
+
     // The response to this ping shows that the server has read everything before it.
     tcp.write_all(&[&[0, 0, 8, 6, 0, 0, 0, 0, 0][..], b"are here"].concat())
         .await?;
@@ -123,6 +124,7 @@ pub(crate) async fn full_streams(client: &Client) -> Result<String> {
             while responses.message().await.is_ok_and(|response| response.is_some()) {}
         }));
     }
+
     let alive = streams.iter().filter(|stream| !stream.is_finished()).count();
     // Ends the streams, so that their memory is free for the next attack.
     stop.store(true, Ordering::Relaxed);
@@ -158,6 +160,7 @@ pub(crate) async fn unread_responses(cluster: &Cluster, client: &Client) -> Resu
             )
             .await?;
     }
+
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.address()?))?;
     let blocked_channel = endpoint.initial_stream_window_size(0).connect_lazy();
     let query = Query {
@@ -181,6 +184,7 @@ pub(crate) async fn unread_responses(cluster: &Cluster, client: &Client) -> Resu
                 .ok()
         }
     });
+
     let mut rejected = 0;
     for response in futures::future::join_all(searches).await.into_iter().flatten() {
         let status = response.err().context("a response arrived despite the closed window")?;
@@ -213,6 +217,7 @@ pub(crate) async fn unread_streams(cluster: &Cluster) -> Result<String> {
                 .into_inner(),
         );
     }
+
     tokio::time::sleep(READ_DELAY).await;
     for stream in &mut streams {
         let status = loop {

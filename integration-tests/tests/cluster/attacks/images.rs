@@ -101,6 +101,7 @@ pub(crate) async fn bomb(client: &Client, content: Bytes) -> Result<String> {
             .entry(error_message.unwrap_or_else(|| "stored".into()))
             .or_default() += 1;
     }
+
     Ok(outcome_counts
         .into_iter()
         .map(|(outcome, count)| format!("{count} × {outcome}"))

@@ -56,14 +56,16 @@ pub(crate) async fn incomplete_messages(cluster: &Cluster) -> Result<String> {
         rejected >= REQUESTS - REQUEST_MEMORY_MIB / 2 / 8,
         "only {rejected} requests were rejected"
     );
+
     Ok(format!(
         "{rejected} rejected with `RESOURCE_EXHAUSTED`, to stay within {} MiB",
         REQUEST_MEMORY_MIB / 2
     ))
 }
 
-/// Sends `count` concurrent requests, each on its own connection. Each announces a message of `length` bytes, but stops after
-/// `prefix`. Returns the number of requests that were rejected for lack of memory. All others must time out at the server.
+/// Sends `count` concurrent requests, each on its own connection. Each announces a message of `length` bytes, but stops
+/// after `prefix`. Returns the number of requests that were rejected for lack of memory. All others must time out at
+/// the server.
 async fn send_unfinished(cluster: &Cluster, method: &str, count: usize, length: u32, prefix: &[u8]) -> Result<usize> {
     let address = cluster.address()?;
     let bytes = Bytes::from([&[0][..], &length.to_be_bytes(), prefix].concat());
@@ -104,7 +106,8 @@ pub(crate) async fn concurrent_upserts(client: &Client) -> Result<String> {
             Ok(response) => succeeded += response.results.len(),
             Err(status) => {
                 let limit = metadata_of(&status, "limit_name");
-                // The coordinator admits more bytes per client than a node's encoder does, so either may reject the request.
+                // The coordinator admits more bytes per client than a node's encoder does, so either may reject the
+                // request.
                 ensure!(
                     matches!(
                         limit.as_deref(),
@@ -127,8 +130,8 @@ pub(crate) async fn concurrent_upserts(client: &Client) -> Result<String> {
 
 /// Sends 30 MiB messages that consist of empty fields, four of each kind at a time.
 pub(crate) async fn empty_fields(client: &Client) -> Result<String> {
-    // Each message repeats an empty field 2. For a search it is in an InCondition, within SearchRequest.query (2), Query.filter
-    // (6) and Filter.in (2).
+    // Each message repeats an empty field 2. For a search it is in an InCondition, within SearchRequest.query (2),
+    // Query.filter (6) and Filter.in (2).
     let search = "/omma.v1.SearchService/Search";
     let batch = "/omma.v1.SearchService/BatchSearch";
     let upsert = "/omma.v1.ImageService/UpsertImages";
@@ -240,6 +243,7 @@ pub(crate) async fn long_name(client: &Client) -> Result<String> {
         image.attributes.insert("n".repeat(length), value);
         image
     };
+
     for images in [vec![with_name_length(8 << 20)], vec![with_name_length(64 << 10); 200]] {
         let status = client
             .put(COLLECTION, images)
@@ -273,9 +277,11 @@ pub(crate) async fn many_queries(client: &Client) -> Result<String> {
     Ok("INVALID_ARGUMENT".into())
 }
 
-/// Sends filters that are nested too deeply: for the server (9 levels), for Protobuf (60), and for any recursive code (100,000).
+/// Sends filters that are nested too deeply: for the server (9 levels), for Protobuf (60), and for any recursive code
+/// (100,000).
 pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
-    // Keys of Filter.not, Query.filter and SearchRequest.query: the field's number, and the wire type 2 (length-delimited).
+    // Keys of Filter.not, Query.filter and SearchRequest.query: the field's number, and the wire type 2
+    // (length-delimited).
     let [negation, filter, query] = [7u8, 6, 2].map(|field| field << 3 | 2);
     let mut grpc = tonic::client::Grpc::new(channel(cluster.address()?)?);
     let mut responses = Vec::new();
@@ -331,6 +337,7 @@ pub(crate) async fn replay(client: &Client) -> Result<String> {
         first.results[0].effect == replayed.results[0].effect,
         "{first:?} {replayed:?}"
     );
+
     let status = upsert(&["r1", "r2"], id)
         .await
         .err()

@@ -1,6 +1,9 @@
-//! Runs denial-of-service attacks one at a time, while a well-behaved client (the neighbor) searches through the same coordinator. Checks that the neighbor is served, and that the servers stay within their memory limits. Prints the first table of `docs/internals/security-testing.md`.
+//! Runs denial-of-service attacks one at a time, while a well-behaved client (the neighbor) searches through the same
+//! coordinator. Checks that the neighbor is served, and that the servers stay within their memory limits. Prints the
+//! first table of `docs/internals/security-testing.md`.
 //!
-//! See also `hostile.rs` for malicious images, `security.rs` for certificates, and the coordinator's tests for tokens and keys.
+//! See also `hostile.rs` for malicious images, `security.rs` for certificates, and the coordinator's tests for tokens
+//! and keys.
 
 mod connections;
 mod images;
@@ -54,14 +57,15 @@ async fn start(name: &str) -> Result<Cluster> {
         "--max-request-seconds",
         &request_seconds,
     ]);
+
     let options = ClusterOptions::single(name)
         .coordinator_flags(&flags)
         .shard_flags(&["--memory-limit-mib", &memory]);
     Cluster::start(options).await
 }
 
-/// The attacks of the default run: slow readers, idle connections, huge messages, many streams and a decompression bomb. The
-/// benchmark `overload` has clients that ignore `RetryInfo`.
+/// The attacks of the default run: slow readers, idle connections, huge messages, many streams and a decompression
+/// bomb. The benchmark `overload` has clients that ignore `RetryInfo`.
 #[tokio::test(flavor = "multi_thread")]
 async fn common_attacks_do_not_affect_other_clients() -> Result<()> {
     let cluster = start("attacks").await?;
@@ -80,6 +84,7 @@ async fn common_attacks_do_not_affect_other_clients() -> Result<()> {
         silent_streams(&client),
     )
     .await?;
+
     let description = "30 MiB messages of empty queries, filter values or images";
     attack(&cluster, "empty fields", description, empty_fields(&client)).await?;
     let idle = idle_connections(&cluster, MAX_CONNECTIONS + 100);
@@ -97,6 +102,7 @@ async fn common_attacks_do_not_affect_other_clients() -> Result<()> {
         oversized_message(&client),
     )
     .await?;
+
     let description = "an image with 32,000 strings, and 8 searches for 1,000 images with maximum-size attributes";
     attack(&cluster, "large responses", description, large_responses(&client)).await?;
     let description =
@@ -128,6 +134,7 @@ async fn no_attack_affects_other_clients() -> Result<()> {
         unread_streams(&cluster),
     )
     .await?;
+
     let description = "40 ingest streams that trickle messages after an image of 25 MiB";
     attack(&cluster, "full streams", description, full_streams(&client)).await?;
     let description = "20 batches of 32 searches for 1,000 images with attributes, whose responses are not read";
@@ -167,6 +174,7 @@ async fn no_attack_affects_other_clients() -> Result<()> {
     )
     .await?;
     attack(&cluster, "huge headers", "headers of 1 MiB", huge_headers(&client)).await?;
+
     let idle = idle_connections(&cluster, ATTACK_CONNECTIONS);
     attack(
         &cluster,
@@ -203,6 +211,7 @@ async fn no_attack_affects_other_clients() -> Result<()> {
         oversized_message(&client),
     )
     .await?;
+
     let description = "an attribute's name of 8 MiB, and 200 of 64 KiB";
     attack(&cluster, "oversize field", description, long_name(&client)).await?;
     attack(
@@ -212,6 +221,7 @@ async fn no_attack_affects_other_clients() -> Result<()> {
         many_queries(&client),
     )
     .await?;
+
     let description = "an image with 32,000 strings, and 8 searches for 1,000 images with maximum-size attributes";
     attack(&cluster, "large responses", description, large_responses(&client)).await?;
     let description = format!("{BATCHES} batches at once of 16 searches each for 20 images with 64 KB of attributes");
@@ -237,6 +247,7 @@ async fn no_attack_affects_other_clients() -> Result<()> {
         nested_color_profiles(&client),
     )
     .await?;
+
     let description =
         "50 TIFFs of 8 x 8 pixels with a JPEG of 16,384 x 16,384 inside, 50 of 8 x 4,096 in a tile of 65,536 x 4,096";
     attack(&cluster, "bomb in a TIFF", description, tiff_bombs(&client)).await?;
@@ -325,6 +336,7 @@ async fn unauthenticated_clients_do_not_affect_other_clients() -> Result<()> {
         unsigned_token(&cluster),
     )
     .await?;
+
     let description = "20,000 requests with a token signed by another key";
     attack(&cluster, "forged tokens", description, forged_tokens(&cluster)).await?;
     let description = "20,000 requests without credentials, 50 at once over each of 30 connections";

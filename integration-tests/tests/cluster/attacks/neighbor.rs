@@ -34,8 +34,8 @@ pub(crate) async fn prepare(cluster: &Cluster) -> Result<Client> {
     Ok(client)
 }
 
-/// Runs the attack `work` while the neighbor searches, and prints its row. The searches are not retried, and each must succeed.
-/// Their latency is only reported: the benchmark `overload` sets limits on it.
+/// Runs the attack `work` while the neighbor searches, and prints its row. The searches are not retried, and each must
+/// succeed. Their latency is only reported: the benchmark `overload` sets limits on it.
 pub(crate) async fn attack(
     cluster: &Cluster,
     name: &str,
@@ -65,7 +65,7 @@ pub(crate) async fn attack(
                 .await;
             let response = response.with_context(|| format!("{name}: the neighbor was rejected"))?;
             ensure!(
-                response.hits.first().is_some_and(|h| h.id == "known"),
+                response.hits.first().is_some_and(|hit| hit.id == "known"),
                 "{name}: {response:?}"
             );
             max_latency = max_latency.max(started_at.elapsed());
@@ -73,6 +73,7 @@ pub(crate) async fn attack(
         }
         Ok(max_latency)
     };
+
     let (outcome, max_latency) = tokio::join!(attacker, neighbor);
     let outcome = outcome?;
     let max_latency = max_latency?;

@@ -19,12 +19,14 @@ pub(crate) async fn large_responses(client: &Client) -> Result<String> {
         }
     };
     client.create("lists", Some(2)).await?;
+
     let status = client
         .put("lists", vec![image(0, vec![String::new(); 32_000])])
         .await
         .err()
         .context("the request was accepted")?;
     ensure!(status.code() == Code::InvalidArgument, "{status:?}");
+
     for first in (0..1_000).step_by(100) {
         let images = (first..first + 100).map(|n| image(n, vec!["x".repeat(250); 256]));
         client.store("lists", images.collect(), Duration::from_secs(10)).await?;
@@ -40,6 +42,7 @@ pub(crate) async fn large_responses(client: &Client) -> Result<String> {
         include_attributes: true,
         ..Default::default()
     };
+
     let mut rejected = 0;
     let mut concurrency = 8;
     while rejected == 0 {

@@ -54,6 +54,7 @@ fn oversized_embedded_jpeg() -> Result<Bytes> {
         .windows(2)
         .position(|marker| marker == [0xFF, 0xC0])
         .context("a JPEG without a frame")?;
+
     // After the marker: length, bits per sample, height, width.
     jpeg[frame + 5..frame + 9].copy_from_slice(&[0x40, 0, 0x40, 0]);
     let [offset, rows, length] = STRIPS;

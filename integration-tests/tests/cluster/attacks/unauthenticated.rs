@@ -42,16 +42,18 @@ pub(crate) async fn peer_port(cluster: &Cluster) -> Result<String> {
         };
         let response = MetadataServiceClient::new(channel).discover(DiscoverRequest {}).await;
         ensure!(
-            response.as_ref().is_err_and(|e| reason_of(e).is_none()),
+            response.as_ref().is_err_and(|error| reason_of(error).is_none()),
             "a client was served: {response:?}"
         );
     }
+
     // The log is rate-limited, so it reports only some of the failed handshakes.
     let log = cluster.shard_process(0)?.log()?;
     let lines: Vec<_> = log
         .lines()
         .filter(|line| line.contains("its TLS handshake failed"))
         .collect();
+
     // 20 lines per second, and some from the start of the cluster.
     let max_lines = 30 + (20.0 * started_at.elapsed().as_secs_f64()) as usize;
     ensure!(
@@ -70,7 +72,7 @@ pub(crate) async fn expired_certificate(cluster: &Cluster) -> Result<String> {
         let channel = secrets.peer_channel("expired", cluster.shard_address(0)?)?;
         let response = MetadataServiceClient::new(channel).discover(DiscoverRequest {}).await;
         ensure!(
-            response.as_ref().is_err_and(|e| reason_of(e).is_none()),
+            response.as_ref().is_err_and(|error| reason_of(error).is_none()),
             "an expired certificate was accepted: {response:?}"
         );
     }
@@ -89,6 +91,7 @@ pub(crate) async fn wrong_name(cluster: &Cluster) -> Result<String> {
         handshake_seconds: 10,
         max_connection_age_seconds: 3600,
     };
+
     let mut incoming = listen(listener, security, limits);
     let server = async {
         let _ = incoming.next().await;
@@ -167,7 +170,8 @@ async fn expect_all_rejected(clients: &[Client], request_count: usize) -> Result
     ))
 }
 
-/// Sends `request_count` requests. Returns how many failed with `UNAUTHENTICATED`, and how many with a closed connection.
+/// Sends `request_count` requests. Returns how many failed with `UNAUTHENTICATED`, and how many with a closed
+/// connection.
 async fn count_rejections(client: Client, request_count: usize) -> Result<(usize, usize)> {
     let mut rejected = 0;
     for _ in 0..request_count {

@@ -23,7 +23,8 @@ async fn start(name: &str) -> Result<Cluster> {
     .await
 }
 
-/// Runs a backup, and calls `change` after the snapshots for `folder` are taken but before they are read. At that point the backup opens the manifests of both groups, which this function replaces with named pipes to pause it.
+/// Runs a backup, and calls `change` after the snapshots for `folder` are taken but before they are read. At that point
+/// the backup opens the manifests of both groups, which this function replaces with named pipes to pause it.
 // RENAME: backup_with_concurrent_change
 pub(crate) async fn during(backup: Command, folder: &Path, change: impl AsyncFnOnce() -> Result<()>) -> Result<Output> {
     let pipes = ["group-1.json", "group-2.json"].map(|name| folder.join(name));
@@ -41,6 +42,7 @@ pub(crate) async fn during(backup: Command, folder: &Path, change: impl AsyncFnO
         }
         Ok(())
     };
+
     unblock(&pipes[0]).await?;
     let change_result = change().await;
     unblock(&pipes[1]).await?;
@@ -70,6 +72,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     ] {
         create(&cluster, name, ids).await?;
     }
+
     switch("a").await?;
     let report = printed(
         &during(command("live", "one")?, &backups.folder("one"), async || {
@@ -99,6 +102,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
         String::from_utf8_lossy(&report.stderr).contains("\"d\" is left out"),
         "{report:?}"
     );
+
     let report = printed(&report)?;
     ensure!(
         report["images"] == 6 && report["aliases"] == json!({ "live": "b" }),
@@ -123,12 +127,14 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     create(&cluster, "a", &["x", "y", "z"]).await?;
     check_failure(&output(command("--all", "late")?).await?, "move that backup away")?;
     std::fs::rename(backups.folder("late/collections/a"), backups.folder("old-a"))?;
+
     let resumed = output(command("--all", "late")?).await?;
     ensure!(
         String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images are there already"),
         "{resumed:?}"
     );
     ensure!(printed(&resumed)?["images"] == 6, "{resumed:?}");
+
     let restored = backups
         .succeed(
             &cluster,
@@ -148,6 +154,7 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     let single_location = backups.place("one")?;
     let full_location = backups.place("all")?;
     create(&cluster, "a", &["1"]).await?;
+
     let changes = CollectionChanges {
         expiry_attribute: Some("until".into()),
         ..CollectionChanges::default()
@@ -205,6 +212,7 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
             .await?["collection"]
             == "a"
     );
+
     backups
         .succeed(
             &cluster,
@@ -255,6 +263,7 @@ async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Resul
             &["backup", "a", "--to", &format!("{full_location}/collections/a")],
         )
         .await?;
+
     let back_up_series = async |cluster: &Cluster| {
         backups
             .succeed(cluster, &["backup", "a", "--to", &series, "--keep", "1"])
@@ -272,6 +281,7 @@ async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Resul
         .succeed(&production, &["backup", "a", "--to", &single_location])
         .await?;
     ensure!(report["images"] == 3, "{report}");
+
     backups
         .fail(
             &production,

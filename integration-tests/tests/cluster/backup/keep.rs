@@ -42,6 +42,7 @@ async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
             .context("no location")?
             .to_owned())
     };
+
     let file = |backup: &str, name: &str| -> PathBuf { backups.folder("series").join(backup).join(name) };
     let exists = |backup: &String| {
         ["origin.json", "manifest.json"]
@@ -56,6 +57,7 @@ async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
         .fail(&cluster, &["backup", "a", "--to", &location, "--keep", "1"], "\"a\"")
         .await?;
     create(&cluster, "a", &["2"]).await?;
+
     let single_backups = [back_up("a", "1").await?, back_up("a", "1").await?];
     let full_backups = [
         back_up("--all", "2").await?,
@@ -75,6 +77,7 @@ async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
             &format!("--from {location}/{}", full_backups[1]),
         )
         .await?;
+
     let unfinished = format!("{location}/{}", full_backups[2]);
     backups
         .fail(&cluster, &["backup", "a", "--to", &unfinished], "of other collections")

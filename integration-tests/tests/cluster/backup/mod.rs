@@ -1,5 +1,5 @@
-//! Runs `omma backup` and `omma restore` with a folder and with an object store: during writes, into another cluster, with
-//! damaged files, and after interruptions.
+//! Runs `omma backup` and `omma restore` with a folder and with an object store: during writes, into another cluster,
+//! with damaged files, and after interruptions.
 
 mod arbitrary;
 pub(crate) mod identity;
@@ -215,6 +215,7 @@ async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -
     };
     let ingest = Ingest::begin(&client, &options);
     ingest.wait_for(200, TIMEOUT).await?;
+
     let delete_task = tokio::spawn(async move {
         for first in (0..200).step_by(4) {
             let ids_at_index = |i| (0..8).map(move |batch| format!("fixed-{batch}-{i}"));
@@ -224,6 +225,7 @@ async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -
         }
         Ok::<_, tonic::Status>(())
     });
+
     let count_before = ingest.count();
     let report = backups
         .succeed(source, &["backup", COLLECTION, "--to", &backups.place("first")?])
@@ -272,6 +274,7 @@ async fn check_interrupted_backup(backups: &Backups, source: &Cluster) -> Result
         .run(source, &["restore", "--from", &location, "--as", "x"])
         .await?;
     ensure!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("not finished"));
+
     std::fs::remove_file(backup_folder.join("group-2.json"))?;
     let group_manifest = std::fs::read_to_string(backup_folder.join("group-3.json"))?;
     let damaged = backup_folder.join(
@@ -281,6 +284,7 @@ async fn check_interrupted_backup(backups: &Backups, source: &Cluster) -> Result
             .context("no part")?,
     );
     flip_bit(&damaged)?;
+
     let unfinished = backup_folder.join("group-2-00000.part#1");
     if backups.store.is_none() {
         std::fs::write(&unfinished, "half a part")?;
@@ -316,6 +320,7 @@ async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value)
     let location = backups.place("first")?;
     let part = parts(&backups.folder("first"))?.pop().context("no part")?;
     flip_bit(&part)?;
+
     let output = backups
         .run(&target, &["restore", "--from", &location, "--as", "damaged"])
         .await?;
@@ -335,6 +340,7 @@ async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value)
     let resume = ["restore", "--from", &location, "--as", "again", "--resume"];
     let restored = backups.succeed(&target, &resume).await?;
     ensure!(restored["images"].as_u64() == Some(images));
+
     let second_report = backups
         .succeed(&target, &["backup", "again", "--to", &backups.place("again")?])
         .await?;
@@ -349,6 +355,7 @@ async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value)
         "{second_report}"
     );
     ensure!(target.client()?.count("again").await? == images);
+
     check_restore_preserves_changes(backups, &target, &restore, images).await?;
     note!(
         "{name}: restored {images} images into 5 groups on one node: digest {}",
@@ -372,6 +379,7 @@ async fn check_restore_preserves_changes(
     };
     client.delete("again", &[deleted]).await?;
     client.put("again", vec![vector_image(changed, vector.clone())]).await?;
+
     let output = backups.run(target, restore).await?;
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     ensure!(
@@ -379,6 +387,7 @@ async fn check_restore_preserves_changes(
         "{stderr}"
     );
     ensure!(client.count("again").await? == images - 1, "a deleted image is back");
+
     let response = client.search("again", by_vector(&vector), 1).await?;
     ensure!(
         ids(&response) == [changed] && response.hits[0].score > 0.999,
@@ -387,7 +396,8 @@ async fn check_restore_preserves_changes(
     Ok(())
 }
 
-/// A test case: the backup location, the store, extra environment variables, the expected exit code, and the expected error text.
+/// A test case: the backup location, the store, extra environment variables, the expected exit code, and the expected
+/// error text.
 type Case<'a> = (&'a str, &'a ObjectStore, &'a [(&'a str, &'a str)], i32, &'a str);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -456,6 +466,7 @@ async fn object_store_failures_produce_clear_errors() -> Result<()> {
         (existing_bucket, &secure, &[("AWS_CA_BUNDLE", "")], 3, "certificate"),
         ("gs://backups/x", &store, &[], 2, "s3://BUCKET/PREFIX"),
     ];
+
     for (location, store, variables, code, hint) in cases {
         for arguments in [
             ["restore", "--from", location, "--as", "y"],

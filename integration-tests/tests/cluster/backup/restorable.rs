@@ -96,6 +96,7 @@ async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()>
     let text = AttributeValue {
         kind: Some(Kind::StringValue("x".repeat(MAX_ATTRIBUTE_BYTES - 16))),
     };
+
     // 32-bit floats take twice as many bytes as the encoding that an upsert stores.
     let embedding =
         Embeddings::from((0..MAX_DIMENSION).map(|n| f32::from(n == 0)).collect::<Vec<_>>()).to_message(false);
@@ -117,6 +118,7 @@ async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()>
         values,
         ..BackupImage::default()
     };
+
     for id in 0..20 {
         omma.restore_images(
             &collection,
@@ -127,6 +129,7 @@ async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()>
         )
         .await?;
     }
+
     backups.succeed(&cluster, &["backup", "a", "--to", &location]).await?;
     ensure!(
         backups
@@ -137,7 +140,8 @@ async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()>
     Ok(())
 }
 
-/// Creates the collections and their aliases. The last collection stays empty. The first alias points to one with image files.
+/// Creates the collections and their aliases. The last collection stays empty. The first alias points to one with image
+/// files.
 async fn fill(omma: &Omma, seed: u64) -> Result<(BTreeMap<String, Content>, Vec<Alias>)> {
     let mut rng = generator(seed, 0);
     let mut contents = BTreeMap::new();
@@ -172,6 +176,7 @@ fn check_all_settings_covered(contents: &BTreeMap<String, Content>) -> Result<()
     for content in contents.values() {
         merged.transcode_from(&content.settings)?;
     }
+
     let non_settings = [
         "name",
         "uid",
@@ -181,6 +186,7 @@ fn check_all_settings_covered(contents: &BTreeMap<String, Content>) -> Result<()
         "thumbnail_bytes",
         "memory_bytes",
     ];
+
     for field in descriptor
         .fields()
         .filter(|field| !non_settings.contains(&field.name()))
@@ -219,6 +225,7 @@ async fn content(omma: &Omma, name: &str) -> Result<Content> {
         true
     };
     omma.each_image(name, &options, collect_image).await?;
+
     let colors = omma.count_images(name, None, vec!["omma.colors".to_owned()], 0).await?;
     Ok(Content {
         settings,
@@ -244,6 +251,7 @@ async fn compare(omma: &Omma, name: &str, before: &Content) -> Result<()> {
         images.len(),
         before.images.len()
     );
+
     for (image, before) in images.iter().zip(&before.images) {
         ensure!(image == before, "{name}: the image {:?} has changed", before.id);
     }

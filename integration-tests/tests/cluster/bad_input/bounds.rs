@@ -1,4 +1,5 @@
-//! Checks that every request field has a size limit. Fields are discovered from the Protobuf descriptors, so new ones are covered automatically.
+//! Checks that every request field has a size limit. Fields are discovered from the Protobuf descriptors, so new ones
+//! are covered automatically.
 
 use std::collections::HashMap;
 
@@ -108,6 +109,7 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         ("node", text("nobody:1")),
         ("group_count", Value::U32(1)),
     ];
+
     // Compare types as well as names, because `BackupMetadata.collection` is a message.
     let applies = |(field, value): &(&str, Value)| {
         kind.get_field_by_name(field)
@@ -135,7 +137,8 @@ fn valid_value(kind: &Kind) -> Value {
     }
 }
 
-/// Returns values for `field` that each have one oversized part, with the path to that part. `ancestors` lists the enclosing message types, to stop the recursion in self-referential messages.
+/// Returns values for `field` that each have one oversized part, with the path to that part. `ancestors` lists the
+/// enclosing message types, to stop the recursion in self-referential messages.
 fn oversized(field: &FieldDescriptor, ancestors: &[&str]) -> Vec<(String, Value)> {
     let bytes = excessive_size(field, OVERSIZED_BYTES, ancestors);
     match field.kind() {
@@ -271,6 +274,7 @@ fn check(rejection: Option<RpcStatus>, path: &str) -> Result<()> {
         "has the code {:?}: {message}",
         Code::from(rejection.code)
     );
+
     let reported_path = details
         .bad_request()
         .and_then(|details| details.field_violations.first())
@@ -283,6 +287,7 @@ fn check(rejection: Option<RpcStatus>, path: &str) -> Result<()> {
         path_matches && message.starts_with(reported_path),
         "is not the field that the error names: {message}"
     );
+
     let info = details.error_info().context("has no ErrorInfo")?;
     // The limit of an embedding is its collection's dimension.
     let has_limit = info.metadata.contains_key("limit") || info.reason == "INVALID_EMBEDDING";
@@ -315,6 +320,7 @@ async fn every_request_field_has_a_size_limit() -> Result<()> {
         unbounded.join("\n")
     );
     ensure!(field_count > 200, "only {field_count} fields were found");
+
     let response = client
         .collections()
         .list_collections(pb::ListCollectionsRequest::default())

@@ -140,11 +140,12 @@ async fn invalid_image_is_rejected_and_not_stored() -> Result<()> {
             .is(case.reason, &format!("image{}", case.field))
             .context(description.to_owned())?;
         ensure!(
-            next.error.is_none_or(|e| e.code == 0),
+            next.error.is_none_or(|error| error.code == 0),
             "{description}: the next image failed too"
         );
     }
     ensure!(client.count("bad-images").await? == 1);
+
     for id in ["bad", "beside"] {
         ensure!(client.get("bad-images", id).await?.is_none(), "{id} is stored");
     }
@@ -174,6 +175,7 @@ async fn ingest_pair(
         .ingest_images(tokio_stream::iter(requests))
         .await?
         .into_inner();
+
     let mut responses: Vec<_> = responses.collect::<Result<_, Status>>().await?;
     responses.sort_by_key(|response| response.sequence);
     let mut results = responses.into_iter().filter_map(|response| response.result);
@@ -185,7 +187,7 @@ async fn ingest_pair(
 #[tokio::test(flavor = "multi_thread")]
 async fn undecodable_file_fails_only_its_own_image() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
-    client.create("bad-pictures", None).await?;
+    client.create("bad-files", None).await?;
     let valid_jpeg = jpeg(&draw(1, 300, 200), 85)?;
     let photoshop = Bytes::from_static(b"8BPS\0\x01");
     let cases = [
@@ -201,7 +203,7 @@ async fn undecodable_file_fails_only_its_own_image() -> Result<()> {
         ),
         (
             "text",
-            Bytes::from_static(b"this is no picture at all"),
+            Bytes::from_static(b"this is not an image at all"),
             Reason::InvalidImage,
         ),
         (
@@ -217,7 +219,7 @@ async fn undecodable_file_fails_only_its_own_image() -> Result<()> {
         let good = image_with_content(&format!("good-{i}"), png(&draw(10 + i as u64, 100, 100))?);
         let response = client
             .put(
-                "bad-pictures",
+                "bad-files",
                 vec![good, image_with_content(&format!("bad {description}"), bytes.clone())],
             )
             .await?;
@@ -233,22 +235,24 @@ async fn undecodable_file_fails_only_its_own_image() -> Result<()> {
         );
         // The same image as a query.
         let rejection =
-            Rejection::of_call(client.search("bad-pictures", Target::Image(bytes), 1).await).context(description)?;
+            Rejection::of_call(client.search("bad-files", Target::Image(bytes), 1).await).context(description)?;
         rejection.is(reason, "").context(description)?;
     }
+
     // Oversized and empty files are detected without decoding, so the whole request fails.
     let large = Bytes::from(vec![0; DEFAULT_MAX_IMAGE_BYTES + 1]);
     for (bytes, reason) in [(large, Reason::ImageTooLarge), (Bytes::new(), Reason::InvalidImage)] {
         let upsert = client
-            .put("bad-pictures", vec![image_with_content("bad", bytes.clone())])
+            .put("bad-files", vec![image_with_content("bad", bytes.clone())])
             .await;
         Rejection::of_call(upsert)?.is(reason, "images[0].content")?;
-        Rejection::of_call(client.search("bad-pictures", Target::Image(bytes), 1).await)?.is(reason, "query.image")?;
+        Rejection::of_call(client.search("bad-files", Target::Image(bytes), 1).await)?.is(reason, "query.image")?;
     }
+
     for id in bad_ids {
-        ensure!(client.get("bad-pictures", &id).await?.is_none(), "{id} is stored");
+        ensure!(client.get("bad-files", &id).await?.is_none(), "{id} is stored");
     }
-    ensure!(client.count("bad-pictures").await? == 6);
+    ensure!(client.count("bad-files").await? == 6);
     Ok(())
 }
 

@@ -31,7 +31,8 @@ async fn oversized_message_is_rejected() -> Result<()> {
     Ok(())
 }
 
-/// The client of a stream disconnects. Acknowledged images are stored, and each other one is stored completely or not at all.
+/// The client of a stream disconnects. Acknowledged images are stored, and each other one is stored completely or not
+/// at all.
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_stream_leaves_no_partial_writes() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
@@ -44,6 +45,7 @@ async fn interrupted_stream_leaves_no_partial_writes() -> Result<()> {
         request_id: request_id(),
         ..Default::default()
     });
+
     // The stream never ends by itself.
     let requests = tokio_stream::iter(requests).chain(tokio_stream::pending());
     let mut acknowledged = Vec::new();
@@ -54,6 +56,7 @@ async fn interrupted_stream_leaves_no_partial_writes() -> Result<()> {
             acknowledged.push(response.result.context("result")?.id);
         }
     }
+
     // Images that were in flight may still be stored, even while they are compared.
     let started_at = Instant::now();
     loop {
@@ -120,7 +123,7 @@ async fn malformed_frames_fail_only_their_request() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn oversized_response_is_reported_as_too_large() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
-    client.create("large-answers", Some(2)).await?;
+    client.create("large-responses", Some(2)).await?;
     let text = AttributeValue {
         kind: Some(Kind::StringValue("x".repeat(60_000))),
     };
@@ -131,8 +134,9 @@ async fn oversized_response_is_reported_as_too_large() -> Result<()> {
             ..vector_image(&format!("l{i}"), vec![cosine, sine])
         }
     });
+
     for batch in images.collect::<Vec<_>>().chunks(200) {
-        client.store("large-answers", batch.to_vec(), TIMEOUT).await?;
+        client.store("large-responses", batch.to_vec(), TIMEOUT).await?;
     }
     let query = |k| Query {
         target: Some(by_vector(&[1.0, 1.0])),
@@ -140,17 +144,18 @@ async fn oversized_response_is_reported_as_too_large() -> Result<()> {
         ..Default::default()
     };
     let search = |k, include_attributes| SearchRequest {
-        collection: "large-answers".to_owned(),
+        collection: "large-responses".to_owned(),
         query: Some(query(k)),
         include_attributes,
         ..Default::default()
     };
     let batch = BatchSearchRequest {
-        collection: "large-answers".to_owned(),
+        collection: "large-responses".to_owned(),
         queries: vec![query(700); 4],
         include_attributes: true,
         ..Default::default()
     };
+
     // Even one shard group's part of the response exceeds the limit.
     let result = client.searches().batch_search(batch).await;
     let rejection = Rejection::of(&result.err().context("a batch response of 168 MB succeeded")?)?;

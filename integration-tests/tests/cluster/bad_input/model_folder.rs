@@ -23,6 +23,7 @@ fn node_with_incomplete_model_folder_exits_with_clear_error() -> Result<()> {
             .arg(folder.join("data"));
         Ok(command.arg("--model").arg(&model).output()?)
     };
+
     for (present, missing) in [(None, "model.onnx"), (Some("model.onnx"), "preprocessor_config.json")] {
         if let Some(name) = present {
             std::fs::write(model.join(name), b"")?;

@@ -126,6 +126,7 @@ async fn invalid_queries_are_rejected_with_field_path() -> Result<()> {
         query,
         ..Default::default()
     };
+
     for (query, reason, field) in cases.into_iter().chain(filter_cases) {
         let description = format!("{query:?}");
         let outcome = client.searches().search(request(Some(query))).await;
@@ -133,6 +134,7 @@ async fn invalid_queries_are_rejected_with_field_path() -> Result<()> {
             Rejection::of_call(outcome).with_context(|| description[..description.len().min(200)].to_owned())?;
         rejection.is(reason, field)?;
     }
+
     Rejection::of_call(client.searches().search(request(None)).await)?.is(InvalidArgument, "query")?;
     let invalid_request = SearchRequest {
         consistency: 99,

@@ -73,6 +73,7 @@ async fn every_rpc_reports_unknown_collection() -> Result<()> {
                 .await,
         ),
     ];
+
     for (i, rejection) in rejections.into_iter().enumerate() {
         let rejection = rejection.with_context(|| format!("request {i}"))?;
         rejection
@@ -121,6 +122,7 @@ async fn invalid_requests_are_rejected_with_field_path() -> Result<()> {
     ] {
         Rejection::of_call(images.upsert_images(request).await)?.is(InvalidArgument, field)?;
     }
+
     Rejection::of_call(client.delete("bad-requests", &[]).await)?.is(InvalidArgument, "ids")?;
     Rejection::of_call(client.delete("bad-requests", &["ok", ""]).await)?.is(InvalidArgument, "ids[1]")?;
     Rejection::of_call(client.delete("bad-requests", &["a"; 1001]).await)?.is(InvalidArgument, "ids")?;
@@ -152,6 +154,7 @@ async fn invalid_collections_are_rejected_with_field_path() -> Result<()> {
         vector_space,
         ..CreateCollectionRequest::default()
     };
+
     let mut collections = client.collections();
     for name in [
         "",
@@ -166,12 +169,14 @@ async fn invalid_collections_are_rejected_with_field_path() -> Result<()> {
         Rejection::of_call(collections.create_collection(create(name, None)).await)?
             .is(InvalidArgument, "collection")?;
     }
+
     for dimension in [0, 8193] {
         let outcome = collections
             .create_collection(create("dimension", space("s", dimension)))
             .await;
         Rejection::of_call(outcome)?.is(InvalidArgument, "vector_space.dimension")?;
     }
+
     let outcome = collections.create_collection(create("space", space("", 4))).await;
     Rejection::of_call(outcome)?.is(InvalidArgument, "vector_space.id")?;
     client.create("taken", Some(4)).await?;
@@ -182,6 +187,7 @@ async fn invalid_collections_are_rejected_with_field_path() -> Result<()> {
         page_token: String::new(),
     };
     Rejection::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_size")?;
+
     let request = ListCollectionsRequest {
         page_size: 0,
         page_token: "\u{1f6ab} no token".to_owned(),

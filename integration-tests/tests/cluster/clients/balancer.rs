@@ -10,7 +10,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// A lossy connection drops all responses once the client has sent this many bytes. Counting bytes is necessary because TLS hides request boundaries. The value is larger than a handshake, and smaller than the initial HTTP/2 window.
+/// A lossy connection drops all responses once the client has sent this many bytes. Counting bytes is necessary because
+/// TLS hides request boundaries. The value is larger than a handshake, and smaller than the initial HTTP/2 window.
 pub(super) const DROP_THRESHOLD_BYTES: usize = 24_000;
 
 pub(super) struct Balancer {
@@ -46,6 +47,7 @@ impl Balancer {
                 }
             }
         });
+
         Ok(Self {
             address,
             is_lossy,

@@ -58,6 +58,7 @@ impl Checker {
                 .saturating_sub(self.received_events.len())
                 .into(),
         );
+
         let mut command = scenario.command.clone();
         for value in command.as_object_mut().into_iter().flat_map(Map::values_mut) {
             if let Some(earlier) = value
@@ -141,6 +142,7 @@ impl Checker {
         if scenario.writes != json!({}) {
             self.check_images(scenario.name).await?;
         }
+
         // A buggy client may have overwritten the competing write. Restore it for the next scenario.
         if let Fault::AfterWriteOf(id) = scenario.fault
             && !self.violations.is_empty()
@@ -202,6 +204,7 @@ impl Checker {
             emitted_events.extend(page.events.into_iter().map(|event| event.image_id));
             request.cursor = page.cursor;
         }
+
         self.expected_events.sort();
         for (stage, ids) in [("emitted", &mut emitted_events), ("read", &mut self.received_events)] {
             ids.sort();

@@ -1,6 +1,8 @@
-//! Drivers execute the commands of `scenarios.rs` with a client library, and add no retries of their own. They report an error as the response `{"error": REASON}`.
+//! Drivers execute the commands of `scenarios.rs` with a client library, and add no retries of their own. They report
+//! an error as the response `{"error": REASON}`.
 //!
-//! The drivers for other languages are separate programs. They read `OMMA_ADDRESS`, `OMMA_CA` and `OMMA_API_KEY` from the environment, and write one line of JSON for each line of JSON that they read.
+//! The drivers for other languages are separate programs. They read `OMMA_ADDRESS`, `OMMA_CA` and `OMMA_API_KEY` from
+//! the environment, and write one line of JSON for each line of JSON that they read.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -45,6 +47,7 @@ impl Driver {
                 child.with_context(|| format!("cannot start {}", path.display()))?,
             )));
         }
+
         let builder = Omma::builder(format!("https://{address}"))
             .ca(ca)
             .api_key(key)
@@ -80,6 +83,7 @@ impl Driver {
             .context("no input")?
             .write_all(format!("{command}\n").as_bytes())
             .await?;
+
         let line = BufReader::new(child.stdout.as_mut().context("no output")?)
             .lines()
             .next_line()

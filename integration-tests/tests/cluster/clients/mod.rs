@@ -1,6 +1,9 @@
-//! Runs the same scenarios through all client libraries concurrently, with TLS and API keys, while a coordinator and shard nodes are killed.
+//! Runs the same scenarios through all client libraries concurrently, with TLS and API keys, while a coordinator and
+//! shard nodes are killed.
 //!
-//! `scripts/check-clients` builds the drivers for Go, Python and TypeScript, and passes their folder in `OMMA_TEST_DRIVERS`. Two clients with deliberate bugs always run as well, to prove that the checks detect lost and duplicated writes.
+//! `scripts/check-clients` builds the drivers for Go, Python and TypeScript, and passes their folder in
+//! `OMMA_TEST_DRIVERS`. Two clients with deliberate bugs always run as well, to prove that the checks detect lost and
+//! duplicated writes.
 
 mod balancer;
 mod checker;
@@ -50,6 +53,7 @@ impl TestRun {
             cluster.coordinator_process(i)?.kill();
             cluster.coordinator_process(i)?.start_with(&["--http", address])?;
         }
+
         cluster.wait_ready(TIMEOUT).await?;
         Ok(Self {
             cluster,
@@ -157,7 +161,8 @@ impl TestRun {
     }
 }
 
-/// Waits until all clients have reached the scenario's fault point. Then kills their coordinator and a shard group's leader.
+/// Waits until all clients have reached the scenario's fault point. Then kills their coordinator and a shard group's
+/// leader.
 async fn inject(
     cluster: &Cluster,
     checkers: &[Checker],
@@ -182,6 +187,7 @@ async fn inject(
             }
         }
     }
+
     let leader = cluster.wait_until("a leader is elected", TIMEOUT, async |cluster, status| {
         let mut shard_groups = status.groups.iter().filter(|group| group.group_id != 0).cycle();
         cluster.node_by_id(
@@ -229,11 +235,13 @@ async fn no_client_loses_or_duplicates_a_write() -> Result<()> {
             .await?;
         }
     }
+
     run.cluster.wait_converged(TIMEOUT).await?;
     for checker in &mut run.checkers {
         checker.check_images("at the end").await?;
         checker.check_events().await?;
     }
+
     let (names, violations): (Vec<_>, Vec<_>) = run
         .checkers
         .iter()

@@ -12,7 +12,8 @@ const UPLOAD_COUNT: usize = 30;
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Fault {
     None,
-    /// After the write to this image has been applied, its response was dropped, and another client has overwritten the image. Applying the retry a second time would undo the other client's write.
+    /// After the write to this image has been applied, its response was dropped, and another client has overwritten the
+    /// image. Applying the retry a second time would undo the other client's write.
     AfterWriteOf(&'static str),
     /// While the client streams events. Another client then upserts this image.
     BeforeEventOf(&'static str),
@@ -67,7 +68,8 @@ fn error(reason: &str) -> Value {
     json!({ "error": reason })
 }
 
-/// Returns the ID of uploaded image `n`. Most IDs are long, so that the balancer can distinguish their events from a handshake by size.
+/// Returns the ID of uploaded image `n`. Most IDs are long, so that the balancer can distinguish their events from a
+/// handshake by size.
 fn upload_id(n: usize) -> String {
     format!("u{n:02}{}", "-".repeat(if n < 10 { 0 } else { 250 }))
 }
@@ -187,16 +189,16 @@ fn reads() -> Vec<Scenario> {
 fn image_files(folder: &Path) -> Vec<Scenario> {
     let upsert = |id: &str| {
         let image = json!({ "id": id, "picture": folder.join(id), "attributes": { "price": 5 } });
-        json!({ "op": "put", "collection": "pictures", "image": image, "if_absent": false })
+        json!({ "op": "put", "collection": "images", "image": image, "if_absent": false })
     };
     let search = json!({
-        "op": "search", "collection": "pictures", "picture": folder.join("cup.jpg"),
+        "op": "search", "collection": "images", "picture": folder.join("cup.jpg"),
         "k": 1, "pages": 2, "filter": "price < $most", "parameters": { "most": 5.5 },
     });
     vec![
         scenario(
             "create with a model",
-            json!({ "op": "create", "collection": "pictures" }),
+            json!({ "op": "create", "collection": "images" }),
             json!({}),
         ),
         scenario("upsert an image", upsert("cat.jpg"), json!({ "effect": "created" })),

@@ -6,7 +6,8 @@ use omma_shard::images::offline;
 use omma_shard::store::{Batch, Store};
 use prost::Message;
 
-/// Changes the digests of all collections of a group, as if the replica had applied different entries. The node must be stopped.
+/// Changes the digests of all collections of a group, as if the replica had applied different entries. The node must be
+/// stopped.
 pub(crate) fn change_digests(state: &Store, group: u32) -> Result<()> {
     let table = offline::table(state, group)?;
     let entries: Vec<_> = table.prefix(b"c").collect::<Result<_, _>>()?;

@@ -1,4 +1,5 @@
-//! Tests `omma duplicates clean` and its `--undo` on hand-written cases. The `random` module adds random folders and faults.
+//! Tests `omma duplicates clean` and its `--undo` on hand-written cases. The `random` module adds random folders and
+//! faults.
 
 mod random;
 
@@ -62,6 +63,7 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
         let top = i64::from(tile / 3 * 300);
         replace(&mut large, &scene(u64::from(10 + tile)), left, top);
     }
+
     let large_file = jpeg(&large, 92)?;
     let decoded = image::load_from_memory(&large_file)?.to_rgb8();
     let small = resize(&decoded, 800, 600, FilterType::Triangle);
@@ -71,6 +73,7 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
     for n in 0..4 {
         retouched[(500 + n % 2, 400 + n / 2)] = spot_color;
     }
+
     for (name, bytes) in [
         ("a.jpg", jpeg(&scene(1), 92)?),
         ("a.xmp", XMP_WITH_KEYWORD.into()),
@@ -84,6 +87,7 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
     ] {
         write(&folder.join(name), bytes)?;
     }
+
     let before = snapshot(&folder)?;
     home.says("index photos", "")?;
     home.says("update a.jpg old/a,1.jpg --set price=5", "")?;
@@ -120,6 +124,7 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
         "Moved 1 file",
     )?;
     ensure!(home.folder.join("moved/old/d.jpg").exists());
+
     std::fs::rename(home.folder.join("moved"), home.folder.join("renamed"))?;
     home.fails("duplicates clean --undo", "is missing")?;
     std::fs::rename(home.folder.join("renamed"), home.folder.join("moved"))?;
@@ -153,6 +158,7 @@ async fn only_copy_of_a_file_is_never_redundant() -> Result<()> {
     home.says("duplicates hide --all", "2 images")?;
     home.says("search --id new/1.jpg --where folder='backup'", "backup/2.jpg")?;
     ensure!(!home.says("search --id new/1.jpg", "2.jpg")?.contains("backup/"));
+
     home.says("duplicates clean --yes", "Moved 1 file")?;
     ensure!(path("library/2.jpg").exists() && !path("backup/2.jpg").exists());
     home.says("duplicates clean --undo", "1 file")?;
@@ -180,6 +186,7 @@ async fn cleaning_a_backup_folder_keeps_library_images_and_is_reversible() -> Re
     ] {
         home.says(command, "")?;
     }
+
     home.fails("duplicates clean --to library/moved --yes", "inside an indexed folder")?;
     home.says("duplicates clean backup --yes", "Moved 2 files")?;
     ensure!(super::commands::pluck(&home.json("list")?["images"], "/id") == ["a(1).jpg", "a.jpg", "backup/b.jpg"]);
@@ -199,12 +206,14 @@ async fn hiding_does_not_bypass_checks_and_undo_preserves_updates() -> Result<()
         "more/listed.jpg",
         "more/My.photoslibrary/managed.jpg",
     ];
+
     for (seed, copy) in (1..).zip(copies) {
         let content = jpeg(&scene(seed), 90)?;
         let name = copy.rsplit('/').next().unwrap_or(copy);
         write(&path(name), &content)?;
         write(&path(copy), &content)?;
     }
+
     write(&path("more/.picasa.ini"), "[listed.jpg]\nstar=yes")?;
     home.says("index photos", "")?;
     home.says("update plain.jpg more/plain.jpg --set price=5", "")?;

@@ -66,6 +66,7 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
         home.json("get 1-small.jpg")? == before,
         "finding duplicates must not change the attributes or the etag"
     );
+
     home.says(
         "duplicates list --csv",
         "1.jpg,1-mirrored.jpg,true,,,same_image,,,mirrored",
@@ -82,6 +83,7 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
     home.says("backup photos --to backups", "")?;
     home.says("collection delete photos", "")?;
     home.says("restore --from backups", "")?;
+
     let groups = home.json("duplicates")?["groups"].take();
     ensure!(
         pluck(&groups[0]["images"], "/decision") == ["hidden", "hidden", "hidden", "kept"],
@@ -94,11 +96,13 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
         hit_count(&home, "")? == 5,
         "the hidden images have no kept copy until the next job"
     );
+
     home.says("duplicates", "")?;
     ensure!(
         hit_count(&home, "")? == 3,
         "an image is shown again once its kept copy is gone"
     );
+
     home.says("delete 1.jpg", "")?;
     home.says("duplicates unhide --all", "2 images")?;
     home.says("duplicates", "")?;
@@ -154,6 +158,7 @@ async fn duplicates_are_found_on_upsert_and_across_collections() -> Result<()> {
         vec![with_duplicate_check("leaked", 3)?, with_duplicate_check("fresh", 5)?],
     )
     .await?;
+
     let leaks = home.json("duplicates -c test --in photos")?;
     ensure!(
         (pluck(&leaks["images"], "/id"), &leaks["checked_count"]) == (vec![json!("leaked")], &json!(2)),

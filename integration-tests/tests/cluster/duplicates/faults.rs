@@ -16,7 +16,8 @@ use rand::seq::SliceRandom;
 use super::variants;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
-/// The scenes look similar to the model. With more of them, it would miss some candidates, and the test would measure the model.
+/// The scenes look similar to the model. With more of them, it would miss some candidates, and the test would measure
+/// the model.
 const SCENES: u64 = 3;
 /// The number of small, unrelated images that are added so that the job takes several steps.
 const FILLER_IMAGES: u64 = 100;
@@ -63,6 +64,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
             jpeg(&draw(1000 + n, 120, 90), 90)?,
         ));
     }
+
     let (single, omma) = start(ClusterOptions::single("duplicates_single")).await?;
     store(&omma, &images).await?;
     let expected = groups(&omma).await?;
@@ -86,12 +88,14 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
     while omma.get_job(job_id).await?.done_count == 0 {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+
     cluster.kill_all()?;
     for node in 0..cluster.nodes() {
         cluster.restart(node)?;
     }
     omma.set_group_count(4).await?;
     ensure!(groups(&omma).await? == expected, "after a kill");
+
     let has_moved = async |_: &Cluster, status: GetClusterStatusResponse| {
         ensure!(
             status.groups.iter().any(|group| group.group_id == 4) && omma.slot_moves().await?.is_empty(),
@@ -108,6 +112,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
         "after a move"
     );
     ensure!(groups(&omma).await? == expected, "after another job");
+
     let check_converged = async |cluster: &Cluster, status| {
         not_converged(
             &status,
@@ -157,6 +162,7 @@ async fn check_retries_are_idempotent(cluster: &Cluster, omma: &Omma) -> Result<
     omma.decide_duplicates(DecideDuplicatesRequest { unhide: ids, ..base })
         .await?;
     client.decide_duplicates(hide).await?;
+
     let counts = omma
         .list_duplicates("photos", DuplicateKind::Unspecified, String::new())
         .await?

@@ -26,6 +26,7 @@ async fn a_copy_is_found_unless_the_response_is_marked_incomplete() -> Result<()
         let outcome = omma.upsert_images(name, vec![image]).await?.remove(0);
         ensure!(outcome.result.is_ok() && !outcome.duplicates_incomplete, "{outcome:?}");
     }
+
     let space = VectorSpace {
         id: "custom".into(),
         dimension: 2,

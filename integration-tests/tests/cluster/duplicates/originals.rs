@@ -1,4 +1,5 @@
-//! `omma duplicates clean` moves identical and downscaled copies, but never a file that may be the original or that holds unique information. `integration-tests/python/redundant.py` measures the same on real photos.
+//! `omma duplicates clean` moves identical and downscaled copies, but never a file that may be the original or that
+//! holds unique information. `integration-tests/python/redundant.py` measures the same on real photos.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;

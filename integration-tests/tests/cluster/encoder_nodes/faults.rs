@@ -46,6 +46,7 @@ async fn incorrect_or_hanging_encoder_node_causes_no_bad_embeddings() -> Result<
             .filter(|count| *count > 0.0)
             .context("no offloaded image has failed")
     };
+
     fixture
         .under_load(cluster.wait_until("both have failed", TIMEOUT, both_have_failed))
         .await?;

@@ -19,10 +19,12 @@ use omma_proto::v1::*;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const COLLECTION: &str = "offloaded";
 const FILE_COUNT: usize = 12;
-/// The simulated GPU's latency in milliseconds for 32 images. That is over ten times as fast as a shard node on two shared cores.
+/// The simulated GPU's latency in milliseconds for 32 images. That is over ten times as fast as a shard node on two
+/// shared cores.
 const SIMULATED_GPU: &str = "32";
 
-/// A collection with reference embeddings: the image with the ID `N` contains file `N`, embedded without a remote encoder.
+/// A collection with reference embeddings: the image with the ID `N` contains file `N`, embedded without a remote
+/// encoder.
 struct Fixture {
     client: Client,
     files: Vec<Bytes>,
@@ -81,6 +83,7 @@ impl Fixture {
             }
             Ok(())
         };
+
         let stop = async {
             let output = until.await?;
             has_ended.store(true, Ordering::Relaxed);
@@ -124,7 +127,8 @@ fn encoded_counts(status: &GetClusterStatusResponse) -> (u64, u64) {
     (encoder_count, status.nodes.iter().map(|node| sum(&node.models)).sum())
 }
 
-/// Waits until the encoder node has embedded `image_count` more images. Its counter restarts from 0 when the node restarts.
+/// Waits until the encoder node has embedded `image_count` more images. Its counter restarts from 0 when the node
+/// restarts.
 async fn wait_for_work(cluster: &Cluster, image_count: u64) -> Result<GetClusterStatusResponse> {
     let baseline = std::cell::Cell::new(u64::MAX);
     let has_worked = async |_: &Cluster, status| {
@@ -218,6 +222,7 @@ async fn one_shard_node_with_a_gpu_serves_the_others() -> Result<()> {
     cluster.kill(0)?;
     cluster.shard_process(0)?.start_with(&["--device", "auto"])?;
     cluster.wait_converged(TIMEOUT).await?;
+
     let before = offloaded_count(&cluster).await?;
     let check_gpu_share = async |_: &Cluster, status: GetClusterStatusResponse| {
         let encoders = status.nodes.iter().filter_map(|node| node.encoder.as_ref());
@@ -236,6 +241,7 @@ async fn one_shard_node_with_a_gpu_serves_the_others() -> Result<()> {
         );
         Ok(())
     };
+
     fixture
         .under_load(cluster.wait_until("the GPU does most of the work", TIMEOUT, check_gpu_share))
         .await?;

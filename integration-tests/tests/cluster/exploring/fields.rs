@@ -1,4 +1,5 @@
-//! Tests the fields that are derived from embeddings, across several shard groups: backfills, upserts, restores and drops.
+//! Tests the fields that are derived from embeddings, across several shard groups: backfills, upserts, restores and
+//! drops.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -105,6 +106,7 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
     let omma = Omma::connect(cluster.address()?).await?;
     let seed = seed("exploring");
     client.create("shop", Some(DIMENSION as u32)).await?;
+
     let inliers = (0..120).map(|number| image(seed, number, number % 3, CLASSES[number % 3]));
     client
         .store("shop", inliers.chain([image(seed, 120, 0, "hat")]).collect(), TIMEOUT)
@@ -114,6 +116,7 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
             .wait_for_job(omma.add_field("shop", field).await?.job_id, TIMEOUT)
             .await?;
     }
+
     client
         .store(
             "shop",
@@ -121,6 +124,7 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
             TIMEOUT,
         )
         .await?;
+
     let check_backfilled = async |_: &Cluster, _| {
         ensure!(
             list_descending(&omma, "outlier").await?.len() + list_descending(&omma, "mislabeled.score").await?.len()
@@ -131,6 +135,7 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
     cluster
         .wait_until("the backfills have caught up", TIMEOUT, check_backfilled)
         .await?;
+
     let outlier = list_descending(&omma, "outlier").await?.remove(0);
     let mislabeled = list_descending(&omma, "mislabeled.score").await?;
     let mislabeled = mislabeled
@@ -153,6 +158,7 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
     };
     let images = list_all(&omma, "shop", shuffled.clone(), 7).await?;
     ensure!(images.len() == 123 && images == list_all(&omma, "shop", shuffled.clone(), 0).await?);
+
     let inliers: Vec<_> = images.iter().filter(|image| image.id != outlier.id).collect();
     for image in &inliers {
         let distance = |other: &&&Image| {
@@ -167,6 +173,7 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
             "{image:?}"
         );
     }
+
     let hats = omma
         .count_images("shop", Some(filter::parse("tags = 'hat' and map.x >= 0")?), vec![], 0)
         .await?;
@@ -183,6 +190,7 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
             &["restore", "--from", &backups.place("one")?, "--as", "again"],
         )
         .await?;
+
     let values =
         |images: Vec<Image>| -> BTreeMap<_, _> { images.into_iter().map(|image| (image.id, image.fields)).collect() };
     let before = values(images);
@@ -232,11 +240,13 @@ async fn check_field_names_are_reserved(omma: &Omma, seed: u64) -> Result<()> {
             .await
             .is_err()
     );
+
     subscribe("map.y > 0.5").await?;
     ensure!(omma.drop_field("shop", "map").await.is_err());
     omma.delete_subscription("shop", "watch").await?;
     omma.drop_field("shop", "map").await?;
     ensure!(list_descending(omma, "map.y").await?.is_empty() && !is_rejected().await);
+
     let result = omma
         .add_field(
             "shop",

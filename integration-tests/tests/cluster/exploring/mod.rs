@@ -1,4 +1,5 @@
-//! Tests the features for exploring a collection: tags, the embedding map, outliers, mislabeled images, random samples, date histograms and original files.
+//! Tests the features for exploring a collection: tags, the embedding map, outliers, mislabeled images, random samples,
+//! date histograms and original files.
 
 mod fields;
 mod originals;
@@ -27,6 +28,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         "collection add-field photos mislabeled --labels kind",
         "which no image has",
     )?;
+
     for arguments in [
         "tags --words dog,boat --min-score -1",
         "tags --words dog,boat",
@@ -39,6 +41,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
             "has seen every image",
         )?;
     }
+
     home.fails("collection add-field photos tags --words dog,cat", "")?;
     home.says(
         "collection add-field photos none --source tags --words dog --min-score 1",
@@ -47,6 +50,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
     let count =
         |filter: &str| anyhow::Ok(home.json(&format!("count -c photos --where {filter}"))?["image_count"].clone());
     ensure!([count("tags!='cat'")?, count("map.x>0")?, count("none='dog'")?] == [PICTURES, PICTURES, 0]);
+
     let tags = home.json("count -c photos --by tags")?["attributes"]["tags"]["values"].clone();
     ensure!(
         tags.as_array()
@@ -90,6 +94,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         )
         .await?;
     }
+
     let months = home.json("count -c photos --by seen --per month")?["attributes"]["seen"]["values"].clone();
     ensure!(
         months[0]["image_count"] == 2 && months[1]["image_count"] == 1 && months[2] == json!(null),

@@ -43,20 +43,22 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
     let run_folder = target_folder()?
         .join("cluster-data")
         .join(format!("originals-{}", std::process::id()));
-    let folder = run_folder.join("pictures");
+    let folder = run_folder.join("images");
     let grpc = format!("127.0.0.1:{}", free_port()?);
     let http = format!("127.0.0.1:{}", free_port()?);
     std::fs::create_dir_all(folder.join("2024"))?;
+
     let _watchdog = Watchdog::over(&run_folder)?;
     let public = png(&draw(1, 900, 600))?;
     let secret = png(&draw(2, 64, 64))?;
     for (path, bytes) in [
-        ("pictures/2024/a.png", &public),
-        ("pictures/not-indexed.png", &secret),
+        ("images/2024/a.png", &public),
+        ("images/not-indexed.png", &secret),
         ("secret.png", &secret),
     ] {
         std::fs::write(run_folder.join(path), bytes)?;
     }
+
     std::os::unix::fs::symlink(run_folder.join("secret.png"), folder.join("link.png"))?;
     let admin = new_key("all", &[Read, Write, Admin], &["*".to_owned()], None)?;
     let writer = new_key("writer", &[Write], &["photos".to_owned()], None)?;
@@ -65,6 +67,7 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
         run_folder.join("keys"),
         [&*admin.line, &writer.line, &outsider.line].join("\n"),
     )?;
+
     let arguments = vec![
         "serve".to_owned(),
         format!("--data={}", run_folder.join("data").display()),
@@ -84,6 +87,7 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
     );
     server.start()?;
     said(&server, "Omma answers at").await?;
+
     let omma = Omma::builder(format!("http://{grpc}"))
         .api_key(&admin.key)
         .connect()
@@ -127,6 +131,7 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
             "{id}"
         );
     }
+
     for (key, collection, status) in [
         ("", "photos", 401),
         (&writer.key, "photos", 403),
@@ -136,6 +141,7 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
         let response = get_original(&http, key, &format!("{collection}/images/2024/a.png/original")).await?;
         ensure!(response == (status, None), "{collection}: {response:?}");
     }
+
     std::fs::write(folder.join("2024/a.png"), secret)?;
     ensure!(
         get("photos/images/2024/a.png/original").await? == (404, None),

@@ -70,6 +70,7 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     home.write("in/scan.tif", tiff(&[1, 2, 3])?)?;
     home.write("in/single.tif", tiff(&[4])?)?;
     home.says("index in", "All 8 pictures are in photos: 8 new")?;
+
     let expected = json!({ "archive": "0.tar.gz", "caption": "A cat", "likes": 3, "tags": ["a"] });
     ensure!(
         home.image("0.tar.gz#1.jpg")?["attributes"] == expected && home.ids("class = 7").await? == ["0.tar.gz#2.jpg"]
@@ -89,6 +90,7 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
             ensure!(home.ids("").await?.len() == 8, "{tenths} tenths, and {zeros} zeros");
         }
     }
+
     home.write("in/scan.tif", &pages)?;
     home.write("in/0.tar.gz", tar(&[("2.jpg", &two)])?)?;
     home.says("index in", "no longer in their archives, but still stored: 1 image")?;
@@ -96,6 +98,7 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     home.write("in/single.tif", tiff(&[4, 5])?)?;
     std::fs::rename(home.folder.join("in/a.zip"), home.folder.join("in/b.zip"))?;
     home.says("index in --prune", "All 6 pictures")?;
+
     let remaining = home.ids("").await?;
     ensure!(
         remaining
@@ -130,6 +133,7 @@ async fn archive_members_support_sidecars_and_exclusions() -> Result<()> {
         ("b.jpg(1).json", br#"{"photoTakenTime": {"timestamp": "1714566600"}}"#),
     ];
     home.write("in/t.tar", tar(&members)?)?;
+
     let output = home.says("index in --exclude private", "All 4 pictures")?;
     ensure!(
         output.contains("pages after the first") && !output.contains("matches nothing"),
@@ -160,6 +164,7 @@ async fn archive_bomb_fails_only_itself() -> Result<()> {
         "pictures/name.tgz",
         [gzip(header.as_bytes())?, gzip(&[b'a'; 1 << 20])?.repeat(500)].concat(),
     )?;
+
     let output = home.fails("index pictures", "6 new, 2 failed")?;
     ensure!(
         output.contains("2 pictures, such as data.tgz: cannot be read as an archive: it unpacks"),

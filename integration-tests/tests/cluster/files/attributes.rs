@@ -49,6 +49,7 @@ async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> 
         };
         anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0).result?)
     };
+
     upsert(photo(1, 2019)?, &["camera"]).await?;
     let image = home.image("a")?;
     ensure!(
@@ -64,6 +65,7 @@ async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> 
         home.ids(&format!("camera = 'Box' or {MUNICH}")).await?.is_empty(),
         "GPS coordinates must not be stored by default"
     );
+
     upsert(photo(1, 2019)?, &[]).await?;
     ensure!(home.ids("camera = 'Box' and taken = 2019-05-01").await? == ["a"]);
     upsert(sample_jpeg(2)?, &[]).await?;
@@ -78,6 +80,7 @@ async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> 
     home.says("collection update photos --keep-gps", "keeps where")?;
     upsert(photo(3, 2019)?, &["camera"]).await?;
     ensure!(home.ids(MUNICH).await? == ["a"] && home.ids("place within 5 km of (48.2, 11.58)").await?.is_empty());
+
     let hit = &home.json("search pictures/0.jpg")?["hits"][0];
     ensure!(
         hit["attributes"] == json!({ "camera": "mine" }) && hit["file_attributes"]["height"] == 90,
@@ -118,6 +121,7 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     let report = home.json("index in --attributes prices.csv")?;
     ensure!(report["updated"] == 2 && report["bytes_sent"] == 0, "{report}");
     ensure!(home.ids("camera = 'Box' and (year = 2001 or price = 7)").await? == ["b.jpg", "trip/a.jpg"]);
+
     std::fs::rename(home.folder.join("in/trip"), home.folder.join("in/moved"))?;
     home.says("collection update photos --keep-gps", "photos")?;
     home.says("index in --prune --reencode", "1 new")?;

@@ -1,4 +1,5 @@
-//! Regression tests with files that were once indexed incorrectly. The files are not in the repository: see `shared_data`.
+//! Regression tests with files that were once indexed incorrectly. The files are not in the repository: see
+//! `shared_data`.
 
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::folders::shared_data;
@@ -74,7 +75,7 @@ fn check_scores(home: &Home, (case, query, expected): Case) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn images_are_decoded_as_viewers_display_them() -> Result<()> {
-    let Some(home) = start("pictures").await? else {
+    let Some(home) = start("images").await? else {
         return Ok(());
     };
     for case in CASES {
@@ -83,6 +84,7 @@ async fn images_are_decoded_as_viewers_display_them() -> Result<()> {
         }
         check_scores(&home, case)?;
     }
+
     check_scores(
         &home,
         (
@@ -95,6 +97,7 @@ async fn images_are_decoded_as_viewers_display_them() -> Result<()> {
         "get grey-steps.heic -c heic-contrast-too-high --thumbnail steps.jpg",
         "HEIC",
     )?;
+
     let steps = image::open(home.folder.join("steps.jpg"))?.into_luma8();
     let bars = [0, 1, 2, 3, 4, 5, 6, 7].map(|n| steps.get_pixel((2 * n + 1) * steps.width() / 16, 9)[0]);
     ensure!(
@@ -136,11 +139,13 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
     ] {
         ensure!(home.ids(filter).await? == ["2024/cup.jpg"], "{filter}");
     }
+
     home.says(
         "index cases/archives-called-no-pictures/shards",
         "2 pictures in 1 archive",
     )?;
     ensure!(home.ids("archive = '00000.tar' and exists(caption)").await?.len() == 2);
+
     if index(&home, "hdr-video-washed-out", "videos")? {
         check_scores(&home, ("hdr-video-washed-out", "cup.jpg", &[("hdr10.mp4#t=0.0", 0.94)]))?;
         home.says(

@@ -18,7 +18,7 @@ struct status heif_context_read_from_memory_without_copy(void *context, const ch
     case 'o': result = open("/etc/passwd", O_RDONLY); break;
     case 's': result = connect(socket(AF_INET, SOCK_STREAM, 0), (struct sockaddr *)&address, sizeof address); break;
     }
-    return (struct status){ 1, 0, result < 0 ? "it was refused" : "it has escaped" };
+    return (struct status){ 1, 0, result < 0 ? "access denied" : "sandbox escaped" };
 }
 
 const char *heif_get_version(void) { return "rogue"; }

@@ -23,6 +23,7 @@ async fn compromised_decoder_fails_only_its_own_image() -> Result<()> {
             .status()?
             .success()
     );
+
     let environment = [("LD_LIBRARY_PATH".to_owned(), libraries.display().to_string())];
     // On a busy machine, the default of 10 s of CPU time can outlast the request's deadline.
     let flags = ["--shard-flag=max-decode-seconds=2"];
@@ -35,9 +36,10 @@ async fn compromised_decoder_fails_only_its_own_image() -> Result<()> {
         (b'c', Reason::UnsupportedImage, "has crashed"),
         (b'l', Reason::ImageTooLarge, "longer than 2 s"),
         (b'a', Reason::UnsupportedImage, "exceeded its memory"),
-        (b'o', Reason::UnsupportedImage, "it was refused"),
-        (b's', Reason::UnsupportedImage, "it was refused"),
+        (b'o', Reason::UnsupportedImage, "access denied"),
+        (b's', Reason::UnsupportedImage, "access denied"),
     ];
+
     let mut images = Vec::new();
     for (n, (action, ..)) in (0..).zip(exploits) {
         images.push(image_from_content(
@@ -46,6 +48,7 @@ async fn compromised_decoder_fails_only_its_own_image() -> Result<()> {
         ));
         images.push(image_from_content(format!("neighbor{n}"), sample_jpeg(n)?));
     }
+
     let outcomes = home.client().await?.upsert_images("photos", images).await?;
     for ([rogue, neighbor], (_, reason, message)) in outcomes.as_chunks().0.iter().zip(exploits) {
         let is_expected_error = rogue
@@ -54,6 +57,7 @@ async fn compromised_decoder_fails_only_its_own_image() -> Result<()> {
             .is_err_and(|error| error.reason() == Some(reason) && error.message().contains(message));
         ensure!(is_expected_error && neighbor.result.is_ok(), "{rogue:?} {neighbor:?}");
     }
+
     listener.set_nonblocking(true)?;
     ensure!(listener.accept().is_err() && home.server.ended().is_none());
     home.says("index pictures", "6 new")?;

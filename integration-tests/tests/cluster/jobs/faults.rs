@@ -1,4 +1,5 @@
-//! Runs each kind of job with killed sandbox processes, a paused backfill, and full memory. Linux only, because it relies on `/proc`.
+//! Runs each kind of job with killed sandbox processes, a paused backfill, and full memory. Linux only, because it
+//! relies on `/proc`.
 #![cfg(target_os = "linux")]
 
 use std::process::Command;
@@ -57,6 +58,7 @@ async fn finish_and_summarize(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result
             "job {job_id} has skipped images"
         );
     }
+
     let images = omma.list_images(name, &Default::default(), "").await?.images;
     let values: Option<Vec<_>> = images
         .iter()
@@ -71,7 +73,8 @@ async fn finish_and_summarize(omma: &Omma, name: &str, jobs: [u64; 3]) -> Result
     Ok(format!("{values:?} {groups:?}"))
 }
 
-/// Kills the sandbox processes during the job that needs them for `work`. The other job runs afterwards, so that it does not compete for CPU.
+/// Kills the sandbox processes during the job that needs them for `work`. The other job runs afterwards, so that it
+/// does not compete for CPU.
 async fn with_killed_children(cluster: &Cluster, omma: &Omma, work: &str) -> Result<String> {
     let kill_count = || {
         anyhow::Ok(
@@ -82,7 +85,9 @@ async fn with_killed_children(cluster: &Cluster, omma: &Omma, work: &str) -> Res
                 .count(),
         )
     };
-    // There is no way to observe that a child has received its task. If it was killed too early, retry with a longer wait.
+
+    // There is no way to observe that a child has received its task. If it was killed too early, retry with a longer
+    // wait.
     for millis in [500, 2_000, 8_000] {
         let name = &format!("{work}-{millis}");
         let before = kill_count()?;
@@ -147,6 +152,7 @@ async fn interrupted_jobs_produce_the_same_result_or_fail_with_a_reason() -> Res
         omma.create_collection(name, None).await?;
         fill(&cluster, name).await?;
     }
+
     let expected = finish_and_summarize(&omma, "undisturbed", start_jobs(&omma, "undisturbed").await?).await?;
     for work in ["decodes", "compares"] {
         assert_eq!(with_killed_children(&cluster, &omma, work).await?, expected);

@@ -1,4 +1,5 @@
-//! Tests the guarantees of jobs: faults never change a result silently, jobs by filter run in order, and skipped images are reported.
+//! Tests the guarantees of jobs: faults never change a result silently, jobs by filter run in order, and skipped images
+//! are reported.
 
 mod faults;
 mod order;

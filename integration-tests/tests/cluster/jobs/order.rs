@@ -31,6 +31,7 @@ async fn jobs_wait_behind_a_failed_job_and_see_its_changes_once_it_is_resumed() 
     let (cluster, omma) = start(options).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, Some(2)).await?;
+
     let images = (0..IMAGE_COUNT).map(|n| NewImage {
         attributes: [("stage".into(), integer(0))].into(),
         ..image_from_embedding(n.to_string(), vec![1.0, n as f32])

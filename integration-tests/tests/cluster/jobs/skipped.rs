@@ -47,12 +47,14 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
     .await?;
     omma.cancel_job(create_with_background_model(&cluster, &omma, "photos").await?)
         .await?;
+
     let client = cluster.client()?;
     client.store("photos", pairs(1)?, TIMEOUT).await?;
     assert_eq!(
         list_skipped(&cluster, &find_duplicates(&omma, "photos").await?).await?,
         ["0 NoEmbedding", "0-copy NoEmbedding"]
     );
+
     client.add_model("photos", "clip", true).await?;
     ensure!(
         list_skipped(&cluster, &find_duplicates(&omma, "photos").await?)
@@ -90,6 +92,7 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
             TIMEOUT,
         )
         .await?;
+
     let backfill = wait_for_job(&omma, omma.add_field("damaged", sharpness()).await?.job_id).await?;
     assert_eq!(
         list_skipped(&cluster, &backfill).await?,
@@ -99,6 +102,7 @@ async fn skipped_images_are_listed_and_tried_again() -> Result<()> {
         list_skipped(&cluster, &find_duplicates(&omma, "damaged").await?).await?,
         ["0 Unusable", "bare NoThumbnail", "broken Unusable"]
     );
+
     client.delete("damaged", &["broken"]).await?;
     assert_eq!(
         list_skipped(&cluster, &find_duplicates(&omma, "damaged").await?).await?,

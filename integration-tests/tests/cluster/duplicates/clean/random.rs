@@ -1,4 +1,6 @@
-//! Checks on random folders that cleaning keeps the best version of every image, and that undoing restores every byte. Files change after indexing, the destination may be another file system or run out of space, and both commands get killed.
+//! Checks on random folders that cleaning keeps the best version of every image, and that undoing restores every byte.
+//! Files change after indexing, the destination may be another file system or run out of space, and both commands get
+//! killed.
 
 use std::collections::HashSet;
 use std::process::{Command, Stdio};
@@ -51,6 +53,7 @@ impl Fixture {
         let scene = self.rng.random_range(0..self.scenes.len());
         let version = [0, 0, 0, 1, 2, 3][self.rng.random_range(0..6)];
         std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
+
         // Failures, such as renaming a missing file, are harmless.
         drop(match self.rng.random_range(0..kinds) {
             0..=3 => std::fs::write(path, &self.scenes[scene][version]),
@@ -63,7 +66,8 @@ impl Fixture {
         Ok(())
     }
 
-    /// Lists what must not be lost: working links, each scene's keyword, and each version that is not a downscaled copy of another.
+    /// Lists what must not be lost: working links, each scene's keyword, and each version that is not a downscaled copy
+    /// of another.
     fn unique_content(&self, folder: &Path) -> Result<HashSet<String>> {
         let entries = snapshot(folder)?;
         let mut items = HashSet::new();
@@ -77,6 +81,7 @@ impl Fixture {
                 .filter(|(path, _)| path.is_symlink())
                 .map(|(path, _)| format!("link {}", path.display())),
         );
+
         for (number, versions) in self.scenes.iter().enumerate() {
             let files = |version: usize| {
                 contents
@@ -98,7 +103,8 @@ impl Fixture {
         Ok(items)
     }
 
-    /// Runs `omma duplicates clean`. If `is_full` is set, writing more than 8 KiB to a file fails. Kills the command shortly after the number of files in `watched` changes.
+    /// Runs `omma duplicates clean`. If `is_full` is set, writing more than 8 KiB to a file fails. Kills the command
+    /// shortly after the number of files in `watched` changes.
     fn clean(&mut self, arguments: &[&str], is_full: bool, watched: Option<&Path>) -> Result<()> {
         let limit = if is_full { "trap '' XFSZ; ulimit -f 16; " } else { "" };
         let mut command = Command::new("sh");
@@ -112,6 +118,7 @@ impl Fixture {
             .envs(self.home.environment())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
+
         let count = || {
             watched
                 .and_then(|folder| snapshot(folder).ok())
@@ -138,6 +145,7 @@ impl Fixture {
         for n in 0..FILES {
             self.mutate(&folder, if n < FILES * 2 / 3 { 5 } else { 7 })?;
         }
+
         omma(self, &format!("index {name}"))?;
         for _ in 0..3 {
             self.mutate(&folder, 9)?;
@@ -166,6 +174,7 @@ impl Fixture {
             is_full,
             is_killed.then_some(if uses_other_disk { &destination } else { &trash }),
         )?;
+
         let after = snapshot(&folder)?;
         let lost = &unique_content - &self.unique_content(&folder)?;
         ensure!(
@@ -185,6 +194,7 @@ impl Fixture {
             "{name} has left {:?}",
             (snapshot(&destination)?, snapshot(&trash)?)
         );
+
         for path in before
             .keys()
             .filter(|path| !after.contains_key(*path) && path.extension().is_some_and(|extension| extension == "jpg"))
@@ -217,6 +227,7 @@ async fn cleaning_loses_no_image_and_undo_restores_every_byte() -> Result<()> {
             .sum::<Result<usize>>()
     });
     drop(std::fs::remove_dir_all(other_disk));
+
     let moved = moved?;
     note!("{moved} files were moved in {rounds} rounds");
     ensure!(moved > 0, "nothing was moved");
