@@ -1,7 +1,7 @@
 //! Fails chosen requests to shard nodes.
 //!
-//! Every shard node advertises the address of a gRPC proxy in the test process. The proxies count the data requests of all nodes
-//! together, so a test can fail the n-th internal request of an operation, for each n in turn.
+//! Every shard node advertises the address of a gRPC proxy in the test process. The proxies count the data requests of
+//! all nodes together, so a test can fail the n-th internal request of an operation, for each n in turn.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -65,9 +65,6 @@ impl RpcFaults {
     }
 
     /// Starts the proxy of shard node `node` at `address`. It runs until the test's runtime ends.
-    ///
-    /// # Errors
-    /// Fails if an address is invalid, or if `address` is in use.
     pub(crate) fn start_proxy(&self, node: usize, address: &str, upstream: &str) -> Result<()> {
         let incoming = TcpIncoming::bind(address.parse()?)?.with_nodelay(Some(true));
         let upstream = channel(upstream)?;

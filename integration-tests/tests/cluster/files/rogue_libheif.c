@@ -1,4 +1,5 @@
-// Stands in for libheif, and does what a picture would make a decoder do that it has taken over. Byte 16 says what.
+// A fake libheif that simulates a compromised decoder. Byte 16 of the file selects the action: crash, loop forever,
+// allocate without bound, open a file, or connect a socket.
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -17,7 +18,7 @@ struct status heif_context_read_from_memory_without_copy(void *context, const ch
     case 'o': result = open("/etc/passwd", O_RDONLY); break;
     case 's': result = connect(socket(AF_INET, SOCK_STREAM, 0), (struct sockaddr *)&address, sizeof address); break;
     }
-    return (struct status){ 1, 0, result < 0 ? "it was refused" : "it has escaped" };
+    return (struct status){ 1, 0, result < 0 ? "access denied" : "sandbox escaped" };
 }
 
 const char *heif_get_version(void) { return "rogue"; }
