@@ -1,4 +1,4 @@
-//! The static files of the web UI. They are compiled into the program, and served as they were written, compressed with gzip.
+//! The static files of the web UI. They are embedded in the binary without a build step, and served with gzip.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -10,11 +10,11 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use super::failure::not_found;
+use super::error::not_found;
 use super::response::cached_response;
 
 macro_rules! embed {
-    ($($name:literal),* $(,)?) => { &[$(($name, include_str!(concat!("page/", $name)))),*] };
+    ($($name:literal),* $(,)?) => { &[$(($name, include_str!(concat!("web_ui/", $name)))),*] };
 }
 
 /// The name and content of `app.js`, and of every ES module that it imports statically.
@@ -150,7 +150,7 @@ pub(super) fn serve(name: &str, request_headers: &HeaderMap) -> Response<Body> {
 
 /// Returns the HTML that makes a browser fetch all startup modules in parallel, instead of discovering them import by import.
 pub(super) fn preload_links() -> String {
-    let link = |(name, _): &(&str, &str)| format!("<link rel=\"modulepreload\" href=\"page/{name}\">\n");
+    let link = |(name, _): &(&str, &str)| format!("<link rel=\"modulepreload\" href=\"assets/{name}\">\n");
     STARTUP_MODULES.iter().map(link).collect()
 }
 
@@ -182,17 +182,17 @@ mod tests {
 
     use super::*;
 
-    fn accepting(encodings: &'static str) -> HeaderMap {
+    fn accept_encoding(encodings: &'static str) -> HeaderMap {
         HeaderMap::from_iter([(header::ACCEPT_ENCODING, HeaderValue::from_static(encodings))])
     }
 
-    async fn body_of(response: Response<Body>) -> Bytes {
+    async fn read_body(response: Response<Body>) -> Bytes {
         axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap()
     }
 
     #[test]
     fn every_script_and_style_sheet_of_the_folder_is_served() {
-        let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/page")).unwrap();
+        let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/web_ui")).unwrap();
         let on_disk: BTreeSet<String> = folder
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .filter(|name| name.ends_with(".js") || name.ends_with(".css"))
@@ -224,10 +224,10 @@ mod tests {
     async fn a_file_is_compressed_only_for_clients_that_accept_gzip() {
         let source = ASSETS["app.js"].content;
         for encodings in ["gzip", "br, GZIP;q=0.5, zstd"] {
-            let response = serve("app.js", &accepting(encodings));
+            let response = serve("app.js", &accept_encoding(encodings));
             assert_eq!(response.headers()[header::CONTENT_ENCODING], "gzip");
 
-            let body = body_of(response).await;
+            let body = read_body(response).await;
             let mut decompressed = String::new();
             flate2::read::GzDecoder::new(&body[..])
                 .read_to_string(&mut decompressed)
@@ -235,18 +235,18 @@ mod tests {
             assert_eq!(decompressed, source);
         }
         for encodings in ["", "br", "gzip;q=0", "gzipped"] {
-            let response = serve("app.js", &accepting(encodings));
+            let response = serve("app.js", &accept_encoding(encodings));
             assert!(
                 !response.headers().contains_key(header::CONTENT_ENCODING),
                 "{encodings}"
             );
-            assert_eq!(body_of(response).await, source);
+            assert_eq!(read_body(response).await, source);
         }
     }
 
     #[test]
     fn a_cached_file_is_not_sent_again() {
-        let mut headers = accepting("gzip");
+        let mut headers = accept_encoding("gzip");
         let first = serve("style.css", &headers);
         assert_eq!(first.headers()[header::CONTENT_TYPE], "text/css; charset=utf-8");
 

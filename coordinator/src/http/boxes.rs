@@ -1,4 +1,4 @@
-//! Boxes in requests.
+//! Parses bounding boxes in REST requests.
 
 use std::borrow::Cow;
 
@@ -9,33 +9,33 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-const FORMS: &str =
-    "left, top, width and height in fractions of the picture: as an object, as a list, or as a text with commas";
+const ACCEPTED_FORMATS: &str =
+    "left, top, width and height as fractions of the image size, in an object, a list or a comma-separated string";
 
-/// A box as answers have it, as a list, or as a text, which fits into a query string.
+/// A bounding box, written as a JSON object, a list of four numbers, or a comma-separated string for query strings.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct JsonBox(pub(super) BoundingBox);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Sides {
+struct BoxObject {
     left: f32,
     top: f32,
     width: f32,
     height: f32,
 }
 
-struct AnyForm;
+struct BoxVisitor;
 
-impl<'de> Visitor<'de> for AnyForm {
+impl<'de> Visitor<'de> for BoxVisitor {
     type Value = BoundingBox;
 
-    fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.write_str(FORMS)
+    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(ACCEPTED_FORMATS)
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<BoundingBox, E> {
-        boxes::parse(text).map_err(|problem| E::custom(format!("the box {problem}")))
+        boxes::parse(text).map_err(|error| E::custom(format!("the box {error}")))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<BoundingBox, A::Error> {
@@ -43,12 +43,12 @@ impl<'de> Visitor<'de> for AnyForm {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, object: A) -> Result<BoundingBox, A::Error> {
-        let Sides {
+        let BoxObject {
             left,
             top,
             width,
             height,
-        } = Sides::deserialize(MapAccessDeserializer::new(object))?;
+        } = BoxObject::deserialize(MapAccessDeserializer::new(object))?;
         Ok(BoundingBox {
             left,
             top,
@@ -59,8 +59,8 @@ impl<'de> Visitor<'de> for AnyForm {
 }
 
 impl<'de> Deserialize<'de> for JsonBox {
-    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        input.deserialize_any(AnyForm).map(Self)
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(BoxVisitor).map(Self)
     }
 }
 
@@ -70,11 +70,11 @@ impl JsonSchema for JsonBox {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let forms = [
+        let formats = [
             generator.subschema_for::<BoundingBox>(),
             <[f32; 4]>::json_schema(generator),
             String::json_schema(generator),
         ];
-        json_schema!({ "description": format!("The box's {FORMS}."), "anyOf": forms })
+        json_schema!({ "description": format!("The box's {ACCEPTED_FORMATS}."), "anyOf": formats })
     }
 }

@@ -1,19 +1,19 @@
-//! The route of the cluster's status, which also has this coordinator's requests.
+//! The cluster status route. It adds this coordinator's request statistics to the RPC's response.
 
 use omma_common::rpc::durations;
 use omma_proto::v1 as pb;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::call::Call;
 use super::endpoint::Endpoint;
-use super::response::{Answer, json_response};
+use super::gateway::RestCall;
+use super::response::{RestResult, json_response};
 
 #[derive(Serialize, JsonSchema)]
 struct ClusterStatus {
     #[serde(flatten)]
     status: pb::GetClusterStatusResponse,
-    /// The requests that this coordinator has answered since it started.
+    /// Request counts and latencies for each RPC, since this coordinator started.
     requests: Vec<RequestCount>,
 }
 
@@ -24,7 +24,7 @@ struct RequestCount {
     latencies: Vec<LatencyBucket>,
 }
 
-/// The number of requests that took at most some time.
+/// A cumulative histogram bucket: the number of requests that took at most `up_to_ms` milliseconds.
 #[derive(Serialize, JsonSchema)]
 struct LatencyBucket {
     up_to_ms: f64,
@@ -35,21 +35,22 @@ pub(crate) fn status() -> Endpoint {
     Endpoint::new::<ClusterStatus>("", |call| Box::pin(serve_status(call)))
 }
 
-async fn serve_status(call: Call) -> Answer {
+async fn serve_status(call: RestCall) -> RestResult {
     let status = call.call_rpc(|_| Ok(pb::GetClusterStatusRequest {})).await?;
+
     let mut requests = Vec::new();
-    for calls in durations() {
-        // The process may have other services.
-        let Some(rpc) = calls.label.strip_prefix("omma.v1.") else {
+    for histogram in durations() {
+        // Skip internal services that run in the same process.
+        let Some(rpc) = histogram.label.strip_prefix("omma.v1.") else {
             continue;
         };
-        let latencies = calls.buckets.iter().map(|&(seconds, count)| LatencyBucket {
+        let latencies = histogram.buckets.iter().map(|&(seconds, count)| LatencyBucket {
             up_to_ms: seconds * 1e3,
             count,
         });
         requests.push(RequestCount {
             rpc: rpc.to_owned(),
-            count: calls.count,
+            count: histogram.count,
             latencies: latencies.collect(),
         });
     }

@@ -1,30 +1,35 @@
-//! Conditional writes (RFC 9110, section 13). A condition that cannot be kept is refused: ignoring it could lose data.
+//! Conditional writes (RFC 9110, section 13). Unsupported preconditions are rejected, since ignoring them could lose
+//! data.
 
 use axum::http::{HeaderMap, Method, header};
 use omma_common::error::ApiError;
 use omma_proto::v1::NewImage;
 
-/// Refuses conditions on all writes but those of one image. `path` is that of the route.
-pub(super) fn check(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), ApiError> {
-    let is_one_image = path.ends_with("/{id}");
-    let known = [
-        (header::IF_MATCH, is_one_image),
-        (header::IF_NONE_MATCH, is_one_image && method == Method::PUT),
+/// Rejects a write with repeated precondition headers, or with ones that its route does not support.
+pub(super) fn check(method: &Method, route_path: &str, headers: &HeaderMap) -> Result<(), ApiError> {
+    if method == Method::GET {
+        return Ok(());
+    }
+
+    let is_single_image = route_path.ends_with("/{id}");
+    let preconditions = [
+        (header::IF_MATCH, is_single_image),
+        (header::IF_NONE_MATCH, is_single_image && method == Method::PUT),
         (header::IF_UNMODIFIED_SINCE, false),
     ];
-    let is_ignored = |(name, is_known): &(_, bool)| headers.get_all(name).iter().count() > usize::from(*is_known);
-    match known.into_iter().find(is_ignored) {
-        Some((name, _)) if method != Method::GET => {
-            let advice =
-                "a PUT of one image takes one If-Match or If-None-Match, and a PATCH or DELETE of one image If-Match";
-            Err(ApiError::field(name.as_str(), format!("cannot be kept here: {advice}")))
+    for (name, is_supported) in preconditions {
+        let max_count = usize::from(is_supported);
+        if headers.get_all(&name).iter().count() > max_count {
+            let message = "is not supported here: for a single image, PUT accepts one If-Match or If-None-Match \
+                           header, and PATCH and DELETE accept one If-Match header";
+            return Err(ApiError::field(name.as_str(), message));
         }
-        _ => Ok(()),
     }
+    Ok(())
 }
 
-/// Checks one etag, with or without quotation marks.
-pub(super) fn etag(field: &str, text: &str) -> Result<String, ApiError> {
+/// Parses a single ETag, with or without quotation marks. `field` names it in errors.
+pub(super) fn parse_etag(field: &str, text: &str) -> Result<String, ApiError> {
     let etag = text.trim_matches('"');
     if etag.is_empty() || !etag.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Err(ApiError::field(field, "must be the etag of one image"));
@@ -32,27 +37,27 @@ pub(super) fn etag(field: &str, text: &str) -> Result<String, ApiError> {
     Ok(etag.to_owned())
 }
 
-/// The etag in `If-Match`, if there is that header.
+/// Returns the ETag in the `If-Match` header, if present.
 pub(super) fn if_match(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
     headers
         .get(header::IF_MATCH)
-        .map(|value| etag("If-Match", value.to_str().unwrap_or_default()))
+        .map(|value| parse_etag("If-Match", value.to_str().unwrap_or_default()))
         .transpose()
 }
 
-/// Takes over `If-Match: "ETAG"`. `own` is the etag of the body.
-pub(super) fn add_if_match(own: &mut String, headers: &HeaderMap) -> Result<(), ApiError> {
+/// Copies the `If-Match` header to `body_etag`. Fails if the body specifies a different ETag.
+pub(super) fn apply_if_match(body_etag: &mut String, headers: &HeaderMap) -> Result<(), ApiError> {
     match if_match(headers)? {
-        Some(etag) if own.is_empty() => *own = etag,
-        Some(etag) if *own != etag => return Err(ApiError::field("If-Match", "differs from if_match")),
+        Some(etag) if body_etag.is_empty() => *body_etag = etag,
+        Some(etag) if *body_etag != etag => return Err(ApiError::field("If-Match", "differs from if_match")),
         _ => {}
     }
     Ok(())
 }
 
-/// Takes over `If-Match: "ETAG"` and `If-None-Match: *`.
-pub(super) fn add_to(image: &mut NewImage, headers: &HeaderMap) -> Result<(), ApiError> {
-    add_if_match(&mut image.if_match, headers)?;
+/// Copies the preconditions `If-Match: "ETAG"` and `If-None-Match: *` to `image`.
+pub(super) fn apply_preconditions(image: &mut NewImage, headers: &HeaderMap) -> Result<(), ApiError> {
+    apply_if_match(&mut image.if_match, headers)?;
     match headers.get(header::IF_NONE_MATCH) {
         Some(value) if value != "*" => return Err(ApiError::field("If-None-Match", "must be *")),
         value => image.if_absent |= value.is_some(),

@@ -1,39 +1,37 @@
-//! The routes that find the copies of one picture.
+//! The routes that search for duplicates of one image.
 
 use omma_common::error::ApiError;
 use omma_proto::{json, v1 as pb};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 
-use super::call::Call;
 use super::endpoint::{BodyKind, Endpoint};
-use super::images::decoded;
+use super::gateway::RestCall;
+use super::images::decode_base64;
 use super::request::RestRequest;
-use super::response::Answer;
+use super::response::RestResult;
 
-/// Whose copies to find: one of the two.
+/// The image whose duplicates to find. Set either `image` or `image_id`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct DuplicateQuery {
     #[schemars(with = "json::Base64")]
-    picture: String,
-    /// A stored image, which is not among the copies.
+    image: String,
+    /// The ID of a stored image. The image itself is excluded from the results.
     image_id: String,
 }
 
-/// The body is the picture, a form with it, or JSON.
-fn message(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesRequest, ApiError> {
+/// Builds the gRPC request from a body that is an image file, a multipart form or JSON.
+fn build_request(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesRequest, ApiError> {
     let mut request: pb::SearchDuplicatesRequest = rest_request.parameters()?;
     request.image = match &rest_request.form {
-        Some(form) => form.only_picture()?,
+        Some(form) => form.single_file()?,
         None if rest_request.is_json() => {
-            let DuplicateQuery { picture, image_id } = rest_request.json()?;
-            request.image_id = if image_id.is_empty() {
-                request.image_id
-            } else {
-                image_id
-            };
-            decoded(&picture, "picture")?
+            let DuplicateQuery { image, image_id } = rest_request.json()?;
+            if !image_id.is_empty() {
+                request.image_id = image_id;
+            }
+            decode_base64(&image, "image")?
         }
         None => rest_request.body.clone(),
     };
@@ -52,11 +50,12 @@ pub(crate) fn by_parameters() -> Endpoint {
 pub(crate) fn by_body() -> Endpoint {
     Endpoint {
         name: "",
-        body: BodyKind::Picture(SchemaGenerator::subschema_for::<DuplicateQuery>),
+        body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<DuplicateQuery>),
         ..by_parameters()
     }
 }
 
-async fn serve(call: Call) -> Answer {
-    call.answer_json::<_, pb::SearchDuplicatesResponse>(message).await
+async fn serve(call: RestCall) -> RestResult {
+    call.respond_json::<_, pb::SearchDuplicatesResponse>(build_request)
+        .await
 }

@@ -1,4 +1,4 @@
-//! What a route takes and answers. The router and the OpenAPI document follow from it.
+//! Route definitions, from which both the router and the OpenAPI document are generated.
 
 use std::collections::BTreeMap;
 
@@ -11,79 +11,85 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Map, Value, json};
 
-use super::call::Call;
+use super::form::QUERY_FILE_PART;
+use super::gateway::RestCall;
 use super::request::{COMMON_PARAMETERS, RestRequest};
-use super::response::Answer;
+use super::response::RestResult;
 
-/// Makes the schema of a type, which is `T::json_schema`.
-pub(super) type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
+/// A function that generates the JSON schema of a type, such as `T::json_schema`.
+pub(super) type SchemaFn = fn(&mut SchemaGenerator) -> Schema;
 
-/// Fields of requests that come from headers, or from the number of a line.
-const NO_PARAMETERS: [&str; 3] = ["request_id", "session_tokens", "sequence"];
+/// Request fields that the gateway fills in from headers, or from the line number in an NDJSON body.
+const IMPLICIT_FIELDS: [&str; 3] = ["request_id", "session_tokens", "sequence"];
 
-/// The kind of a route's body, with the schema of its JSON.
+/// The format of a request body, with the schema of its JSON form.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum BodyKind {
-    Nothing,
-    Json(SchemaOf),
+    Empty,
+    Json(SchemaFn),
     /// The fields of the RPC's request that are not in the path or in headers, as JSON.
     Request,
-    /// A picture's bytes, a form with one picture, or JSON.
-    Picture(SchemaOf),
-    /// A form with pictures, or JSON.
-    Pictures(SchemaOf),
-    /// JSON in each line, also of the answer.
-    Lines(SchemaOf),
+    /// An image file, a multipart form with one file, or JSON.
+    ImageFile(SchemaFn),
+    /// A multipart form with several image files, or JSON.
+    ImageFiles(SchemaFn),
+    /// Newline-delimited JSON. The response has the same format.
+    Ndjson(SchemaFn),
 }
 
-/// How an HTTP request becomes an RPC, and its answer an HTTP answer.
+/// A route's handler, with the formats of its request and response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Endpoint {
-    /// The name of the operation; empty for that of the RPC.
+    /// The OpenAPI operation ID. If empty, the name of the RPC is used.
     pub(super) name: &'static str,
-    /// What the operation does, if the RPC's comment does not fit it.
+    /// The OpenAPI description. Defaults to the RPC's comment in its proto file.
     pub(super) description: Option<&'static str>,
     /// Whether the query string takes the fields of the RPC's request, besides [`COMMON_PARAMETERS`].
     pub(super) takes_fields: bool,
-    /// A type with more parameters of the query string.
-    pub(super) more_parameters: Option<SchemaOf>,
-    /// Whether all other parameters are attributes.
+    /// The schema of additional query parameters.
+    pub(super) extra_parameters: Option<SchemaFn>,
+    /// Whether unknown query parameters are stored as attributes instead of being rejected.
     pub(super) takes_attributes: bool,
     pub(super) body: BodyKind,
-    /// Whether the answer is a stream of server-sent events.
+    /// The name of the multipart form part that holds the image file.
+    pub(super) file_part: &'static str,
+    /// Whether the response is a stream of server-sent events.
     pub(super) is_stream: bool,
-    /// `None`: a JPEG.
-    pub(super) answer: Option<SchemaOf>,
-    pub(super) serve: fn(Call) -> BoxFuture<'static, Answer>,
+    /// The schema of the response, or `None` if the response is a JPEG.
+    pub(super) response_schema: Option<SchemaFn>,
+    pub(super) serve: fn(RestCall) -> BoxFuture<'static, RestResult>,
 }
 
 impl Endpoint {
-    /// An endpoint without parameters and body.
-    pub(super) fn new<A: JsonSchema>(name: &'static str, serve: fn(Call) -> BoxFuture<'static, Answer>) -> Self {
-        let body = BodyKind::Nothing;
-        let answer = Some(SchemaGenerator::subschema_for::<A> as SchemaOf);
+    /// Creates an endpoint that takes no parameters and no body, and responds with a `Res`.
+    pub(super) fn new<Res: JsonSchema>(
+        name: &'static str,
+        serve: fn(RestCall) -> BoxFuture<'static, RestResult>,
+    ) -> Self {
         Self {
             name,
             description: None,
             takes_fields: false,
-            more_parameters: None,
+            extra_parameters: None,
             takes_attributes: false,
             is_stream: false,
-            body,
-            answer,
+            body: BodyKind::Empty,
+            file_part: QUERY_FILE_PART,
+            response_schema: Some(SchemaGenerator::subschema_for::<Res>),
             serve,
         }
     }
 
-    pub(super) fn described(self, description: &'static str) -> Self {
+    pub(super) fn with_description(self, description: &'static str) -> Self {
         Self {
             description: Some(description),
             ..self
         }
     }
 
-    /// An RPC in its JSON form. The fields of the request that are not in the path or in headers are the query string of
-    /// a GET or DELETE, and else the body.
+    /// Creates an endpoint that maps JSON directly to an RPC. Request fields that are not in the path or in headers come
+    /// from the query string for GET and DELETE, and from the body for other methods.
+    // RENAME: from_rpc
     pub(crate) fn plain<Req, Res>(method: &Method) -> Self
     where
         Req: Message + Default + DeserializeOwned + 'static,
@@ -96,45 +102,51 @@ impl Endpoint {
             },
             _ => Self {
                 body: BodyKind::Request,
-                ..Self::new::<Res>("", |call| Box::pin(serve::<Req, Res>(call, message)))
+                ..Self::new::<Res>("", |call| Box::pin(serve::<Req, Res>(call, parse_message)))
             },
         }
     }
 }
 
 async fn serve<Req: Message + 'static, Res: Message + Default + Serialize + 'static>(
-    call: Call,
-    make: fn(&RestRequest) -> Result<Req, ApiError>,
-) -> Answer {
-    call.answer_json::<Req, Res>(make).await
+    call: RestCall,
+    build_message: fn(&RestRequest) -> Result<Req, ApiError>,
+) -> RestResult {
+    call.respond_json::<Req, Res>(build_message).await
 }
 
-/// Reads the body as a message, and adds the fields from the rest of the request.
-fn message<Req: Message + Default + DeserializeOwned>(rest_request: &RestRequest) -> Result<Req, ApiError> {
+/// Parses the body as a gRPC message, and merges in the fields from the path, query string and headers.
+fn parse_message<Req: Message + Default + DeserializeOwned>(rest_request: &RestRequest) -> Result<Req, ApiError> {
     let mut message = rest_request.json::<Req>()?;
-    let others = rest_request.parameters::<Req>()?;
-    // The message has more fields than the body may have. One that contradicts the path must not be ignored.
-    let given: BTreeMap<String, IgnoredAny> = rest_request.json()?;
-    if let Some(name) = given.keys().find(|name| !rest_request.known.body.contains_key(*name)) {
-        return Err(ApiError::field(name, "does not belong in the body of this call"));
+    let parameters = rest_request.parameters::<Req>()?;
+
+    // Reject body fields that belong in the path or in headers, since they would be silently overwritten.
+    let body_fields: BTreeMap<String, IgnoredAny> = rest_request.json()?;
+    if let Some(name) = body_fields
+        .keys()
+        .find(|name| !rest_request.schema.body.contains_key(*name))
+    {
+        return Err(ApiError::field(name, "does not belong in the body of this request"));
     }
+
     message
-        .merge(others.encode_to_vec().as_slice())
+        .merge(parameters.encode_to_vec().as_slice())
         .map_err(|e| ApiError::field("body", e))?;
     Ok(message)
 }
 
-/// A method and a path, with their RPC.
+/// Maps an HTTP method and path to an RPC.
 #[derive(Debug)]
 pub(crate) struct Route {
     pub(super) method: Method,
     pub(super) path: &'static str,
-    /// The RPC's gRPC path, and its comment in the protocol.
+    /// The RPC's gRPC path.
     pub(super) rpc: &'static str,
+    /// The RPC's comment in its proto file.
     pub(super) description: &'static str,
     pub(super) is_read: bool,
     /// The schema of the RPC's request.
-    pub(super) request: SchemaOf,
+    pub(super) request: SchemaFn,
     pub(super) endpoint: Endpoint,
 }
 
@@ -157,14 +169,14 @@ impl Route {
         }
     }
 
-    /// The names of the parts of the path.
+    /// Returns the names of the path parameters.
     pub(super) fn path_parameters(&self) -> impl Iterator<Item = &'static str> {
         self.path
             .split('/')
             .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
     }
 
-    /// The schemas of the parts of the path: texts, unless the RPC's request has a number of that name.
+    /// Returns the schemas of the path parameters. Each is a string, unless the matching request field is an integer.
     pub(super) fn path_schemas(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let fields = properties((self.request)(generator));
         let is_number = |name| fields.get(name).is_some_and(|field| field["type"] == "integer");
@@ -174,41 +186,40 @@ impl Route {
             .collect()
     }
 
-    /// The schemas of those fields of the RPC's request that are neither in the path nor in headers.
+    /// Returns the schemas of the request fields that come from neither the path nor the headers.
     fn fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let mut fields = properties((self.request)(generator));
         for name in self.path_parameters() {
             fields.remove(name);
         }
-        fields.retain(|name, _| !NO_PARAMETERS.contains(&name.as_str()));
+        fields.retain(|name, _| !IMPLICIT_FIELDS.contains(&name.as_str()));
         fields
     }
 
-    /// The schemas of the fields of a [`BodyKind::Request`].
+    /// Returns the schemas of the fields of a [`BodyKind::Request`] body.
     pub(super) fn body_fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let mut fields = self.fields(generator);
         fields.retain(|name, _| !COMMON_PARAMETERS.contains(&name.as_str()));
         fields
     }
 
-    /// The schemas of the parameters of the query string.
+    /// Returns the schemas of the query parameters.
     pub(super) fn parameters(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
-        let mut all = self.fields(generator);
-        all.retain(|name, _| self.endpoint.takes_fields || COMMON_PARAMETERS.contains(&name.as_str()));
-        all.extend(
-            self.endpoint
-                .more_parameters
-                .into_iter()
-                .flat_map(|more| properties(more(generator))),
-        );
-        if let Some(filter) = all.get_mut("filter") {
-            let description = "A filter: its text, such as `color = 'red' and price < 10`, or its object as JSON.";
+        let mut schemas = self.fields(generator);
+        schemas.retain(|name, _| self.endpoint.takes_fields || COMMON_PARAMETERS.contains(&name.as_str()));
+        if let Some(schema) = self.endpoint.extra_parameters {
+            schemas.extend(properties(schema(generator)));
+        }
+        if let Some(filter) = schemas.get_mut("filter") {
+            let description =
+                "A filter expression, such as `color = 'red' and price < 10`, or a filter object as JSON.";
             *filter = json!({ "type": "string", "description": description });
         }
-        // Pictures, embeddings and lists of objects need a body.
-        let is_text = |schema: &Value| schema.get("items").is_none_or(|items| items["type"] == "string");
-        all.retain(|_, schema| is_text(schema) && schema.get("contentEncoding").is_none());
-        all
+
+        // Image files, embeddings and lists of objects can only be sent in a body.
+        let fits_query_string = |schema: &Value| schema.get("items").is_none_or(|items| items["type"] == "string");
+        schemas.retain(|_, schema| fits_query_string(schema) && schema.get("contentEncoding").is_none());
+        schemas
     }
 }
 

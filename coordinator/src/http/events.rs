@@ -9,13 +9,13 @@ use futures::{StreamExt, stream};
 use omma_proto::v1 as pb;
 use serde_json::json;
 
-use super::call::Call;
 use super::endpoint::Endpoint;
-use super::failure::RestError;
-use super::response::Answer;
+use super::error::RestError;
+use super::gateway::RestCall;
+use super::response::RestResult;
 
 pub(super) const EVENT_STREAM: &str = "text/event-stream";
-/// A browser that connects again sends the last `id` in this header.
+/// The header in which a reconnecting browser sends the last event ID that it received.
 const LAST_EVENT_ID: &str = "last-event-id";
 
 pub(crate) fn stream() -> Endpoint {
@@ -26,32 +26,33 @@ pub(crate) fn stream() -> Endpoint {
     }
 }
 
-async fn serve(
-    Call {
+async fn serve(call: RestCall) -> RestResult {
+    let RestCall {
         gateway,
         rpc,
         connection,
         rest_request,
         ..
-    }: Call,
-) -> Answer {
-    rest_request.check_names()?;
+    } = call;
+    rest_request.check_parameter_names()?;
     let mut request: pb::FollowEventsRequest = rest_request.parameters()?;
-    if let Some(last) = rest_request.headers.get(LAST_EVENT_ID) {
-        request.cursor = String::from_utf8_lossy(last.as_bytes()).into_owned();
+    if let Some(last_event_id) = rest_request.headers.get(LAST_EVENT_ID) {
+        request.cursor = String::from_utf8_lossy(last_event_id.as_bytes()).into_owned();
     }
+
     let pages = gateway
         .stream_rpc::<_, pb::FollowEventsResponse>(rpc, &rest_request.headers, connection, stream::iter([request]))
         .await?;
     let text = pages.map(|page| match page {
-        Ok(page) => Ok::<_, Infallible>(text_of(&page)),
-        // Browsers have an "error" of their own.
+        Ok(page) => Ok::<_, Infallible>(format_events(&page)),
+        // The event name "error" is taken: `EventSource` uses it for connection errors.
         Err(status) => Ok(format!(
             "event: failure\ndata: {}\n\n",
-            json!(RestError::from(status).failure(""))
+            json!(RestError::from(status).to_json(""))
         )),
     });
-    // The last header is for nginx, which would hold the events back.
+
+    // `x-accel-buffering` stops nginx from buffering the events.
     let headers = [
         (header::CONTENT_TYPE, EVENT_STREAM),
         (header::CACHE_CONTROL, "no-store"),
@@ -59,14 +60,17 @@ async fn serve(
     Ok((headers, [("x-accel-buffering", "no")], Body::from_stream(text)).into_response())
 }
 
-fn text_of(page: &pb::FollowEventsResponse) -> String {
-    let mut text = if page.missed { "event: missed\ndata: {}\n\n" } else { "" }.to_owned();
-    text.extend(
-        page.events
-            .iter()
-            .map(|event| format!("id: {}\ndata: {}\n\n", event.cursor, json!(event))),
-    );
-    // Without data this is no event, but the browser remembers it.
-    text.extend(page.events.is_empty().then(|| format!("id: {}\n\n", page.cursor)));
+fn format_events(page: &pb::FollowEventsResponse) -> String {
+    let mut text = String::new();
+    if page.missed {
+        text.push_str("event: missed\ndata: {}\n\n");
+    }
+    for event in &page.events {
+        text += &format!("id: {}\ndata: {}\n\n", event.cursor, json!(event));
+    }
+    if page.events.is_empty() {
+        // An ID without data fires no event, but advances the position from which the browser resumes.
+        text += &format!("id: {}\n\n", page.cursor);
+    }
     text
 }

@@ -1,8 +1,9 @@
-//! Lets an id with `/` stand in a path as it is, because proxies such as nginx turn `%2F` into `/`.
+//! Supports unescaped slashes in image IDs in URL paths, because proxies such as nginx decode `%2F` to `/`.
 
 use axum::http::Uri;
 
-/// Escapes the slashes of an image's id, so that the router sees one segment. A final `/thumbnail` or `/original` is no part of the id.
+/// Escapes the slashes in an image ID, so that the router sees one path segment. A trailing `/thumbnail` or `/original`
+/// is not part of the ID.
 pub(super) fn escape_id(uri: &mut Uri) {
     let Some((collection, rest)) = uri
         .path()
@@ -14,18 +15,16 @@ pub(super) fn escape_id(uri: &mut Uri) {
     let Some(rest) = rest.strip_prefix("images/") else {
         return;
     };
-    let (id, end) = ["/thumbnail", "/original"]
+
+    let (id, suffix) = ["/thumbnail", "/original"]
         .iter()
-        .find_map(|end| Some((rest.strip_suffix(end)?, *end)))
+        .find_map(|suffix| Some((rest.strip_suffix(suffix)?, *suffix)))
         .unwrap_or((rest, ""));
     let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-    // It only fails if the path has become too long, and no route has such a path.
-    if let Ok(escaped) = format!(
-        "/v1/collections/{collection}/images/{}{end}{query}",
-        id.replace('/', "%2F")
-    )
-    .parse()
-    {
+    let escaped_id = id.replace('/', "%2F");
+
+    // Parsing fails only if escaping made the URI too long, in which case the ID is invalid anyway.
+    if let Ok(escaped) = format!("/v1/collections/{collection}/images/{escaped_id}{suffix}{query}").parse() {
         *uri = escaped;
     }
 }
@@ -34,7 +33,7 @@ pub(super) fn escape_id(uri: &mut Uri) {
 mod tests {
     use super::*;
 
-    fn escaped(path: &str) -> String {
+    fn escape(path: &str) -> String {
         let mut uri = path.parse().unwrap();
         escape_id(&mut uri);
         uri.to_string()
@@ -42,7 +41,7 @@ mod tests {
 
     #[test]
     fn an_id_becomes_one_segment() {
-        for (sent, routed) in [
+        for (input, expected) in [
             ("2024/cup.jpg?a=b/c", "2024%2Fcup.jpg?a=b/c"),
             ("a/b/thumbnail", "a%2Fb/thumbnail"),
             ("a/b/original?size=300", "a%2Fb/original?size=300"),
@@ -52,7 +51,7 @@ mod tests {
             ("https://a/images/b/", "https:%2F%2Fa%2Fimages%2Fb%2F"),
         ] {
             let path = |id| format!("/v1/collections/images/images/{id}");
-            assert_eq!(escaped(&path(sent)), path(routed));
+            assert_eq!(escape(&path(input)), path(expected));
         }
     }
 
@@ -60,7 +59,7 @@ mod tests {
     fn no_route_is_mistaken_for_an_id() {
         for route in &crate::api::CALLS.routes {
             let path = route.path.replace(['{', '}'], "");
-            assert_eq!(escaped(&path), path);
+            assert_eq!(escape(&path), path);
         }
     }
 }

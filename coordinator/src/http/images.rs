@@ -1,4 +1,4 @@
-//! The routes of images that are no plain RPCs: they take files, headers or an order.
+//! The image routes that need custom handlers, because they transfer files or use precondition headers.
 
 use std::collections::BTreeMap;
 
@@ -18,118 +18,108 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
 use super::boxes::JsonBox;
-use super::call::Call;
 use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
-use super::failure::RestError;
-use super::form::{Form, FormFile};
-use super::request::{COMMON_PARAMETERS, RestRequest, repeated};
-use super::response::{Answer, cached_response, json_response};
+use super::error::RestError;
+use super::form::{Form, FormFile, UPLOAD_FILE_PART};
+use super::gateway::RestCall;
+use super::request::{COMMON_PARAMETERS, RestRequest, repeated_parameter_error};
+use super::response::{RestResult, cached_response, json_response};
 
-/// An image to store: a picture, or embeddings that were computed elsewhere.
+/// An image to store, given as an image file or as precomputed embeddings.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct NewImage {
-    /// 1 to 256 bytes without control characters. Not needed if the path has it.
+    /// The image ID: 1 to 256 bytes without control characters. Optional if the path contains it.
     id: String,
+    /// The image file.
     #[schemars(with = "Option<json::Base64>")]
-    picture: Option<String>,
-    /// For the field that the collection was created with.
+    content: Option<String>,
+    /// An embedding for the field that the collection was created with.
     embedding: Option<Vec<f32>>,
-    /// By the names of their fields. Beside a picture, they can only be for supplied fields.
+    /// Embeddings by field name. If `content` is set, only client-supplied fields are allowed.
     #[serde(deserialize_with = "json::map")]
     embeddings: BTreeMap<String, Vec<f32>>,
-    /// Changes only these supplied fields of the stored image, by their names.
+    /// The names of the client-supplied fields to update. If set, the rest of the stored image is left unchanged.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_FIELDS>")]
     update_mask: Vec<String>,
-    /// Lets embeddings replace an image that was stored as a picture, which loses its thumbnail.
+    /// Allows embeddings to overwrite an image that was stored from a file. This deletes its thumbnail.
     drop_content: bool,
-    /// Renames an image: the `rename_token` that it had under its old id.
+    /// To rename an image, pass the `rename_token` that it had under its old ID.
     #[schemars(with = "json::Base64")]
     rename_token: String,
-    /// They replace all previous ones.
+    /// The image's attributes, which replace all existing ones.
     #[serde(deserialize_with = "json::attributes")]
     attributes: BTreeMap<String, pb::AttributeValue>,
-    /// What the sender knows of the picture's file, such as `folder`. These win over what the server reads.
+    /// File metadata from the client, such as `folder`. It overrides the metadata that the server extracts.
     #[serde(deserialize_with = "json::attributes")]
     file_attributes: BTreeMap<String, pb::AttributeValue>,
-    /// Encodes the picture even if the same one is stored under this id.
+    /// Recomputes the embeddings even if the same file is already stored under this ID.
     reencode: bool,
-    /// Stores the image only if the stored one has this etag.
+    /// Stores the image only if the existing image has this ETag.
     if_match: Option<String>,
-    /// Stores the image only if there is none with this id.
+    /// Stores the image only if no image with this ID exists.
     if_absent: bool,
-    /// Answers with the copies of the picture that are stored already. Also a parameter beside a picture or a form.
+    /// Returns the image's existing duplicates. Also accepted as a query parameter or form field.
     find_duplicates: bool,
-    /// Up to 16 things in the picture, which are its regions in place of a grid.
+    /// Up to 16 bounding boxes of objects, which are indexed as the image's regions instead of the default grid.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_BOXES>")]
     boxes: Vec<JsonBox>,
 }
 
-/// Decodes a picture or other bytes from base64; `path` is its field.
-pub(super) fn decoded(picture: &str, path: &str) -> Result<Bytes, ApiError> {
+/// Decodes a base64 field. `path` names the field in errors.
+pub(super) fn decode_base64(text: &str, path: &str) -> Result<Bytes, ApiError> {
     let bytes = BASE64
-        .decode(picture)
+        .decode(text)
         .map_err(|e| ApiError::field(path, format!("is not valid base64: {e}")))?;
     Ok(bytes.into())
 }
 
 impl NewImage {
-    /// `path` is the image's field, followed by a dot.
-    pub(super) fn message(self, path: &str) -> Result<pb::NewImage, ApiError> {
-        let content = match (self.picture, self.embedding) {
-            (Some(picture), None) => Some(Data::Content(decoded(&picture, &format!("{path}picture"))?)),
+    /// Converts the image to its protobuf form. `path` is the prefix of field paths in errors, such as `images[0].`.
+    pub(super) fn into_proto(self, path: &str) -> Result<pb::NewImage, ApiError> {
+        let data = match (self.content, self.embedding) {
+            (Some(content), None) => Some(Data::Content(decode_base64(&content, &format!("{path}content"))?)),
             (None, Some(values)) => Some(Data::Embedding(pb::Embedding { values })),
             (None, None) => None,
             _ => {
                 return Err(ApiError::field(
                     format!("{path}embedding"),
-                    "cannot be combined with a picture",
+                    "cannot be combined with content",
                 ));
             }
         };
-        let Self {
-            id,
-            attributes,
-            file_attributes,
-            reencode,
-            if_match,
-            if_absent,
-            update_mask,
-            find_duplicates,
-            ..
-        } = self;
-        let if_match = if_match
-            .map(|etag| conditions::etag(&format!("{path}if_match"), &etag))
-            .transpose()?;
-        let if_match = if_match.unwrap_or_default();
-        let embeddings = named(self.embeddings);
+        let if_match = match self.if_match {
+            Some(etag) => conditions::parse_etag(&format!("{path}if_match"), &etag)?,
+            None => String::new(),
+        };
+
         Ok(pb::NewImage {
-            id,
-            data: content,
-            attributes,
-            file_attributes,
-            reencode,
+            id: self.id,
+            data,
+            attributes: self.attributes,
+            file_attributes: self.file_attributes,
+            reencode: self.reencode,
             if_match,
-            if_absent,
-            embeddings,
-            update_mask,
-            find_duplicates,
+            if_absent: self.if_absent,
+            embeddings: embeddings_to_proto(self.embeddings),
+            update_mask: self.update_mask,
+            find_duplicates: self.find_duplicates,
             drop_content: self.drop_content,
-            rename_token: decoded(&self.rename_token, &format!("{path}rename_token"))?.into(),
-            boxes: self.boxes.into_iter().map(|given| given.0).collect(),
+            rename_token: decode_base64(&self.rename_token, &format!("{path}rename_token"))?.into(),
+            boxes: self.boxes.into_iter().map(|json_box| json_box.0).collect(),
         })
     }
 }
 
-fn named(embeddings: BTreeMap<String, Vec<f32>>) -> BTreeMap<String, pb::Embedding> {
+fn embeddings_to_proto(embeddings: BTreeMap<String, Vec<f32>>) -> BTreeMap<String, pb::Embedding> {
     embeddings
         .into_iter()
         .map(|(name, values)| (name, pb::Embedding { values }))
         .collect()
 }
 
-fn picture(id: &str, data: Bytes) -> pb::NewImage {
+fn image_from_file(id: &str, data: Bytes) -> pb::NewImage {
     pb::NewImage {
         id: id.to_owned(),
         data: Some(Data::Content(data)),
@@ -143,12 +133,12 @@ struct Attributes(#[serde(deserialize_with = "json::attributes")] BTreeMap<Strin
 #[derive(Debug, Deserialize)]
 struct Embeddings(#[serde(deserialize_with = "json::map")] BTreeMap<String, Vec<f32>>);
 
-/// An attribute from a query string: JSON or a time if it can be read so, otherwise a text.
-fn attribute(text: &str) -> pb::AttributeValue {
+/// Parses an attribute value from a query string as JSON or as a timestamp, and falls back to a string.
+fn parse_attribute(text: &str) -> pb::AttributeValue {
     serde_json::from_str(text).unwrap_or_else(|_| parse_timestamp(text).map_or_else(|| string(text), timestamp))
 }
 
-/// Options of writes, which a caller may expect to work in a query string or a form.
+/// The write options that a client might mistakenly pass as query parameters or form fields.
 const WRITE_OPTIONS: [&str; 15] = [
     "attributes",
     "boxes",
@@ -167,44 +157,46 @@ const WRITE_OPTIONS: [&str; 15] = [
     "update_mask",
 ];
 
-/// Rejects a parameter that would be stored as an attribute although its name is that of an option, or nearly so.
+/// Rejects an attribute name that looks like a write option, including other spellings and typos of one.
 fn check_not_an_option(name: &str) -> Result<(), ApiError> {
     /// Shorter names are one typo away from ordinary words.
     const MIN_LENGTH_FOR_TYPOS: usize = 7;
     let normalize = |name: &str| name.to_lowercase().replace(['_', '-'], "");
 
-    let given = normalize(name);
+    let normalized_name = normalize(name);
     let option = WRITE_OPTIONS.into_iter().find(|option| {
         let option = normalize(option);
-        option == given || (option.len() >= MIN_LENGTH_FOR_TYPOS && is_one_error(&option, &given))
+        option == normalized_name || (option.len() >= MIN_LENGTH_FOR_TYPOS && is_one_error(&option, &normalized_name))
     });
     let Some(option) = option else { return Ok(()) };
 
     let advice = match option {
-        "condition" => "only PATCH takes a condition; make a put conditional with the header If-Match",
-        "remove_others" => "a put replaces all attributes anyway",
+        "condition" => "only PATCH takes a condition; make a PUT conditional with the header If-Match",
+        "remove_others" => "a PUT always replaces all attributes",
         "if_match" | "if_absent" | "if_none_match" => "use the header If-Match or If-None-Match",
         "request_id" => "use the header Idempotency-Key",
-        "attributes" | "embeddings" => "spell it exactly so, and send a JSON object",
-        "find_duplicates" => "spell it exactly so",
+        "attributes" | "embeddings" => "use this exact spelling, and send a JSON object",
+        "find_duplicates" => "use this exact spelling",
         _ => "send it in a JSON body",
     };
-    let problem = format!(
-        "would be stored as an attribute. If you mean the option {option}: {advice}. If you mean an attribute, send it as \
+    let message = format!(
+        "would be stored as an parse_attribute. If you mean the option {option}: {advice}. If you mean an parse_attribute, send it as \
          attributes={{{name:?}: …}}"
     );
-    Err(ApiError::field(name, problem))
+    Err(ApiError::field(name, message))
 }
 
-/// Adds attributes that the image does not have yet. A name that is given several times has a list of texts. An object
-/// that is called `attributes` has several of them, and one that is called `embeddings` is none, as in JSON.
+/// Adds query parameters or form fields to `image` as attributes, without overwriting existing ones.
+///
+/// A repeated name becomes a list of strings. `attributes`, `embeddings` and `find_duplicates` have the same meaning as
+/// in a JSON body.
 fn add_attributes<'a>(
     image: &mut pb::NewImage,
-    texts: impl IntoIterator<Item = &'a (String, String)>,
+    parameters: impl IntoIterator<Item = &'a (String, String)>,
 ) -> Result<(), ApiError> {
-    let mut given = BTreeMap::<&str, Vec<&str>>::new();
-    for (name, text) in texts {
-        let unreadable = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
+    let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
+    for (name, text) in parameters {
+        let invalid_json = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
         match (name.as_str(), text.trim_start().starts_with('{')) {
             ("find_duplicates", _) => {
                 image.find_duplicates = text
@@ -212,76 +204,82 @@ fn add_attributes<'a>(
                     .map_err(|_| ApiError::field(name, "must be true or false"))?;
             }
             ("attributes", true) => {
-                let Attributes(several) = serde_json::from_str(text).map_err(unreadable)?;
-                for (name, value) in several {
+                let Attributes(attributes) = serde_json::from_str(text).map_err(invalid_json)?;
+                for (name, value) in attributes {
                     image.attributes.entry(name).or_insert(value);
                 }
             }
-            ("embeddings", true) if !image.embeddings.is_empty() => return Err(repeated(name)),
+            ("embeddings", true) if !image.embeddings.is_empty() => return Err(repeated_parameter_error(name)),
             ("embeddings", true) => {
-                image.embeddings = named(serde_json::from_str::<Embeddings>(text).map_err(unreadable)?.0);
+                image.embeddings =
+                    embeddings_to_proto(serde_json::from_str::<Embeddings>(text).map_err(invalid_json)?.0);
             }
             _ => {
                 check_not_an_option(name)?;
-                given.entry(name).or_default().push(text);
+                values_by_name.entry(name).or_default().push(text);
             }
         }
     }
-    for (name, texts) in given {
+
+    for (name, texts) in values_by_name {
         let value = match texts.as_slice() {
-            [text] => attribute(text),
-            several => strings(several.iter().copied()),
+            [text] => parse_attribute(text),
+            values => strings(values.iter().copied()),
         };
         image.attributes.entry(name.to_owned()).or_insert(value);
     }
     Ok(())
 }
 
-/// The image of a request, whose body is a picture, JSON, or a form with a picture. The query string and the other
-/// fields of the form are attributes.
-fn one(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
+/// Parses the image of a PUT request, whose body is an image file, a multipart form or JSON. Query parameters and the
+/// form's text fields become attributes.
+fn parse_image(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
     let mut image = match &rest_request.form {
-        Some(form) => picture("", form.only_picture()?),
-        None if rest_request.is_json() => rest_request.json::<NewImage>()?.message("")?,
-        None => picture("", rest_request.body.clone()),
+        Some(form) => image_from_file("", form.single_file()?),
+        None if rest_request.is_json() => rest_request.json::<NewImage>()?.into_proto("")?,
+        None => image_from_file("", rest_request.body.clone()),
     };
     if !image.id.is_empty() && image.id != rest_request.id() {
-        return Err(ApiError::field("id", "differs from the id in the path: leave it out"));
+        return Err(ApiError::field("id", "differs from the ID in the path: omit it"));
     }
     image.id = rest_request.id();
-    conditions::add_to(&mut image, &rest_request.headers)?;
+    conditions::apply_preconditions(&mut image, &rest_request.headers)?;
+
     let is_attribute = |(name, _): &&(String, String)| !COMMON_PARAMETERS.contains(&name.as_str());
     add_attributes(&mut image, rest_request.query.iter().filter(is_attribute))?;
-    add_attributes(&mut image, rest_request.form.iter().flat_map(|form| &form.texts))?;
+    add_attributes(&mut image, rest_request.form.iter().flat_map(|form| &form.text_fields))?;
     Ok(image)
 }
 
-/// The images of a form: each file is one, with its name as the id. The other fields are attributes of all.
-fn of_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
-    let mut common = pb::NewImage::default();
-    add_attributes(&mut common, &form.texts)?;
-    if !common.embeddings.is_empty() {
+/// Returns one image for each file in the form, with the file name as its ID. Text fields become attributes of every
+/// image.
+fn images_from_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
+    let mut template = pb::NewImage::default();
+    add_attributes(&mut template, &form.text_fields)?;
+    if !template.embeddings.is_empty() {
         return Err(ApiError::field(
             "embeddings",
-            "belong to one image: PUT it by its id, or send JSON",
+            "apply to a single image: use PUT with its ID, or send JSON",
         ));
     }
-    // Each file gets a copy, long before the API checks the limits.
-    let strings = common.attributes.values().map(|value| match &value.kind {
+
+    // Check the size now, because the attributes are cloned for each file before the RPC validates them.
+    let list_lengths = template.attributes.values().map(|value| match &value.kind {
         Some(Kind::StringListValue(list)) => list.values.len(),
         _ => 0,
     });
-    if common.encoded_len() > 2 * MAX_ATTRIBUTE_BYTES || strings.sum::<usize>() > MAX_LIST_STRINGS {
+    if template.encoded_len() > 2 * MAX_ATTRIBUTE_BYTES || list_lengths.sum::<usize>() > MAX_LIST_STRINGS {
         let limits = format!("{MAX_ATTRIBUTE_BYTES} bytes, and {MAX_LIST_STRINGS} strings in lists");
         return Err(ApiError::field(
             "attributes",
             format!("are too large: an image may have {limits}"),
         ));
     }
+
     let image = |file: &FormFile| pb::NewImage {
-        attributes: common.attributes.clone(),
-        find_duplicates: common.find_duplicates,
-        ..picture(&file.name, file.data.clone())
+        attributes: template.attributes.clone(),
+        find_duplicates: template.find_duplicates,
+        ..image_from_file(&file.name, file.data.clone())
     };
     Ok(form.files.iter().map(image).collect())
 }
@@ -293,36 +291,39 @@ pub(super) struct UpsertImageResponse {
     session_token: Option<pb::SessionToken>,
 }
 
+// RENAME: upsert
 pub(crate) fn put() -> Endpoint {
-    let endpoint = Endpoint::new::<UpsertImageResponse>("UpsertImage", |call| Box::pin(serve_put(call)))
-        .described("Stores one image, or replaces the one with its id.");
+    let endpoint = Endpoint::new::<UpsertImageResponse>("UpsertImage", |call| Box::pin(serve_upsert(call)))
+        .with_description("Stores one image, replacing any existing image with the same ID.");
     Endpoint {
         takes_attributes: true,
-        body: BodyKind::Picture(SchemaGenerator::subschema_for::<NewImage>),
+        file_part: UPLOAD_FILE_PART,
+        body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<NewImage>),
         ..endpoint
     }
 }
 
-async fn serve_put(call: Call) -> Answer {
-    let make = |request: &RestRequest| {
+async fn serve_upsert(call: RestCall) -> RestResult {
+    let build_message = |request: &RestRequest| {
         Ok(pb::UpsertImagesRequest {
-            images: vec![one(request)?],
+            images: vec![parse_image(request)?],
             ..request.parameters()?
         })
     };
-    let answer = call.call_rpc(make).await;
-    answer_of_one(
-        answer.map(|all: pb::UpsertImagesResponse| (all.results, all.session_token)),
+    let response = call.call_rpc(build_message).await;
+    single_write_response(
+        response.map(|batch: pb::UpsertImagesResponse| (batch.results, batch.session_token)),
         "images[0].",
     )
 }
 
-/// Answers a write of one image, whose error becomes that of the request. `path` is the image's in the RPC.
-pub(super) fn answer_of_one(
-    answer: Result<(Vec<pb::WriteResult>, Option<pb::SessionToken>), RestError>,
-    path: &str,
-) -> Answer {
-    let stored = answer.and_then(|(mut results, session_token)| {
+/// Builds the response to a single-image write from the batch RPC's response. If the image failed, the whole request
+/// fails. `field_prefix` is removed from field paths in errors.
+pub(super) fn single_write_response(
+    response: Result<(Vec<pb::WriteResult>, Option<pb::SessionToken>), RestError>,
+    field_prefix: &str,
+) -> RestResult {
+    let outcome = response.and_then(|(mut results, session_token)| {
         let result = results
             .pop()
             .ok_or_else(|| ApiError::new(Reason::Internal, "the image has no result"))?;
@@ -331,7 +332,10 @@ pub(super) fn answer_of_one(
             None => Ok(UpsertImageResponse { result, session_token }),
         }
     });
-    Ok(stored.map_or_else(|failure| failure.answer(path), |stored| json_response(&stored)))
+    match outcome {
+        Ok(body) => Ok(json_response(&body)),
+        Err(error) => Ok(error.to_response(field_prefix)),
+    }
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -341,22 +345,24 @@ struct NewImages {
     images: Vec<NewImage>,
 }
 
+// RENAME: upsert_many
 pub(crate) fn put_many() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::UpsertImagesResponse>("", |call| Box::pin(serve_put_many(call)));
+    let endpoint = Endpoint::new::<pb::UpsertImagesResponse>("", |call| Box::pin(serve_upsert_many(call)));
     Endpoint {
-        body: BodyKind::Pictures(SchemaGenerator::subschema_for::<NewImages>),
+        file_part: UPLOAD_FILE_PART,
+        body: BodyKind::ImageFiles(SchemaGenerator::subschema_for::<NewImages>),
         ..endpoint
     }
 }
 
-async fn serve_put_many(call: Call) -> Answer {
-    let make = |request: &RestRequest| {
+async fn serve_upsert_many(call: RestCall) -> RestResult {
+    let build_message = |request: &RestRequest| {
         let images = match &request.form {
-            Some(form) => of_form(form)?,
+            Some(form) => images_from_form(form)?,
             None => {
                 let images = request.json::<NewImages>()?.images.into_iter().enumerate();
                 images
-                    .map(|(i, image)| image.message(&format!("images[{i}].")))
+                    .map(|(i, image)| image.into_proto(&format!("images[{i}].")))
                     .collect::<Result<_, _>>()?
             }
         };
@@ -365,27 +371,27 @@ async fn serve_put_many(call: Call) -> Answer {
             ..request.parameters()?
         })
     };
-    call.answer_json::<_, pb::UpsertImagesResponse>(make).await
+    call.respond_json::<_, pb::UpsertImagesResponse>(build_message).await
 }
 
 pub(crate) fn thumbnail() -> Endpoint {
     Endpoint {
-        answer: None,
+        response_schema: None,
         ..Endpoint::new::<()>("GetThumbnail", |call| Box::pin(serve_thumbnail(call)))
     }
-    .described("Returns the thumbnail of an image, as a JPEG.")
+    .with_description("Returns the thumbnail of an image, as a JPEG.")
 }
 
-async fn serve_thumbnail(call: Call) -> Answer {
-    let known = call.rest_request.headers.get(header::IF_NONE_MATCH).cloned();
-    let make = |request: &RestRequest| {
+async fn serve_thumbnail(call: RestCall) -> RestResult {
+    let if_none_match = call.rest_request.headers.get(header::IF_NONE_MATCH).cloned();
+    let build_message = |request: &RestRequest| {
         Ok(pb::GetImageRequest {
             include_thumbnail: true,
             ..request.parameters()?
         })
     };
     let image = call
-        .call_rpc::<_, pb::GetImageResponse>(make)
+        .call_rpc::<_, pb::GetImageResponse>(build_message)
         .await?
         .image
         .unwrap_or_default();
@@ -395,18 +401,18 @@ async fn serve_thumbnail(call: Call) -> Answer {
     Ok(cached_response(
         Bytes::from(image.thumbnail),
         "image/jpeg",
-        known.as_ref(),
+        if_none_match.as_ref(),
     ))
 }
 
 pub(crate) fn delete() -> Endpoint {
     Endpoint::new::<pb::DeleteImagesResponse>("DeleteImage", |call| Box::pin(serve_delete(call)))
-        .described("Deletes one image.")
+        .with_description("Deletes one image.")
 }
 
-async fn serve_delete(call: Call) -> Answer {
+async fn serve_delete(call: RestCall) -> RestResult {
     let is_conditional = call.rest_request.headers.contains_key(header::IF_MATCH);
-    let make = |request: &RestRequest| {
+    let build_message = |request: &RestRequest| {
         let if_match = conditions::if_match(&request.headers)?
             .map(|etag| (request.id(), etag))
             .into_iter()
@@ -417,11 +423,11 @@ async fn serve_delete(call: Call) -> Answer {
             ..request.parameters()?
         })
     };
-    let answer: pb::DeleteImagesResponse = call.call_rpc(make).await?;
-    if is_conditional && answer.deleted_count == 0 {
+    let response: pb::DeleteImagesResponse = call.call_rpc(build_message).await?;
+    if is_conditional && response.deleted_count == 0 {
         return Err(ApiError::new(Reason::ImageChanged, "another client has changed or deleted the image").into());
     }
-    Ok(json_response(&answer))
+    Ok(json_response(&response))
 }
 
 #[cfg(test)]
@@ -429,12 +435,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_parameter_is_a_text_unless_it_is_json_or_a_time() {
+    fn parameter_is_a_string_unless_it_is_json_or_a_timestamp() {
         for text in ["red", "007", "null", "", "1 2"] {
-            assert_eq!(attribute(text), string(text));
+            assert_eq!(parse_attribute(text), string(text));
         }
         assert_eq!(
-            [attribute("\"5\""), attribute("[\"a\"]")],
+            [parse_attribute("\"5\""), parse_attribute("[\"a\"]")],
             [string("5"), strings(["a"])]
         );
     }
@@ -451,7 +457,7 @@ mod tests {
         let schema = serde_json::to_value(schemars::schema_for!(NewImage)).unwrap();
         let fields = schema["properties"].as_object().unwrap().keys().map(String::as_str);
         let options = fields
-            .filter(|name| !["id", "picture"].contains(name))
+            .filter(|name| !["id", "content"].contains(name))
             .chain(["condition", "if_none_match"]);
 
         for option in options {

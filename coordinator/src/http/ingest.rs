@@ -1,5 +1,5 @@
-//! The route that stores a stream of images. The body has one image per line, as JSON; the answer has one line for
-//! each, in the order in which they are stored.
+//! The streaming ingest route. The request is NDJSON with one image per line. The response has one line for each image,
+//! in order of completion.
 
 use axum::body::Body;
 use axum::http::header;
@@ -17,42 +17,42 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::call::{Call, Gateway, next_piece};
 use super::endpoint::{BodyKind, Endpoint};
-use super::failure::RestError;
+use super::error::RestError;
+use super::gateway::{Gateway, RestCall, next_chunk};
 use super::images::NewImage;
-use super::request::check_parts;
-use super::response::Answer;
+use super::request::check_json_complexity;
+use super::response::RestResult;
 use crate::access::ClientId;
 
-/// The lines of a body, each with its number.
-struct Lines {
+/// Reads an NDJSON body, and converts each line to an ingest request.
+struct LineReader {
     gateway: Gateway,
     client: ClientId,
     body: Body,
-    /// What has arrived and has no line end yet.
-    rest: BytesMut,
-    /// Memory for `rest`.
+    /// Bytes that have been received but not yet returned as a line.
+    buffer: BytesMut,
+    /// The memory reservation for `buffer`.
     memory: Option<QuotaGuard>,
-    number: u64,
-    ended: bool,
-    /// What all lines have in common. The request id is the header `Idempotency-Key`.
-    common: pb::IngestImagesRequest,
-    /// For the errors of lines that are no images.
+    line_number: u64,
+    is_eof: bool,
+    /// The request fields that all lines share. Its request ID is the `Idempotency-Key` header.
+    template: pb::IngestImagesRequest,
+    /// Sends read and parse errors to the response stream.
     errors: mpsc::Sender<IngestResult>,
 }
 
-/// The answer to one line. Without `line`, the whole stream has failed.
+/// The result for one input line. If `line` is absent, the whole stream has failed.
 #[derive(Default, Serialize, JsonSchema)]
 struct IngestResult {
-    /// The number of the line, from 1.
+    /// The line number, starting at 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     effect: Option<pb::WriteEffect>,
-    /// The stored copies, if the line has asked for them and there are some.
+    /// The image's existing duplicates, if the line set `find_duplicates`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     duplicates: Vec<pb::Duplicate>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -62,104 +62,106 @@ struct IngestResult {
 }
 
 impl IngestResult {
-    fn failed(error: impl Into<RestError>) -> Self {
+    fn from_error(error: impl Into<RestError>) -> Self {
         Self {
-            error: Some(error.into().failure("image.")),
+            error: Some(error.into().to_json("image.")),
             ..Self::default()
         }
     }
 
-    fn of(answer: pb::IngestImagesResponse) -> Self {
-        let result = answer.result.unwrap_or_default();
-        let stored = Self {
+    fn from_response(response: pb::IngestImagesResponse) -> Self {
+        let result = response.result.unwrap_or_default();
+        let success = Self {
             effect: Some(result.effect()),
             duplicates: result.duplicates,
             ..Self::default()
         };
-        let outcome = result.error.map_or(stored, Self::failed);
+        let outcome = result.error.map_or(success, Self::from_error);
         Self {
-            line: Some(answer.sequence),
+            line: Some(response.sequence),
             id: Some(result.id),
-            session_token: answer.session_token,
+            session_token: response.session_token,
             ..outcome
         }
     }
 }
 
-/// What is known of a line that is no image.
+/// Extracts only the ID from an invalid line, for the error report.
 #[derive(Default, Deserialize)]
 struct LineId {
     id: String,
 }
 
-impl Lines {
-    /// The next line that is not empty; `None` at the end.
+impl LineReader {
+    /// Returns the next non-empty line, or `None` at the end of the body.
     async fn next_line(&mut self) -> Result<Option<BytesMut>, ApiError> {
-        let mut searched = 0;
+        let mut scanned_bytes = 0;
         loop {
-            if let Some(end) = self.rest[searched..].iter().position(|byte| *byte == b'\n') {
-                let line = self.rest.split_to(searched + end + 1);
-                self.number += 1;
-                searched = 0;
+            if let Some(end) = self.buffer[scanned_bytes..].iter().position(|byte| *byte == b'\n') {
+                let line = self.buffer.split_to(scanned_bytes + end + 1);
+                self.line_number += 1;
+                scanned_bytes = 0;
                 if !line.trim_ascii().is_empty() {
                     return Ok(Some(line));
                 }
                 continue;
             }
-            searched = self.rest.len();
-            if self.ended {
-                self.number += 1;
-                let last = std::mem::take(&mut self.rest);
+
+            scanned_bytes = self.buffer.len();
+            if self.is_eof {
+                self.line_number += 1;
+                let last = std::mem::take(&mut self.buffer);
                 return Ok((!last.trim_ascii().is_empty()).then_some(last));
             }
-            match next_piece(&mut self.body).await? {
-                None => self.ended = true,
-                Some(_) if searched > self.gateway.max_bytes => return Err(self.gateway.too_large("a line")),
+            match next_chunk(&mut self.body).await? {
+                None => self.is_eof = true,
+                Some(_) if scanned_bytes > self.gateway.max_bytes => return Err(self.gateway.too_large("a line")),
                 Some(data) => {
                     self.memory = None;
-                    self.memory = Some(self.gateway.reserve(self.client, searched + data.len())?);
-                    self.rest.extend_from_slice(&data);
+                    self.memory = Some(self.gateway.reserve(self.client, scanned_bytes + data.len())?);
+                    self.buffer.extend_from_slice(&data);
                 }
             }
         }
     }
 
-    /// The next image. Lines that are none are answered here; an error of the body ends the stream.
+    /// Returns the request for the next valid line. Reports and skips invalid lines. A read error ends the stream.
     async fn next_image(&mut self) -> Option<pb::IngestImagesRequest> {
         loop {
-            let parsed = match self.next_line().await.transpose()? {
+            let parse_result = match self.next_line().await.transpose()? {
                 Ok(line) => {
                     self.gateway
-                        .parse(self.client, line.len(), move || image_of(&line))
+                        .parse(self.client, line.len(), move || parse_line(&line))
                         .await
                 }
                 Err(error) => Err(error),
             };
-            let image = match parsed {
+            let image = match parse_result {
                 Ok(image) => image,
                 Err(error) => {
-                    let _ = self.errors.send(IngestResult::failed(error)).await;
+                    let _ = self.errors.send(IngestResult::from_error(error)).await;
                     return None;
                 }
             };
             let (id, error) = match image {
                 Ok(image) => {
-                    let sequence = self.number;
+                    let sequence = self.line_number;
                     let image = Some(image);
-                    let request_id = request_id_of_line(&self.common.request_id, sequence);
+                    let request_id = line_request_id(&self.template.request_id, sequence);
                     return Some(pb::IngestImagesRequest {
                         sequence,
                         image,
                         request_id,
-                        ..self.common.clone()
+                        ..self.template.clone()
                     });
                 }
-                Err((id, error)) => (id, IngestResult::failed(error)),
+                Err((id, error)) => (id, IngestResult::from_error(error)),
             };
-            // Fails if nobody reads the answers any more.
+
+            // Sending fails if the client has stopped reading the response.
             self.errors
                 .send(IngestResult {
-                    line: Some(self.number),
+                    line: Some(self.line_number),
                     id: Some(id),
                     ..error
                 })
@@ -169,17 +171,17 @@ impl Lines {
     }
 }
 
-/// Parses a line. An error comes with the id, if that can be read.
-fn image_of(line: &[u8]) -> Result<pb::NewImage, (String, ApiError)> {
-    check_parts("line", line).map_err(|error| (String::new(), error))?;
+/// Parses one line. On failure, returns the image ID (empty if it cannot be read) and the error.
+fn parse_line(line: &[u8]) -> Result<pb::NewImage, (String, ApiError)> {
+    check_json_complexity("line", line).map_err(|error| (String::new(), error))?;
     serde_json::from_slice::<NewImage>(line)
         .map_err(|e| ApiError::field("line", format!("is not valid JSON for an image: {e}")))
-        .and_then(|image| image.message(""))
+        .and_then(|image| image.into_proto(""))
         .map_err(|error| (serde_json::from_slice::<LineId>(line).unwrap_or_default().id, error))
 }
 
-/// Each line is a write of its own, and has the same request id whenever the body is sent again.
-fn request_id_of_line(key: &str, line: u64) -> String {
+/// Derives a line's request ID from the idempotency key, so that resending the body does not repeat any write.
+fn line_request_id(key: &str, line: u64) -> String {
     if key.is_empty() {
         return String::new();
     }
@@ -195,13 +197,13 @@ pub(crate) fn ingest() -> Endpoint {
     let endpoint = Endpoint::new::<IngestResult>("", |call| Box::pin(serve(call)));
     Endpoint {
         takes_fields: true,
-        body: BodyKind::Lines(SchemaGenerator::subschema_for::<NewImage>),
+        body: BodyKind::Ndjson(SchemaGenerator::subschema_for::<NewImage>),
         ..endpoint
     }
 }
 
-async fn serve(call: Call) -> Answer {
-    let Call {
+async fn serve(call: RestCall) -> RestResult {
+    let RestCall {
         gateway,
         rpc,
         connection,
@@ -209,28 +211,31 @@ async fn serve(call: Call) -> Answer {
         body,
         ..
     } = call;
-    let common: pb::IngestImagesRequest = rest_request.parameters()?;
-    check_request_id(&common.request_id).map_err(|problem| ApiError::field("Idempotency-Key", problem))?;
-    let (errors, refused) = mpsc::channel(16);
-    let lines = Lines {
+    let template: pb::IngestImagesRequest = rest_request.parameters()?;
+    check_request_id(&template.request_id).map_err(|error| ApiError::field("Idempotency-Key", error))?;
+
+    let (errors, error_receiver) = mpsc::channel(16);
+    let reader = LineReader {
         gateway: gateway.clone(),
-        client: gateway.client(&rest_request.headers, connection.as_ref()),
+        client: gateway.client_id(&rest_request.headers, connection.as_ref()),
         body,
-        rest: BytesMut::new(),
+        buffer: BytesMut::new(),
         memory: None,
-        number: 0,
-        ended: false,
-        common,
+        line_number: 0,
+        is_eof: false,
+        template,
         errors,
     };
-    let images = stream::unfold(lines, |mut lines| async move {
-        lines.next_image().await.map(|image| (image, lines))
+    let images = stream::unfold(reader, |mut reader| async move {
+        reader.next_image().await.map(|image| (image, reader))
     });
-    let answers = gateway
+
+    let responses = gateway
         .stream_rpc(rpc, &rest_request.headers, connection, images)
         .await?;
-    let answers = answers.map(|answer| answer.map_or_else(IngestResult::failed, IngestResult::of));
-    let lines = stream::select(answers, ReceiverStream::new(refused));
+    let responses =
+        responses.map(|response| response.map_or_else(IngestResult::from_error, IngestResult::from_response));
+    let lines = stream::select(responses, ReceiverStream::new(error_receiver));
     let lines = lines.map(|line| Ok::<_, ApiError>(format!("{}\n", json!(line))));
     let headers = [
         (header::CONTENT_TYPE, "application/x-ndjson"),

@@ -1,4 +1,4 @@
-//! The routes of lists and counts. Those with a body are for filters that are too long for an address.
+//! The routes that list and count images. The POST variants accept filters that are too long for a URL.
 
 use axum::http::Method;
 use omma_common::error::ApiError;
@@ -9,21 +9,21 @@ use serde::Deserialize;
 use super::endpoint::{BodyKind, Endpoint};
 use super::request::RestRequest;
 
-/// Which page of which images to list.
+/// Selects, sorts and paginates the images to list.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct ListQuery {
-    /// Absent: all images.
+    /// Lists only images that match this filter.
     filter: Option<pb::Filter>,
-    /// Only images whose id begins with this.
+    /// Lists only images whose ID starts with this prefix.
     id_prefix: String,
-    /// Orders by the time when images were first stored, or by a hash of the id, so that the first images are a random sample.
+    /// Sorts by creation time, or by a hash of the ID (`shuffled`), which makes the first page a random sample.
     order: Option<Order>,
-    /// Orders by an attribute, a number or a time; with `-` before its name, from the greatest.
+    /// Sorts by a number or timestamp attribute. Prefix its name with `-` for descending order.
     order_by: Option<String>,
-    /// Most images per page: 1 to 1000; 0 means 100. A page may have fewer, even if more pages follow.
+    /// The maximum number of images per page: 1 to 1000, default 100. A shorter page is not necessarily the last one.
     page_size: i32,
-    /// The `next_page_token` of the previous page, which had the same filter, prefix and order.
+    /// The `next_page_token` of the previous page. The filter, prefix and order must stay the same.
     page_token: String,
     include_embeddings: bool,
     include_thumbnail: bool,
@@ -37,7 +37,7 @@ enum Order {
     Shuffled,
 }
 
-fn message(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequest, ApiError> {
+fn build_request(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequest, ApiError> {
     let ListQuery {
         filter,
         id_prefix,
@@ -48,15 +48,16 @@ fn message(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequ
         include_embeddings,
         include_thumbnail,
     } = query;
+
     let order = match (order, order_by) {
         (None, None) => None,
         (Some(Order::Shuffled), None) => Some(pb::ImageOrder {
             shuffled: true,
             ..Default::default()
         }),
-        (Some(age), None) => Some(pb::ImageOrder {
+        (Some(order), None) => Some(pb::ImageOrder {
             attribute: String::new(),
-            descending: age == Order::Newest,
+            descending: order == Order::Newest,
             by_create_time: true,
             shuffled: false,
         }),
@@ -71,6 +72,7 @@ fn message(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequ
         }
         (Some(_), Some(_)) => return Err(ApiError::field("order", "cannot be combined with order_by")),
     };
+
     Ok(pb::ListImagesRequest {
         filter,
         id_prefix,
@@ -85,17 +87,19 @@ fn message(request: &RestRequest, query: ListQuery) -> Result<pb::ListImagesRequ
 
 pub(crate) fn by_parameters() -> Endpoint {
     let endpoint = Endpoint::new::<pb::ListImagesResponse>("", |call| {
-        Box::pin(call.answer_json::<_, pb::ListImagesResponse>(|request| message(request, request.parameters()?)))
+        Box::pin(
+            call.respond_json::<_, pb::ListImagesResponse>(|request| build_request(request, request.parameters()?)),
+        )
     });
     Endpoint {
-        more_parameters: Some(ListQuery::json_schema),
+        extra_parameters: Some(ListQuery::json_schema),
         ..endpoint
     }
 }
 
 pub(crate) fn by_body() -> Endpoint {
     let endpoint = Endpoint::new::<pb::ListImagesResponse>("ListImagesByBody", |call| {
-        Box::pin(call.answer_json::<_, pb::ListImagesResponse>(|request| message(request, request.json()?)))
+        Box::pin(call.respond_json::<_, pb::ListImagesResponse>(|request| build_request(request, request.json()?)))
     });
     Endpoint {
         body: BodyKind::Json(SchemaGenerator::subschema_for::<ListQuery>),

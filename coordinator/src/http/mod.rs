@@ -1,18 +1,18 @@
-//! The REST API: JSON over HTTP/1.1 on a port of its own, and the web page that uses it.
+//! The REST API and the web UI, served over HTTP/1.1 on a separate port.
 //!
-//! Each route is one RPC; `api/calls.rs` lists them. It passes the same checks as on the gRPC port, with the caller's
-//! credentials and address, and has no rights of its own. Most routes need no code: see [`Endpoint::plain`].
+//! Each route maps to one RPC, as listed in `api/calls.rs`. The RPC runs with the caller's credentials and address, and
+//! passes the same checks as on the gRPC port. Most routes need no custom handler: see [`Endpoint`].
 
 mod assets;
 mod boxes;
-mod call;
 pub(crate) mod cluster;
 mod conditions;
 pub(crate) mod duplicates;
 mod endpoint;
+mod error;
 pub(crate) mod events;
-mod failure;
 mod form;
+mod gateway;
 mod id_path;
 pub(crate) mod images;
 pub(crate) mod ingest;
@@ -20,7 +20,6 @@ pub(crate) mod lists;
 mod openapi;
 mod origin;
 pub(crate) mod originals;
-mod page;
 mod request;
 mod response;
 mod router;
@@ -29,8 +28,9 @@ mod serve;
 #[cfg(test)]
 mod tests;
 pub(crate) mod update;
+mod web_ui;
 
-pub(crate) use call::Gateway;
 pub(crate) use endpoint::{Endpoint, Route};
-pub(crate) use page::PageConfig;
+pub(crate) use gateway::Gateway;
 pub(crate) use serve::serve;
+pub(crate) use web_ui::PageConfig;

@@ -1,5 +1,5 @@
-//! Builds the OpenAPI document from the routes. schemars makes the schemas from the types that are read and written, whose
-//! descriptions are the comments in the protocol's files.
+//! Generates the OpenAPI document from the routes. schemars derives the schemas from the request and response types,
+//! and takes their descriptions from the comments in the proto files.
 
 use axum::http::Method;
 use omma_common::error::Reason;
@@ -9,15 +9,15 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
 use super::endpoint::{BodyKind, Route, properties};
+use super::error::Error;
 use super::events::EVENT_STREAM;
-use super::failure::Error;
-use super::request::SESSION;
+use super::request::SESSION_HEADER;
 
 const JSON: &str = "application/json";
-const LINES: &str = "application/x-ndjson";
-const ABOUT: &str = "Finds images by pictures, words and attributes. A request has 30 s, unless a header such as \
-                     `Grpc-Timeout: 200S` says otherwise. Repeat it after the status 429 or 503, when `Retry-After` has passed, \
-                     and a write with the same `Idempotency-Key`.";
+const NDJSON: &str = "application/x-ndjson";
+const API_DESCRIPTION: &str = "Search images by example, text and attributes. Requests time out after 30 s; set a header \
+                               such as `Grpc-Timeout: 200S` to change that. On status 429 or 503, wait for \
+                               `Retry-After` and retry. Retry writes with the same `Idempotency-Key`.";
 
 pub(super) fn document(routes: &[Route]) -> Value {
     let settings = SchemaSettings::draft2020_12().with(|s| s.definitions_path = "/components/schemas".into());
@@ -26,9 +26,10 @@ pub(super) fn document(routes: &[Route]) -> Value {
     for route in routes {
         paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut generator);
     }
+
     let mut schemas = generator.take_definitions(true);
-    schemas.values_mut().for_each(join_values);
-    // Generators only resolve a recursion that passes through a named object.
+    schemas.values_mut().for_each(flatten_enum);
+    // Client generators support recursive schemas only if the recursion goes through a named object.
     if let Some(object) = schemas
         .get_mut("Filter")
         .and_then(|filter| filter.pointer_mut("/anyOf/1"))
@@ -36,16 +37,18 @@ pub(super) fn document(routes: &[Route]) -> Value {
         let object = std::mem::replace(object, json!({ "$ref": "#/components/schemas/FilterObject" }));
         schemas.insert("FilterObject".into(), object);
     }
-    // `Failure` does not refer to it, because generated clients would refuse the reasons of a newer server.
+
+    // `Failure` does not reference this enum, because generated clients would reject reasons that newer servers add.
     let reasons: Vec<_> = Reason::ALL.iter().map(|reason| reason.name()).collect();
     let description = "The values of `reason` in a `Failure`. Later versions may add more.";
     schemas.insert(
         "Reason".into(),
         json!({ "type": "string", "enum": reasons, "description": description }),
     );
+
     let mut document = json!({
         "openapi": "3.1.0",
-        "info": { "title": "Omma", "version": env!("CARGO_PKG_VERSION"), "description": ABOUT },
+        "info": { "title": "Omma", "version": env!("CARGO_PKG_VERSION"), "description": API_DESCRIPTION },
         "security": [{}, { "key": [] }],
         "paths": paths,
         "components": {
@@ -57,7 +60,8 @@ pub(super) fn document(routes: &[Route]) -> Value {
     document
 }
 
-/// schemars lets each `Option` be null. But absent values are left out, and typed clients would have to check for both.
+/// Removes the null alternative that schemars adds to each `Option`. The API omits absent values instead of sending
+/// null, so typed clients should not have to handle both.
 fn remove_nulls(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(remove_nulls),
@@ -68,10 +72,10 @@ fn remove_nulls(value: &mut Value) {
             }
             if let Some(Value::Array(alternatives)) = schema.get_mut("anyOf") {
                 alternatives.retain(|alternative| alternative["type"] != "null");
-                if let [Value::Object(only)] = alternatives.as_slice() {
-                    let only = only.clone();
+                if let [Value::Object(alternative)] = alternatives.as_slice() {
+                    let alternative = alternative.clone();
                     schema.remove("anyOf");
-                    schema.extend(only);
+                    schema.extend(alternative);
                 }
             }
             schema.values_mut().for_each(remove_nulls);
@@ -80,8 +84,8 @@ fn remove_nulls(value: &mut Value) {
     }
 }
 
-/// Makes one `enum` of the alternatives of which each is a name with its comment. Generators of clients stumble over those.
-fn join_values(schema: &mut Value) {
+/// Converts a `oneOf` of documented constants into a plain `enum`, which client generators handle better.
+fn flatten_enum(schema: &mut Value) {
     let Some(alternatives) = schema["oneOf"].as_array() else {
         return;
     };
@@ -104,21 +108,22 @@ fn join_values(schema: &mut Value) {
 
 fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let endpoint = &route.endpoint;
-    let answer = match (endpoint.answer.map(|schema| schema(generator)), endpoint.body) {
-        (None, _) => json!({ "image/jpeg": { "schema": file() } }),
+    let response = match (endpoint.response_schema.map(|schema| schema(generator)), endpoint.body) {
+        (None, _) => json!({ "image/jpeg": { "schema": file_schema() } }),
         (Some(schema), _) if endpoint.is_stream => json!({ EVENT_STREAM: { "schema": schema } }),
-        (Some(schema), BodyKind::Lines(_)) => json!({ LINES: { "schema": schema } }),
+        (Some(schema), BodyKind::Ndjson(_)) => json!({ NDJSON: { "schema": schema } }),
         (Some(schema), _) => json!({ JSON: { "schema": schema } }),
     };
     let error = json!({ JSON: { "schema": generator.subschema_for::<Error>() } });
+
     let mut operation = json!({
         "operationId": if endpoint.name.is_empty() { route.rpc.rsplit('/').next() } else { Some(endpoint.name) },
         "description": endpoint.description.unwrap_or(route.description),
         "tags": [route.rpc.split(['.', '/']).find_map(|part| part.strip_suffix("Service"))],
         "parameters": parameters(route, generator),
         "responses": {
-            "200": { "description": "Done.", "content": answer },
-            "default": { "description": "Why not.", "content": error },
+            "200": { "description": "Success.", "content": response },
+            "default": { "description": "Error.", "content": error },
         },
     });
     if let Some(content) = body(route, generator) {
@@ -128,44 +133,52 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
 }
 
 fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
-    let text = json!({ "type": "string" });
+    let string_schema = json!({ "type": "string" });
     let fields = properties((route.request)(generator));
     let schemas = route.path_schemas(generator);
     let in_path = route
         .path_parameters()
         .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": schemas[name] }));
     let in_query = route.parameters(generator).into_iter().map(|(name, mut schema)| {
-        // It may be an object in a body. Generated clients would make several parameters of an object.
+        // Declare `box` as a string, because generated clients would split an object into several parameters.
         if name == "box" {
             schema = json!({ "type": "string", "description": schema["description"] });
         }
-        schema.as_object_mut().map(|schema| schema.remove("default"));
+        if let Some(schema) = schema.as_object_mut() {
+            schema.remove("default");
+        }
         json!({ "name": name, "in": "query", "schema": schema })
     });
-    let is_one_image = route.path.ends_with("/{id}") && route.method != Method::GET;
+
+    let is_single_image_write = route.path.ends_with("/{id}") && route.method != Method::GET;
     let headers = [
         (
             fields.contains_key("request_id"),
             "Idempotency-Key",
             json!({ "type": "string", "maxLength": MAX_REQUEST_ID_BYTES }),
         ),
-        (fields.contains_key("session_tokens"), SESSION, text.clone()),
-        (is_one_image, "If-Match", text.clone()),
         (
-            is_one_image && route.method == Method::PUT,
+            fields.contains_key("session_tokens"),
+            SESSION_HEADER,
+            string_schema.clone(),
+        ),
+        (is_single_image_write, "If-Match", string_schema.clone()),
+        (
+            is_single_image_write && route.method == Method::PUT,
             "If-None-Match",
             json!({ "type": "string", "enum": ["*"] }),
         ),
     ];
-    let in_headers = headers.into_iter().filter(|(is_taken, ..)| *is_taken);
+    let in_headers = headers.into_iter().filter(|(is_supported, ..)| *is_supported);
     let in_headers = in_headers.map(|(_, name, schema)| json!({ "name": name, "in": "header", "schema": schema }));
     in_path.chain(in_query).chain(in_headers).collect()
 }
 
 fn body(route: &Route, generator: &mut SchemaGenerator) -> Option<Value> {
-    let form = |picture: Value| json!({ "schema": { "type": "object", "properties": { "picture": picture } } });
+    let file_part = route.endpoint.file_part;
+    let form = |schema: Value| json!({ "schema": { "type": "object", "properties": { file_part: schema } } });
     Some(match route.endpoint.body {
-        BodyKind::Nothing => return None,
+        BodyKind::Empty => return None,
         BodyKind::Request => {
             let fields = route.body_fields(generator);
             if fields.is_empty() {
@@ -174,19 +187,19 @@ fn body(route: &Route, generator: &mut SchemaGenerator) -> Option<Value> {
             json!({ JSON: { "schema": { "type": "object", "properties": fields, "additionalProperties": false } } })
         }
         BodyKind::Json(schema) => json!({ JSON: { "schema": schema(generator) } }),
-        BodyKind::Lines(schema) => json!({ LINES: { "schema": schema(generator) } }),
-        BodyKind::Picture(schema) => json!({
+        BodyKind::Ndjson(schema) => json!({ NDJSON: { "schema": schema(generator) } }),
+        BodyKind::ImageFile(schema) => json!({
             JSON: { "schema": schema(generator) },
-            "application/octet-stream": { "schema": file() },
-            "multipart/form-data": form(file()),
+            "application/octet-stream": { "schema": file_schema() },
+            "multipart/form-data": form(file_schema()),
         }),
-        BodyKind::Pictures(schema) => json!({
+        BodyKind::ImageFiles(schema) => json!({
             JSON: { "schema": schema(generator) },
-            "multipart/form-data": form(json!({ "type": "array", "items": file() })),
+            "multipart/form-data": form(json!({ "type": "array", "items": file_schema() })),
         }),
     })
 }
 
-fn file() -> Value {
+fn file_schema() -> Value {
     json!({ "type": "string", "format": "binary" })
 }

@@ -1,5 +1,4 @@
-//! Protects against other web sites. Any page in a browser can send requests to this port, and its owner can point a
-//! host name here, so that they look like requests of our own page.
+//! Implements CORS, and validates `Origin` and `Host` to prevent cross-site request forgery and DNS rebinding.
 
 use std::net::IpAddr;
 
@@ -8,22 +7,22 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, Uri, header};
 use tonic::Code;
 
-use super::failure::RestError;
+use super::error::RestError;
 use crate::config::HttpArgs;
 
-/// Why a page of another web site gets nothing. Our own page looks like one if a proxy replaces `Host`.
-const FOREIGN: &str = "pages of other origins may not use this port without --http-origin; a proxy in front of it must \
-                       pass the Host header on";
+/// The error for a cross-origin request. The web UI also gets it if a proxy rewrites `Host`.
+const CROSS_ORIGIN_MESSAGE: &str = "cross-origin requests are not allowed without --http-origin; a reverse proxy must \
+                                    forward the Host header";
 
-/// What browsers say of a request: which site's page makes it, and whether somebody follows a link.
+/// Fetch metadata headers, which tell whether a request is cross-site and whether it is a navigation.
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
-/// Tells browsers which sites may embed an answer. To a plain HTTP address, they do not say which site asks.
+/// Tells browsers which sites may embed a response. This covers plain HTTP, where browsers send no fetch metadata.
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 
-/// What pages of other web sites may send and see.
-const SHARED: [(HeaderName, &str); 5] = [
+/// The response headers for allowed origins.
+const CORS_HEADERS: [(HeaderName, &str); 5] = [
     (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, PUT, POST, PATCH, DELETE"),
     (
         header::ACCESS_CONTROL_ALLOW_HEADERS,
@@ -31,69 +30,77 @@ const SHARED: [(HeaderName, &str); 5] = [
          omma-session-token, traceparent, tracestate",
     ),
     (header::ACCESS_CONTROL_EXPOSE_HEADERS, "omma-session-token, retry-after"),
-    // Otherwise browsers ask again after five seconds. The origin of each request is checked anyway.
+    // The default caches a preflight for only five seconds. Longer is safe, because every request is checked.
     (header::ACCESS_CONTROL_MAX_AGE, "600"),
     (RESOURCE_POLICY, "cross-origin"),
 ];
 
-/// Lets pages of `origin`, which [`check`] has returned, see an answer, and no other site.
-pub(super) fn share(response: &mut Response<Body>, origin: Option<HeaderValue>) {
+/// Makes the response readable by `origin`, as returned by [`check`], and by no other site.
+pub(super) fn add_cors_headers(response: &mut Response<Body>, origin: Option<HeaderValue>) {
     let headers = response.headers_mut();
     headers.insert(header::VARY, HeaderValue::from_static("origin"));
     headers.insert(RESOURCE_POLICY, HeaderValue::from_static("same-origin"));
     let Some(origin) = origin else { return };
-    for (name, value) in SHARED {
+    for (name, value) in CORS_HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }
     headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
 }
 
-/// Refuses a request with a foreign `Host` or `Origin`. Returns the origin if it is another web site that is allowed.
-pub(super) fn check(headers: &HeaderMap, allowed: &HttpArgs) -> Result<Option<HeaderValue>, RestError> {
-    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let refused = |status, message: String| Err(RestError::http(status, Code::PermissionDenied, message));
-    let Some(host) = text(header::HOST).and_then(|host| host.parse::<Authority>().ok()) else {
-        return refused(StatusCode::BAD_REQUEST, "the request names no host".to_owned());
+/// Rejects a request whose `Host` or `Origin` is not allowed. Returns the origin of an allowed cross-origin request.
+pub(super) fn check(headers: &HeaderMap, config: &HttpArgs) -> Result<Option<HeaderValue>, RestError> {
+    let header_value = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    let reject = |status, message: String| Err(RestError::http(status, Code::PermissionDenied, message));
+
+    let Some(host) = header_value(header::HOST).and_then(|host| host.parse::<Authority>().ok()) else {
+        return reject(
+            StatusCode::BAD_REQUEST,
+            "the request has no valid Host header".to_owned(),
+        );
     };
     let name = host.host().trim_start_matches('[').trim_end_matches(']');
-    let own = |own: &str| name.eq_ignore_ascii_case(own);
-    if name.parse::<IpAddr>().is_err() && !own("localhost") && !allowed.http_host.iter().any(|host| own(host)) {
-        let message = format!("this port does not serve the host {name:?}: --http-host {name} allows it");
-        return refused(StatusCode::MISDIRECTED_REQUEST, message);
+    let matches_host = |candidate: &str| name.eq_ignore_ascii_case(candidate);
+    if name.parse::<IpAddr>().is_err()
+        && !matches_host("localhost")
+        && !config.http_host.iter().any(|host| matches_host(host))
+    {
+        let message = format!("the host {name:?} is not allowed: start the server with --http-host {name}");
+        return reject(StatusCode::MISDIRECTED_REQUEST, message);
     }
-    let named = |origin: &str| {
-        let is_named = allowed
+
+    let find_allowed_origin = |origin: &str| {
+        let is_allowed = config
             .http_origin
             .iter()
-            .any(|one| origin.eq_ignore_ascii_case(one.trim_end_matches('/')));
-        HeaderValue::from_str(origin).ok().filter(|_| is_named)
+            .any(|candidate| origin.eq_ignore_ascii_case(candidate.trim_end_matches('/')));
+        HeaderValue::from_str(origin).ok().filter(|_| is_allowed)
     };
-    // Browsers send `Origin` with every request that can change something.
-    let (is_foreign, admitted) = if headers.contains_key(header::ORIGIN) {
-        let origin = text(header::ORIGIN).unwrap_or_default();
+    // Browsers send `Origin` with every state-changing request.
+    let (is_cross_origin, allowed_origin) = if headers.contains_key(header::ORIGIN) {
+        let origin = header_value(header::ORIGIN).unwrap_or_default();
         if origin
             .parse::<Uri>()
             .is_ok_and(|origin| origin.authority() == Some(&host))
         {
             return Ok(None);
         }
-        (true, named(origin))
+        (true, find_allowed_origin(origin))
     } else {
-        // Without it another site's page may show pictures or follow links. Links are fine.
-        let is_other_site = matches!(text(FETCH_SITE), Some("cross-site" | "same-site"));
-        let page = text(header::REFERER).and_then(origin_of);
+        // Requests without `Origin` include embedded images and link navigation. Navigation is always allowed.
+        let is_other_site = matches!(header_value(FETCH_SITE), Some("cross-site" | "same-site"));
+        let referrer = header_value(header::REFERER).and_then(parse_origin);
         (
-            is_other_site && text(FETCH_MODE) != Some("navigate"),
-            page.as_deref().and_then(named),
+            is_other_site && header_value(FETCH_MODE) != Some("navigate"),
+            referrer.as_deref().and_then(find_allowed_origin),
         )
     };
-    if is_foreign && admitted.is_none() {
-        return refused(StatusCode::FORBIDDEN, FOREIGN.to_owned());
+    if is_cross_origin && allowed_origin.is_none() {
+        return reject(StatusCode::FORBIDDEN, CROSS_ORIGIN_MESSAGE.to_owned());
     }
-    Ok(admitted)
+    Ok(allowed_origin)
 }
 
-fn origin_of(url: &str) -> Option<String> {
+fn parse_origin(url: &str) -> Option<String> {
     let url: Uri = url.parse().ok()?;
     Some(format!("{}://{}", url.scheme()?, url.authority()?))
 }
@@ -103,11 +110,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_sites_are_kept_out() {
+    fn rejects_unknown_hosts_and_origins() {
         let http_host = vec!["omma.example".to_owned()];
         let http_origin = vec!["https://app.example/".to_owned()];
-        let allowed = HttpArgs { http_host, http_origin };
-        for (host, origin, passes) in [
+        let config = HttpArgs { http_host, http_origin };
+        for (host, origin, is_allowed) in [
             ("127.0.0.1:8080", None, true),
             ("[::1]:8080", Some("http://[::1]:8080"), true),
             ("localhost:8080", Some("http://localhost:8080"), true),
@@ -124,19 +131,19 @@ mod tests {
         ] {
             let mut headers = HeaderMap::from_iter([(header::HOST, HeaderValue::from_static(host))]);
             headers.extend(origin.map(|origin| (header::ORIGIN, HeaderValue::from_static(origin))));
-            assert_eq!(check(&headers, &allowed).is_ok(), passes, "{host} {origin:?}");
+            assert_eq!(check(&headers, &config).is_ok(), is_allowed, "{host} {origin:?}");
         }
-        assert!(check(&HeaderMap::new(), &allowed).is_err());
+        assert!(check(&HeaderMap::new(), &config).is_err());
     }
 
     #[test]
-    fn only_the_named_site_shows_pictures_of_ours() {
-        let allowed = HttpArgs {
+    fn only_allowed_origins_can_embed_images() {
+        let config = HttpArgs {
             http_origin: vec!["https://app.example".to_owned()],
             ..HttpArgs::default()
         };
-        // The policy of the answer; `None`: the request is refused.
-        for (site, mode, page, policy) in [
+        // `policy` is the expected Cross-Origin-Resource-Policy, or `None` if the request must be rejected.
+        for (site, mode, referrer, policy) in [
             ("cross-site", "no-cors", "https://app.example/a?b", Some("cross-origin")),
             (
                 "cross-site",
@@ -157,19 +164,19 @@ mod tests {
                 (header::HOST, "localhost:8080"),
                 (FETCH_SITE, site),
                 (FETCH_MODE, mode),
-                (header::REFERER, page),
+                (header::REFERER, referrer),
             ];
             let headers = HeaderMap::from_iter(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
-            let sent = check(&headers, &allowed)
+            let actual = check(&headers, &config)
                 .ok()
-                .map(|origin| shared(origin)[RESOURCE_POLICY].clone());
-            assert_eq!(sent, policy.map(HeaderValue::from_static), "{site} {mode} {page}");
+                .map(|origin| cors_headers(origin)[RESOURCE_POLICY].clone());
+            assert_eq!(actual, policy.map(HeaderValue::from_static), "{site} {mode} {referrer}");
         }
     }
 
     #[test]
-    fn the_named_site_may_use_every_route() {
-        let headers = shared(Some(HeaderValue::from_static("https://app.example")));
+    fn allowed_origins_can_use_every_route() {
+        let headers = cors_headers(Some(HeaderValue::from_static("https://app.example")));
         let methods = headers[header::ACCESS_CONTROL_ALLOW_METHODS].to_str().unwrap();
         for route in &crate::api::CALLS.routes {
             assert!(
@@ -181,9 +188,9 @@ mod tests {
         }
     }
 
-    fn shared(origin: Option<HeaderValue>) -> HeaderMap {
+    fn cors_headers(origin: Option<HeaderValue>) -> HeaderMap {
         let mut response = Response::default();
-        share(&mut response, origin);
+        add_cors_headers(&mut response, origin);
         response.into_parts().0.headers
     }
 }

@@ -1,4 +1,4 @@
-//! The route of original pictures. The rights are those of `GetImage`: only an image that the caller has just read is looked for.
+//! The route that serves original images. It calls `GetImage` first, so it requires the same permissions as that RPC.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,32 +12,32 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::sync::watch;
 
-use super::call::Call;
 use super::endpoint::Endpoint;
+use super::gateway::RestCall;
 use super::request::RestRequest;
-use super::response::Answer;
+use super::response::RestResult;
 use crate::cluster_map::ClusterMap;
 
-const SIZES: std::ops::RangeInclusive<u32> = 256..=4096;
-const USUAL_SIZE: u32 = 2048;
-/// Pictures that are decoded at once, and that may wait for each client.
-const AT_ONCE: usize = 2;
-const MAX_WAITING: usize = 16;
+const SIZE_RANGE: std::ops::RangeInclusive<u32> = 256..=4096;
+const DEFAULT_SIZE: u32 = 2048;
+const MAX_CONCURRENT_RENDERS: usize = 2;
+const MAX_QUEUED_PER_CLIENT: usize = 16;
 
-/// Has the files that images were made of.
+/// Provides access to the original files of stored images.
 pub trait Originals: fmt::Debug + Send + Sync {
-    /// The picture of an image as an upright JPEG, whose longer side has at most `size` pixels. `collection` is no alias. Blocks.
+    /// Renders the original of `image` as a correctly oriented JPEG, with at most `size` pixels on its longer side.
+    /// `collection` must be a collection name, not an alias. This method blocks.
     ///
     /// # Errors
-    /// Why there is none, for people. That names no path.
+    /// Returns a message for the user if the original is unavailable. The message must not reveal file paths.
     fn render(&self, collection: &str, image: &pb::Image, size: u32) -> Result<Vec<u8>, String>;
 }
 
-/// The [`Originals`] of a coordinator, with what it takes to share them.
+/// Renders [`Originals`] under a concurrency limit that is shared fairly among clients.
 pub(crate) struct Darkroom {
     originals: Arc<dyn Originals>,
     maps: watch::Receiver<Option<Arc<ClusterMap>>>,
-    turns: FairSemaphore,
+    permits: FairSemaphore,
 }
 
 impl Darkroom {
@@ -45,89 +45,94 @@ impl Darkroom {
         Arc::new(Self {
             originals,
             maps,
-            turns: FairSemaphore::new(AT_ONCE, MAX_WAITING),
+            permits: FairSemaphore::new(MAX_CONCURRENT_RENDERS, MAX_QUEUED_PER_CLIENT),
         })
     }
 }
 
 impl fmt::Debug for Darkroom {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.originals.fmt(out)
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.originals.fmt(formatter)
     }
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-struct Wanted {
-    /// Most pixels on the longer side: 256 to 4096. Absent: 2048.
+struct OriginalParameters {
+    /// The maximum length of the longer side in pixels: 256 to 4096, default 2048.
     size: Option<u32>,
 }
 
 pub(crate) fn original() -> Endpoint {
     let endpoint = Endpoint::new::<()>("GetOriginal", |call| Box::pin(serve(call)));
     Endpoint {
-        answer: None,
-        more_parameters: Some(Wanted::json_schema),
+        response_schema: None,
+        extra_parameters: Some(OriginalParameters::json_schema),
         ..endpoint
     }
-    .described(
-        "Returns the picture of an image at the size of a screen, as a JPEG. This needs `omma serve --originals`.",
-    )
+    .with_description("Returns the original image as a screen-sized JPEG. Requires `omma serve --originals`.")
 }
 
-async fn serve(call: Call) -> Answer {
+async fn serve(call: RestCall) -> RestResult {
     let gateway = call.gateway.clone();
     let request = &call.rest_request;
-    let client = gateway.client(&request.headers, call.connection.as_ref());
+    let client = gateway.client_id(&request.headers, call.connection.as_ref());
     let name = request.path.get("collection").cloned();
-    let known = request.headers.get(header::IF_NONE_MATCH).cloned();
-    let wanted = request.parameters::<Wanted>();
+    let if_none_match = request.headers.get(header::IF_NONE_MATCH).cloned();
+    let parameters = request.parameters::<OriginalParameters>();
+
     let image = call
         .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parameters)
         .await?
         .image;
     let name = name.unwrap_or_default();
     let image = image.unwrap_or_default();
-    let size = wanted?.size.unwrap_or(USUAL_SIZE);
-    if !SIZES.contains(&size) {
+    let size = parameters?.size.unwrap_or(DEFAULT_SIZE);
+    if !SIZE_RANGE.contains(&size) {
         return Err(ApiError::field(
             "size",
-            format!("is {size}; {} to {} are allowed", SIZES.start(), SIZES.end()),
+            format!("is {size}; {} to {} are allowed", SIZE_RANGE.start(), SIZE_RANGE.end()),
         )
         .into());
     }
-    let none = |why: &str| ApiError::new(Reason::ImageNotFound, format!("the image has no original here: {why}"));
-    let darkroom = gateway
+
+    let unavailable = |cause: &str| ApiError::new(Reason::ImageNotFound, format!("no original is available: {cause}"));
+    let renderer = gateway
         .darkroom
         .as_ref()
-        .ok_or_else(|| none("`omma serve --originals` names the folders"))?;
-    let tag = format!("\"{}-{size}\"", blake3::hash(&image.content_digest).to_hex());
+        .ok_or_else(|| unavailable("start `omma serve` with --originals"))?;
+    let etag = format!("\"{}-{size}\"", blake3::hash(&image.content_digest).to_hex());
     let headers = [
         (header::CONTENT_TYPE, "image/jpeg"),
         (header::CACHE_CONTROL, "private, no-cache"),
-        (header::ETAG, &tag),
+        (header::ETAG, &etag),
     ];
-    if known.is_some_and(|known| known == tag) {
+    if if_none_match.is_some_and(|if_none_match| if_none_match == etag) {
         return Ok((StatusCode::NOT_MODIFIED, headers).into_response());
     }
-    let busy = || {
+
+    let overloaded_error = || {
         ApiError::new(
             Reason::Overloaded,
-            "too many originals of this client wait: ask for fewer at once",
+            "too many pending requests for originals: send fewer concurrent requests",
         )
     };
-    let turn = darkroom.turns.acquire(client.0).await.ok_or_else(busy)?;
-    let collection = darkroom
+    let permit = renderer.permits.acquire(client.0).await.ok_or_else(overloaded_error)?;
+    let collection = renderer
         .maps
         .borrow()
         .as_ref()
         .map_or(&*name, |map| map.resolve(&name))
         .to_owned();
-    let originals = darkroom.originals.clone();
-    // The work keeps the turn, even if its caller gives up.
-    let rendered = tokio::task::spawn_blocking(move || (originals.render(&collection, &image, size), turn).0).await;
-    let jpeg = rendered
+    let originals = renderer.originals.clone();
+    let render_task = tokio::task::spawn_blocking(move || {
+        // Hold the permit until rendering ends, even if the client disconnects.
+        let _permit = permit;
+        originals.render(&collection, &image, size)
+    });
+    let jpeg = render_task
+        .await
         .map_err(|error| ApiError::new(Reason::Internal, error.to_string()))?
-        .map_err(|why| none(&why))?;
-    Ok(gateway.held(client, (headers, jpeg).into_response())?)
+        .map_err(|cause| unavailable(&cause))?;
+    Ok(gateway.reserve_until_sent(client, (headers, jpeg).into_response())?)
 }

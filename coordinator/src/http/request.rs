@@ -12,56 +12,61 @@ use serde_json::{Map, Number, Value, json};
 
 use super::form::Form;
 
-/// Header with session tokens in base64: writes return it, and reads accept it.
-pub(super) const SESSION: &str = "omma-session-token";
-/// Parameters that every route allows, even if its RPC has no use for them.
+/// The header for base64-encoded session tokens. Writes return it, and reads accept it.
+pub(super) const SESSION_HEADER: &str = "omma-session-token";
+/// Query parameters that every route accepts, even if its RPC ignores them.
 pub(super) const COMMON_PARAMETERS: [&str; 2] = ["consistency", "allow_partial"];
 
-/// The names that a route knows, with their schemas.
+/// The JSON schemas of a route's path parameters, query parameters and body fields, by name.
 #[derive(Debug, Default)]
-pub(super) struct Known {
+pub(super) struct RouteSchema {
     pub(super) path: Map<String, Value>,
     pub(super) parameters: Map<String, Value>,
-    /// The fields of a body that is the RPC's request.
+    /// The fields allowed in a body that maps directly to the RPC's request.
     pub(super) body: Map<String, Value>,
+    /// The name of the multipart form part that holds the image file.
+    pub(super) file_part: &'static str,
 }
 
 /// An HTTP request of the REST API.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RestRequest {
-    /// The named parts of the path, decoded.
+    /// The decoded path parameters.
     pub(super) path: HashMap<String, String>,
-    /// The parameters of the query string, decoded and in order.
+    /// The decoded query parameters, in order.
     pub(super) query: Vec<(String, String)>,
-    pub(super) known: Arc<Known>,
+    pub(super) schema: Arc<RouteSchema>,
     pub(super) headers: HeaderMap,
-    /// Empty until the body is read, and if that is a form.
+    /// The raw body. Empty before the body has been read, and for multipart forms.
     pub(super) body: Bytes,
     pub(super) form: Option<Form>,
 }
 
 impl RestRequest {
-    /// The image's id.
+    /// Returns the image ID from the path.
     pub(super) fn id(&self) -> String {
         self.path.get("id").cloned().unwrap_or_default()
     }
 
-    /// The parameters of the query string, and the texts of a form.
-    fn texts(&self) -> impl Iterator<Item = &(String, String)> {
-        self.query.iter().chain(self.form.iter().flat_map(|form| &form.texts))
+    /// Returns the query parameters, followed by the form's text fields.
+    fn raw_parameters(&self) -> impl Iterator<Item = &(String, String)> {
+        self.query
+            .iter()
+            .chain(self.form.iter().flat_map(|form| &form.text_fields))
     }
 
-    /// Refuses parameters that the route does not know.
-    pub(super) fn check_names(&self) -> Result<(), ApiError> {
-        let is_known = |name: &str| self.known.parameters.contains_key(name) || COMMON_PARAMETERS.contains(&name);
-        let Some((name, _)) = self.texts().find(|(name, _)| !is_known(name)) else {
+    /// Rejects unknown parameters.
+    pub(super) fn check_parameter_names(&self) -> Result<(), ApiError> {
+        let is_known = |name: &str| self.schema.parameters.contains_key(name) || COMMON_PARAMETERS.contains(&name);
+        let Some((name, _)) = self.raw_parameters().find(|(name, _)| !is_known(name)) else {
             return Ok(());
         };
-        let known: Vec<_> = self.known.parameters.keys().map(String::as_str).collect();
-        let advice = if known.is_empty() {
-            "it has none".to_owned()
+
+        let valid_names: Vec<_> = self.schema.parameters.keys().map(String::as_str).collect();
+        let advice = if valid_names.is_empty() {
+            "it takes no parameters".to_owned()
         } else {
-            format!("it has {}", known.join(", "))
+            format!("valid parameters are {}", valid_names.join(", "))
         };
         Err(ApiError::field(
             name,
@@ -69,107 +74,122 @@ impl RestRequest {
         ))
     }
 
-    /// A `T` with those of its fields that are in the path, among the route's parameters, or in headers.
+    /// Deserializes a `T` from the path, the parameters and the headers. Values that `T` has no field for are skipped.
     pub(super) fn parameters<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
-        let mut given = BTreeMap::<&str, Vec<&str>>::new();
+        let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
         for (name, text) in self
-            .texts()
-            .filter(|(name, _)| self.known.parameters.contains_key(name))
+            .raw_parameters()
+            .filter(|(name, _)| self.schema.parameters.contains_key(name))
         {
-            given.entry(name).or_default().push(text);
+            values_by_name.entry(name).or_default().push(text);
         }
+
         let mut fields = Map::new();
-        for (name, texts) in given {
-            add::<T>(&mut fields, name, typed(name, &texts, &self.known.parameters[name])?)?;
+        for (name, values) in values_by_name {
+            add_field::<T>(
+                &mut fields,
+                name,
+                parse_parameter(name, &values, &self.schema.parameters[name])?,
+            )?;
         }
         for (name, text) in &self.path {
-            let value = typed(name, &[text], self.known.path.get(name).unwrap_or(&Value::Null))?;
-            add::<T>(&mut fields, name, value)?;
+            let value = parse_parameter(name, &[text], self.schema.path.get(name).unwrap_or(&Value::Null))?;
+            add_field::<T>(&mut fields, name, value)?;
         }
-        // A key that cannot be used must be refused and not ignored: what is not ASCII is kept, and so are several keys.
+
+        // Keep non-ASCII and repeated values, so that validation rejects an invalid key instead of ignoring it.
         let header = |name| {
             self.headers
                 .get_all(name)
                 .iter()
                 .map(|value| String::from_utf8_lossy(value.as_bytes()))
+                .collect::<Vec<_>>()
+                .join(", ")
         };
-        let [key, tokens] = ["idempotency-key", SESSION].map(|name| header(name).collect::<Vec<_>>().join(", "));
+        let key = header("idempotency-key");
+        let tokens = header(SESSION_HEADER);
         if !key.is_empty() {
-            add::<T>(&mut fields, "request_id", json!(key))?;
+            add_field::<T>(&mut fields, "request_id", json!(key))?;
         }
         if !tokens.is_empty() {
-            add::<T>(
+            add_field::<T>(
                 &mut fields,
                 "session_tokens",
                 tokens.split(',').map(str::trim).collect(),
             )
             .map_err(|_| {
                 ApiError::field(
-                    SESSION,
-                    "must be the session tokens of writes, with commas between them",
+                    SESSION_HEADER,
+                    "must be a comma-separated list of session tokens returned by writes",
                 )
             })?;
         }
         T::deserialize(Value::Object(fields)).map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))
     }
 
-    /// Whether there is a JSON body, whatever `curl -d` calls it: no picture begins with a brace.
+    /// Returns whether the body is JSON. A leading brace overrides the content type, because `curl -d` labels JSON as a
+    /// form, and no image format starts with a brace.
     pub(super) fn is_json(&self) -> bool {
-        let kind = self
+        let content_type = self
             .headers
             .get(header::CONTENT_TYPE)
-            .and_then(|kind| kind.to_str().ok())
+            .and_then(|content_type| content_type.to_str().ok())
             .unwrap_or_default();
-        self.body.trim_ascii_start().starts_with(b"{")
-            || !self.body.is_empty()
-                && kind
-                    .split(';')
-                    .next()
-                    .is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json"))
+        let media_type = content_type.split(';').next().unwrap_or_default().trim();
+        let is_declared_json = !self.body.is_empty() && media_type.eq_ignore_ascii_case("application/json");
+        is_declared_json || self.body.trim_ascii_start().starts_with(b"{")
     }
 
     /// Parses the body as JSON; an empty body counts as `{}`.
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         if self.form.is_some() {
-            return Err(ApiError::field("body", "is a form; this call takes JSON"));
+            return Err(ApiError::field("body", "is a form; this route takes JSON"));
         }
         let body: &[u8] = if self.body.is_empty() { b"{}" } else { &self.body };
-        check_parts("body", body)?;
+        check_json_complexity("body", body)?;
         serde_json::from_slice(body)
-            .map_err(|e| ApiError::field("body", format!("is not valid JSON for this call: {e}")))
+            .map_err(|e| ApiError::field("body", format!("is not valid JSON for this request: {e}")))
     }
 }
 
-/// Refuses JSON with more strings and objects than any request has, before it is parsed: each takes many times its bytes in memory.
-pub(super) fn check_parts(path: &str, json: &[u8]) -> Result<(), ApiError> {
-    /// A field has a name, and a value.
-    const MOST: usize = 2 * MAX_FIELDS;
+/// Rejects JSON with more strings and objects than a valid request can have. This runs before parsing, because a parsed
+/// value takes many times its encoded size in memory.
+pub(super) fn check_json_complexity(path: &str, json: &[u8]) -> Result<(), ApiError> {
+    /// Each field counts twice: once for its name and once for its value.
+    const MAX_PARTS: usize = 2 * MAX_FIELDS;
+
+    // Each string or object takes at least two bytes.
+    if json.len() <= 2 * MAX_PARTS {
+        return Ok(());
+    }
+
     let mut parts = 0;
     let mut in_string = false;
     let mut bytes = json.iter();
-    // A shorter text cannot have too many.
-    while json.len() > 2 * MOST
-        && let Some(byte) = bytes.next()
-    {
+    while let Some(byte) = bytes.next() {
         match byte {
             b'\\' => _ = bytes.next(),
-            b'"' => (parts, in_string) = (parts + usize::from(in_string), !in_string),
+            b'"' if in_string => {
+                parts += 1;
+                in_string = false;
+            }
+            b'"' => in_string = true,
             b'{' if !in_string => parts += 1,
             _ => {}
         }
     }
-    crate::validate::at_most(path, ["has", "strings and objects"], parts, "JSON parts", MOST)
+    crate::validate::at_most(path, ["has", "strings and objects"], parts, "JSON parts", MAX_PARTS)
 }
 
-/// The JSON value of a parameter with this schema.
-fn typed(name: &str, texts: &[&str], schema: &Value) -> Result<Value, ApiError> {
-    let is = |kind: &str| schema["type"] == kind || schema["type"][0] == kind;
-    let value = match texts {
-        texts if is("array") => Some(json!(texts)),
-        [text] if is("integer") => text.parse::<i64>().ok().map(Value::from),
-        [text] if is("number") => text.parse().ok().and_then(Number::from_f64).map(Value::from),
-        [text] if is("boolean") => text.parse::<bool>().ok().map(Value::from),
-        // No text of a filter begins with a brace.
+/// Converts the values of a parameter to the JSON type that its schema specifies.
+fn parse_parameter(name: &str, values: &[&str], schema: &Value) -> Result<Value, ApiError> {
+    let has_type = |kind: &str| schema["type"] == kind || schema["type"][0] == kind;
+    let value = match values {
+        values if has_type("array") => Some(json!(values)),
+        [text] if has_type("integer") => text.parse::<i64>().ok().map(Value::from),
+        [text] if has_type("number") => text.parse().ok().and_then(Number::from_f64).map(Value::from),
+        [text] if has_type("boolean") => text.parse::<bool>().ok().map(Value::from),
+        // A filter expression never starts with a brace, so this is a filter object.
         [text] if name == "filter" && text.trim_start().starts_with('{') => {
             let filter = serde_json::from_str::<omma_proto::v1::Filter>(text);
             Some(json!(filter.map_err(|error| ApiError::field(
@@ -178,28 +198,30 @@ fn typed(name: &str, texts: &[&str], schema: &Value) -> Result<Value, ApiError> 
             ))?))
         }
         [text] => Some(json!(text)),
-        _ => return Err(repeated(name)),
+        _ => return Err(repeated_parameter_error(name)),
     };
-    value.ok_or_else(|| ApiError::field(name, format!("cannot be {:?}", texts.concat())))
+    value.ok_or_else(|| ApiError::field(name, format!("cannot be {:?}", values.concat())))
 }
 
-/// Adds a field if `T` has it. All fields of `T` must have a default.
-fn add<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: Value) -> Result<(), ApiError> {
+/// Adds a value to `fields` if `T` has a field with that name. All fields of `T` must have a default.
+fn add_field<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, value: Value) -> Result<(), ApiError> {
     match T::deserialize(&json!({ name: value })) {
-        Ok(_) => drop(fields.insert(name.to_owned(), value)),
-        // Only the text of serde's error tells this case.
+        Ok(_) => {
+            fields.insert(name.to_owned(), value);
+        }
+        // serde identifies unknown fields only in the error message.
         Err(error) if error.to_string().starts_with("unknown field") => {}
         Err(error) => return Err(ApiError::field(name, format!("cannot be read: {error}"))),
     }
     Ok(())
 }
 
-/// The error for a parameter that has several values.
-pub(super) fn repeated(name: &str) -> ApiError {
+/// Returns the error for a single-valued parameter that occurs more than once.
+pub(super) fn repeated_parameter_error(name: &str) -> ApiError {
     let advice = if name == "filter" {
         "join the conditions with \"and\""
     } else {
-        "give it once"
+        "specify it only once"
     };
     ApiError::field(name, format!("is given more than once: {advice}"))
 }

@@ -1,4 +1,4 @@
-//! Builds HTTP answers.
+//! Builds HTTP responses.
 
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
@@ -7,40 +7,45 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::json;
 
-use super::failure::RestError;
-use super::request::SESSION;
+use super::error::RestError;
+use super::request::SESSION_HEADER;
 
-/// An answer or an error.
-pub(super) type Answer = Result<Response<Body>, RestError>;
+/// The result of a route handler.
+pub(super) type RestResult = Result<Response<Body>, RestError>;
 
-/// A JSON answer. The session token of a write is in a header, too.
-pub(super) fn json_response(answer: &impl Serialize) -> Response<Body> {
-    let value = json!(answer);
+/// Builds a JSON response. If the body has a session token, it is also set as a header.
+pub(super) fn json_response(body: &impl Serialize) -> Response<Body> {
+    let value = json!(body);
     let headers = [
         (header::CONTENT_TYPE, "application/json"),
         (header::CACHE_CONTROL, "no-store"),
     ];
     let mut response = (headers, value.to_string()).into_response();
+
     let token = value["session_token"]
         .as_str()
         .or(value["job"]["session_token"].as_str());
     if let Some(token) = token.and_then(|token| HeaderValue::from_str(token).ok()) {
-        response.headers_mut().insert(SESSION, token);
+        response.headers_mut().insert(SESSION_HEADER, token);
     }
     response
 }
 
-/// An answer that the client may cache but must revalidate. `known` is the request's `If-None-Match`.
-pub(super) fn cached_response(bytes: Bytes, kind: &'static str, known: Option<&HeaderValue>) -> Response<Body> {
-    let tag = format!("\"{}\"", blake3::hash(&bytes).to_hex());
-    let is_known = known.is_some_and(|known| known.as_bytes() == tag.as_bytes());
+/// Builds a response that the client may cache but must revalidate. Returns 304 if `if_none_match` is the current ETag.
+pub(super) fn cached_response(
+    bytes: Bytes,
+    content_type: &'static str,
+    if_none_match: Option<&HeaderValue>,
+) -> Response<Body> {
+    let etag = format!("\"{}\"", blake3::hash(&bytes).to_hex());
     let headers = [
-        (header::CONTENT_TYPE, kind),
+        (header::CONTENT_TYPE, content_type),
         (header::CACHE_CONTROL, "private, no-cache"),
-        (header::ETAG, tag.as_str()),
+        (header::ETAG, etag.as_str()),
     ];
-    match is_known {
-        true => (StatusCode::NOT_MODIFIED, headers).into_response(),
-        false => (headers, bytes).into_response(),
+    if if_none_match.is_some_and(|value| value.as_bytes() == etag.as_bytes()) {
+        (StatusCode::NOT_MODIFIED, headers).into_response()
+    } else {
+        (headers, bytes).into_response()
     }
 }

@@ -13,39 +13,41 @@ use omma_common::serve::ConnectInfo;
 use schemars::SchemaGenerator;
 use tonic::Code;
 
-use super::call::{Call, Gateway};
 use super::endpoint::{BodyKind, Route};
-use super::failure::{RestError, not_found};
-use super::page::PageConfig;
-use super::request::{Known, RestRequest};
-use super::response::{Answer, json_response};
+use super::error::{RestError, not_found};
+use super::gateway::{Gateway, RestCall};
+use super::request::{RestRequest, RouteSchema};
+use super::response::{RestResult, json_response};
+use super::web_ui::PageConfig;
 use super::{assets, conditions, openapi};
 
-/// Builds the router for everything that the port serves.
+/// Builds the router for the REST API, the OpenAPI document and the web UI.
 pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: PageConfig) -> Router {
     let mut router = Router::new();
     for route in routes {
         let gateway = gateway.clone();
         let generator = &mut SchemaGenerator::default();
-        let known = Arc::new(Known {
+        let schema = Arc::new(RouteSchema {
             path: route.path_schemas(generator),
             parameters: route.parameters(generator),
             body: route.body_fields(generator),
+            file_part: route.endpoint.file_part,
         });
         let handler = async move |request| {
-            let answer = answer(route, known.clone(), gateway.clone(), request).await;
-            answer.unwrap_or_else(|failure| failure.answer(""))
+            let result = handle_request(route, schema.clone(), gateway.clone(), request).await;
+            result.unwrap_or_else(|error| error.to_response(""))
         };
-        // All methods in the table have a filter.
+        // The conversion fails only for nonstandard methods, which no route uses.
         let method = MethodFilter::try_from(route.method.clone()).unwrap_or(MethodFilter::GET);
         router = router.route(route.path, on(method, handler));
     }
+
     let document = Arc::new(openapi::document(routes));
     router
         .route("/v1/openapi.json", get(async move || json_response(&*document)))
-        .route("/", get(async move || page_config.page()))
+        .route("/", get(async move || page_config.index_page()))
         .route(
-            "/page/{name}",
+            "/assets/{name}",
             get(async |Path(name): Path<String>, request: Request<Body>| assets::serve(&name, request.headers())),
         )
         .fallback(async || {
@@ -55,34 +57,42 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: P
         })
         .method_not_allowed_fallback(async || {
             let message = "this path does not allow the method: /v1/openapi.json lists all routes";
-            RestError::http(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message).answer("")
+            RestError::http(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message).to_response("")
         })
 }
 
-async fn answer(route: &Route, known: Arc<Known>, gateway: Gateway, request: Request<Body>) -> Answer {
+async fn handle_request(
+    route: &Route,
+    schema: Arc<RouteSchema>,
+    gateway: Gateway,
+    request: Request<Body>,
+) -> RestResult {
     let (mut parts, body) = request.into_parts();
     let path = Path::<HashMap<String, String>>::from_request_parts(&mut parts, &()).await;
     let Path(path) = path.map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))?;
     let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
         .into_owned()
         .collect();
+
     conditions::check(&route.method, route.path, &parts.headers)?;
-    // It may have a filter or a condition.
-    if matches!(route.endpoint.body, BodyKind::Nothing) && body.size_hint().lower() > 0 {
-        return Err(ApiError::field("body", "would be ignored: this route takes none").into());
+    // Ignoring an unexpected body would be dangerous, because it may contain a filter or a precondition.
+    if matches!(route.endpoint.body, BodyKind::Empty) && body.size_hint().lower() > 0 {
+        return Err(ApiError::field("body", "is not allowed: this route takes no body").into());
     }
+
     let connection = parts.extensions.remove::<ConnectInfo>();
     let rest_request = RestRequest {
         path,
         query,
-        known,
+        schema,
         headers: parts.headers,
         ..Default::default()
     };
     if !route.endpoint.takes_attributes {
-        rest_request.check_names()?;
+        rest_request.check_parameter_names()?;
     }
-    (route.endpoint.serve)(Call {
+
+    (route.endpoint.serve)(RestCall {
         gateway,
         rpc: route.rpc,
         is_read: route.is_read,

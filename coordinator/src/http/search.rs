@@ -1,4 +1,4 @@
-//! The routes of searches.
+//! The search routes.
 
 use std::collections::BTreeSet;
 
@@ -10,60 +10,60 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 
 use super::boxes::JsonBox;
-use super::call::Call;
 use super::endpoint::{BodyKind, Endpoint, properties};
-use super::images::decoded;
-use super::request::{RestRequest, repeated};
-use super::response::Answer;
+use super::gateway::RestCall;
+use super::images::decode_base64;
+use super::request::{RestRequest, repeated_parameter_error};
+use super::response::RestResult;
 
-/// What to search for: one of `picture`, `embedding`, `image_id`, `text` and `terms`.
+/// A search query. Set exactly one of `image`, `embedding`, `image_id`, `text` and `targets`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "Query")]
 struct JsonQuery {
     #[schemars(with = "Option<json::Base64>")]
-    picture: Option<String>,
+    image: Option<String>,
     embedding: Option<Vec<f32>>,
-    /// The id of a stored image, which is not among the hits.
+    /// The ID of a stored image to search with. The image itself is excluded from the hits.
     image_id: Option<String>,
-    /// What the images show, what is written in them, or what they are called.
+    /// Text that describes the images, appears in them, or matches their names.
     text: Option<String>,
-    /// Only this part of the picture, or of the stored image, is the query.
+    /// Searches with only this region of the query image.
     r#box: Option<JsonBox>,
-    /// Up to 16 targets, which are added up by their weights.
+    /// Up to 16 targets, which are combined as a weighted sum.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_TERMS>")]
-    terms: Vec<JsonTerm>,
-    /// The fields to compare: up to 8, which give one ranking. Empty: the collection's default field.
+    targets: Vec<JsonTarget>,
+    /// Up to 8 fields to search, whose scores are fused into one ranking. Defaults to the collection's default field.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_VECTOR_FIELDS>")]
     fields: Vec<WeightedField>,
-    /// Number of hits: 1 to 1000; 0 means 10.
+    /// The number of hits: 1 to 1000, default 10.
     k: u32,
-    /// Only finds images whose attributes satisfy it.
+    /// Returns only images that match this filter.
     filter: Option<pb::Filter>,
-    /// Leaves out hits with a lower score: -1 to 1.
+    /// The minimum score of a hit: -1 to 1.
     min_score: Option<f32>,
-    /// Leaves out hits with a lower relevance: 0 to 1. With 0.5, only images that really match remain.
+    /// The minimum relevance of a hit: 0 to 1. Use 0.5 to get only good matches.
     min_relevance: Option<f32>,
-    /// How thoroughly to look, as a multiple of what is usual: 0.1 to 100.
+    /// Trades latency for recall, as a multiple of the default search depth: 0.1 to 100.
     accuracy: Option<f32>,
     /// How much hits should differ from each other: 0 to 1.
     diversity: Option<f32>,
-    /// How much it counts that the texts of an image have the query's words: 0 to 100. Absent: 1.
+    /// The weight of keyword matches in hybrid search: 0 to 100, default 1.
     text_weight: Option<f32>,
     /// Turns a date in the query text, such as "in March 2022", into a filter on `taken`.
     parse_dates: bool,
-    /// An attribute. Each of its values gets at most `group_size` hits.
+    /// The attribute to group by. Each of its values gets at most `group_size` hits.
     group_by: Option<String>,
-    /// 1 to 1000; 0 means 1.
+    /// The maximum number of hits per group: 1 to 1000, default 1.
     group_size: u32,
-    /// Only the best hit of each group of duplicates.
+    /// Returns only the best hit of each duplicate group.
     collapse_duplicates: bool,
-    /// Also finds duplicates that were hidden.
+    /// Includes hidden duplicates.
     include_hidden: bool,
     /// Compares only whole images, even if the collection has regions.
     without_regions: bool,
-    /// For measuring recall: searches as if the index had never had the image `image_id`.
-    leave_one_out: bool,
+    /// Searches as if the image `image_id` had never been indexed. Used to measure recall.
+    treat_as_unseen: bool,
     /// Returns the attributes of the hits.
     include_attributes: bool,
     /// Returns only these attributes of the hits: up to 64.
@@ -71,16 +71,16 @@ struct JsonQuery {
     attribute_names: Vec<String>,
     /// Returns the thumbnails of the hits.
     include_thumbnail: bool,
-    /// The `next_page_token` of the previous page of the same query. Not in a batch.
+    /// The `next_page_token` of the previous page of the same query. Not supported in batch searches.
     page_token: Option<String>,
 }
 
-/// A field in a query.
+/// A field to search, with its weight in the ranking.
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct WeightedField {
     name: String,
-    /// 0.001 to 100. Absent: 1.
+    /// The weight: 0.001 to 100, default 1.
     weight: Option<f32>,
 }
 
@@ -89,139 +89,138 @@ impl WeightedField {
         let (name, weight) = text
             .split_once(':')
             .map_or((text, None), |(name, weight)| (name, Some(weight)));
-        let wrong = |_| ApiError::field("field", "must be NAME or NAME:WEIGHT, such as siglip2:0.5");
+        let invalid_weight = |_| ApiError::field("field", "must be NAME or NAME:WEIGHT, such as siglip2:0.5");
         Ok(Self {
             name: name.to_owned(),
-            weight: weight.map(str::parse).transpose().map_err(wrong)?,
+            weight: weight.map(str::parse).transpose().map_err(invalid_weight)?,
         })
     }
 }
 
-/// How a query string or a form says [`JsonQuery::fields`].
+/// The form of [`JsonQuery::fields`] in query strings and multipart forms.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct FieldParameters {
-    /// A field to compare, as `NAME` or `NAME:WEIGHT`. Several give one ranking.
+    /// A field to search, as `NAME` or `NAME:WEIGHT`. Repeat the parameter to fuse several fields into one ranking.
     field: Vec<String>,
 }
 
-/// The schema of all parameters of a search.
+/// Returns the schema of the search routes' query parameters.
 fn parameters(generator: &mut SchemaGenerator) -> Schema {
-    let mut all = properties(JsonQuery::json_schema(generator));
-    all.extend(properties(FieldParameters::json_schema(generator)));
-    json_schema!({ "properties": all })
+    let mut schemas = properties(JsonQuery::json_schema(generator));
+    schemas.extend(properties(FieldParameters::json_schema(generator)));
+    json_schema!({ "properties": schemas })
 }
 
-/// One term of a query with several.
+/// One target of a multi-target query. Set exactly one of `image`, `embedding`, `image_id` and `text`.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-#[schemars(rename = "Term")]
-struct JsonTerm {
+#[schemars(rename = "WeightedTarget")]
+struct JsonTarget {
     #[schemars(with = "Option<json::Base64>")]
-    picture: Option<String>,
+    image: Option<String>,
     embedding: Option<Vec<f32>>,
     image_id: Option<String>,
     text: Option<String>,
     r#box: Option<JsonBox>,
-    /// -100 to 100, but not 0. A negative weight avoids similar images. Absent: 1.
+    /// The weight: -100 to 100 but not 0, default 1. A negative weight ranks similar images lower.
     weight: Option<f32>,
 }
 
-impl JsonTerm {
-    /// `path` is the term's field, followed by a dot.
-    fn message(self, path: &str) -> Result<pb::WeightedTarget, ApiError> {
+impl JsonTarget {
+    /// Converts the target to its protobuf form. `path` is the prefix of field paths in errors, such as `targets[0].`.
+    fn into_proto(self, path: &str) -> Result<pb::WeightedTarget, ApiError> {
         use pb::weighted_target::Target;
-        let picture = self
-            .picture
-            .map(|text| decoded(&text, &format!("{path}picture")))
+        let image = self
+            .image
+            .map(|text| decode_base64(&text, &format!("{path}image")))
             .transpose()?;
         let embedding = self.embedding.map(|values| Target::Embedding(pb::Embedding { values }));
-        let all = [
-            picture.map(Target::Image),
+        let candidates = [
+            image.map(Target::Image),
             embedding,
             self.image_id.map(Target::ImageId),
             self.text.map(Target::Text),
         ];
-        let mut given = all.into_iter().flatten();
-        let target = given.next();
-        if given.next().is_some() {
-            let problem = "is an alternative to picture, embedding and text: give only one of these four";
-            return Err(ApiError::field(format!("{path}image_id"), problem));
+
+        let mut targets = candidates.into_iter().flatten();
+        let target = targets.next();
+        if targets.next().is_some() {
+            let message = "conflicts with another target: set only one of image, embedding, image_id and text";
+            return Err(ApiError::field(format!("{path}image_id"), message));
         }
         Ok(pb::WeightedTarget {
             target,
             weight: self.weight,
-            r#box: self.r#box.map(|given| given.0),
+            r#box: self.r#box.map(|json_box| json_box.0),
         })
     }
 }
 
 impl JsonQuery {
-    /// What `self` does not set is as in `other`.
-    fn or(self, other: Self) -> Self {
+    /// Fills the unset options of this query from `defaults`.
+    fn with_defaults(self, defaults: Self) -> Self {
         Self {
-            picture: self.picture.or(other.picture),
-            embedding: self.embedding.or(other.embedding),
-            image_id: self.image_id.or(other.image_id),
-            text: self.text.or(other.text),
-            r#box: self.r#box.or(other.r#box),
-            without_regions: self.without_regions || other.without_regions,
-            leave_one_out: self.leave_one_out || other.leave_one_out,
-            terms: self.terms,
+            image: self.image.or(defaults.image),
+            embedding: self.embedding.or(defaults.embedding),
+            image_id: self.image_id.or(defaults.image_id),
+            text: self.text.or(defaults.text),
+            r#box: self.r#box.or(defaults.r#box),
+            without_regions: self.without_regions || defaults.without_regions,
+            treat_as_unseen: self.treat_as_unseen || defaults.treat_as_unseen,
+            targets: self.targets,
             fields: if self.fields.is_empty() {
-                other.fields
+                defaults.fields
             } else {
                 self.fields
             },
-            k: if self.k == 0 { other.k } else { self.k },
-            filter: self.filter.or(other.filter),
-            min_score: self.min_score.or(other.min_score),
-            min_relevance: self.min_relevance.or(other.min_relevance),
-            accuracy: self.accuracy.or(other.accuracy),
-            diversity: self.diversity.or(other.diversity),
-            text_weight: self.text_weight.or(other.text_weight),
-            parse_dates: self.parse_dates || other.parse_dates,
-            group_by: self.group_by.or(other.group_by),
+            k: if self.k == 0 { defaults.k } else { self.k },
+            filter: self.filter.or(defaults.filter),
+            min_score: self.min_score.or(defaults.min_score),
+            min_relevance: self.min_relevance.or(defaults.min_relevance),
+            accuracy: self.accuracy.or(defaults.accuracy),
+            diversity: self.diversity.or(defaults.diversity),
+            text_weight: self.text_weight.or(defaults.text_weight),
+            parse_dates: self.parse_dates || defaults.parse_dates,
+            group_by: self.group_by.or(defaults.group_by),
             group_size: if self.group_size == 0 {
-                other.group_size
+                defaults.group_size
             } else {
                 self.group_size
             },
-            collapse_duplicates: self.collapse_duplicates || other.collapse_duplicates,
-            include_hidden: self.include_hidden || other.include_hidden,
-            include_attributes: self.include_attributes || other.include_attributes,
-            attribute_names: [self.attribute_names, other.attribute_names].concat(),
-            include_thumbnail: self.include_thumbnail || other.include_thumbnail,
-            page_token: self.page_token.or(other.page_token),
+            collapse_duplicates: self.collapse_duplicates || defaults.collapse_duplicates,
+            include_hidden: self.include_hidden || defaults.include_hidden,
+            include_attributes: self.include_attributes || defaults.include_attributes,
+            attribute_names: [self.attribute_names, defaults.attribute_names].concat(),
+            include_thumbnail: self.include_thumbnail || defaults.include_thumbnail,
+            page_token: self.page_token.or(defaults.page_token),
         }
     }
 
-    /// `path` is the query's field, followed by a dot.
-    fn message(self, path: &str) -> Result<pb::Query, ApiError> {
+    /// Converts the query to its protobuf form. `path` is the prefix of field paths in errors, such as `queries[0].`.
+    fn into_proto(self, path: &str) -> Result<pb::Query, ApiError> {
         if self.page_token.is_some_and(|token| !token.is_empty()) {
             return Err(ApiError::field(
                 format!("{path}page_token"),
                 "cannot be used in a batch: send this query alone",
             ));
         }
-        let Self {
-            picture,
-            embedding,
-            image_id,
-            text,
-            ..
-        } = self;
-        let whole = JsonTerm {
-            picture,
-            embedding,
-            image_id,
-            text,
+
+        let single_target = JsonTarget {
+            image: self.image,
+            embedding: self.embedding,
+            image_id: self.image_id,
+            text: self.text,
             ..Default::default()
-        }
-        .message(path)?;
-        let term = |(i, term): (usize, JsonTerm)| term.message(&format!("{path}terms[{i}]."));
-        let target = whole.target.map(Target::from);
-        let terms = self.terms.into_iter().enumerate().map(term).collect::<Result<_, _>>()?;
+        };
+        let target = single_target.into_proto(path)?.target.map(Target::from);
+        let targets = self
+            .targets
+            .into_iter()
+            .enumerate()
+            .map(|(i, target)| target.into_proto(&format!("{path}targets[{i}].")))
+            .collect::<Result<_, _>>()?;
+
         if self.group_by.is_none() && self.group_size != 0 {
             return Err(ApiError::field(format!("{path}group_size"), "needs group_by"));
         }
@@ -233,9 +232,10 @@ impl JsonQuery {
             .fields
             .into_iter()
             .map(|WeightedField { name, weight }| pb::WeightedField { name, weight });
+
         Ok(pb::Query {
             target,
-            targets: terms,
+            targets,
             fields: fields.collect(),
             k: self.k,
             min_score: self.min_score,
@@ -248,55 +248,57 @@ impl JsonQuery {
             group_by,
             collapse_duplicates: self.collapse_duplicates,
             include_hidden: self.include_hidden,
-            r#box: self.r#box.map(|given| given.0),
+            r#box: self.r#box.map(|json_box| json_box.0),
             without_regions: self.without_regions,
-            treat_as_unseen: self.leave_one_out,
+            treat_as_unseen: self.treat_as_unseen,
         })
     }
 }
 
-/// The body is the picture, unless it is JSON, a form, or the query string names an image. Options may be in the query
-/// string, too; those of the body count more.
-fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
-    rest_request.check_names()?;
-    let mut wanted: JsonQuery = rest_request.parameters()?;
+/// Builds a search request from the query string and an optional body, which is JSON, a multipart form or an image
+/// file. Options in a JSON body override those in the query string.
+fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
+    rest_request.check_parameter_names()?;
+    let mut json_query: JsonQuery = rest_request.parameters()?;
     let FieldParameters { field } = rest_request.parameters()?;
-    wanted.fields = field
+    json_query.fields = field
         .iter()
         .map(|text| WeightedField::parse(text))
         .collect::<Result<_, _>>()?;
     if rest_request.is_json() {
         let body = rest_request.json::<JsonQuery>()?;
-        // To ignore one of two filters would find images that the client has excluded.
-        if body.filter.is_some() && wanted.filter.is_some() {
-            return Err(repeated("filter"));
+        // Overriding one filter with the other would return images that the client meant to exclude.
+        if body.filter.is_some() && json_query.filter.is_some() {
+            return Err(repeated_parameter_error("filter"));
         }
-        wanted = body.or(wanted);
+        json_query = body.with_defaults(json_query);
     }
+
     let request = pb::SearchRequest {
-        include_attributes: wanted.include_attributes,
-        attribute_names: std::mem::take(&mut wanted.attribute_names),
-        include_thumbnail: wanted.include_thumbnail,
-        page_token: wanted.page_token.take().unwrap_or_default(),
+        include_attributes: json_query.include_attributes,
+        attribute_names: std::mem::take(&mut json_query.attribute_names),
+        include_thumbnail: json_query.include_thumbnail,
+        page_token: json_query.page_token.take().unwrap_or_default(),
         ..rest_request.parameters()?
     };
-    let mut query = wanted.message("")?;
-    let picture = match &rest_request.form {
-        Some(form) if !form.files.is_empty() => Some(form.only_picture()?),
+    let mut query = json_query.into_proto("")?;
+
+    let image = match &rest_request.form {
+        Some(form) if !form.files.is_empty() => Some(form.single_file()?),
         None if !rest_request.is_json() && !rest_request.body.is_empty() => Some(rest_request.body.clone()),
         _ => None,
     };
-    if let Some(picture) = picture {
+    if let Some(image) = image {
         if query.target.is_some() || !query.targets.is_empty() {
-            let problem = "cannot be combined with text or image_id here: send them as \"terms\" in JSON";
-            return Err(ApiError::field("picture", problem));
+            let message = "cannot be combined with text or image_id here: send them as \"targets\" in JSON";
+            return Err(ApiError::field("image", message));
         }
-        query.target = Some(Target::Image(picture));
+        query.target = Some(Target::Image(image));
     }
     if query.target.is_none() && query.targets.is_empty() {
         return Err(ApiError::field(
-            "picture",
-            "is missing, and so are text, embedding, image_id and terms: give one",
+            "image",
+            "is missing: set one of image, text, embedding, image_id and targets",
         ));
     }
     Ok(pb::SearchRequest {
@@ -305,11 +307,11 @@ fn one(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     })
 }
 
-/// A search whose query is in the query string.
+/// Returns the endpoint for GET searches, which take the query from the query string.
 pub(crate) fn by_parameters() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::SearchResponse>("SearchByParameters", |call| Box::pin(serve_one(call)));
+    let endpoint = Endpoint::new::<pb::SearchResponse>("SearchByParameters", |call| Box::pin(serve_search(call)));
     Endpoint {
-        more_parameters: Some(parameters),
+        extra_parameters: Some(parameters),
         ..endpoint
     }
 }
@@ -317,14 +319,14 @@ pub(crate) fn by_parameters() -> Endpoint {
 pub(crate) fn by_body() -> Endpoint {
     Endpoint {
         name: "",
-        body: BodyKind::Picture(SchemaGenerator::subschema_for::<JsonQuery>),
+        body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<JsonQuery>),
         ..by_parameters()
     }
 }
 
-async fn serve_one(call: Call) -> Answer {
-    let found = call.answer_json::<_, pb::SearchResponse>(one).await;
-    Ok(found.unwrap_or_else(|failure| failure.answer("query.")))
+async fn serve_search(call: RestCall) -> RestResult {
+    let result = call.respond_json::<_, pb::SearchResponse>(build_request).await;
+    Ok(result.unwrap_or_else(|error| error.to_response("query.")))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -342,31 +344,31 @@ pub(crate) fn batch() -> Endpoint {
     }
 }
 
-async fn serve_batch(call: Call) -> Answer {
-    let make = |rest_request: &RestRequest| {
+async fn serve_batch(call: RestCall) -> RestResult {
+    let build_message = |rest_request: &RestRequest| {
         let Queries { queries } = rest_request.json()?;
-        // The protocol has one setting for all queries.
+        // The RPC has one set of output options for the whole batch, so use the union over all queries.
         let include_attributes = queries
             .iter()
             .any(|query| query.include_attributes && query.attribute_names.is_empty());
-        let names = queries
-            .iter()
-            .flat_map(|query| &query.attribute_names)
-            .filter(|_| !include_attributes);
-        let attribute_names = BTreeSet::from_iter(names).into_iter().cloned().collect();
+        let mut attribute_names = BTreeSet::new();
+        if !include_attributes {
+            attribute_names.extend(queries.iter().flat_map(|query| query.attribute_names.clone()));
+        }
         let include_thumbnail = queries.iter().any(|query| query.include_thumbnail);
+
         let queries = queries
             .into_iter()
             .enumerate()
-            .map(|(i, query)| query.message(&format!("queries[{i}].")));
+            .map(|(i, query)| query.into_proto(&format!("queries[{i}].")));
         let queries = queries.collect::<Result<_, _>>()?;
         Ok(pb::BatchSearchRequest {
             queries,
             include_attributes,
-            attribute_names,
+            attribute_names: attribute_names.into_iter().collect(),
             include_thumbnail,
             ..rest_request.parameters()?
         })
     };
-    call.answer_json::<_, pb::BatchSearchResponse>(make).await
+    call.respond_json::<_, pb::BatchSearchResponse>(build_message).await
 }

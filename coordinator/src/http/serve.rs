@@ -17,81 +17,83 @@ use tokio::task::JoinSet;
 use tonic::transport::server::Connected;
 use tower::ServiceExt;
 
-use super::call::Gateway;
 use super::endpoint::Route;
+use super::gateway::Gateway;
 use super::id_path::escape_id;
-use super::page::PageConfig;
-use super::{origin, page, router};
+use super::web_ui::PageConfig;
+use super::{origin, router, web_ui};
 use crate::config::HttpArgs;
 
-/// Time for a request's headers to arrive, and for which a connection may be idle.
+/// The timeout for receiving a request's headers, which is also the idle timeout of a connection.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
-/// Most bytes of a request's headers, and of a body that are read at once.
-const BUFFER: usize = 64 << 10;
+/// The maximum size of a connection's read buffer, which also limits the size of request headers.
+const MAX_BUFFER_BYTES: usize = 64 << 10;
 
 /// Serves until `shutdown` begins, then finishes the running requests.
 pub(crate) async fn serve(
     mut incoming: impl Stream<Item = std::io::Result<Connection>> + Unpin,
     routes: &'static [Route],
     gateway: Gateway,
-    allowed: HttpArgs,
+    config: HttpArgs,
     page_config: PageConfig,
     shutdown: Shutdown,
 ) {
     let router = router::router(routes, &gateway, page_config);
-    let allowed = Arc::new(allowed);
-    let mut open = JoinSet::new();
+    let config = Arc::new(config);
+    let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             Some(Ok(connection)) = incoming.next() => {
-                open.spawn(answer_all(connection, router.clone(), Arc::clone(&allowed), shutdown.clone()));
+                connections.spawn(serve_connection(connection, router.clone(), Arc::clone(&config), shutdown.clone()));
             }
-            Some(_) = open.join_next() => {}
+            Some(_) = connections.join_next() => {}
             () = shutdown.clone().begun() => break,
         }
     }
+
     drop(incoming);
-    while open.join_next().await.is_some() {}
+    while connections.join_next().await.is_some() {}
 }
 
 /// Serves all requests of one connection.
-async fn answer_all(connection: Connection, router: Router, allowed: Arc<HttpArgs>, shutdown: Shutdown) {
+async fn serve_connection(connection: Connection, router: Router, config: Arc<HttpArgs>, shutdown: Shutdown) {
     let info = connection.connect_info();
     let retired = info.retired();
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(info.clone());
         let router = router.clone();
-        let allowed = allowed.clone();
-        async move { Ok::<_, Infallible>(answer(request.map(Body::new), router, &allowed).await) }
+        let config = config.clone();
+        async move { Ok::<_, Infallible>(handle_request(request.map(Body::new), router, &config).await) }
     });
+
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
-        .max_buf_size(BUFFER);
-    let mut served = std::pin::pin!(http.serve_connection(TokioIo::new(connection), service));
+        .max_buf_size(MAX_BUFFER_BYTES);
+    let mut connection_future = std::pin::pin!(http.serve_connection(TokioIo::new(connection), service));
     // Errors are caused by the client: it disconnected, or did not speak HTTP.
     tokio::select! {
-        _ = served.as_mut() => return,
+        _ = connection_future.as_mut() => return,
         () = retired => {}
         () = shutdown.begun() => {}
     }
-    served.as_mut().graceful_shutdown();
-    let _ = served.await;
+    connection_future.as_mut().graceful_shutdown();
+    let _ = connection_future.await;
 }
 
-async fn answer(mut request: Request<Body>, router: Router, allowed: &HttpArgs) -> Response<Body> {
-    let origin = origin::check(request.headers(), allowed);
+async fn handle_request(mut request: Request<Body>, router: Router, config: &HttpArgs) -> Response<Body> {
+    let origin = origin::check(request.headers(), config);
     escape_id(request.uri_mut());
     let mut response = match &origin {
-        // A browser asks whether the page may send its request.
+        // A CORS preflight request.
         Ok(Some(_)) if request.method() == Method::OPTIONS => Response::new(Body::empty()),
         Ok(_) => router
             .oneshot(request)
             .await
             .unwrap_or_else(|never: Infallible| match never {}),
-        Err(failure) => page::for_rejected_origin(failure.answer(""), &request),
+        Err(error) => web_ui::for_rejected_origin(error.to_response(""), &request),
     };
-    page::add_security_headers(&mut response);
-    origin::share(&mut response, origin.ok().flatten());
+    web_ui::add_security_headers(&mut response);
+    origin::add_cors_headers(&mut response, origin.ok().flatten());
     response
 }

@@ -1,7 +1,7 @@
-//! Tests all routes against a service that records what arrives, and accepts nothing.
+//! Tests all routes against a fake gRPC service that records each request and responds with `OVERLOADED` (HTTP 429).
 
 mod every_field;
-mod page_types;
+mod web_ui_types;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use tokio::sync::watch;
 use tonic::body::Body as GrpcBody;
 use tower::{Layer, ServiceExt};
 
-use super::call::Gateway;
 use super::endpoint::Route;
-use super::page::PageConfig;
+use super::gateway::Gateway;
 use super::router::router;
+use super::web_ui::PageConfig;
 use crate::access::keys::{NewKey, new_key};
 use crate::access::{Access, AdmissionLayer, ClientLimits, Role};
 use crate::api::CALLS;
 use crate::config::AccessArgs;
 
-/// The requests that passed the check: path and bytes.
-type Arrived = Arc<Mutex<Vec<(String, Bytes)>>>;
+/// The gRPC path and body of each request that passed authorization.
+type RequestLog = Arc<Mutex<Vec<(String, Bytes)>>>;
 
-/// The API for holders of `keys`, in front of a service that records requests and answers with a known error.
-fn api(keys: &[&NewKey]) -> (Router, Arrived) {
+/// Builds a router that accepts `keys` and forwards requests to the fake service.
+fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
     let file = std::env::temp_dir().join(format!("omma-rest-{}", uuid::Uuid::new_v4()));
     std::fs::write(
         &file,
@@ -45,17 +45,19 @@ fn api(keys: &[&NewKey]) -> (Router, Arrived) {
     })
     .unwrap();
     std::fs::remove_file(file).unwrap();
-    let arrived = Arrived::default();
-    let noted = arrived.clone();
+
+    let request_log = RequestLog::default();
+    let service_log = request_log.clone();
     let service = tower::service_fn(move |request: Request<GrpcBody>| {
-        let noted = noted.clone();
+        let service_log = service_log.clone();
         async move {
             let path = request.uri().path().to_owned();
             let bytes = request.into_body().collect().await.unwrap().to_bytes();
-            noted.lock().push((path, bytes));
+            service_log.lock().push((path, bytes));
             Ok::<_, Infallible>(ApiError::new(Reason::Overloaded, "a test").to_status().into_http())
         }
     });
+
     let limits = ClientLimits::new(&Default::default());
     let services = AdmissionLayer {
         access: access.clone(),
@@ -73,25 +75,26 @@ fn api(keys: &[&NewKey]) -> (Router, Arrived) {
             &Gateway::new(services, 1 << 20, limits, access),
             page_config,
         ),
-        arrived,
+        request_log,
     )
 }
 
-/// A request to a route, without its body. `query` has parameters of the query string.
+/// Starts building a request to `route` with the query string `query`. All path parameters are set to 1.
 fn request(route: &Route, query: &str, key: Option<&NewKey>) -> axum::http::request::Builder {
     let path = route.path_parameters().fold(route.path.to_owned(), |path, name| {
         path.replace(&format!("{{{name}}}"), "1")
     });
     let request = Request::builder().method(&route.method).uri(format!("{path}?{query}"));
     let request = request.header(header::CONTENT_TYPE, "application/json");
-    key.iter().fold(request, |request, key| {
-        request.header(header::AUTHORIZATION, format!("Bearer {}", key.key))
-    })
+    match key {
+        Some(key) => request.header(header::AUTHORIZATION, format!("Bearer {}", key.key)),
+        None => request,
+    }
 }
 
-async fn error(answer: Response<Body>) -> (StatusCode, Value) {
-    let status = answer.status();
-    let body = answer.into_body().collect().await.unwrap().to_bytes();
+async fn status_and_reason(response: Response<Body>) -> (StatusCode, Value) {
+    let status = response.status();
+    let body = response.into_body().collect().await.unwrap().to_bytes();
     (
         status,
         serde_json::from_slice::<Value>(&body).unwrap()["error"]["reason"].clone(),
@@ -99,30 +102,34 @@ async fn error(answer: Response<Body>) -> (StatusCode, Value) {
 }
 
 #[tokio::test]
-async fn each_route_needs_what_its_rpc_needs() {
+async fn each_route_requires_the_roles_of_its_rpc() {
     let roles = [Role::Read, Role::Write, Role::Admin];
-    let all = ["*".to_owned()];
+    let all_collections = ["*".to_owned()];
     for route in &CALLS.routes {
-        let needed = CALLS.roles(route.rpc).unwrap();
-        let with = new_key("with", &needed[..1], &all, None).unwrap();
-        let others: Vec<_> = roles.into_iter().filter(|other| !needed.contains(other)).collect();
-        if others.is_empty() {
+        let required_roles = CALLS.roles(route.rpc).unwrap();
+        let authorized_key = new_key("with", &required_roles[..1], &all_collections, None).unwrap();
+        let other_roles: Vec<_> = roles
+            .into_iter()
+            .filter(|other| !required_roles.contains(other))
+            .collect();
+        if other_roles.is_empty() {
             continue;
         }
-        let without = new_key("without", &others, &all, None).unwrap();
-        let (api, arrived) = api(&[&with, &without]);
-        let ask = |key| {
+        let unauthorized_key = new_key("without", &other_roles, &all_collections, None).unwrap();
+        let (api, request_log) = test_router(&[&authorized_key, &unauthorized_key]);
+        let send = |key| {
             api.clone()
                 .oneshot(request(route, "", key).body(Body::empty()).unwrap())
         };
-        let refused = [
+
+        let rejections = [
             (None, 401, "UNAUTHENTICATED"),
-            (Some(&without), 403, "PERMISSION_DENIED"),
+            (Some(&unauthorized_key), 403, "PERMISSION_DENIED"),
         ];
-        for (key, status, reason) in refused {
-            let (got, why) = error(ask(key).await.unwrap()).await;
+        for (key, status, reason) in rejections {
+            let (actual_status, actual_reason) = status_and_reason(send(key).await.unwrap()).await;
             assert_eq!(
-                (got.as_u16(), why.as_str()),
+                (actual_status.as_u16(), actual_reason.as_str()),
                 (status, Some(reason)),
                 "{} {}",
                 route.method,
@@ -130,13 +137,14 @@ async fn each_route_needs_what_its_rpc_needs() {
             );
         }
         assert!(
-            arrived.lock().is_empty(),
-            "{}: a refused request came through",
+            request_log.lock().is_empty(),
+            "{}: a rejected request reached the service",
             route.path
         );
-        ask(Some(&with)).await.unwrap();
+
+        send(Some(&authorized_key)).await.unwrap();
         assert!(
-            matches!(arrived.lock().as_slice(), [(rpc, _)] if rpc == route.rpc),
+            matches!(request_log.lock().as_slice(), [(rpc, _)] if rpc == route.rpc),
             "{}",
             route.path
         );
@@ -153,23 +161,23 @@ fn every_route_is_described_and_documented() {
         assert!(
             operation["description"]
                 .as_str()
-                .is_some_and(|said| said.ends_with('.')),
+                .is_some_and(|description| description.ends_with('.')),
             "{operation}"
         );
         assert!(
             names.insert(operation["operationId"].to_string()),
-            "two routes have one name: {operation}"
+            "duplicate operation ID: {operation}"
         );
         let row = format!("| `{} {}`", route.method, route.path);
         assert!(table.contains(&row), "{row} is not in docs/guides/rest-api.md");
     }
 }
 
-/// A form as `curl -F` sends it. Fields with a dot in their name are files.
-fn form(path: &str, fields: &[&str], key: &NewKey) -> Request<Body> {
+/// Builds a multipart request like `curl -F`. Fields with a dot in their name are sent as files.
+fn form_request(path: &str, fields: &[&str], key: &NewKey) -> Request<Body> {
     let field = |name: &&str| {
         let (name, file) = if name.contains('.') {
-            ("picture", format!("; filename=\"{name}\""))
+            ("image", format!("; filename=\"{name}\""))
         } else {
             (*name, "".into())
         };
@@ -185,9 +193,9 @@ fn form(path: &str, fields: &[&str], key: &NewKey) -> Request<Body> {
 }
 
 #[tokio::test]
-async fn pictures_can_be_sent_as_forms() {
+async fn images_can_be_sent_as_forms() {
     let key = new_key("all", &[Role::Read, Role::Write], &["*".to_owned()], None).unwrap();
-    let (api, arrived) = api(&[&key]);
+    let (api, request_log) = test_router(&[&key]);
     for (path, fields, status) in [
         ("images/a.jpg", &["a.jpg", "price"][..], 429),
         ("images/a.jpg", &["price"], 400),
@@ -198,30 +206,30 @@ async fn pictures_can_be_sent_as_forms() {
         ("search", &["a.jpg", "price"], 400),
         ("delete", &["ids"], 400),
     ] {
-        let answer = api.clone().oneshot(form(path, fields, &key)).await.unwrap();
-        assert_eq!(answer.status().as_u16(), status, "{path} {fields:?}");
-        let arrived = std::mem::take(&mut *arrived.lock());
+        let response = api.clone().oneshot(form_request(path, fields, &key)).await.unwrap();
+        assert_eq!(response.status().as_u16(), status, "{path} {fields:?}");
+        let request_log = std::mem::take(&mut *request_log.lock());
         assert_eq!(
-            arrived.iter().any(|(_, bytes)| bytes.len() > 5),
+            request_log.iter().any(|(_, bytes)| bytes.len() > 5),
             status == 429,
-            "{path} {fields:?}: {arrived:?}"
+            "{path} {fields:?}: {request_log:?}"
         );
     }
 }
 
-/// The message that a request becomes.
-async fn message<M: prost::Message + Default>(method: &str, path: &str, body: &'static str) -> Option<M> {
+/// Sends a REST request, and returns the gRPC message that reached the service, if any.
+async fn forwarded_message<M: prost::Message + Default>(method: &str, path: &str, body: &'static str) -> Option<M> {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
-    let (api, arrived) = api(&[&key]);
+    let (api, request_log) = test_router(&[&key]);
     let request = Request::builder().method(method).uri(path);
     let request = request.header(header::AUTHORIZATION, format!("Bearer {}", key.key));
     api.oneshot(request.body(Body::from(body)).unwrap()).await.unwrap();
-    let (_, bytes) = arrived.lock().pop()?;
+    let (_, bytes) = request_log.lock().pop()?;
     Some(M::decode(bytes.get(5..)?).unwrap())
 }
 
 #[tokio::test]
-async fn fields_and_jobs_can_be_named_in_addresses() {
+async fn fields_and_jobs_can_be_specified_in_urls() {
     let field = |name: &str, weight| pb::WeightedField {
         name: name.into(),
         weight,
@@ -234,11 +242,12 @@ async fn fields_and_jobs_can_be_named_in_addresses() {
             vec![field("three", Some(2.0))],
         ),
     ] {
-        let request: pb::SearchRequest = message("POST", search, body).await.unwrap();
+        let request: pb::SearchRequest = forwarded_message("POST", search, body).await.unwrap();
         assert_eq!(request.query.unwrap().fields, expected);
     }
-    let put = "/v1/collections/photos/images/a?embeddings=%7B%22mine%22:[0.5]%7D";
-    let image = message::<pb::UpsertImagesRequest>("PUT", put, "a picture")
+
+    let upsert_path = "/v1/collections/photos/images/a?embeddings=%7B%22mine%22:[0.5]%7D";
+    let image = forwarded_message::<pb::UpsertImagesRequest>("PUT", upsert_path, "an image")
         .await
         .unwrap()
         .images
@@ -248,19 +257,22 @@ async fn fields_and_jobs_can_be_named_in_addresses() {
         (&[0.5][..], 0)
     );
     assert_eq!(
-        message::<pb::PauseJobRequest>("POST", "/v1/jobs/17/pause", "")
+        forwarded_message::<pb::PauseJobRequest>("POST", "/v1/jobs/17/pause", "")
             .await
             .unwrap()
             .job_id,
         17
     );
-    assert_eq!(message::<pb::GetJobRequest>("GET", "/v1/jobs/latest", "").await, None);
+    assert_eq!(
+        forwarded_message::<pb::GetJobRequest>("GET", "/v1/jobs/latest", "").await,
+        None
+    );
 }
 
 #[tokio::test]
-async fn what_would_be_ignored_or_multiplied_is_refused() {
+async fn rejects_unexpected_bodies_and_oversized_form_attributes() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
-    let (api, arrived) = api(&[&key]);
+    let (api, request_log) = test_router(&[&key]);
     let without_body = CALLS
         .routes
         .iter()
@@ -270,25 +282,25 @@ async fn what_would_be_ignored_or_multiplied_is_refused() {
             .body(Body::from(r#"{"filter": "a = 1"}"#))
             .unwrap()
     };
-    let large = form("images", &["a.jpg", &"x".repeat(200_000)], &key);
-    for request in without_body.map(with_filter).chain([large]) {
+    let oversized_form = form_request("images", &["a.jpg", &"x".repeat(200_000)], &key);
+    for request in without_body.map(with_filter).chain([oversized_form]) {
         assert_eq!(
             api.clone().oneshot(request).await.unwrap().status(),
             StatusCode::BAD_REQUEST
         );
     }
-    assert!(arrived.lock().iter().all(|(_, bytes)| bytes.is_empty()));
+    assert!(request_log.lock().iter().all(|(_, bytes)| bytes.is_empty()));
 }
 
 #[tokio::test]
 async fn errors_name_what_is_wrong_in_a_body() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
-    let (api, arrived) = api(&[&key]);
-    for (path, body, status, says) in [
+    let (api, request_log) = test_router(&[&key]);
+    for (path, body, status, expected_text) in [
         ("search?k=many", r#"{"image_id": "a"}"#, 400, "k cannot be"),
         ("search?k=-1", r#"{"image_id": "a"}"#, 400, "k cannot be read"),
-        ("search", r#"{"image_id": "a", "picture": ""}"#, 400, "image_id"),
-        ("search", r#"{"image": "a"}"#, 400, "`image`"),
+        ("search", r#"{"image_id": "a", "image": ""}"#, 400, "image_id"),
+        ("search", r#"{"photo": "a"}"#, 400, "`photo`"),
         (
             "search?k=1&k=2",
             r#"{"image_id": "a"}"#,
@@ -303,9 +315,9 @@ async fn errors_name_what_is_wrong_in_a_body() {
         ),
         (
             "images",
-            r#"{"images": [{"id": "a", "picture": "!"}]}"#,
+            r#"{"images": [{"id": "a", "content": "!"}]}"#,
             400,
-            "images[0].picture",
+            "images[0].content",
         ),
         (
             "images",
@@ -341,36 +353,42 @@ async fn errors_name_what_is_wrong_in_a_body() {
         let request = Request::post(format!("/v1/collections/photos/{path}"))
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::AUTHORIZATION, format!("Bearer {}", key.key));
-        let answer = api
+        let response = api
             .clone()
             .oneshot(request.body(Body::from(body.to_owned())).unwrap())
             .await
             .unwrap();
-        assert_eq!(answer.status().as_u16(), status, "{path}");
-        let text = answer.into_body().collect().await.unwrap().to_bytes();
-        assert!(String::from_utf8_lossy(&text).contains(says), "{says}: {text:?}");
+        assert_eq!(response.status().as_u16(), status, "{path}");
+        let text = response.into_body().collect().await.unwrap().to_bytes();
+        assert!(
+            String::from_utf8_lossy(&text).contains(expected_text),
+            "{expected_text}: {text:?}"
+        );
     }
-    assert!(arrived.lock().iter().all(|(_, bytes)| bytes.is_empty()), "{arrived:?}");
+    assert!(
+        request_log.lock().iter().all(|(_, bytes)| bytes.is_empty()),
+        "{request_log:?}"
+    );
 }
 
 #[tokio::test]
-async fn a_body_in_gzip_is_inflated_within_the_limit() {
+async fn gzip_bodies_are_decompressed_up_to_the_size_limit() {
     let key = new_key("key", &[Role::Read], &["*".to_owned()], None).unwrap();
-    let (api, arrived) = api(&[&key]);
+    let (api, request_log) = test_router(&[&key]);
     let route = CALLS
         .routes
         .iter()
         .find(|route| route.rpc.ends_with("/Search") && route.method == "POST")
         .unwrap();
-    let ask = async |encoding: &str, body: &[u8]| {
+    let send = async |encoding: &str, body: &[u8]| {
         let request = request(route, "", Some(&key)).header(header::CONTENT_ENCODING, encoding);
         let body = Body::from(crate::access::gzip::tests::gzip(body));
-        error(api.clone().oneshot(request.body(body).unwrap()).await.unwrap())
+        status_and_reason(api.clone().oneshot(request.body(body).unwrap()).await.unwrap())
             .await
             .1
     };
-    assert_eq!(ask("gzip", br#"{"text": "a cat"}"#).await, "OVERLOADED");
-    assert!(arrived.lock()[0].1.windows(5).any(|bytes| bytes == b"a cat"));
-    assert_eq!(ask("gzip", &vec![b' '; 2 << 20]).await, "MESSAGE_TOO_LARGE");
-    assert_eq!(ask("br", b"{}").await, "INVALID_ARGUMENT");
+    assert_eq!(send("gzip", br#"{"text": "a cat"}"#).await, "OVERLOADED");
+    assert!(request_log.lock()[0].1.windows(5).any(|bytes| bytes == b"a cat"));
+    assert_eq!(send("gzip", &vec![b' '; 2 << 20]).await, "MESSAGE_TOO_LARGE");
+    assert_eq!(send("br", b"{}").await, "INVALID_ARGUMENT");
 }

@@ -4,38 +4,40 @@ use omma_common::error::ApiError;
 use omma_proto::v1 as pb;
 use schemars::SchemaGenerator;
 
-use super::call::Call;
 use super::conditions;
 use super::endpoint::{BodyKind, Endpoint};
-use super::images::{UpsertImageResponse, answer_of_one};
+use super::gateway::RestCall;
+use super::images::{UpsertImageResponse, single_write_response};
 use super::request::RestRequest;
-use super::response::Answer;
+use super::response::RestResult;
 
+// RENAME: update_image
 pub(crate) fn one() -> Endpoint {
     let endpoint = Endpoint::new::<UpsertImageResponse>("UpdateImage", |call| Box::pin(serve(call)))
-        .described("Sets and removes attributes of one image.");
+        .with_description("Sets and removes attributes of one image.");
     Endpoint {
         body: BodyKind::Json(SchemaGenerator::subschema_for::<pb::AttributeUpdate>),
         ..endpoint
     }
 }
 
-async fn serve(call: Call) -> Answer {
-    let make = |request: &RestRequest| {
+async fn serve(call: RestCall) -> RestResult {
+    let build_message = |request: &RestRequest| {
         let mut update: pb::AttributeUpdate = request.json()?;
         if !update.id.is_empty() && update.id != request.id() {
-            return Err(ApiError::field("id", "differs from the id in the path: leave it out"));
+            return Err(ApiError::field("id", "differs from the ID in the path: omit it"));
         }
         update.id = request.id();
-        conditions::add_if_match(&mut update.if_match, &request.headers)?;
+        conditions::apply_if_match(&mut update.if_match, &request.headers)?;
         Ok(pb::UpdateAttributesRequest {
             updates: vec![update],
             ..request.parameters()?
         })
     };
-    let answer = call.call_rpc(make).await;
-    answer_of_one(
-        answer.map(|all: pb::UpdateAttributesResponse| (all.results, all.session_token)),
+
+    let response = call.call_rpc(build_message).await;
+    single_write_response(
+        response.map(|batch: pb::UpdateAttributesResponse| (batch.results, batch.session_token)),
         "updates[0].",
     )
 }

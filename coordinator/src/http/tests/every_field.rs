@@ -1,5 +1,5 @@
-//! Every field of every request can be set through REST, in a way that the OpenAPI document describes. The test tries each
-//! parameter and each property of the document, so it covers new calls by itself.
+//! Checks that every field of every gRPC request can be set through REST. The test tries each parameter and property in
+//! the OpenAPI document, so it covers new RPCs automatically.
 
 use std::collections::BTreeSet;
 
@@ -8,35 +8,36 @@ use serde_json::json;
 
 use super::*;
 
-/// A text that is also base64 and hexadecimal.
+/// A string that is also valid base64 and hexadecimal.
 const TEXT: &str = "aaaa";
-/// The values of a property with more of them stand alone, or their number would multiply at each level.
-const MAX_PAIRED: usize = 40;
+/// Properties with more sample values than this are not paired with others, to avoid exponential growth.
+const MAX_PAIRED_VALUES: usize = 40;
 
-/// Values that satisfy `schema`. Together they have each of its properties and alternatives, and none is a default.
-fn values(document: &Value, schema: &Value) -> Vec<Value> {
-    // It contains itself.
+/// Generates non-default values that satisfy `schema`, and that together cover all its properties and alternatives.
+fn samples(document: &Value, schema: &Value) -> Vec<Value> {
+    // The filter schema is recursive.
     if schema["$ref"] == "#/components/schemas/Filter" {
         return vec![json!(TEXT), json!({ "ids": [TEXT] })];
     }
     if let Some(reference) = schema["$ref"].as_str() {
-        return values(document, document.pointer(&reference[1..]).unwrap());
+        return samples(document, document.pointer(&reference[1..]).unwrap());
     }
     if let Some(alternatives) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
         return alternatives
             .iter()
-            .flat_map(|schema| values(document, schema))
+            .flat_map(|schema| samples(document, schema))
             .collect();
     }
-    if let Some(listed) = schema["enum"]
+    if let Some(variants) = schema["enum"]
         .as_array()
         .cloned()
-        .or(schema.get("const").map(|one| vec![one.clone()]))
+        .or(schema.get("const").map(|value| vec![value.clone()]))
     {
-        return listed;
+        return variants;
     }
-    let within = |schema, name: &str| {
-        values(document, schema)
+
+    let property_samples = |schema, name: &str| {
+        samples(document, schema)
             .into_iter()
             .map(|v| json!({ name: v }))
             .collect::<Vec<_>>()
@@ -48,53 +49,65 @@ fn values(document: &Value, schema: &Value) -> Vec<Value> {
         "number" => vec![json!(0.5)],
         "boolean" => vec![json!(true)],
         "array" => {
-            let length = schema["minItems"].as_u64().map_or(1, |least| least.max(1) as usize);
-            values(document, &schema["items"])
+            let length = schema["minItems"]
+                .as_u64()
+                .map_or(1, |min_items| min_items.max(1) as usize);
+            samples(document, &schema["items"])
                 .into_iter()
                 .map(|item| json!(vec![item; length]))
                 .collect()
         }
         "object" => match schema["properties"].as_object() {
             Some(properties) => {
-                let each: Vec<_> = properties.iter().map(|(name, schema)| within(schema, name)).collect();
-                // Some properties only count beside another one.
-                let (few, many): (Vec<_>, Vec<_>) = each.iter().partition(|values| values.len() <= MAX_PAIRED);
-                let pairs = few
+                let by_property: Vec<_> = properties
+                    .iter()
+                    .map(|(name, schema)| property_samples(schema, name))
+                    .collect();
+                // Some properties are valid only in combination with another one, so generate pairs.
+                let (paired, unpaired): (Vec<_>, Vec<_>) = by_property
+                    .iter()
+                    .partition(|samples| samples.len() <= MAX_PAIRED_VALUES);
+                let pairs = paired
                     .into_iter()
                     .flatten()
-                    .flat_map(|one| each.iter().map(move |other| [&other[0], one]));
-                let pairs = pairs.chain(many.into_iter().flatten().map(|one| [one, one]));
+                    .flat_map(|value| by_property.iter().map(move |other| [&other[0], value]));
+                let pairs = pairs.chain(unpaired.into_iter().flatten().map(|value| [value, value]));
                 pairs
-                    .map(|pair| pair.iter().flat_map(|one| one.as_object().cloned().unwrap()).collect())
+                    .map(|pair| {
+                        pair.iter()
+                            .flat_map(|value| value.as_object().cloned().unwrap())
+                            .collect()
+                    })
                     .collect()
             }
-            None => within(&schema["additionalProperties"], TEXT),
+            None => property_samples(&schema["additionalProperties"], TEXT),
         },
         _ => Vec::new(),
     }
 }
 
-/// Requests to a route, which together have all that the document says of it.
-fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>> {
+/// Generates requests that together cover all documented parameters and body properties of `route`.
+fn sample_requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>> {
     let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];
     let content = &operation["requestBody"]["content"];
     let bodies = ["application/json", "application/x-ndjson"]
         .iter()
         .filter_map(|kind| content[kind].get("schema"));
-    let bodies: Vec<_> = bodies.flat_map(|schema| values(document, schema)).collect();
-    let mut all: Vec<_> = bodies
+    let bodies: Vec<_> = bodies.flat_map(|schema| samples(document, schema)).collect();
+    let mut requests: Vec<_> = bodies
         .iter()
         .map(|body| request(route, "", Some(key)).body(body.to_string().into()))
         .collect();
-    // A parameter may need properties of the body: `group_size` needs `group_by`, and something to search for.
-    let small = bodies
+
+    // Some parameters depend on body properties. For example, `group_size` requires `group_by` and a search target.
+    let minimal_bodies = bodies
         .iter()
         .filter(|body| body.as_object().unwrap().len() == 1)
         .map(Value::to_string);
-    let grouped = json!({ "image_id": TEXT, "group_by": TEXT }).to_string();
-    let small: Vec<_> = small.take(16).chain([String::new(), grouped]).collect();
+    let grouped_search = json!({ "image_id": TEXT, "group_by": TEXT }).to_string();
+    let minimal_bodies: Vec<_> = minimal_bodies.take(16).chain([String::new(), grouped_search]).collect();
     for parameter in operation["parameters"].as_array().unwrap() {
-        for value in values(document, &parameter["schema"])
+        for value in samples(document, &parameter["schema"])
             .into_iter()
             .filter(|value| !value.is_object())
         {
@@ -106,14 +119,14 @@ fn requests(document: &Value, route: &Route, key: &NewKey) -> Vec<Request<Body>>
                 Some("header") => request(route, "", Some(key)).header(name, &text),
                 _ => request(route, "", Some(key)),
             };
-            all.extend(small.iter().map(|body| request().body(body.clone().into())));
+            requests.extend(minimal_bodies.iter().map(|body| request().body(body.clone().into())));
         }
     }
-    all.into_iter().map(Result::unwrap).collect()
+    requests.into_iter().map(Result::unwrap).collect()
 }
 
-/// Adds the full names of the fields of a message, and of those within it. A filter is a text in JSON, of which the
-/// coordinator makes the other fields.
+/// Recursively adds the full names of a message's fields to `names`. For filters, only `text` and `ids` are added,
+/// because the coordinator parses `text` into the other fields.
 fn add_fields(message: &MessageDescriptor, names: &mut BTreeSet<String>) {
     for field in message
         .fields()
@@ -142,19 +155,19 @@ fn remove_set_fields(message: &DynamicMessage, names: &mut BTreeSet<String>) {
             .into_iter()
             .flatten()
             .chain(value.as_map().into_iter().flat_map(|map| map.values()));
-        inner
-            .chain([&*value])
-            .filter_map(|value| value.as_message())
-            .for_each(|inner| remove_set_fields(inner, names));
+        for nested in inner.chain([&*value]).filter_map(|value| value.as_message()) {
+            remove_set_fields(nested, names);
+        }
     }
 }
 
 #[tokio::test]
 async fn every_field_of_every_request_can_be_set() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
-    let (api, arrived) = api(&[&key]);
+    let (api, request_log) = test_router(&[&key]);
     let document = crate::http::openapi::document(&CALLS.routes);
     let pool = DescriptorPool::decode(omma_proto::DESCRIPTORS).unwrap();
+
     let mut missing = Vec::new();
     let services = pool.services().filter(|service| service.package_name() == "omma.v1");
     for rpc in services.flat_map(|service| service.methods().collect::<Vec<_>>()) {
@@ -163,10 +176,13 @@ async fn every_field_of_every_request_can_be_set() {
         add_fields(&rpc.input(), &mut names);
         let routes: Vec<_> = CALLS.routes.iter().filter(|route| route.rpc == path).collect();
         assert!(!routes.is_empty(), "{path} has no route");
-        for request in routes.into_iter().flat_map(|route| requests(&document, route, &key)) {
+        for request in routes
+            .into_iter()
+            .flat_map(|route| sample_requests(&document, route, &key))
+        {
             api.clone().oneshot(request).await.unwrap();
-            // A message follows five bytes of gRPC's framing.
-            for message in arrived
+            // Each message starts after a five-byte gRPC frame header.
+            for message in request_log
                 .lock()
                 .drain(..)
                 .filter(|(_, bytes)| bytes.len() > 5)

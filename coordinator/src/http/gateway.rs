@@ -1,4 +1,4 @@
-//! Turns an HTTP request into an RPC.
+//! Translates REST requests into in-process gRPC requests.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -22,39 +22,39 @@ use tonic::codegen::http;
 use tonic_prost::ProstCodec;
 use tower::util::BoxCloneSyncService;
 
-use super::failure::RestError;
+use super::error::RestError;
 use super::form::{self, Form};
 use super::originals::Darkroom;
 use super::request::RestRequest;
-use super::response::{Answer, json_response};
+use super::response::{RestResult, json_response};
 use crate::access::{Access, Caller, ClientId, ClientLimits, Work, gzip, out_of_memory};
 use crate::router::outcome_unknown;
 
-/// The services of the gRPC port, with the same layers.
+/// The gRPC services, wrapped in the same middleware as on the gRPC port.
 type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<GrpcBody>, Infallible>;
 
-/// Headers that are passed on: the credentials, the deadline and the trace.
-const PASSED_ON: [&str; 4] = ["authorization", TIMEOUT_HEADER, "traceparent", "tracestate"];
+/// The headers that are copied to the gRPC request: credentials, deadline and trace context.
+const FORWARDED_HEADERS: [&str; 4] = ["authorization", TIMEOUT_HEADER, "traceparent", "tracestate"];
 
-/// A body up to this size is parsed or written at once.
-const SMALL_BODY_BYTES: usize = 32 << 10;
-/// Approximate memory of a decoded answer for each byte of its encoding.
-const DECODED_BYTES: usize = 4;
+/// Bodies up to this size are parsed or serialized directly on the async worker.
+const MAX_INLINE_BODY_BYTES: usize = 32 << 10;
+/// The approximate ratio of a response's size in memory to its encoded size.
+const DECODED_SIZE_FACTOR: usize = 4;
 
-/// Turns HTTP requests into RPCs.
+/// Forwards REST requests to the gRPC services, and applies the per-client memory and CPU limits to their bodies.
 #[derive(Debug, Clone)]
 pub(crate) struct Gateway {
     services: Services,
     limits: Arc<ClientLimits>,
     access: Access,
-    /// Most bytes of a body, or of a line of one that is a stream.
+    /// The maximum size of a request body, or of one line of an NDJSON body.
     pub(super) max_bytes: usize,
-    /// Only `omma serve` has one.
+    /// Set only by `omma serve --originals`.
     pub(crate) darkroom: Option<Arc<Darkroom>>,
 }
 
 impl Gateway {
-    /// `max_bytes` is the limit of a message. Bodies reserve memory from `limits` until they are complete.
+    /// Creates a gateway. `max_bytes` is the maximum size of a gRPC message.
     pub(crate) fn new<S>(services: S, max_bytes: usize, limits: Arc<ClientLimits>, access: Access) -> Self
     where
         S: tower::Service<http::Request<GrpcBody>, Response = http::Response<GrpcBody>, Error = Infallible>,
@@ -72,13 +72,16 @@ impl Gateway {
         }
     }
 
-    pub(super) fn too_large(&self, what: &str) -> ApiError {
-        let text = format!("{what} is larger than {} bytes: send less at once", self.max_bytes);
-        ApiError::new(Reason::MessageTooLarge, text).with_limit("body bytes", self.max_bytes)
+    pub(super) fn too_large(&self, subject: &str) -> ApiError {
+        let message = format!(
+            "{subject} is larger than {} bytes: split it into smaller requests",
+            self.max_bytes
+        );
+        ApiError::new(Reason::MessageTooLarge, message).with_limit("body bytes", self.max_bytes)
     }
 
-    /// The sender of a request that has been authorised. Behind a proxy, all tenants have the same address.
-    pub(super) fn client(&self, headers: &HeaderMap, connection: Option<&ConnectInfo>) -> ClientId {
+    /// Identifies the client whose limits apply. The address alone is not enough, since tenants may share a proxy.
+    pub(super) fn client_id(&self, headers: &HeaderMap, connection: Option<&ConnectInfo>) -> ClientId {
         let caller = self
             .access
             .caller(headers)
@@ -86,7 +89,7 @@ impl Gateway {
         ClientId::of(&caller, connection.map(|connection| connection.address))
     }
 
-    /// Takes `bytes` of the memory for requests.
+    /// Reserves `bytes` of the request memory budget for `client`.
     pub(super) fn reserve(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
         self.limits
             .memory
@@ -94,30 +97,28 @@ impl Gateway {
             .ok_or_else(|| out_of_memory(self.limits.memory.total()))
     }
 
-    /// Charges the client with an answer until it has read that.
-    pub(super) fn held(
+    /// Counts the response body against the client's memory budget until the body has been sent.
+    pub(super) fn reserve_until_sent(
         &self,
         client: ClientId,
         response: http::Response<Body>,
     ) -> Result<http::Response<Body>, ApiError> {
-        let memory = self.reserve(
-            client,
-            (response.body().size_hint().lower() as usize).min(self.limits.memory.total() / 4),
-        )?;
+        let body_bytes = response.body().size_hint().lower() as usize;
+        let memory = self.reserve(client, body_bytes.min(self.limits.memory.total() / 4))?;
         Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
     }
 
-    /// Runs `parse`, which reads so many `bytes`. A large text would hold up all other requests of an async worker.
+    /// Runs `parse` on an input of size `bytes`. Large inputs are parsed on another thread, to keep async workers free.
     pub(super) async fn parse<T: Send + 'static>(
         &self,
         client: ClientId,
         bytes: usize,
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        if bytes > SMALL_BODY_BYTES {
+        if bytes > MAX_INLINE_BODY_BYTES {
             return self.limits.compute(client, parse).await;
         }
-        // A body that is refused here never reaches the turn of its call.
+        // Parsing needs a separate permit, because an invalid body never reaches the RPC's concurrency limit.
         Ok(self
             .limits
             .turns
@@ -125,8 +126,8 @@ impl Gateway {
             .await)
     }
 
-    /// A whole body, inflated, and the memory for so many `copies` of it.
-    async fn receive(
+    /// Reads and decompresses the entire body. Returns it with a memory reservation of `copies` times its size.
+    async fn read_body(
         &self,
         client: ClientId,
         headers: &HeaderMap,
@@ -134,55 +135,61 @@ impl Gateway {
         copies: usize,
     ) -> Result<(Bytes, QuotaGuard), ApiError> {
         let mut memory = self.limits.memory.guard(client.0);
-        let mut whole = BytesMut::new();
-        let mut admit = |before: usize, more: usize| match before + more <= self.max_bytes {
-            true if memory.grow(more * copies) => Ok(()),
-            true => Err(out_of_memory(memory.total())),
-            false => Err(self.too_large("the body")),
+        let mut reserve = |buffered_bytes: usize, new_bytes: usize| {
+            if buffered_bytes + new_bytes > self.max_bytes {
+                return Err(self.too_large("the body"));
+            }
+            if !memory.grow(new_bytes * copies) {
+                return Err(out_of_memory(memory.total()));
+            }
+            Ok(())
         };
-        while let Some(data) = next_piece(&mut body).await? {
-            admit(whole.len(), data.len())?;
-            whole.extend_from_slice(&data);
+
+        let mut buffer = BytesMut::new();
+        while let Some(chunk) = next_chunk(&mut body).await? {
+            reserve(buffer.len(), chunk.len())?;
+            buffer.extend_from_slice(&chunk);
         }
-        let mut whole = whole.freeze();
-        if is_gzip(headers)? && !whole.is_empty() {
-            admit(0, gzip::declared_size(&whole))?;
-            whole = self
+
+        let mut content = buffer.freeze();
+        if is_gzip(headers)? && !content.is_empty() {
+            reserve(0, gzip::declared_size(&content))?;
+            content = self
                 .limits
-                .compute(client, move || gzip::inflate(&whole, Vec::new()))
+                .compute(client, move || gzip::inflate(&content, Vec::new()))
                 .await??
                 .into();
         }
-        Ok((whole, memory))
+        Ok((content, memory))
     }
 
-    /// Reads a whole body into the request, and lets `make` build the message.
-    async fn read<Req: Send + 'static>(
+    /// Reads `body` into `request`, and converts that to a gRPC message with `build_message`.
+    async fn read_message<Req: Send + 'static>(
         &self,
         mut request: RestRequest,
         body: Body,
         connection: Option<&ConnectInfo>,
-        make: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+        build_message: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
     ) -> Result<Req, ApiError> {
-        let client = self.client(&request.headers, connection);
+        let client = self.client_id(&request.headers, connection);
         let boundary = form::boundary(&request.headers)?;
-        // A form is copied once while it is taken apart.
+        // Parsing a multipart form copies it once.
         let copies = if boundary.is_some() { 2 } else { 1 };
-        let (whole, memory) = self.receive(client, &request.headers, body, copies).await?;
-        let bytes = whole.len();
+        let (content, memory) = self.read_body(client, &request.headers, body, copies).await?;
+
+        let bytes = content.len();
         let parse = move || {
             let _memory = memory;
             match boundary {
-                Some(boundary) => request.form = Some(Form::parse(whole, boundary)?),
-                None => request.body = whole,
+                Some(boundary) => request.form = Some(Form::parse(content, boundary, request.schema.file_part)?),
+                None => request.body = content,
             }
-            make(&request)
+            build_message(&request)
         };
         self.parse(client, bytes, parse).await?
     }
 
-    /// Makes an RPC with a stream of messages in both directions. `messages` is polled only after the caller has been
-    /// authorised.
+    /// Starts a bidirectional streaming RPC. `messages` is polled only after the caller has been authorized.
     pub(super) async fn stream_rpc<Req, Res>(
         &self,
         rpc: &'static str,
@@ -195,13 +202,16 @@ impl Gateway {
         Res: Message + Default + Send + Sync + 'static,
     {
         if is_gzip(headers)? {
-            return Err(
-                ApiError::field("Content-Encoding", "is not possible for a stream: send it uncompressed").into(),
-            );
+            return Err(ApiError::field(
+                "Content-Encoding",
+                "is not supported for streams: send the body uncompressed",
+            )
+            .into());
         }
+
         let request = grpc_request(messages, headers, connection);
         let codec = ProstCodec::<Req, Res>::default();
-        let mut client = client_of(self.services.clone());
+        let mut client = grpc_client(self.services.clone());
         Ok(client
             .streaming(request, PathAndQuery::from_static(rpc), codec)
             .await?
@@ -221,8 +231,8 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, ApiError> {
     }
 }
 
-/// The next piece of a body; `None` at its end.
-pub(super) async fn next_piece(body: &mut Body) -> Result<Option<Bytes>, ApiError> {
+/// Returns the next chunk of data, or `None` at the end of the body.
+pub(super) async fn next_chunk(body: &mut Body) -> Result<Option<Bytes>, ApiError> {
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|e| ApiError::field("body", format!("could not be read: {e}")))?;
         if let Ok(data) = frame.into_data() {
@@ -232,8 +242,8 @@ pub(super) async fn next_piece(body: &mut Body) -> Result<Option<Bytes>, ApiErro
     Ok(None)
 }
 
-/// A request and its RPC.
-pub(super) struct Call {
+/// An incoming REST request, with everything that a handler needs to forward it to its RPC.
+pub(super) struct RestCall {
     pub(super) gateway: Gateway,
     /// The RPC's gRPC path.
     pub(super) rpc: &'static str,
@@ -243,38 +253,43 @@ pub(super) struct Call {
     pub(super) body: Body,
 }
 
-impl Call {
-    /// As [`Call::call_rpc`], and answers in JSON. The client is charged with a large answer until it has read that.
-    pub(super) async fn answer_json<Req, Res>(
+impl RestCall {
+    /// Calls the RPC and returns its response as JSON. A large response counts against the client's memory budget.
+    pub(super) async fn respond_json<Req, Res>(
         self,
-        make: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
-    ) -> Answer
+        build_message: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+    ) -> RestResult
     where
         Req: Message + Send + Sync + 'static,
         Res: Message + Default + Serialize + Send + Sync + 'static,
     {
         let gateway = self.gateway.clone();
         let is_read = self.is_read;
-        let client = gateway.client(&self.rest_request.headers, self.connection.as_ref());
-        let answer: Res = self.call_rpc(make).await?;
-        let bytes = answer.encoded_len();
-        if bytes <= SMALL_BODY_BYTES {
-            return Ok(json_response(&answer));
+        let client = gateway.client_id(&self.rest_request.headers, self.connection.as_ref());
+
+        let response: Res = self.call_rpc(build_message).await?;
+        let bytes = response.encoded_len();
+        if bytes <= MAX_INLINE_BODY_BYTES {
+            return Ok(json_response(&response));
         }
-        // A write has had its effect, and a retry gets its answer.
-        let failure = |error| if is_read { error } else { outcome_unknown(error) };
-        let decoded = gateway
-            .reserve(client, (DECODED_BYTES * bytes).min(gateway.limits.memory.total() / 4))
-            .map_err(failure)?;
-        let response = gateway.limits.compute(client, move || json_response(&answer)).await?;
-        drop(decoded);
-        Ok(gateway.held(client, response).map_err(failure)?)
+
+        // A write has already been applied at this point. The client can retry it to get the saved response.
+        let map_error = |error| if is_read { error } else { outcome_unknown(error) };
+        let reservation = gateway
+            .reserve(
+                client,
+                (DECODED_SIZE_FACTOR * bytes).min(gateway.limits.memory.total() / 4),
+            )
+            .map_err(map_error)?;
+        let response = gateway.limits.compute(client, move || json_response(&response)).await?;
+        drop(reservation);
+        Ok(gateway.reserve_until_sent(client, response).map_err(map_error)?)
     }
 
-    /// Makes the RPC. The body is read only after the caller has been authorised, and `make` then builds the message.
+    /// Calls the RPC with the message from `build_message`. The body is read only after the caller has been authorized.
     pub(super) async fn call_rpc<Req, Res>(
         self,
-        make: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+        build_message: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
     ) -> Result<Res, RestError>
     where
         Req: Message + Send + Sync + 'static,
@@ -290,34 +305,45 @@ impl Call {
         } = self;
         let headers = rest_request.headers.clone();
         let services = gateway.services.clone();
-        let client = connection.clone();
-        let problem = Arc::new(Mutex::new(None));
-        let noted = problem.clone();
+        let body_connection = connection.clone();
+
+        let body_error = Arc::new(Mutex::new(None));
+        let error_slot = body_error.clone();
         let message = stream::once(async move {
-            let made = gateway.read(rest_request, body, client.as_ref(), make).await;
-            made.map_err(|error| *noted.lock() = Some(error)).ok()
+            match gateway
+                .read_message(rest_request, body, body_connection.as_ref(), build_message)
+                .await
+            {
+                Ok(message) => Some(message),
+                Err(error) => {
+                    *error_slot.lock() = Some(error);
+                    None
+                }
+            }
         });
+
+        // Sending the message as a stream of one item delays reading the body until the service polls it.
         let request = grpc_request(message.filter_map(std::future::ready), &headers, connection);
-        // A message that is sent later is a stream of one message.
         let codec = ProstCodec::<Req, Res>::default();
-        let answer = client_of(services)
+        let response = grpc_client(services)
             .client_streaming(request, PathAndQuery::from_static(rpc), codec)
             .await;
+
         // Prefer the body's error: gRPC saw only an empty stream.
-        match problem.lock().take() {
+        match body_error.lock().take() {
             Some(error) => Err(error.into()),
-            None => Ok(answer?.into_inner()),
+            None => Ok(response?.into_inner()),
         }
     }
 }
 
-fn client_of(services: Services) -> tonic::client::Grpc<Services> {
+fn grpc_client(services: Services) -> tonic::client::Grpc<Services> {
     tonic::client::Grpc::new(services).max_decoding_message_size(usize::MAX)
 }
 
 fn grpc_request<M>(messages: M, headers: &HeaderMap, connection: Option<ConnectInfo>) -> tonic::Request<M> {
     let mut request = tonic::Request::new(messages);
-    for name in PASSED_ON {
+    for name in FORWARDED_HEADERS {
         if let Some(value) = headers.get(name).and_then(|value| value.as_bytes().try_into().ok()) {
             request.metadata_mut().insert(name, value);
         }

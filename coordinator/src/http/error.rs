@@ -1,4 +1,4 @@
-//! Errors as JSON. The HTTP status follows from the gRPC code; the body has the reason and the fields.
+//! JSON error responses. The HTTP status is derived from the gRPC code, and the body has the error details.
 
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
@@ -13,7 +13,7 @@ use tonic_types::RpcStatusExt;
 
 use super::response::json_response;
 
-/// The answer to a request that has failed.
+/// The response body of a failed request.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Error {
     pub(super) error: Failure,
@@ -23,9 +23,9 @@ pub(super) struct Error {
 #[derive(Debug)]
 pub(super) struct RestError {
     rpc_status: RpcStatus,
-    /// Whether it is the error of an RPC, which names fields as the protocol does.
-    is_of_rpc: bool,
-    /// Replaces the HTTP status that belongs to the code.
+    /// Whether the error came from an RPC, in which case its field paths must be translated to their JSON names.
+    is_from_rpc: bool,
+    /// Overrides the HTTP status that is derived from the gRPC code.
     status: Option<StatusCode>,
 }
 
@@ -33,7 +33,7 @@ impl From<RpcStatus> for RestError {
     fn from(rpc_status: RpcStatus) -> Self {
         Self {
             rpc_status,
-            is_of_rpc: true,
+            is_from_rpc: true,
             status: None,
         }
     }
@@ -54,18 +54,18 @@ impl From<Status> for RestError {
 impl From<ApiError> for RestError {
     fn from(error: ApiError) -> Self {
         Self {
-            is_of_rpc: false,
+            is_from_rpc: false,
             ..error.to_status().into()
         }
     }
 }
 
 pub(super) fn not_found(message: &str) -> Response<Body> {
-    RestError::http(StatusCode::NOT_FOUND, Code::NotFound, message).answer("")
+    RestError::http(StatusCode::NOT_FOUND, Code::NotFound, message).to_response("")
 }
 
 impl RestError {
-    /// An error with an HTTP status that has no gRPC code.
+    /// Creates an error with an explicit HTTP status.
     pub(super) fn http(status: StatusCode, code: Code, message: impl Into<String>) -> Self {
         Self {
             status: Some(status),
@@ -73,29 +73,31 @@ impl RestError {
         }
     }
 
-    /// The error in its JSON form. The prefix `within` is removed from the paths of fields.
-    pub(super) fn failure(&self, within: &str) -> Failure {
+    /// Converts the error to its JSON form, removing `field_prefix` from field paths.
+    pub(super) fn to_json(&self, field_prefix: &str) -> Failure {
         let failure = Failure::from(&self.rpc_status);
-        if self.is_of_rpc {
-            failure.with_json_names().within(within)
+        if self.is_from_rpc {
+            failure.with_json_names().within(field_prefix)
         } else {
             failure
         }
     }
 
-    /// The error as an HTTP answer. For `within` see [`RestError::failure`].
-    pub(super) fn answer(&self, within: &str) -> Response<Body> {
-        let error = self.failure(within);
+    /// Converts the error to an HTTP response, removing `field_prefix` from field paths.
+    pub(super) fn to_response(&self, field_prefix: &str) -> Response<Body> {
+        let error = self.to_json(field_prefix);
         let code = Code::from(self.rpc_status.code);
         let is_too_large = [Reason::MessageTooLarge, Reason::ImageTooLarge]
             .map(Reason::name)
             .contains(&&*error.reason);
+
         let mut response = json_response(&Error { error });
         *response.status_mut() = if is_too_large {
             StatusCode::PAYLOAD_TOO_LARGE
         } else {
-            self.status.unwrap_or_else(|| status_of(code))
+            self.status.unwrap_or_else(|| http_status(code))
         };
+
         if let Some(delay) = self
             .rpc_status
             .get_details_retry_info()
@@ -116,7 +118,7 @@ impl RestError {
     }
 }
 
-fn status_of(code: Code) -> StatusCode {
+fn http_status(code: Code) -> StatusCode {
     match code {
         Code::Ok => StatusCode::OK,
         Code::InvalidArgument | Code::OutOfRange => StatusCode::BAD_REQUEST,
@@ -126,10 +128,10 @@ fn status_of(code: Code) -> StatusCode {
         Code::AlreadyExists => StatusCode::CONFLICT,
         Code::FailedPrecondition => StatusCode::PRECONDITION_FAILED,
         Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
-        // The usual status for a client that has disconnected.
+        // nginx's convention for "client closed request".
         Code::Cancelled => StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST),
         Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
-        // A conflict would tell the client not to try again.
+        // `Aborted` usually maps to 409, but HTTP clients do not retry that.
         Code::Unavailable | Code::Aborted => StatusCode::SERVICE_UNAVAILABLE,
         Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
         Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
@@ -143,34 +145,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_status_says_whether_to_try_again() {
+    fn status_indicates_whether_to_retry() {
         for reason in Reason::ALL {
-            let answer = RestError::from(ApiError::new(*reason, "x")).answer("");
-            let says = [
-                matches!(answer.status().as_u16(), 429 | 503),
-                answer.headers().contains_key(header::RETRY_AFTER),
+            let response = RestError::from(ApiError::new(*reason, "x")).to_response("");
+            let retry_signals = [
+                matches!(response.status().as_u16(), 429 | 503),
+                response.headers().contains_key(header::RETRY_AFTER),
             ];
-            assert_eq!(says, [reason.retry_millis().is_some(); 2], "{reason:?}");
+            assert_eq!(retry_signals, [reason.retry_millis().is_some(); 2], "{reason:?}");
         }
     }
 
     #[test]
-    fn a_failure_says_what_is_wrong_and_when_to_come_back() {
-        let bad = ApiError::bad_field(Reason::InvalidImage, "images[0].picture", "is damaged");
-        let failure = RestError::from(bad.to_rpc_status());
-        let error = json!(failure.failure("images[0]."));
+    fn error_response_has_details_and_retry_after() {
+        let api_error = ApiError::bad_field(Reason::InvalidImage, "images[0].content", "is damaged");
+        let failure = RestError::from(api_error.to_rpc_status());
+        let error = json!(failure.to_json("images[0]."));
         assert_eq!(
-            (failure.answer("").status().as_u16(), &error["code"]),
+            (failure.to_response("").status().as_u16(), &error["code"]),
             (400, &json!("INVALID_ARGUMENT"))
         );
         assert_eq!(
             (&error["reason"], &error["message"]),
-            (&json!("INVALID_IMAGE"), &json!("picture is damaged"))
+            (&json!("INVALID_IMAGE"), &json!("content is damaged"))
         );
         assert_eq!(
             error["fields"],
-            json!([{ "field": "picture", "description": "is damaged" }])
+            json!([{ "field": "content", "description": "is damaged" }])
         );
+
         for (reason, status, retry) in [
             (Reason::Overloaded, 429, Some("1")),
             (Reason::DiskFull, 429, Some("5")),
@@ -179,12 +182,12 @@ mod tests {
             (Reason::VectorSpaceMismatch, 412, None),
             (Reason::GroupUnavailable, 503, Some("1")),
         ] {
-            let answer = RestError::from(ApiError::new(reason, "x")).answer("");
-            let after = answer
+            let response = RestError::from(ApiError::new(reason, "x")).to_response("");
+            let retry_after = response
                 .headers()
                 .get(header::RETRY_AFTER)
-                .map(|after| after.to_str().unwrap());
-            assert_eq!((answer.status().as_u16(), after), (status, retry), "{reason:?}");
+                .map(|retry_after| retry_after.to_str().unwrap());
+            assert_eq!((response.status().as_u16(), retry_after), (status, retry), "{reason:?}");
         }
     }
 }

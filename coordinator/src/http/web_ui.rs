@@ -11,7 +11,7 @@ use super::assets;
 use super::response::cached_response;
 use crate::cluster_map::ClusterMap;
 
-const TEMPLATE: &str = include_str!("page/index.html");
+const TEMPLATE: &str = include_str!("web_ui/index.html");
 
 /// The content security policy, which allows only this origin. It ends with `img-src`, so that image hosts can be appended.
 const POLICY: &str =
@@ -45,7 +45,7 @@ pub(crate) struct PageConfig {
 
 impl PageConfig {
     /// Returns the HTML page. Its policy allows images from the hosts that collections name, and from no others.
-    pub(super) fn page(&self) -> Response<Body> {
+    pub(super) fn index_page(&self) -> Response<Body> {
         let map = self.maps.borrow().clone();
         let image_sources: BTreeSet<String> = map
             .iter()
@@ -98,7 +98,7 @@ pub(super) fn for_rejected_origin(rejection: Response<Body>, request: &Request<B
             page
         }
         (&Method::GET, path) => path
-            .strip_prefix("/page/")
+            .strip_prefix("/assets/")
             .map_or(rejection, |name| assets::serve(name, request.headers())),
         _ => rejection,
     }
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn images_may_come_from_the_hosts_that_collections_name() {
         for (template, allowed) in [
-            ("https://pictures.example/a/{id}?b=c", Some("https://pictures.example")),
+            ("https://images.example/a/{id}?b=c", Some("https://images.example")),
             ("http://me:secret@[::1]:8000/{id}", Some("http://[::1]:8000")),
             ("https://{id}.cdn.example/", Some("https://*.cdn.example")),
             ("https://a;script-src/{id}", None),
@@ -127,7 +127,7 @@ mod tests {
             endpoint: "http://127.0.0.1:7".to_owned(),
             maps: watch::channel(None).1,
         };
-        let page = config.page();
+        let page = config.index_page();
         assert_eq!(page.headers()[header::CONTENT_SECURITY_POLICY], POLICY);
 
         let html = axum::body::to_bytes(page.into_body(), usize::MAX).await.unwrap();
