@@ -661,5 +661,5 @@ async fn page(rest: &Rest) -> Result<()> {
             .await?;
     }
     let omma = Omma::connect(format!("http://127.0.0.1:{}", rest.grpc)).await?;
-    crate::page::check(rest.port, &omma).await
+    crate::web_ui::check(rest.port, &omma).await
 }

@@ -54,7 +54,7 @@ pub(super) async fn check(rest: &Rest) -> Result<()> {
     let found = search(rest, "image_id=0&field=tiny:0.5&field=efficientnet-lite0").await?;
     ensure!(found["fields"].as_array().map(Vec::len) == Some(2), "{found}");
 
-    crate::page::models::check(rest.port, async || put(rest, 3).await).await?;
+    crate::web_ui::models::check(rest.port, async || put(rest, 3).await).await?;
     rest.until(SEVERAL, |collection| collection["default_field"] == "tiny")
         .await?;
     let ended = rest
@@ -62,7 +62,7 @@ pub(super) async fn check(rest: &Rest) -> Result<()> {
         .await?;
     ensure!(ended["error"]["reason"] == "JOB_ENDED", "{ended}");
     supplied(rest).await?;
-    crate::page::models::without_relevance(rest.port).await?;
+    crate::web_ui::models::without_relevance(rest.port).await?;
     let chosen = rest
         .json(
             200,
