@@ -1,10 +1,12 @@
 // A client of Omma's REST API. URLs are relative, so the page also works behind a proxy with a path prefix.
 
-const KEY = 'omma.key';
-const coded = encodeURIComponent;
+const API_KEY_STORAGE_NAME = 'omma.key';
 
 export class ApiError extends Error {
-  /** @param {string} message @param {Partial<Rest.Failure> & { status?: number, retryAfter?: number }} details */
+  /**
+   * @param {string} message
+   * @param {Partial<Rest.Failure> & { status?: number, retryAfter?: number }} details
+   */
   constructor(message, { status = 0, code = '', reason = '', fields = [], retryAfter = 0 } = {}) {
     super(message);
     this.status = status;
@@ -15,204 +17,384 @@ export class ApiError extends Error {
   }
 
   /** Whether a retry may succeed. */
-  get passing() {
+  get isRetryable() {
     return this.status === 0 || [429, 502, 503].includes(this.status);
   }
 
   /** Whether the request is invalid. */
-  get refused() {
-    return this.status >= 400 && this.status < 500 && !this.passing;
+  get isClientError() {
+    return this.status >= 400 && this.status < 500 && !this.isRetryable;
   }
 
-  /** Whether Omma takes this page for one of another site. Rejections of keys have a reason. */
-  get aboutHost() {
+  /** Whether the server rejected the request's `Host` or `Origin`. Unlike API key errors, these have no reason. */
+  get isOriginError() {
     return this.code === 'PERMISSION_DENIED' && !this.reason;
   }
 
-  /** Whether a picture cannot be read. */
-  get aboutPicture() {
-    return this.refused && /PICTURE/.test(this.reason);
+  /** Whether the server could not read an image file. */
+  get isImageError() {
+    return this.isClientError && ['INVALID_IMAGE', 'UNSUPPORTED_IMAGE', 'IMAGE_TOO_LARGE'].includes(this.reason);
   }
 
-  /** Whether the chosen models are gone, or cannot take the query. */
-  get aboutModel() {
+  /** Whether a selected model no longer exists, or does not support the query. */
+  get isModelError() {
     return ['FIELD_NOT_FOUND', 'VECTOR_SPACE_MISMATCH', 'NO_ENCODER'].includes(this.reason);
   }
 
   /** Whether the filter is invalid. */
-  get aboutFilter() {
-    return this.fields.some(({ field }) => /(^|\.)filter/.test(field ?? '')) || /FILTER/.test(this.reason) || /\n *\^\s*$/.test(this.message);
+  get isFilterError() {
+    return (
+      this.fields.some(({ field }) => /(^|\.)filter/.test(field ?? '')) ||
+      /FILTER/.test(this.reason) ||
+      /\n *\^\s*$/.test(this.message)
+    );
   }
 }
 
-/** The page sets two functions. `ask(refused)` asks the user for a key. `refused`: the last key was refused. Returns null
- * without a key. `explain(error)` says why the page is refused under its address.
- * @type {{ ask(refused: boolean): Promise<string | null>, explain(error: ApiError): void, readonly key: string | null }} */
-export const access = { ask: async () => null, explain: () => {}, get key() { return sessionStorage.getItem(KEY); } };
-/** @type {Promise<string | null> | null} */ let asking = null;
+/**
+ * The API key, and hooks that dialogs.js installs. `promptForKey` resolves to null if the user cancels.
+ * @type {{
+ *   promptForKey(wasRejected: boolean): Promise<string | null>,
+ *   showOriginError(error: ApiError): void,
+ *   readonly key: string | null,
+ * }}
+ */
+export const auth = {
+  promptForKey: async () => null,
+  showOriginError: () => {},
+  get key() {
+    return sessionStorage.getItem(API_KEY_STORAGE_NAME);
+  },
+};
 
-/** What a proxy means by the statuses that it sends without Omma's JSON. @type {Record<number, string>} */
-const OF_PROXY = {
-  404: 'The proxy in front of Omma does not pass this path on.',
-  413: 'The proxy in front of Omma refuses a request of this size. In nginx, raise client_max_body_size.',
+/** @type {Promise<string | null> | null} */
+let pendingKeyPrompt = null;
+
+/**
+ * Messages for error responses that come from a reverse proxy instead of Omma.
+ * @type {Record<number, string>}
+ */
+const PROXY_ERROR_MESSAGES = {
+  404: 'The proxy in front of Omma does not forward this path.',
+  413: 'The proxy in front of Omma rejected the request as too large. In nginx, raise client_max_body_size.',
   502: 'The proxy cannot reach Omma.',
 };
 
 /** @param {Response} response */
-async function errorOf(response) {
+async function parseError(response) {
   /** @type {{ error?: Partial<Rest.Failure> }} */
   const { error = {} } = await response.json().catch(() => ({}));
-  const sentence = (error.message || error.fields?.[0]?.description || OF_PROXY[response.status] || `The server answered ${response.status}.`).replace(/^terms\[\d+\]\./, '').replace(/\w$/, '$&.');
-  return new ApiError(sentence[0].toUpperCase() + sentence.slice(1), { ...error, status: response.status, retryAfter: Number(response.headers.get('retry-after')) || 0 });
+  const message =
+    error.message ||
+    error.fields?.[0]?.description ||
+    PROXY_ERROR_MESSAGES[response.status] ||
+    `The server returned status ${response.status}.`;
+  const sentence = message.replace(/^targets\[\d+\]\./, '').replace(/\w$/, '$&.');
+  return new ApiError(sentence[0].toUpperCase() + sentence.slice(1), {
+    ...error,
+    status: response.status,
+    retryAfter: Number(response.headers.get('retry-after')) || 0,
+  });
 }
 
-/** Sends a request. With `quiet`, never asks the user for a key.
- * @param {string} path @param {Sending} sending */
-export async function request(path, { quiet = false, headers = {}, ...options } = {}) {
+/**
+ * Sends a request. On a 401 response, prompts for an API key and retries, unless `noKeyPrompt` is set.
+ * @param {string} path
+ * @param {RequestOptions} options
+ */
+export async function request(path, { noKeyPrompt = false, headers = {}, ...options } = {}) {
   for (;;) {
-    const key = access.key;
+    const key = auth.key;
     let response;
     try {
-      response = await fetch(path, { ...options, headers: key ? { ...headers, authorization: `Bearer ${key}` } : headers });
+      response = await fetch(path, {
+        ...options,
+        headers: key ? { ...headers, authorization: `Bearer ${key}` } : headers,
+      });
     } catch (error) {
       if (/** @type {Error} */ (error).name === 'AbortError') throw error;
-      throw new ApiError('The server does not answer.');
+      throw new ApiError('The server is not responding.');
     }
+
     if (response.ok) return response;
-    if (response.status !== 401 || quiet) {
-      const error = await errorOf(response);
-      if (error.aboutHost) access.explain(error);
+    if (response.status !== 401 || noKeyPrompt) {
+      const error = await parseError(response);
+      if (error.isOriginError) auth.showOriginError(error);
       throw error;
     }
-    if (access.key !== key) continue;
-    asking ??= access.ask(key !== null).finally(() => { asking = null; });
-    const fresh = await asking;
-    if (!fresh) throw new ApiError('This server wants a key. Reload the page to enter one.', { status: 401 });
-    sessionStorage.setItem(KEY, fresh);
+    if (auth.key !== key) continue;
+    pendingKeyPrompt ??= auth.promptForKey(key !== null).finally(() => {
+      pendingKeyPrompt = null;
+    });
+
+    const newKey = await pendingKeyPrompt;
+    if (!newKey) throw new ApiError('This server requires an API key. Reload the page to enter one.', { status: 401 });
+    sessionStorage.setItem(API_KEY_STORAGE_NAME, newKey);
   }
 }
 
-/** Parses JSON. Integers that a number would round become BigInts. That is slower, so only texts with such digits take it.
- * @param {string} text */
-function parsed(text) {
-  /** @param {string} _ @param {unknown} value @param {{ source?: string }} context */
-  const exact = (_, value, { source = '' } = {}) => (/^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value);
-  return JSON.parse(text, /[:,[]-?\d{16}/.test(text) ? exact : undefined);
+/**
+ * Parses JSON, converting integers outside the safe range to BigInts. The reviver is slow, so it is used only if the
+ * text contains such a long number.
+ * @param {string} text
+ */
+function parseJson(text) {
+  /**
+   * @param {string} _
+   * @param {unknown} value
+   * @param {{ source?: string }} context
+   */
+  const reviver = (_, value, { source = '' } = {}) =>
+    /^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value;
+  return JSON.parse(text, /[:,[]-?\d{16}/.test(text) ? reviver : undefined);
 }
 
-/** The caller says which answer it expects.
- * @type {<T = unknown>(path: string, options?: Sending) => Promise<T>} */
-export const json = async (path, options) => parsed(await (await request(path, options)).text());
+/**
+ * Sends a request and parses its JSON response. The type `T` is not checked at run time.
+ * @type {<T = unknown>(path: string, options?: RequestOptions) => Promise<T>}
+ */
+export const fetchJson = async (path, options) => parseJson(await (await request(path, options)).text());
+
 /** @param {Params | [string, Params[string]][]} values */
-export const params = (values) => new URLSearchParams(/** @type {Record<string, string>} */ (values));
-/** @param {object} body @param {Sending} [options] */
-export const posted = (body, options) => ({ ...options, method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } });
-/** @param {string} collection */
-export const at = (collection, rest = '') => `v1/collections/${coded(collection)}${rest}`;
+export const queryString = (values) => new URLSearchParams(/** @type {Record<string, string>} */ (values));
 
-/** A text, quoted for a filter.
- * @param {string} text @param {string} quote */
-export const escaped = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$&') + quote;
-/** An attribute, as a filter names it.
- * @param {string} name */
-export const named = (name) => (/^(?!not$|id$)[a-z_][\w.:-]*$/i.test(name) ? name : escaped(name, '`'));
-
-export async function collections() {
-  const all = [];
-  for (let token = ''; ;) {
-    /** @type {Rest.Collections} */
-    const page = await json(`v1/collections?page_size=100${token && `&page_token=${coded(token)}`}`);
-    all.push(...(page.collections ?? []));
-    token = page.next_page_token;
-    if (!token || all.length >= 1000) return all;
-  }
-}
-
-/** @param {string} name @param {Sending} options @returns {Promise<Rest.Collection>} */
-export const collection = (name, options) => json(at(name), options);
-/** @param {Sending} options @returns {Promise<Rest.Cluster>} */
-export const cluster = (options) => json('v1/cluster', { ...options, cache: 'no-store' });
-/** @param {Sending} options @returns {Promise<Rest.Moves>} */
-export const moves = (options) => json('v1/cluster/moves', options);
-/** The jobs of a collection, or all without one.
- * @param {string | null} name @param {Sending} options */
-export const jobs = async (name, options) => /** @type {Rest.Jobs} */ (await json(`v1/jobs${name ? `?collection=${coded(name)}` : ''}`, options)).jobs;
-/** `how`: pause, resume or cancel.
- * @param {number} id @param {string} how @returns {Promise<Rest.Job>} */
-export const steer = (id, how) => json(`v1/jobs/${id}/${how}`, { method: 'POST' });
-/** Stored pictures, with their attributes and thumbnails.
- * @param {string} name @param {string[]} ids */
-export async function images(name, ids) {
-  /** @param {string[]} ids @param {string} how @returns {Promise<Rest.Image[]>} */
-  const ask = async (ids, how) => {
-    if (!ids.length) return [];
-    /** @type {Rest.Images & { remaining_ids: string[] }} */
-    const part = await json(at(name, `/get${how}`), posted({ ids, include_thumbnail: true }, { quiet: true }));
-    return [...part.images, ...await ask(part.remaining_ids, how)];
-  };
-  const found = await ask(ids, '?consistency=any');
-  const there = new Set(found.map(({ id }) => id));
-  // Some replicas may not have the newest images yet.
-  return [...found, ...await ask(ids.filter((id) => !there.has(id)), '')];
-}
-/** @param {string} name */
-export const create = (name) => request(at(name), { method: 'PUT' });
-/** @param {string} name @param {string} id @param {Blob} file */
-export const store = (name, id, file) => json(at(name, `/images/${coded(id)}`), { method: 'PUT', body: asPicture(file) });
-
-/** Removes the type of a file that the browser does not recognise as a picture. The server then looks at the bytes.
- * @param {Blob} blob */
-const asPicture = (blob) => (blob.type.startsWith('image/') ? blob : new Blob([blob]));
-
-/** @param {Blob} blob @returns {Promise<string>} */
-export const base64 = (blob) => new Promise((resolve, reject) => {
-  const reader = new FileReader();
-  reader.onload = () => resolve(/** @type {string} */ (reader.result).split(',')[1]);
-  reader.onerror = () => reject(reader.error);
-  reader.readAsDataURL(blob);
+/**
+ * Returns the request options for a POST with a JSON body.
+ * @param {object} body
+ * @param {RequestOptions} [options]
+ */
+export const jsonPost = (body, options) => ({
+  ...options,
+  method: 'POST',
+  body: JSON.stringify(body),
+  headers: { 'content-type': 'application/json' },
 });
 
+/** @param {string} collection */
+export const collectionPath = (collection, suffix = '') => `v1/collections/${encodeURIComponent(collection)}${suffix}`;
+
+/**
+ * Quotes and escapes a string for use in a filter.
+ * @param {string} text
+ * @param {string} quote
+ */
+export const quoteString = (text, quote) => quote + text.replace(/[\\'`]/g, '\\$&') + quote;
+
+/**
+ * Quotes an attribute name for use in a filter, if necessary.
+ * @param {string} name
+ */
+export const quoteAttribute = (name) => (/^(?!not$|id$)[a-z_][\w.:-]*$/i.test(name) ? name : quoteString(name, '`'));
+
+export async function listCollections() {
+  const collections = [];
+  for (let token = ''; ; ) {
+    /** @type {Rest.Collections} */
+    const page = await fetchJson(`v1/collections?page_size=100${token && `&page_token=${encodeURIComponent(token)}`}`);
+    collections.push(...(page.collections ?? []));
+    token = page.next_page_token;
+    if (!token || collections.length >= 1000) return collections;
+  }
+}
+
+/**
+ * @param {string} name
+ * @param {RequestOptions} options
+ * @returns {Promise<Rest.Collection>}
+ */
+export const getCollection = (name, options) => fetchJson(collectionPath(name), options);
+
+/**
+ * @param {RequestOptions} options
+ * @returns {Promise<Rest.Cluster>}
+ */
+export const getClusterStatus = (options) => fetchJson('v1/cluster', { ...options, cache: 'no-store' });
+
+/**
+ * @param {RequestOptions} options
+ * @returns {Promise<Rest.Moves>}
+ */
+export const listMoves = (options) => fetchJson('v1/cluster/moves', options);
+
+/**
+ * Lists the jobs of a collection, or of all collections if `name` is null.
+ * @param {string | null} name
+ * @param {RequestOptions} options
+ */
+export const listJobs = async (name, options) =>
+  /** @type {Rest.Jobs} */ (await fetchJson(`v1/jobs${name ? `?collection=${encodeURIComponent(name)}` : ''}`, options))
+    .jobs;
+
+/**
+ * Changes a job's state. `action` is "pause", "resume" or "cancel".
+ * @param {number} id
+ * @param {string} action
+ * @returns {Promise<Rest.Job>}
+ */
+export const controlJob = (id, action) => fetchJson(`v1/jobs/${id}/${action}`, { method: 'POST' });
+
+/**
+ * Fetches stored images with their attributes and thumbnails.
+ * @param {string} name
+ * @param {string[]} ids
+ */
+export async function getImages(name, ids) {
+  /**
+   * @param {string[]} ids
+   * @param {string} query
+   * @returns {Promise<Rest.Image[]>}
+   */
+  const fetchBatch = async (ids, query) => {
+    if (!ids.length) return [];
+    /** @type {Rest.Images & { remaining_ids: string[] }} */
+    const response = await fetchJson(
+      collectionPath(name, `/get${query}`),
+      jsonPost({ ids, include_thumbnail: true }, { noKeyPrompt: true }),
+    );
+    return [...response.images, ...(await fetchBatch(response.remaining_ids, query))];
+  };
+
+  const images = await fetchBatch(ids, '?consistency=any');
+  const foundIds = new Set(images.map(({ id }) => id));
+  // A lagging replica may lack the newest images, so retry the missing ones with the default consistency.
+  return [
+    ...images,
+    ...(await fetchBatch(
+      ids.filter((id) => !foundIds.has(id)),
+      '',
+    )),
+  ];
+}
+
+/** @param {string} name */
+export const createCollection = (name) => request(collectionPath(name), { method: 'PUT' });
+
+/**
+ * @param {string} name
+ * @param {string} id
+ * @param {Blob} file
+ */
+export const upsertImage = (name, id, file) =>
+  fetchJson(collectionPath(name, `/images/${encodeURIComponent(id)}`), { method: 'PUT', body: toImageBody(file) });
+
+/**
+ * Strips a content type that is not an image type, so that the server detects the format from the bytes.
+ * @param {Blob} blob
+ */
+const toImageBody = (blob) => (blob.type.startsWith('image/') ? blob : new Blob([blob]));
+
+/**
+ * @param {Blob} blob
+ * @returns {Promise<string>}
+ */
+export const toBase64 = (blob) =>
+  new Promise((resolve, reject) => {
+    const reader = new FileReader();
+    reader.onload = () => resolve(/** @type {string} */ (reader.result).split(',')[1]);
+    reader.onerror = () => reject(reader.error);
+    reader.readAsDataURL(blob);
+  });
+
 /** @type {(name: string, values: string[]) => [string, string][]} */
-const repeated = (name, values) => values.map((value) => [name, value]);
+const repeatParameter = (name, values) => values.map((value) => [name, value]);
 
-/** Any replica may answer, and some groups may be missing. The page then shows the incomplete answer with a message. */
-const READ = { consistency: 'any', allow_partial: true };
+/** Searches may use any replica and return partial results, for which the UI shows a warning. */
+const SEARCH_OPTIONS = { consistency: 'any', allow_partial: true };
 
-/** Searches. Each part is `{ picture: Blob }`, `{ image_id }` or `{ text }`, and may have a `weight` and a `box`.
- * @param {string} name @param {Target[]} parts
- * @param {{ signal?: AbortSignal, models: string[], k: number, filter?: string, attribute_names?: string, min_relevance?: number, collapse_duplicates?: boolean }} asked
- * @returns {Promise<Rest.Search>} */
-export async function search(name, parts, { signal, models, ...options }) {
-  const [first, ...others] = parts;
-  /** @param {Params} [more] */
-  const path = (more) => at(name, `/search?${params([...Object.entries({ ...READ, ...more }), ...repeated('field', models)])}`);
-  if (first.picture && !others.length) return json(path({ ...options, ...(first.box && { box: first.box }) }), { method: 'POST', body: asPicture(first.picture), signal });
-  const sent = first.picture ? [{ ...first, picture: await base64(first.picture) }, ...others] : parts;
-  return json(path(), posted({ ...options, attribute_names: options.attribute_names && [options.attribute_names], ...(others.length || first.weight ? { terms: sent } : first) }, { signal }));
+/**
+ * Searches with one or more targets. Only the first target may be an image file.
+ * @param {string} name
+ * @param {Target[]} targets
+ * @param {{
+ *   signal?: AbortSignal,
+ *   models: string[],
+ *   k: number,
+ *   filter?: string,
+ *   attribute_names?: string,
+ *   min_relevance?: number,
+ *   collapse_duplicates?: boolean,
+ * }} options
+ * @returns {Promise<Rest.Search>}
+ */
+export async function search(name, targets, { signal, models, ...options }) {
+  const [first, ...others] = targets;
+
+  /** @param {Params} [extraParams] */
+  const path = (extraParams) =>
+    collectionPath(
+      name,
+      `/search?${queryString([...Object.entries({ ...SEARCH_OPTIONS, ...extraParams }), ...repeatParameter('field', models)])}`,
+    );
+
+  if (first.image && !others.length) {
+    return fetchJson(path({ ...options, ...(first.box && { box: first.box }) }), {
+      method: 'POST',
+      body: toImageBody(first.image),
+      signal,
+    });
+  }
+
+  const jsonTargets = first.image ? [{ ...first, image: await toBase64(first.image) }, ...others] : targets;
+  const query = others.length || first.weight ? { targets: jsonTargets } : first;
+  const body = { ...options, attribute_names: options.attribute_names && [options.attribute_names], ...query };
+  return fetchJson(path(), jsonPost(body, { signal }));
 }
 
-/** Hits for several liked pictures, as the answer to a search.
- * @param {string} name @param {object} asked @param {AbortSignal} [signal] */
-export async function recommend(name, asked, signal) {
+/**
+ * Fetches recommendations for several liked images, in the format of a search response.
+ * @param {string} name
+ * @param {object} body
+ * @param {AbortSignal} [signal]
+ */
+export async function recommend(name, body, signal) {
   /** @type {Rest.Recommendations} */
-  const answer = await json(at(name, '/recommend?consistency=any'), posted(asked, { signal }));
-  return { ...answer, fields: [answer.field] };
+  const response = await fetchJson(collectionPath(name, '/recommend?consistency=any'), jsonPost(body, { signal }));
+  return { ...response, fields: [response.field] };
 }
 
-/** A page of the pictures, ordered by id.
- * @param {string} name @param {Params} options @param {AbortSignal} [signal] @returns {Promise<Rest.Images & Rest.Paged>} */
-export const list = (name, options, signal) => json(at(name, `/images?${params(options)}`), { signal });
+/**
+ * Fetches one page of images, sorted by ID by default.
+ * @param {string} name
+ * @param {Params} options
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Rest.Images & Rest.Paged>}
+ */
+export const listImages = (name, options, signal) =>
+  fetchJson(collectionPath(name, `/images?${queryString(options)}`), { signal });
 
-/** The same for a filter that may be an object.
- * @param {string} name @param {object} asked @returns {Promise<Rest.Images & Rest.Paged>} */
-export const listed = (name, asked) => json(at(name, '/list'), posted(asked));
+/**
+ * Fetches one page of images with a POST request, which also accepts a filter object.
+ * @param {string} name
+ * @param {object} body
+ * @returns {Promise<Rest.Images & Rest.Paged>}
+ */
+export const listImagesByBody = (name, body) => fetchJson(collectionPath(name, '/list'), jsonPost(body));
 
-/** Counts pictures. Any replica may answer, unless `exact` is set.
- * @param {string} name @param {object} asked @param {Sending & { exact?: boolean }} [options] @returns {Promise<Rest.Counts>} */
-export const counts = (name, asked, options) => json(at(name, options?.exact ? '/count' : '/count?consistency=any'), posted(asked, options));
+/**
+ * Counts images. Unless `exact` is set, the count may come from a lagging replica.
+ * @param {string} name
+ * @param {object} body
+ * @param {RequestOptions & { exact?: boolean }} [options]
+ * @returns {Promise<Rest.Counts>}
+ */
+export const countImages = (name, body, options) =>
+  fetchJson(collectionPath(name, options?.exact ? '/count' : '/count?consistency=any'), jsonPost(body, options));
 
-/** The most frequent values of each attribute, up to `most`, among the pictures that pass a filter. Times count by their months.
- * @param {string} name @param {string[]} attributes @param {number} most */
-export async function valuesOf(name, attributes, most, filter = '') {
-  return (await counts(name, { attributes, max_values: most, period: 'month', filter: filter || undefined }, { quiet: true })).attributes ?? {};
+/**
+ * Returns the most frequent values of each attribute among the images that match `filter`. Timestamps are grouped by
+ * month.
+ * @param {string} name
+ * @param {string[]} attributes
+ * @param {number} maxValues
+ */
+export async function countValues(name, attributes, maxValues, filter = '') {
+  return (
+    (
+      await countImages(
+        name,
+        { attributes, max_values: maxValues, period: 'month', filter: filter || undefined },
+        { noKeyPrompt: true },
+      )
+    ).attributes ?? {}
+  );
 }

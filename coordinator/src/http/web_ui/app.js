@@ -1,387 +1,599 @@
-// The page's controller. It shows the state in the URL, and keeps earlier states for the Back button.
-import { collection as loadCollection, collections } from './api.js';
-import { fieldError, misspelled, refuseWords, showBar, showPlace, startBar } from './bar.js';
+// The application controller. It keeps the UI in sync with the URL, and caches earlier states for the Back button.
+import { getCollection, listCollections } from './api.js';
 import { ClusterView } from './cluster.js';
-import { startKeys } from './dialogs.js';
-import { JobLine } from './jobs.js';
-import { latestSearch } from './latest_search.js';
-import { whyNot } from './models.js';
-import { orderedBy } from './order.js';
-import { showBrowsing, showEmpty, showInvitation, showQuery, showSum, tellError } from './panel.js';
-import { choosePicture, takePictures } from './picture_input.js';
-import { Pictures } from './pictures.js';
-import { refuse, tellProblem } from './problems.js';
-import { ALIKE, answerTo, factsOf, hasQuery, pictureOf, stateFrom } from './query.js';
-import { addressOf, readAddress } from './route.js';
-import { offerSelection } from './selection.js';
-import { knowSource } from './thumbnails.js';
-import { $, loadView, sure, travel } from './ui.js';
-import { addPictures } from './upload.js';
+import { coalesce } from './coalesce.js';
+import { initShortcuts } from './dialogs.js';
+import { showImageError, showRequestError } from './errors.js';
+import { Gallery } from './gallery.js';
+import { preloadThumbnails } from './grid.js';
+import {
+  checkFilterAttributes,
+  initHeader,
+  showCollectionPicker,
+  showFieldError,
+  showHeader,
+  showTextSearchError,
+} from './header.js';
+import { initImageInput, openFilePicker } from './image_input.js';
+import { JobBanner } from './jobs.js';
+import { describeModelFallback } from './models.js';
+import { sortAttribute } from './order.js';
+import { showBrowsing, showDropPrompt, showEmpty, showNotice, showQuery, showSummary } from './panel.js';
+import { MATCH_THRESHOLD, createState, fetchResults, fetchStats, hasQuery, loadQueryImage } from './query.js';
+import { buildUrl, parseRoute } from './route.js';
+import { initSelectionBar } from './selection.js';
+import { registerCollection } from './thumbnails.js';
+import { $, loadView, nonNull, withViewTransition } from './ui.js';
+import { uploadImages } from './upload.js';
 import { Viewer } from './viewer.js';
-import { expect } from './wall.js';
 
 const panel = $('#panel');
-/** @type {Map<number | undefined, Answered>} */ const states = new Map();
-/** @type {Rest.Collection[]} */ let known = [];
-/** @type {Answered | null} */ let current = null;
-/** The requested state, while it is loading. @type {State | null} */
-let loading = null;
-const latest = () => sure(loading ?? current);
-let turn = 0;
-/** @type {AbortController | null} */ let running = null;
-/** The promised views whose scripts are loaded when they are first needed. @type {Record<string, Promise<View | undefined> | null>} */
-const later = { duplicates: null, events: null, map: null };
-/** The pictures on the map. @type {Hit[]} */
-let mapped = [];
+/** @type {Map<number | undefined, LoadedState>} */
+const states = new Map();
+/** @type {Rest.Collection[]} */
+let collections = [];
+/** @type {LoadedState | null} */
+let current = null;
+/**
+ * The state whose results are being loaded.
+ * @type {State | null}
+ */
+let pendingState = null;
 
-const info = (name = current?.collection) => known.find((one) => one.name === name);
-const pictures = new Pictures(panel, { open: (hit) => openHit(hit.id), act: (what, hit, tile) => act(what, hit.id, $('img', tile)) });
-const viewer = new Viewer($('#viewer'), { close: closeHit, step: stepHit, act: (what, id) => act(what, id, viewer.picture) });
-const cluster = new ClusterView($('#cluster'), $('#state'));
-const jobLine = new JobLine($('#job'), async (name) => {
-  await refresh(name);
-  if (name === current?.collection) showPlace(known, name, current.passed);
-  return info(name);
+const latestState = () => nonNull(pendingState ?? current);
+
+let navigationId = 0;
+/** @type {AbortController | null} */
+let searchController = null;
+/**
+ * The lazily loaded views, by name. Null until a view is first opened.
+ * @type {Record<string, Promise<View | undefined> | null>}
+ */
+const lazyViews = { duplicates: null, events: null, map: null };
+/**
+ * The images currently drawn on the map.
+ * @type {Hit[]}
+ */
+let mapImages = [];
+
+const findCollection = (name = current?.collection) => collections.find((item) => item.name === name);
+
+const gallery = new Gallery(panel, {
+  open: (hit) => openHit(hit.id),
+  runAction: (action, hit, tile) => runAction(action, hit.id, $('img', tile)),
 });
 
-/** Starts the search early. Returns null if the query is a file, which must be decoded first.
- * @param {State} state @param {AbortSignal} [signal] */
-function askAhead(state, signal) {
-  const answer = state.collection && !state.query?.file ? answerTo(state, signal) : null;
-  answer?.catch(() => {});
-  return answer;
+const viewer = new Viewer($('#viewer'), {
+  close: closeHit,
+  step: stepHit,
+  runAction: (action, id) => runAction(action, id, viewer.image),
+});
+
+const cluster = new ClusterView($('#cluster'), $('#status-link'));
+
+const jobBanner = new JobBanner($('#job'), async (name) => {
+  await refreshCollection(name);
+  if (name === current?.collection) showCollectionPicker(collections, name, current.filteredCount);
+  return findCollection(name);
+});
+
+/**
+ * Starts the search early. Returns null if the query is a file, which must be decoded first.
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ */
+function prefetch(state, signal) {
+  const results = state.collection && !state.query?.file ? fetchResults(state, signal) : null;
+  results?.catch(() => {});
+  return results;
 }
 
-/** Searches, unless `ahead` has the answer, then shows the result, and `note`. The page does not change before that.
- * @param {Partial<State>} wanted @param {Going} going @returns {Promise<void>} */
-async function go(wanted, { how = history.state?.opened ? 'replace' : 'push', from = null, wait = 1000, ahead = null, note = '' } = {}) {
-  const next = /** @type {Answered} */ (stateFrom(wanted));
+/**
+ * Loads the results for a new state, then updates the URL and renders them. The old results stay visible until then.
+ * @param {Partial<State>} changes
+ * @param {NavigateOptions} options
+ * @returns {Promise<void>}
+ */
+async function navigate(
+  changes,
+  {
+    historyMode = history.state?.opened ? 'replace' : 'push',
+    animateFrom = null,
+    retryDelayMs = 1000,
+    prefetched = null,
+    note = '',
+  } = {},
+) {
+  const next = /** @type {LoadedState} */ (createState(changes));
   const { collection, filter, query, text } = next;
-  const mine = ++turn;
-  loading = next;
-  running?.abort();
-  running = new AbortController();
+  const thisNavigationId = ++navigationId;
+  pendingState = next;
+  searchController?.abort();
+  searchController = new AbortController();
   document.body.classList.add('busy');
+
   try {
-    const early = ahead ?? askAhead(next, running.signal);
-    // The thumbnails need not wait for the other requests.
-    early?.then(({ hits }) => expect(hits, sure(collection)), () => {});
-    if (collection !== current?.collection && !(current === null && info(collection)?.image_count !== undefined)) await refresh(collection);
+    const earlyResults = prefetched ?? prefetch(next, searchController.signal);
+    // Start loading thumbnails without waiting for the other requests.
+    earlyResults?.then(
+      ({ hits }) => preloadThumbnails(hits, nonNull(collection)),
+      () => {},
+    );
+
+    const isFreshFromStartup = current === null && findCollection(collection)?.image_count !== undefined;
+    if (collection !== current?.collection && !isFreshFromStartup) await refreshCollection(collection);
     // The count is unknown while a shard group has no leader.
-    const total = info(collection)?.image_count ?? (collection ? 1 : 0);
-    next.image ??= await pictureOf(sure(collection), query);
-    const answering = Number(total) === 0 ? null : early ?? answerTo(next, running.signal);
-    const [answer, facts] = await Promise.all([answering ?? { hits: [] }, answering && factsOf(next, answering)]);
-    if (mine !== turn) return;
-    Object.assign(next, { answer }, facts);
-    // The URL changes before the pictures load: during that, a change would take 30 ms.
+    const total = findCollection(collection)?.image_count ?? (collection ? 1 : 0);
+    next.image ??= await loadQueryImage(nonNull(collection), query);
+    const pendingResults = Number(total) === 0 ? null : (earlyResults ?? fetchResults(next, searchController.signal));
+    const [results, stats] = await Promise.all([
+      pendingResults ?? { hits: [] },
+      pendingResults && fetchStats(next, pendingResults),
+    ]);
+    if (thisNavigationId !== navigationId) return;
+    Object.assign(next, { results }, stats);
+
+    // Update the URL before thumbnails load, because a history update takes 30 ms while they are loading.
     next.key = Math.random();
     states.set(next.key, next);
     if (states.size > 60) states.delete(states.keys().next().value);
-    history[`${how}State`](historyOf(next), '', addressOf(next));
-    await pictures.prepare(next);
-  } catch (thrown) {
-    const error = /** @type {Problem} */ (thrown);
-    if (mine !== turn || error.name === 'AbortError') return;
-    if (!error.passing) loading = null;
-    if (error.reason === 'NOT_CALIBRATED' && next.alike) return await go({ ...next, alike: false }, { how, from });
-    if (error.aboutModel && next.models.length) {
-      await refresh(collection);
-      if (mine === turn) await go({ ...next, models: [] }, { how, from, note: whyNot(next, error) });
+    history[`${historyMode}State`](historyEntry(next), '', buildUrl(next));
+    await gallery.prepare(next);
+  } catch (caught) {
+    const error = /** @type {CaughtError} */ (caught);
+    if (thisNavigationId !== navigationId || error.name === 'AbortError') return;
+    if (!error.isRetryable) pendingState = null;
+    if (error.reason === 'NOT_CALIBRATED' && next.goodMatchesOnly) {
+      return await navigate({ ...next, goodMatchesOnly: false }, { historyMode, animateFrom });
+    }
+    if (error.isModelError && next.models.length) {
+      await refreshCollection(collection);
+      if (thisNavigationId === navigationId) {
+        await navigate({ ...next, models: [] }, { historyMode, animateFrom, note: describeModelFallback(next, error) });
+      }
       return;
     }
-    if (error.aboutPicture && query?.file && !text) {
-      const rejection = `${query.name}: ${error.message}`;
-      if (current && hasQuery(current)) refuse(rejection);
-      else await go({ collection, filter, rejection }, { how: 'replace' });
+    if (error.isImageError && query?.file && !text) {
+      const imageError = `${query.name}: ${error.message}`;
+      if (current && hasQuery(current)) showImageError(imageError);
+      else await navigate({ collection, filter, imageError }, { historyMode: 'replace' });
       return;
     }
-    if (collection !== current?.collection && hasQuery(next) && error.refused && !error.aboutFilter) await go({ collection, filter }, { how });
-    else if (!current) render({ ...stateFrom({ collection, filter }), answer: { hits: [] } });
-    if (text && error.refused && !error.aboutFilter) refuseWords(info(collection), text, error);
-    else tellProblem(error, () => mine === turn && go(next, { how, from, wait: Math.min(wait * 2, 15000) }), wait);
+    if (collection !== current?.collection && hasQuery(next) && error.isClientError && !error.isFilterError) {
+      await navigate({ collection, filter }, { historyMode });
+    } else if (!current) {
+      render({ ...createState({ collection, filter }), results: { hits: [] } });
+    }
+    if (text && error.isClientError && !error.isFilterError) {
+      showTextSearchError(findCollection(collection), text, error);
+    } else {
+      showRequestError(
+        error,
+        () =>
+          thisNavigationId === navigationId &&
+          navigate(next, { historyMode, animateFrom, retryDelayMs: Math.min(retryDelayMs * 2, 15000) }),
+        retryDelayMs,
+      );
+    }
     return;
   } finally {
-    if (mine === turn) document.body.classList.remove('busy');
+    if (thisNavigationId === navigationId) document.body.classList.remove('busy');
   }
-  if (mine !== turn) return;
-  await travel(from?.isConnected ? from : null, () => render(next), () => $('li:last-child img', panel) ?? $('.picture img', panel));
-  if (note) tellError(note);
+
+  if (thisNavigationId !== navigationId) return;
+  await withViewTransition(
+    animateFrom?.isConnected ? animateFrom : null,
+    () => render(next),
+    () => $('li:last-child img', panel) ?? $('.query-image img', panel),
+  );
+  if (note) showNotice(note);
 }
 
 /** @param {State | null} state */
-const historyOf = (state) => ({ key: state?.key, upload: Boolean(state?.query?.file) });
+const historyEntry = (state) => ({ key: state?.key, upload: Boolean(state?.query?.file) });
 
 /** @param {Maybe<string>} name */
-async function refresh(name) {
-  const fresh = name && await loadCollection(name, { signal: AbortSignal.timeout(3000) }).catch(() => null);
-  if (fresh) known = known.map((one) => (one.name === name ? { ...one, ...fresh } : one));
+async function refreshCollection(name) {
+  const updated = name && (await getCollection(name, { signal: AbortSignal.timeout(3000) }).catch(() => null));
+  if (updated) collections = collections.map((item) => (item.name === name ? { ...item, ...updated } : item));
 }
 
-/** @param {Answered} state */
+/** @param {LoadedState} state */
 function render(state) {
   const { collection, filter, query, text, scroll = 0 } = state;
   current = state;
-  loading = null;
+  pendingState = null;
   viewer.close();
-  const focused = sure(document.activeElement);
-  showBar(known, state);
-  jobLine.follow(collection);
-  const total = info()?.image_count;
-  $('#file').multiple = Number(total ?? (known.length ? 1 : 0)) === 0;
-  const title = text || (query && `Like ${query.like ?? query.name}`);
+  const focused = nonNull(document.activeElement);
+
+  showHeader(collections, state);
+  jobBanner.track(collection);
+  const total = findCollection()?.image_count;
+  $('#file').multiple = Number(total ?? (collections.length ? 1 : 0)) === 0;
+  const title = text || (query && `Similar to ${query.imageId ?? query.name}`);
   document.title = title ? `${title} – Omma` : 'Omma';
-  if ($('#file').multiple) showEmpty(panel, collection);
-  else if (hasQuery(state)) showQuery(panel, state, info(), { changed: reframe, refine, clear: () => newSearch() });
-  else showBrowsing(panel, state, info(), refine);
-  showHits(state, scroll);
-  if (collection && filter) misspelled(collection, filter).then((problem) => problem && state === current && fieldError('filter', problem), () => {});
-  // Keeps the focus for keyboard users.
-  if (!focused.isConnected) (document.getElementById(focused.id) ?? $('.show'))?.focus({ preventScroll: true });
-}
 
-/** @param {Answered} state @param {number | null} scroll */
-function showHits(state, scroll = null) {
-  const { collection, query, answer } = state;
-  const hits = query ? answer.hits.filter(({ id }) => id !== query.like) : answer.hits;
-  // Without a query or a calibration, it is not known which pictures match.
-  const end = hits[0]?.relevance == null ? undefined : hits.filter(({ relevance = 0 }) => relevance >= ALIKE).length;
-  if ($('#sum')) showSum(state, hits.length, end, info());
-  if (readAddress().map) {
-    pictures.empty(sure(collection));
-    return void showLater('map', readAddress());
+  if ($('#file').multiple) {
+    showEmpty(panel, collection);
+  } else if (hasQuery(state)) {
+    showQuery(panel, state, findCollection(), { onCropChange: setCrop, refine, clear: () => newSearch() });
+  } else {
+    showBrowsing(panel, state, findCollection(), refine);
   }
-  const total = answer.more ? Number((state.filter ? state.passed : info()?.image_count) ?? 0) : 0;
-  pictures.show(state, hits, { collection: sure(collection), under: state.under || orderedBy(state), source: answer, total, end, scroll });
+
+  showHits(state, scroll);
+  if (collection && filter) {
+    checkFilterAttributes(collection, filter).then(
+      (message) => {
+        if (message && state === current) showFieldError('filter', message);
+      },
+      () => {},
+    );
+  }
+  // Restore the keyboard focus if its element was replaced.
+  if (!focused.isConnected) (document.getElementById(focused.id) ?? $('.tile-button'))?.focus({ preventScroll: true });
 }
 
-const searchFramed = latestSearch(async () => {
-  const asked = sure(current);
-  const answer = await answerTo(asked);
-  if (!(await pictures.wall.prepare(answer.hits, sure(asked.collection), 60)) || asked !== current) return;
-  asked.answer = answer;
-  tellError();
-  showHits(asked);
-}, (error) => {
-  const asked = current;
-  tellProblem(error, () => asked === current && searchFramed());
-});
+/**
+ * @param {LoadedState} state
+ * @param {number | null} scroll
+ */
+function showHits(state, scroll = null) {
+  const { collection, query, results } = state;
+  const hits = query ? results.hits.filter(({ id }) => id !== query.imageId) : results.hits;
+  // Hits have a relevance only if there is a query and the model is calibrated.
+  const matchCount =
+    hits[0]?.relevance == null ? undefined : hits.filter(({ relevance = 0 }) => relevance >= MATCH_THRESHOLD).length;
+  if ($('#summary')) showSummary(state, hits.length, matchCount, findCollection());
+  if (parseRoute().map) {
+    gallery.clear(nonNull(collection));
+    return void updateLazyView('map', parseRoute());
+  }
 
-let writing = 0;
-/** @param {Maybe<Part>} part */
-function reframe(part) {
-  const state = sure(current);
-  state.part = part;
-  searchFramed();
-  clearTimeout(writing);
-  writing = setTimeout(() => state === current && viewer.id === null && !readAddress().view && history.replaceState(history.state, '', addressOf(state)), 300);
+  const total = results.loadMore
+    ? Number((state.filter ? state.filteredCount : findCollection()?.image_count) ?? 0)
+    : 0;
+  gallery.show(state, hits, {
+    collection: nonNull(collection),
+    captionAttribute: state.captionAttribute || sortAttribute(state),
+    source: results,
+    total,
+    matchCount,
+    scroll,
+  });
 }
 
-/** Starts another search in the same collection, with the same filter and models.
- * @param {Partial<State>} [wanted] @param {Going} [options] */
-function newSearch(wanted, options) {
-  const { collection, filter, under, models, alike, distinct } = latest();
-  return go({ collection, filter, under, models, alike, distinct, ...wanted }, options);
-}
-/** Repeats the search with some changes.
- * @param {Partial<State>} change @param {Going} [options] */
-const refine = (change, options) => go({ ...latest(), scroll: 0, ...change }, options);
+const searchWithCrop = coalesce(
+  async () => {
+    const state = nonNull(current);
+    const results = await fetchResults(state);
+    if (!(await gallery.grid.prepare(results.hits, nonNull(state.collection), 60)) || state !== current) return;
+    state.results = results;
+    showNotice();
+    showHits(state);
+  },
+  (error) => {
+    const state = current;
+    showRequestError(error, () => state === current && searchWithCrop());
+  },
+);
 
-/** Actions on a picture: search for similar ones, or mark it as wanted or unwanted.
- * @param {Act} what @param {string} id @param {Maybe<HTMLElement>} from */
-function act(what, id, from) {
-  if (what === 'like') return newSearch({ query: { like: id } }, { from });
-  // The order of all pictures is not meant for hits.
-  return refine({ order: hasQuery(latest()) ? latest().order : '', marks: [...latest().marks.filter((mark) => mark.id !== id), { id, way: what }] }, { from });
+let urlUpdateTimer = 0;
+
+/** @param {Maybe<Crop>} crop */
+function setCrop(crop) {
+  const state = nonNull(current);
+  state.crop = crop;
+  searchWithCrop();
+  clearTimeout(urlUpdateTimer);
+  urlUpdateTimer = setTimeout(() => {
+    if (state === current && viewer.id === null && !parseRoute().view) {
+      history.replaceState(history.state, '', buildUrl(state));
+    }
+  }, 300);
 }
 
-/** New words start a new search.
- * @param {string} text */
-const ask = (text) => current && (loading || text !== current.text) && newSearch({ text });
+/**
+ * Starts another search in the same collection, with the same filter and models.
+ * @param {Partial<State>} [changes]
+ * @param {NavigateOptions} [options]
+ */
+function newSearch(changes, options) {
+  const { collection, filter, captionAttribute, models, goodMatchesOnly, hideDuplicates } = latestState();
+  return navigate(
+    { collection, filter, captionAttribute, models, goodMatchesOnly, hideDuplicates, ...changes },
+    options,
+  );
+}
+
+/**
+ * Repeats the search with some changes.
+ * @param {Partial<State>} change
+ * @param {NavigateOptions} [options]
+ */
+const refine = (change, options) => navigate({ ...latestState(), scroll: 0, ...change }, options);
+
+/**
+ * Searches for images similar to `id`, or adds it to the search as a positive or negative example.
+ * @param {ImageAction} action
+ * @param {string} id
+ * @param {Maybe<HTMLElement>} animateFrom
+ */
+function runAction(action, id, animateFrom) {
+  if (action === 'like') return newSearch({ query: { imageId: id } }, { animateFrom });
+  // The sort order for browsing does not carry over to a search.
+  return refine(
+    {
+      order: hasQuery(latestState()) ? latestState().order : '',
+      feedback: [...latestState().feedback.filter((item) => item.id !== id), { id, direction: action }],
+    },
+    { animateFrom },
+  );
+}
+
+/**
+ * Starts a new search, unless the results for this text are already shown.
+ * @param {string} text
+ */
+const searchText = (text) => current && (pendingState || text !== current.text) && newSearch({ text });
 
 /** @param {string} id */
-async function openHit(id, { address = true } = {}) {
-  const show = () => viewer.show(id, { collection: sure(current?.collection), state: sure(current), around: pictures.shown.around(id) });
-  const opened = viewer.id !== null;
-  if (address) history[opened ? 'replaceState' : 'pushState']({ ...historyOf(current), opened: opened ? history.state?.opened : true }, '', addressOf(sure(current), id));
-  await (opened ? show() : travel(pictures.shown.tile(id)?.querySelector('img'), show, () => viewer.picture));
+async function openHit(id, { updateUrl = true } = {}) {
+  const show = () =>
+    viewer.show(id, {
+      collection: nonNull(current?.collection),
+      state: nonNull(current),
+      neighbors: gallery.active.withNeighbors(id),
+    });
+
+  const isViewerOpen = viewer.id !== null;
+  if (updateUrl) {
+    history[isViewerOpen ? 'replaceState' : 'pushState'](
+      { ...historyEntry(current), opened: isViewerOpen ? history.state?.opened : true },
+      '',
+      buildUrl(nonNull(current), id),
+    );
+  }
+  await (isViewerOpen
+    ? show()
+    : withViewTransition(gallery.active.tile(id)?.querySelector('img'), show, () => viewer.image));
 }
 
 function closeHit() {
   if (history.state?.opened) return history.back();
-  history.replaceState(historyOf(current), '', addressOf(sure(current)));
+  history.replaceState(historyEntry(current), '', buildUrl(nonNull(current)));
   return restoreFromUrl();
 }
 
-/** @param {number} way */
-async function stepHit(way) {
-  const from = sure(viewer.id);
-  const next = (await pictures.shown.around(from))[1 + way];
-  if (next && viewer.id === from) openHit(next.id);
+/** @param {number} direction */
+async function stepHit(direction) {
+  const currentId = nonNull(viewer.id);
+  const next = (await gallery.active.withNeighbors(currentId))[1 + direction];
+  if (next && viewer.id === currentId) openHit(next.id);
 }
 
-/** @param {File[]} files */
-async function take(files) {
-  if (readAddress().view) await leaveView();
+/**
+ * Searches with a dropped, pasted or chosen file. If the collection is empty, uploads the files instead.
+ * @param {File[]} files
+ */
+async function handleFiles(files) {
+  if (parseRoute().view) await leaveView();
   if (!current) return;
   if (!panel.classList.contains('empty')) {
     await newSearch({ query: { file: files[0], name: files[0].name } });
     return;
   }
-  const tell = (/** @type {number} */ done, /** @type {number} */ all) => tellError(`Adding picture ${done} of ${all}.`);
-  const problems = await addPictures(current.collection ?? 'photos', known.length > 0, files, tell).catch((error) => [error.message]);
-  if (problems.length < files.length) await start();
-  tellError(problems.slice(0, 3).join(' '));
+
+  const showProgress = (/** @type {number} */ done, /** @type {number} */ total) =>
+    showNotice(`Uploading image ${done} of ${total}.`);
+  const errors = await uploadImages(current.collection ?? 'photos', collections.length > 0, files, showProgress).catch(
+    (error) => [error.message],
+  );
+  if (errors.length < files.length) await start();
+  showNotice(errors.slice(0, 3).join(' '));
 }
 
 function leaveView() {
-  const { collection } = readAddress().state;
-  // The view may have gone to another collection.
+  const { collection } = parseRoute().state;
+  // The user may have switched collections in that view.
   const state = current && (!collection || collection === current.collection) ? current : null;
-  history.pushState(historyOf(state), '', addressOf(state ?? stateFrom({ collection })));
+  history.pushState(historyEntry(state), '', buildUrl(state ?? createState({ collection })));
   return restoreFromUrl();
 }
 
-/** Shows or leaves one of the `later` views.
- * @param {string} name @param {ReturnType<typeof readAddress>} address */
-async function showLater(name, { view, map, kind, state }) {
-  if ((map ? 'map' : view) !== name) return later[name]?.then((loaded) => loaded?.leave());
-  // Earlier answers may have pictures that are hidden now.
-  const changed = () => states.forEach((one) => { one.stale = hasQuery(one); });
-  later[name] ??= /** @type {Promise<Opener<View>>} */ (loadView(name)).then(({ open }) => open($(`#${name}`), changed, { open: openHit, clear: () => newSearch(), drew: (points) => { mapped = points; } })).catch(() => {
-    $(`#${name}`).textContent = 'This view could not be loaded. Please reload the page.';
-    return undefined;
-  });
-  const collection = info(state.collection)?.name ?? await firstFull();
-  await refresh(collection);
-  const loaded = await later[name];
+/**
+ * Shows the lazy view `name` if the route selects it, and leaves it otherwise.
+ * @param {string} name
+ * @param {ReturnType<typeof parseRoute>} route
+ */
+async function updateLazyView(name, { view, map, kind, state }) {
+  if ((map ? 'map' : view) !== name) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
+  // Cached results may contain images that are now hidden.
+  const onChange = () =>
+    states.forEach((cachedState) => {
+      cachedState.stale = hasQuery(cachedState);
+    });
+
+  lazyViews[name] ??= /** @type {Promise<ViewModule<View>>} */ (loadView(name))
+    .then(({ open }) =>
+      open($(`#${name}`), onChange, {
+        open: openHit,
+        clear: () => newSearch(),
+        onPointsDrawn: (points) => {
+          mapImages = points;
+        },
+      }),
+    )
+    .catch(() => {
+      $(`#${name}`).textContent = 'This view could not be loaded. Please reload the page.';
+      return undefined;
+    });
+
+  const collection = findCollection(state.collection)?.name ?? (await defaultCollection());
+  await refreshCollection(collection);
+  const lazyView = await lazyViews[name];
   if ($(`#${name}`).hidden) return;
-  if (!map) showPlace(known, collection);
-  loaded?.show(collection, kind, current?.collection === collection ? current : state);
+  if (!map) showCollectionPicker(collections, collection);
+  lazyView?.show(collection, kind, current?.collection === collection ? current : state);
 }
 
-/** The first collection that has pictures, if one of the first ten does; otherwise the first. */
-async function firstFull() {
-  for (const { name } of known.slice(0, 10)) {
-    await refresh(name);
-    if (info(name)?.image_count !== 0) return name;
+/** Returns the first non-empty collection among the first ten, or else the first collection. */
+async function defaultCollection() {
+  for (const { name } of collections.slice(0, 10)) {
+    await refreshCollection(name);
+    if (findCollection(name)?.image_count !== 0) return name;
   }
-  return known[0]?.name;
+  return collections[0]?.name;
 }
 
-/** Shows the state in the URL. Restores earlier states. `ahead`: the promised answer, if the search has started already.
- * @param {Going['ahead']} [ahead] */
-async function restoreFromUrl(ahead) {
-  const to = readAddress();
-  const wasMapped = document.body.classList.contains('mapped');
-  for (const view of ['search', 'cluster', ...Object.keys(later)]) {
-    const isShown = view === (to.view ?? (to.map ? 'map' : 'search'));
+/**
+ * Shows the state that the URL describes, from the cache if possible. `prefetched` is its search, if already started.
+ * @param {NavigateOptions['prefetched']} [prefetched]
+ */
+async function restoreFromUrl(prefetched) {
+  const route = parseRoute();
+  const wasMapShown = document.body.classList.contains('map-view');
+  for (const view of ['search', 'cluster', ...Object.keys(lazyViews)]) {
+    const isShown = view === (route.view ?? (route.map ? 'map' : 'search'));
     $(`#${view}`).hidden = !isShown;
   }
-  document.body.classList.toggle('away', Boolean(to.view));
-  document.body.classList.toggle('mapped', Boolean(to.map));
-  cluster.show(to.view === 'cluster');
-  for (const name in later) showLater(name, to);
-  if (to.view) return;
+
+  document.body.classList.toggle('secondary-view', Boolean(route.view));
+  document.body.classList.toggle('map-view', Boolean(route.map));
+  cluster.show(route.view === 'cluster');
+  for (const name in lazyViews) updateLazyView(name, route);
+  if (route.view) return;
+
   const state = states.get(history.state?.key);
-  const was = viewer.id;
+  const openImageId = viewer.id;
   if (!state) {
-    const lost = history.state?.upload;
-    const asked = to.state.collection;
-    const collection = info(asked)?.name ?? await firstFull() ?? null;
-    await go({ ...to.state, collection }, { how: 'replace', ahead: collection === asked ? ahead : null });
-    if (asked && asked !== collection) tellError(`There is no collection ${asked} here.`);
-    if (lost) tellError('Your picture is not kept in the address. Please drop it again.');
+    const wasUpload = history.state?.upload;
+    const requestedCollection = route.state.collection;
+    const collection = findCollection(requestedCollection)?.name ?? (await defaultCollection()) ?? null;
+    await navigate(
+      { ...route.state, collection },
+      { historyMode: 'replace', prefetched: collection === requestedCollection ? prefetched : null },
+    );
+    if (requestedCollection && requestedCollection !== collection) {
+      showNotice(`The collection ${requestedCollection} does not exist.`);
+    }
+    if (wasUpload) showNotice('Uploaded images are not saved in the URL. Drop the image again to repeat the search.');
   } else if (state.stale) {
-    await go({ ...state, stale: false }, { how: 'replace' });
-  } else if (state !== current || wasMapped !== Boolean(to.map)) {
+    await navigate({ ...state, stale: false }, { historyMode: 'replace' });
+  } else if (state !== current || wasMapShown !== Boolean(route.map)) {
     // Going back cancels a running search.
-    turn += 1;
-    running?.abort();
+    navigationId += 1;
+    searchController?.abort();
     document.body.classList.remove('busy');
-    await pictures.prepare(state).catch(() => {});
+    await gallery.prepare(state).catch(() => {});
     render(state);
-  } else if (to.show === null) {
-    showPlace(known, state.collection, state.passed);
+  } else if (route.openImageId === null) {
+    showCollectionPicker(collections, state.collection, state.filteredCount);
     const close = () => {
       viewer.close();
-      scrollTo({ top: sure(current).scroll ?? 0, behavior: 'instant' });
-      if (was !== null) pictures.shown.focus(was);
+      scrollTo({ top: nonNull(current).scroll ?? 0, behavior: 'instant' });
+      if (openImageId !== null) gallery.active.focus(openImageId);
     };
-    await travel(was === null ? null : viewer.picture, close, () => $('img', pictures.shown.tile(was) ?? $('#drop')));
+    await withViewTransition(openImageId === null ? null : viewer.image, close, () =>
+      $('img', gallery.active.tile(openImageId) ?? $('#drop')),
+    );
   }
-  if (to.show !== null && to.show !== viewer.id && current?.collection) await openHit(to.show, { address: false });
+  if (route.openImageId !== null && route.openImageId !== viewer.id && current?.collection) {
+    await openHit(route.openImageId, { updateUrl: false });
+  }
 }
 
 async function start() {
-  const late = setInterval(() => {
-    // The page may be waiting for the user's key.
+  const slowServerTimer = setInterval(() => {
+    // Waiting for the user to enter an API key does not mean that the server is slow.
     if (current || $('#key').open) return;
-    clearInterval(late);
-    showInvitation(panel, { late: true });
-    tellError('The server is slow to answer.');
+    clearInterval(slowServerTimer);
+    showDropPrompt(panel, { isLoading: true });
+    showNotice('The server is taking a long time to respond.');
   }, 1500);
-  const to = readAddress();
-  const ahead = to.view ? null : askAhead(stateFrom(to.state));
+
+  const route = parseRoute();
+  const prefetched = route.view ? null : prefetch(createState(route.state));
   try {
-    known = await collections();
-    known.forEach(knowSource);
+    collections = await listCollections();
+    collections.forEach(registerCollection);
   } catch (error) {
-    clearInterval(late);
-    if (!current) showInvitation(panel, {});
-    tellProblem(/** @type {Problem} */ (error), start);
+    clearInterval(slowServerTimer);
+    if (!current) showDropPrompt(panel, {});
+    showRequestError(/** @type {CaughtError} */ (error), start);
     return;
   }
+
   current = null;
   history.replaceState({ ...history.state, key: undefined }, '');
-  await restoreFromUrl(ahead);
-  clearInterval(late);
+  await restoreFromUrl(prefetched);
+  clearInterval(slowServerTimer);
 }
 
-$('#unloaded').remove();
+$('#script-warning').remove();
 history.scrollRestoration = 'manual';
 addEventListener('popstate', () => restoreFromUrl());
-addEventListener('scroll', () => {
-  if (current && viewer.id === null && !readAddress().view) current.scroll = scrollY;
-}, { passive: true });
+
+addEventListener(
+  'scroll',
+  () => {
+    if (current && viewer.id === null && !parseRoute().view) current.scroll = scrollY;
+  },
+  { passive: true },
+);
+
 for (const link of [$('#home'), $('#back')]) {
   link.addEventListener('click', (event) => {
     event.preventDefault();
-    if (readAddress().view) leaveView();
-    else if (current) go({ collection: current.collection });
+    if (parseRoute().view) leaveView();
+    else if (current) navigate({ collection: current.collection });
   });
 }
-for (const link of [$('#to-map'), $('#to-wall')]) {
+
+for (const link of [$('#to-map'), $('#to-grid')]) {
   link.addEventListener('click', (event) => {
     event.preventDefault();
-    // Unlike the link alone, this keeps an uploaded picture.
-    history.pushState(historyOf(current), '', addressOf(current ?? readAddress().state, null, link.id === 'to-map' ? '#/map' : ''));
+    // Unlike following the link, this preserves an uploaded query image.
+    history.pushState(
+      historyEntry(current),
+      '',
+      buildUrl(current ?? parseRoute().state, null, link.id === 'to-map' ? '#/map' : ''),
+    );
     restoreFromUrl();
   });
 }
-$('#choose').addEventListener('click', choosePicture);
-startBar({
-  choose: (collection) => {
-    if (readAddress().view) return location.assign(`${addressOf(stateFrom({ collection }))}#/${readAddress().view}`);
-    const { query, image, part, text, alike, distinct } = latest();
-    return go({ collection, text, alike, distinct, ...(query?.file && { query, image, part }) });
+
+$('#choose').addEventListener('click', openFilePicker);
+
+initHeader({
+  selectCollection: (collection) => {
+    if (parseRoute().view) return location.assign(`${buildUrl(createState({ collection }))}#/${parseRoute().view}`);
+    const { query, image, crop, text, goodMatchesOnly, hideDuplicates } = latestState();
+    return navigate({ collection, text, goodMatchesOnly, hideDuplicates, ...(query?.file && { query, image, crop }) });
   },
-  ask,
-  narrow: (filter) => current && (loading || filter !== current.filter) && refine({ filter }),
-  caption: (under) => refine({ under }, { how: 'replace' }),
-  sample: () => ({ info: info(), filter: current?.filter ?? '', captioned: current?.under, ids: (readAddress().map ? mapped : pictures.shown.hits).slice(0, 50).map(({ id }) => id) }),
+  searchText,
+  setFilter: (filter) => current && (pendingState || filter !== current.filter) && refine({ filter }),
+  setCaption: (captionAttribute) => refine({ captionAttribute }, { historyMode: 'replace' }),
+  getFacetContext: () => ({
+    info: findCollection(),
+    filter: current?.filter ?? '',
+    captionAttribute: current?.captionAttribute,
+    ids: (parseRoute().map ? mapImages : gallery.active.hits).slice(0, 50).map(({ id }) => id),
+  }),
 });
-offerSelection({
+
+initSelectionBar({
   search: async (ids) => {
-    if (readAddress().view) await leaveView();
-    newSearch(ids[1] ? { marks: ids.map((id) => ({ id, way: 'more' })) } : { query: { like: ids[0] } });
+    if (parseRoute().view) await leaveView();
+    newSearch(ids[1] ? { feedback: ids.map((id) => ({ id, direction: 'more' })) } : { query: { imageId: ids[0] } });
   },
-  changed: () => {
+  onChange: () => {
     for (const state of states.values()) state.stale = true;
-    later.map?.then((map) => map?.outdate?.());
-    if (current && !readAddress().view) restoreFromUrl();
+    lazyViews.map?.then((map) => map?.invalidate?.());
+    if (current && !parseRoute().view) restoreFromUrl();
   },
 });
-takePictures(take);
-startKeys();
+
+initImageInput(handleFiles);
+initShortcuts();
 start();

@@ -1,25 +1,40 @@
-// Moves between pictures with the arrow keys. Rows have different numbers of pictures.
+// Arrow key navigation in a grid whose rows have different numbers of tiles.
 
-/** The picture to which a key leads from picture `at`; null for other keys. `box(i)` is the rectangle of picture `i`.
- * @param {string} key @param {number} at @param {number} placed @param {(i: number) => DOMRect} box */
-export function stepTo(key, at, placed, box) {
+/**
+ * Returns the index of the tile that `key` moves the focus to, or null if it is not a navigation key.
+ * @param {string} key
+ * @param {number} index
+ * @param {number} tileCount
+ * @param {(i: number) => DOMRect} getRect
+ */
+export function nextFocusIndex(key, index, tileCount, getRect) {
   /** @param {number} i */
-  const across = (i) => box(i).left + box(i).width / 2;
+  const centerX = (i) => getRect(i).left + getRect(i).width / 2;
+
   /** @param {number} step */
-  const vertical = (step) => {
-    const [top, middle] = [box(at).top, across(at)];
-    let best = at;
-    let row = null;
-    for (let i = at + step; i >= 0 && i < placed; i += step) {
-      const there = box(i).top;
-      if (Math.abs(there - top) < 2) continue;
-      row ??= there;
-      if (Math.abs(there - row) > 2) break;
-      if (best === at || Math.abs(across(i) - middle) < Math.abs(across(best) - middle)) best = i;
+  const nearestInAdjacentRow = (step) => {
+    const top = getRect(index).top;
+    const currentX = centerX(index);
+    let best = index;
+    let rowTop = null;
+    for (let i = index + step; i >= 0 && i < tileCount; i += step) {
+      const tileTop = getRect(i).top;
+      if (Math.abs(tileTop - top) < 2) continue;
+      rowTop ??= tileTop;
+      if (Math.abs(tileTop - rowTop) > 2) break;
+      if (best === index || Math.abs(centerX(i) - currentX) < Math.abs(centerX(best) - currentX)) best = i;
     }
     return best;
   };
+
   /** @type {Record<string, () => number>} */
-  const ways = { ArrowRight: () => at + 1, ArrowLeft: () => at - 1, ArrowDown: () => vertical(1), ArrowUp: () => vertical(-1), Home: () => 0, End: () => placed - 1 };
-  return ways[key] ? Math.max(0, Math.min(placed - 1, ways[key]())) : null;
+  const moves = {
+    ArrowRight: () => index + 1,
+    ArrowLeft: () => index - 1,
+    ArrowDown: () => nearestInAdjacentRow(1),
+    ArrowUp: () => nearestInAdjacentRow(-1),
+    Home: () => 0,
+    End: () => tileCount - 1,
+  };
+  return moves[key] ? Math.max(0, Math.min(tileCount - 1, moves[key]())) : null;
 }

@@ -1,176 +1,349 @@
-// The view of the cluster: a summary, then its jobs, nodes and groups.
-import { cluster as load, jobs as loadJobs, moves as loadMoves } from './api.js';
-import { groupName, health, shortNames, traffic } from './health.js';
+// The cluster status view: a health summary, followed by jobs, nodes and replicas.
+import { getClusterStatus, listJobs, listMoves } from './api.js';
+import { groupName, requestStats, shortNames, summarizeHealth } from './health.js';
 import { JobList } from './jobs.js';
-import { $, count, el, inWords, lasting, megabytes, plural, present, write } from './ui.js';
+import { $, compact, el, formatDuration, formatList, formatMegabytes, formatNumber, plural, setText } from './ui.js';
 
-const EVERY = 2000;
-const SELDOM = 30000;
-/** Delay of the first status request, so that the first pictures load before it. */
-const FIRST = 1000;
-/** Period over which requests are counted, in milliseconds. */
-const LATELY = 30000;
+const POLL_INTERVAL_MS = 2000;
+const IDLE_POLL_INTERVAL_MS = 30000;
+/** Delays the first status request, so that it does not compete with the first thumbnails. */
+const INITIAL_DELAY_MS = 1000;
+/** The time window for request rates and latencies. */
+const RATE_WINDOW_MS = 30000;
 
-/** @typedef {Map<string, string>} Names The short name of each node's id. */
+/** @typedef {Map<string, string>} NodeNames Maps node IDs to short display names. */
 
-/** @param {string} kind @param {string} words */
-const mark = (kind, words) => el('span', { className: `dot ${kind}`, role: 'img', 'aria-label': words, title: words });
+/**
+ * @param {string} kind
+ * @param {string} label
+ */
+const statusDot = (kind, label) =>
+  el('span', { className: `dot ${kind}`, role: 'img', 'aria-label': label, title: label });
 
-/** Which models a node runs, and why it lacks the others.
- * @param {Rest.Node} node */
+/**
+ * Describes a node's models: which are loaded, still loading, or failed.
+ * @param {Rest.Node} node
+ */
 function modelLines({ models = [] }) {
   const loaded = models.filter((model) => model.loaded).map(({ name }) => name);
-  const others = models.filter((model) => !model.loaded).map(({ name, problem }) => (problem ? `lacks ${name}: ${problem}` : `is loading ${name}`));
-  return present([loaded.length && `runs ${inWords(loaded)}`, ...others]).map((line) => el('small', {}, line));
+  const unloaded = models
+    .filter((model) => !model.loaded)
+    .map(({ name, error }) => (error ? `failed to load ${name}: ${error}` : `loading ${name}`));
+  return compact([loaded.length && `models: ${formatList(loaded)}`, ...unloaded]).map((line) => el('small', {}, line));
 }
 
-/** @param {Rest.Node} node @param {string | undefined} name @param {Rest.Cluster} cluster */
+/**
+ * @param {Rest.Node} node
+ * @param {string | undefined} name
+ * @param {Rest.Cluster} cluster
+ */
 function nodeRow(node, name, { nodes, groups, version }) {
-  const leads = groups.filter(({ leader_node_id: leader }) => leader === node.node_id).length;
-  const kept = groups.flatMap(({ replicas }) => replicas).filter(({ node_id: id }) => id === node.node_id).reduce((sum, { thumbnail_bytes: bytes }) => sum + bytes, 0);
-  const facts = node.reachable
-    ? [node.uptime && `up for ${lasting(node.uptime)}`, leads && nodes.length > 1 && `leads ${plural(leads, 'group')}`, node.encoder?.device && `encodes on ${node.encoder.device}`, kept && `${megabytes(kept)} of thumbnails`, node.zone && `zone ${node.zone}`, node.version !== version && `version ${node.version}`]
-    : ['does not answer'];
-  if (node.state && !['active', 'unspecified'].includes(node.state)) facts.unshift(node.state);
-  return el('li', { className: node.reachable ? '' : 'away' }, el('b', {}, name), name !== node.address && el('span', {}, node.address), el('small', {}, present(facts).map((fact) => fact.replaceAll(' ', '\u00a0')).join(', ')), ...modelLines(node));
+  const leaderCount = groups.filter(({ leader_node_id: leader }) => leader === node.node_id).length;
+  const thumbnailBytes = groups
+    .flatMap(({ replicas }) => replicas)
+    .filter(({ node_id: id }) => id === node.node_id)
+    .reduce((sum, { thumbnail_bytes: bytes }) => sum + bytes, 0);
+  const details = node.reachable
+    ? [
+        node.uptime && `up for ${formatDuration(node.uptime)}`,
+        leaderCount && nodes.length > 1 && `leader of ${plural(leaderCount, 'group')}`,
+        node.encoder?.device && `encodes on ${node.encoder.device}`,
+        thumbnailBytes && `${formatMegabytes(thumbnailBytes)} of thumbnails`,
+        node.zone && `zone ${node.zone}`,
+        node.version !== version && `version ${node.version}`,
+      ]
+    : ['offline'];
+
+  if (node.state && !['active', 'unspecified'].includes(node.state)) details.unshift(node.state);
+  return el(
+    'li',
+    { className: node.reachable ? '' : 'offline' },
+    el('b', {}, name),
+    name !== node.address && el('span', {}, node.address),
+    el(
+      'small',
+      {},
+      compact(details)
+        .map((detail) => detail.replaceAll(' ', '\u00a0'))
+        .join(', '),
+    ),
+    ...modelLines(node),
+  );
 }
 
-/** @param {Rest.Group} group @param {Rest.Node[]} nodes @param {Names} names */
+/** @param {Rest.Replica} replica */
+function describeReplica({ reachable, role }) {
+  if (!reachable) return { className: 'offline', label: 'offline' };
+  if (role === 'leader') return { className: 'leader', label: 'leader' };
+  if (role === 'follower') return { className: '', label: 'follower' };
+  return { className: 'pending', label: role === 'learner' ? 'learner' : 'candidate' };
+}
+
+/**
+ * @param {Rest.Group} group
+ * @param {number} reachableCount
+ */
+function describeSyncState({ sync_state: state, replicas }, reachableCount) {
+  if (state === 'catching_up') return 'catching up';
+  if (state === 'diverged') return 'diverged';
+  if (state !== 'in_sync') return 'unknown';
+  if (reachableCount === 1) return replicas.length === 1 ? 'single replica' : '1 online';
+  return reachableCount < replicas.length ? `${reachableCount} in sync` : 'in sync';
+}
+
+/**
+ * @param {Rest.Group} group
+ * @param {Rest.Node[]} nodes
+ * @param {NodeNames} names
+ */
 function groupRow(group, nodes, names) {
   const cells = nodes.map((node) => {
     const replica = group.replicas.find(({ node_id: id }) => id === node.node_id);
     if (!replica) return el('td');
-    const part = !replica.reachable ? ['gone', 'away'] : replica.role === 'leader' ? ['lead', 'leads'] : replica.role === 'follower' ? ['', 'follows'] : ['half', replica.role === 'learner' ? 'is being filled' : 'stands for election'];
-    return el('td', {}, mark(part[0], `${names.get(node.node_id)} ${part[1]}`));
+    const { className, label } = describeReplica(replica);
+    return el('td', {}, statusDot(className, `${names.get(node.node_id)}: ${label}`));
   });
-  const there = group.replicas.filter(({ reachable }) => reachable);
-  const held = Math.max(0, ...there.map(({ image_count: n }) => Number(n)));
-  const digests = [...new Set(there.map(({ digest }) => digest.slice(0, 6)))];
-  const compared = { equal: there.length === 1 ? (group.replicas.length === 1 ? 'one copy' : 'one left') : there.length < group.replicas.length ? `${there.length} equal` : 'equal', catching_up: 'catching up', different: 'differ', unspecified: null }[group.agreement] ?? 'not known';
-  return el('tr', {}, el('th', { scope: 'row' }, groupName(group)), ...cells, el('td', { className: 'number' }, group.group_id === 0 ? '' : count(held)), el('td', { className: compared === 'differ' ? 'alarm' : '' }, compared, ' ', el('code', { title: 'Digest of the pictures' }, digests.join(' '))));
+  const reachableReplicas = group.replicas.filter(({ reachable }) => reachable);
+  const imageCount = Math.max(0, ...reachableReplicas.map(({ image_count: n }) => Number(n)));
+  const digests = [...new Set(reachableReplicas.map(({ digest }) => digest.slice(0, 6)))];
+  const syncState = describeSyncState(group, reachableReplicas.length);
+  return el(
+    'tr',
+    {},
+    el('th', { scope: 'row' }, groupName(group)),
+    ...cells,
+    el('td', { className: 'number' }, group.group_id === 0 ? '' : formatNumber(imageCount)),
+    el(
+      'td',
+      { className: syncState === 'diverged' ? 'alarm' : '' },
+      syncState,
+      ' ',
+      el('code', { title: 'Data digest' }, digests.join(' ')),
+    ),
+  );
 }
 
-/** Calls without a duration are streams, which are longer than the largest counted latency.
- * @param {number} [ms] */
-const millis = (ms) => (ms ? `${count(ms)} ms` : '–');
+/**
+ * Formats a latency. It is undefined for streams, which last longer than the largest histogram bucket.
+ * @param {number} [ms]
+ */
+const formatLatency = (ms) => (ms ? `${formatNumber(ms)} ms` : '–');
 
-/** @param {ReturnType<typeof traffic>[number]} request */
-function requestRow({ name, rate, half, most }) {
-  return el('tr', {}, el('th', { scope: 'row' }, name), ...[rate ? rate.toFixed(1) : '–', millis(half), millis(most)].map((text) => el('td', { className: 'number' }, text)));
+/** @param {ReturnType<typeof requestStats>[number]} request */
+function requestRow({ name, rate, median, p99 }) {
+  return el(
+    'tr',
+    {},
+    el('th', { scope: 'row' }, name),
+    ...[rate ? rate.toFixed(1) : '–', formatLatency(median), formatLatency(p99)].map((text) =>
+      el('td', { className: 'number' }, text),
+    ),
+  );
 }
 
-/** @param {Rest.Move | Rest.SlotMove} move @param {Names} names */
+/**
+ * @param {Rest.Move | Rest.SlotMove} move
+ * @param {NodeNames} names
+ */
 function moveRow(move, names) {
-  const [from, to] = 'to_node_id' in move ? [names.get(move.from_node_id), names.get(move.to_node_id)] : [`group ${move.from_group_id}`, `group ${move.to_group_id}`];
-  const what = 'to_node_id' in move ? groupName(move) : plural(move.slot_count, 'slot');
-  return el('li', {}, el('b', {}, what), `${from} → ${to}`, el('small', {}, `${move.phase}, ${count(move.done)} of ${plural(move.total, 'picture')}`), el('progress', { max: move.total || 1, value: move.done, 'aria-label': what }));
+  const isReplicaMove = 'to_node_id' in move;
+  const from = isReplicaMove ? names.get(move.from_node_id) : `group ${move.from_group_id}`;
+  const to = isReplicaMove ? names.get(move.to_node_id) : `group ${move.to_group_id}`;
+  const subject = isReplicaMove ? groupName(move) : plural(move.slot_count, 'slot');
+  return el(
+    'li',
+    {},
+    el('b', {}, subject),
+    `${from} → ${to}`,
+    el('small', {}, `${move.phase}, ${formatNumber(move.done)} of ${plural(move.total, 'image')}`),
+    el('progress', { max: move.total || 1, value: move.done, 'aria-label': subject }),
+  );
 }
 
-/** @param {Rest.Cluster} status @param {Names} names @param {Partial<Rest.Moves>} moving
- * @param {ReturnType<typeof traffic>} requests */
-function figures(status, names, { moves = [], slot_moves: slots = [] }, requests) {
+/**
+ * @param {Rest.Cluster} status
+ * @param {NodeNames} names
+ * @param {Partial<Rest.Moves>} allMoves
+ * @param {ReturnType<typeof requestStats>} requests
+ */
+function renderDetails(status, names, { moves = [], slot_moves: slots = [] }, requests) {
   const { nodes = [], groups = [] } = status;
+
   /** @param {string | undefined} text */
-  const head = (text, className = '') => el('th', { scope: 'col', className }, text);
-  /** @param {string} name @param {Child[]} heads @param {Child[]} rows */
-  const table = (name, heads, rows) => el('div', { className: 'wide', tabIndex: 0, role: 'region', 'aria-label': name },
-    el('table', {}, el('thead', {}, el('tr', {}, el('td'), ...heads)), el('tbody', {}, ...rows)));
-  const underway = [...moves, ...slots];
-  return el('div', { className: 'figures' },
-    el('section', {},
-      el('h2', {}, 'Nodes'), el('ul', { className: 'nodes' }, ...nodes.map((node) => nodeRow(node, names.get(node.node_id), status))),
-      underway.length > 0 && el('h2', {}, 'On the way'), el('ul', { className: 'nodes' }, ...underway.map((move) => moveRow(move, names))),
-      status.version && el('p', { className: 'legend' }, `Version ${status.version}`)),
-    el('section', {},
-      el('h2', {}, 'Copies'),
-      table('Copies of each group', [...nodes.map((node) => head(names.get(node.node_id))), head('Pictures', 'number'), head('State')], groups.map((group) => groupRow(group, nodes, names))),
-      el('p', { className: 'legend', 'aria-hidden': 'true' }, mark('lead', ''), 'leads', mark('', ''), 'follows', mark('gone', ''), 'away'),
+  const headerCell = (text, className = '') => el('th', { scope: 'col', className }, text);
+
+  /**
+   * @param {string} name
+   * @param {Child[]} headers
+   * @param {Child[]} rows
+   */
+  const table = (name, headers, rows) =>
+    el(
+      'div',
+      { className: 'table-scroll', tabIndex: 0, role: 'region', 'aria-label': name },
+      el('table', {}, el('thead', {}, el('tr', {}, el('td'), ...headers)), el('tbody', {}, ...rows)),
+    );
+
+  const activeMoves = [...moves, ...slots];
+  return el(
+    'div',
+    { className: 'cluster-details' },
+    el(
+      'section',
+      {},
+      el('h2', {}, 'Nodes'),
+      el('ul', { className: 'nodes' }, ...nodes.map((node) => nodeRow(node, names.get(node.node_id), status))),
+      activeMoves.length > 0 && el('h2', {}, 'Moves in progress'),
+      el('ul', { className: 'nodes' }, ...activeMoves.map((move) => moveRow(move, names))),
+      status.version && el('p', { className: 'legend' }, `Version ${status.version}`),
+    ),
+    el(
+      'section',
+      {},
+      el('h2', {}, 'Replicas'),
+      table(
+        'Replicas of each group',
+        [
+          ...nodes.map((node) => headerCell(names.get(node.node_id))),
+          headerCell('Images', 'number'),
+          headerCell('State'),
+        ],
+        groups.map((group) => groupRow(group, nodes, names)),
+      ),
+      el(
+        'p',
+        { className: 'legend', 'aria-hidden': 'true' },
+        statusDot('leader', ''),
+        'leader',
+        statusDot('', ''),
+        'follower',
+        statusDot('offline', ''),
+        'offline',
+      ),
       requests.length > 0 && el('h2', {}, 'Requests'),
-      requests.length > 0 && table('Requests', ['a second', 'half within', '99 % within'].map((text) => head(text, 'number')), requests.map(requestRow))));
+      requests.length > 0 &&
+        table(
+          'Requests',
+          ['Per second', 'Median', '99th percentile'].map((text) => headerCell(text, 'number')),
+          requests.map(requestRow),
+        ),
+    ),
+  );
 }
 
 export class ClusterView {
-  shown = false;
-  /** @type {{ status: Rest.Cluster, now: number }[]} */ past = [];
+  isVisible = false;
+  /** @type {{ status: Rest.Cluster, now: number }[]} */
+  history = [];
 
-  /** @param {HTMLElement} root @param {HTMLElement} link */
+  /**
+   * @param {HTMLElement} root
+   * @param {HTMLElement} link
+   */
   constructor(root, link) {
     this.root = root;
     this.link = link;
     this.title = el('h1');
     this.text = el('p', { className: 'lead' });
-    this.rest = el('div');
-    this.jobs = new JobList(() => this.#ask());
-    root.append(el('div', { role: 'status' }, this.title, this.text), this.jobs.root, this.rest);
-    document.addEventListener('visibilitychange', () => !document.hidden && this.#ask());
+    this.details = el('div');
+    this.jobs = new JobList(() => this.#poll());
+    root.append(el('div', { role: 'status' }, this.title, this.text), this.jobs.root, this.details);
+    document.addEventListener('visibilitychange', () => !document.hidden && this.#poll());
   }
 
-  /** @param {boolean} shown */
-  show(shown) {
-    this.shown = shown;
-    if (shown) {
+  /** @param {boolean} isVisible */
+  show(isVisible) {
+    this.isVisible = isVisible;
+    if (isVisible) {
       document.title = 'Cluster – Omma';
       scrollTo({ top: 0, behavior: 'instant' });
     }
-    if (shown || this.past.length) this.#ask();
-    else this.timer ??= setTimeout(() => this.#ask(), FIRST);
+    if (isVisible || this.history.length) this.#poll();
+    else this.timer ??= setTimeout(() => this.#poll(), INITIAL_DELAY_MS);
   }
 
-  async #ask() {
+  async #poll() {
     clearTimeout(this.timer);
-    this.stop?.abort();
-    const stop = new AbortController();
-    this.stop = stop;
+    this.controller?.abort();
+    const controller = new AbortController();
+    this.controller = controller;
     try {
-      const options = { signal: stop.signal, quiet: !this.shown };
-      const more = this.shown ? /** @type {const} */ ([loadMoves(options).catch(() => undefined), loadJobs(null, options).catch(() => null)]) : [];
-      const [status, moves, jobs] = await Promise.all([load(options), more[0], more[1]]);
-      this.#draw(status, moves, jobs);
+      const options = { signal: controller.signal, noKeyPrompt: !this.isVisible };
+      const extraRequests = this.isVisible
+        ? /** @type {const} */ ([listMoves(options).catch(() => undefined), listJobs(null, options).catch(() => null)])
+        : [];
+      const [status, moves, jobs] = await Promise.all([getClusterStatus(options), extraRequests[0], extraRequests[1]]);
+      this.#render(status, moves, jobs);
     } catch (error) {
-      if (stop.signal.aborted) return;
-      this.#fail(/** @type {Problem} */ (error));
+      if (controller.signal.aborted) return;
+      this.#showError(/** @type {CaughtError} */ (error));
     }
-    if (!document.hidden && !this.link.hidden) this.timer = setTimeout(() => this.#ask(), this.shown ? EVERY : SELDOM);
+    if (!document.hidden && !this.link.hidden) {
+      this.timer = setTimeout(() => this.#poll(), this.isVisible ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS);
+    }
   }
 
-  /** @param {string} title @param {string} text @param {boolean} well */
-  #say(title, text, well) {
-    write(this.title, title);
-    write(this.text, text);
-    this.root.classList.toggle('trouble', !well);
-    this.link.classList.toggle('trouble', !well);
+  /**
+   * @param {string} title
+   * @param {string} text
+   * @param {boolean} isHealthy
+   */
+  #showSummary(title, text, isHealthy) {
+    setText(this.title, title);
+    setText(this.text, text);
+    this.root.classList.toggle('unhealthy', !isHealthy);
+    this.link.classList.toggle('unhealthy', !isHealthy);
   }
 
-  /** @param {Rest.Cluster} status @param {Partial<Rest.Moves>} moves @param {Rest.Job[] | null} jobs */
-  #draw(status, moves = {}, jobs = null) {
+  /**
+   * @param {Rest.Cluster} status
+   * @param {Partial<Rest.Moves>} moves
+   * @param {Rest.Job[] | null} jobs
+   */
+  #render(status, moves = {}, jobs = null) {
     if (jobs) this.jobs.show(jobs);
-    const nodes = (status.nodes ?? []).sort((one, other) => one.address.localeCompare(other.address, 'en', { numeric: true }));
-    const short = shortNames(nodes.map(({ address }) => address));
-    const names = new Map(nodes.map((node, i) => [node.node_id, short[i]]));
-    const { title, text, well } = health(status, names, jobs);
-    this.#say(title, text, well);
-    const answer = nodes.filter(({ reachable }) => reachable).length;
-    $('span', this.link).textContent = answer === nodes.length ? 'Status' : `${answer} of ${nodes.length} nodes`;
-    this.link.title = `${title}. Opens the jobs and the server's state.`;
+    const nodes = (status.nodes ?? []).sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
+    const labels = shortNames(nodes.map(({ address }) => address));
+    const names = new Map(nodes.map((node, i) => [node.node_id, labels[i]]));
+    const { title, text, isHealthy } = summarizeHealth(status, names, jobs);
+    this.#showSummary(title, text, isHealthy);
+
+    const reachableCount = nodes.filter(({ reachable }) => reachable).length;
+    $('span', this.link).textContent =
+      reachableCount === nodes.length ? 'Status' : `${reachableCount} of ${nodes.length} nodes`;
+    this.link.title = `${title}. View jobs and server status.`;
+
     const now = performance.now();
-    this.past.push({ status, now });
-    while (this.past.length > 2 && this.past[1].now < now - LATELY) this.past.shift();
-    const [before] = this.past;
-    const fresh = figures(status, names, moves, traffic(status, before.status, (now - before.now) / 1000 || 1));
-    if (!this.rest.isEqualNode(fresh)) {
-      this.rest.replaceWith(fresh);
-      this.rest = fresh;
+    this.history.push({ status, now });
+    while (this.history.length > 2 && this.history[1].now < now - RATE_WINDOW_MS) this.history.shift();
+    const [oldest] = this.history;
+    const details = renderDetails(
+      status,
+      names,
+      moves,
+      requestStats(status, oldest.status, (now - oldest.now) / 1000 || 1),
+    );
+    if (!this.details.isEqualNode(details)) {
+      this.details.replaceWith(details);
+      this.details = details;
     }
-    this.root.classList.remove('old');
+    this.root.classList.remove('stale');
   }
 
-  /** @param {Problem} error */
-  #fail(error) {
-    this.root.classList.add('old');
-    // The user may not have the right to see the cluster.
+  /** @param {CaughtError} error */
+  #showError(error) {
+    this.root.classList.add('stale');
+    // Hide the link if the API key has no permission to view the cluster.
     this.link.hidden = error.status === 403;
-    if (error.passing) this.#say('The server does not answer', 'The page tries again every two seconds. What is below was true before.', false);
-    else this.#say('The state cannot be shown', error.message, false);
+    if (error.isRetryable) {
+      this.#showSummary(
+        'The server is not responding',
+        'Retrying every two seconds. The details below may be out of date.',
+        false,
+      );
+    } else {
+      this.#showSummary('Status unavailable', error.message, false);
+    }
     $('span', this.link).textContent = 'Status';
   }
 }

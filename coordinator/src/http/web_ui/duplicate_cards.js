@@ -1,135 +1,284 @@
-// The images of a group side by side, each with its fate and with what sets it apart.
-import { $, count, el, readable, sure } from './ui.js';
-import { isDecided, isHidden, keeperOf, relationOf } from './duplicate_group.js';
-import { between, corners, loaded, square, svg } from './duplicate_picture.js';
+// Shows the images of a duplicate group side by side, each with its status and its differences from the kept copy.
+import { findKeptCopy, getRelation, isDecided, isHidden } from './duplicate_group.js';
+import { corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
+import { $, el, formatNumber, formatValue, nonNull } from './ui.js';
 
 /** @typedef {HTMLLIElement & { image: Rest.Duplicate, ready?: Promise<void> }} Card */
-/** @typedef {(image: Rest.Duplicate) => void} Choose */
+/** @typedef {(image: Rest.Duplicate) => void} OnSelect */
 
-/** Most images in one row of large pictures. */
-const FEW = 4;
+/** Groups with more images than this use a grid of small cards instead of a single row. */
+const MAX_LARGE_CARDS = 4;
+
 /** @type {Record<string, string>} */
-const REASONS = { not_cropped: 'is not cropped', not_edited: 'is not edited', more_pixels: 'has more pixels', not_upscaled: 'is not enlarged', not_damaged: 'is not damaged', not_missing: 'is still there', more_metadata: 'is better described' };
+const KEEP_REASONS = {
+  not_cropped: 'is not cropped',
+  not_edited: 'is not edited',
+  more_pixels: 'has a higher resolution',
+  not_upscaled: 'is not upscaled',
+  not_damaged: 'is not damaged',
+  not_missing: 'still exists on disk',
+  more_metadata: 'has more metadata',
+};
+
 /** @type {Record<string, string>} */
-const DOUBTS = { even: 'Either may be the original.', fine_detail: 'Small print may differ.', same_file: 'It is a link, or has another name.', last_copy: 'No sound copy is left for it.' };
+const REVIEW_REASONS = {
+  ambiguous: 'Either could be the original.',
+  fine_detail: 'Fine details may differ.',
+  same_file: 'This is a link to the same file.',
+  last_copy: 'No other intact copy remains.',
+};
+
 /** @type {Record<string, string>} */
-const DIFFERENCES = { grey: 'one is grey', brightness: 'brighter or darker', sharpness: 'other sharpness', overlay: 'caption or watermark', colors: 'other colors', content: 'other content' };
-const KINDS = { identical: 'Identical', same_image: 'Same picture', part_of: 'A part', similar_shot: 'Another shot' };
+const DIFFERENCES = {
+  grayscale: 'one is grayscale',
+  brightness: 'brighter or darker',
+  sharpness: 'different sharpness',
+  overlay: 'caption or watermark',
+  colors: 'different colors',
+  content: 'different content',
+};
+
+const KINDS = { identical: 'Identical', same_image: 'Same image', part_of: 'Cropped', similar_shot: 'Similar shot' };
 
 /** @param {string} id */
 const fileName = (id) => id.slice(id.lastIndexOf('/') + 1) || id;
-/** @param {number} bytes */
-export const size = (bytes) => (bytes < 1e6 ? `${Math.round(bytes / 1e3) || 1} KB` : bytes < 1e9 ? `${(bytes / 1e6).toFixed(1)} MB` : `${(bytes / 1e9).toFixed(1)} GB`);
-/** Why a copy is not spare, unless its differences say so.
- * @param {Rest.Duplicate} image */
-const doubtOf = ({ doubt, extras, relation }) => (`${extras}` === 'pixels' ? 'Its further pixels may be real.' : doubt === 'has_more' ? `The kept one lacks its ${extras.join(', ').replaceAll('_', ' ').replace('taken', 'date')}.`
-  : doubt === 'edited' && relation?.kind === 'same_image' && !relation.differences?.length ? 'One has been through an editor.' : DOUBTS[doubt]);
 
-/** Why the keeper is preferred.
- * @param {Group} group */
-function reasonFor({ images }) {
-  const reasons = images.map(({ reason }) => reason);
-  const plain = Object.keys(REASONS).filter((reason) => reasons.includes(reason)).map((reason) => REASONS[reason]);
-  if (plain.length) return `It ${plain.slice(0, 2).join(' and ')}`;
-  if (reasons.includes('decided')) return 'Chosen by hand';
-  return reasons.includes('first_id') ? 'As good, and first by name' : '';
+/** @param {number} bytes */
+export function formatBytes(bytes) {
+  if (bytes < 1e6) return `${Math.round(bytes / 1e3) || 1} KB`;
+  if (bytes < 1e9) return `${(bytes / 1e6).toFixed(1)} MB`;
+  return `${(bytes / 1e9).toFixed(1)} GB`;
 }
 
-/** "Same picture: mirrored, 25 % of the pixels".
- * @param {Group} group @param {Rest.Duplicate} image */
-export function described(group, image, keeper = keeperOf(group)) {
-  const relation = relationOf(group, image, keeper);
-  if (!relation) return reasonFor(group);
+/**
+ * Explains why a duplicate needs review. Returns undefined if its listed differences already explain it.
+ * @param {Rest.Duplicate} image
+ */
+function describeReviewReason({ review_reason: reason, extras, relation }) {
+  if (`${extras}` === 'pixels') return 'Its higher resolution may hold more detail.';
+  if (reason === 'extra_data') {
+    return `The kept copy lacks its ${extras.join(', ').replaceAll('_', ' ').replace('taken', 'date')}.`;
+  }
+  if (reason === 'edited' && relation?.kind === 'same_image' && !relation.differences?.length) {
+    return 'One of them was saved by an image editor.';
+  }
+  return REVIEW_REASONS[reason];
+}
+
+/**
+ * Explains why the kept copy was chosen.
+ * @param {Group} group
+ */
+function describeKeepReason({ images }) {
+  const reasons = images.map(({ reason }) => reason);
+  const phrases = Object.keys(KEEP_REASONS)
+    .filter((reason) => reasons.includes(reason))
+    .map((reason) => KEEP_REASONS[reason]);
+  if (phrases.length) return `It ${phrases.slice(0, 2).join(' and ')}`;
+  if (reasons.includes('decided')) return 'Chosen manually';
+  return reasons.includes('first_id') ? 'Same quality, first by name' : '';
+}
+
+/**
+ * Describes how an image relates to the kept copy, such as "Same image: mirrored, 25 % of the pixels".
+ * @param {Group} group
+ * @param {Rest.Duplicate} image
+ */
+export function describeRelation(group, image, keptCopy = findKeptCopy(group)) {
+  const relation = getRelation(group, image, keptCopy);
+  if (!relation) return describeKeepReason(group);
   if (image.identical_to) return `Identical to ${fileName(image.identical_to)}`;
+
   const [center] = group.images;
-  const other = image === center ? keeper : center;
+  const other = image === center ? keptCopy : center;
+
   /** @param {Rest.Duplicate} image */
   const pixels = ({ file_attributes: { width, height } = {} }) => Number(width) * Number(height);
-  const share = relation.kind === 'same_image' ? pixels(image) / pixels(other) : 1;
-  const words = [
+  const pixelRatio = relation.kind === 'same_image' ? pixels(image) / pixels(other) : 1;
+  const differences = [
     ...(relation.differences ?? []).map((name) => DIFFERENCES[name] ?? name),
-    share < 0.95 && `${Math.max(1, Math.round(share * 100))}\u00a0% of the pixels`,
-    share > 1.05 && 'more pixels',
+    pixelRatio < 0.95 && `${Math.max(1, Math.round(pixelRatio * 100))}\u00a0% of the pixels`,
+    pixelRatio > 1.05 && 'higher resolution',
   ].filter(Boolean);
-  const kind = relation.is_whole ? 'The whole' : KINDS[relation.kind];
-  const beside = other !== keeper && keeper.relation?.kind !== 'identical' ? ` (beside ${fileName(other.id)})` : '';
-  return `${kind}${words.length ? `: ${words.join(', ')}` : ''}${beside}`;
+  const kind = relation.is_whole ? 'Uncropped' : KINDS[relation.kind];
+  const comparisonNote =
+    other !== keptCopy && keptCopy.relation?.kind !== 'identical' ? ` (compared with ${fileName(other.id)})` : '';
+  return `${kind}${differences.length ? `: ${differences.join(', ')}` : ''}${comparisonNote}`;
 }
 
-/** What the file knows. That which differs from the keeper's stands out.
- * @param {Rest.Duplicate} image @param {Rest.Duplicate} keeper */
-function facts(image, keeper) {
+/**
+ * Renders an image's file metadata, and emphasizes the values that differ from the kept copy.
+ * @param {Rest.Duplicate} image
+ * @param {Rest.Duplicate} keptCopy
+ */
+function renderMetadata(image, keptCopy) {
   /** @param {Rest.Duplicate} image */
-  const told = ({ file_attributes: { width, height, bytes, format, taken, camera } = {} }) => [width && height && `${count(width)} × ${count(height)}`, bytes && size(bytes), format, taken && readable(taken), camera];
-  const [mine, theirs] = [told(image), told(keeper)];
-  if (theirs[3]) mine[3] ??= 'no date';
-  return el('p', { className: 'known' }, ...mine.flatMap((text, i) => (text ? [el(text === theirs[i] ? 'span' : 'em', {}, text), ' '] : [])));
+  const formatMetadata = ({ file_attributes: { width, height, bytes, format, taken, camera } = {} }) => [
+    width && height && `${formatNumber(width)} × ${formatNumber(height)}`,
+    bytes && formatBytes(bytes),
+    format,
+    taken && formatValue(taken),
+    camera,
+  ];
+
+  const values = formatMetadata(image);
+  const keptValues = formatMetadata(keptCopy);
+  const dateIndex = 3;
+  if (keptValues[dateIndex]) values[dateIndex] ??= 'no date';
+  return el(
+    'p',
+    { className: 'file-metadata' },
+    ...values.flatMap((text, i) => (text ? [el(text === keptValues[i] ? 'span' : 'em', {}, text), ' '] : [])),
+  );
 }
 
 /** @param {Rest.Duplicate} image */
-export const fateOf = (image) => (isHidden(image) ? 'Hidden' : !image.keep ? 'Spare' : isDecided(image) ? 'Kept' : image.verdict === 'look' ? 'Look' : 'Keep');
-
-/** The outlines of the parts that lie in an image. Those in the center are drawn on the keeper, if that shows as much.
- * @param {Group} group @param {Rest.Duplicate} image @param {Rest.Duplicate} keeper */
-function outlines({ images }, image, keeper) {
-  // Two lines, a dark and a light one, show on any picture.
-  /** @param {Rest.Duplicate} part @param {number[][]} points */
-  const outline = (part, points) => svg('g', { 'data-part': images.indexOf(part) }, svg('polygon', { points }), svg('polygon', { points }));
-  if (image.relation?.is_whole) return image.relation.box ? [outline(image, corners(image.relation.box))] : [];
-  if (image !== (keeper.relation?.kind === 'part_of' ? images[0] : keeper)) return [];
-  const parts = images.filter(({ relation }) => relation?.box && relation.kind === 'part_of' && !relation.is_whole);
-  return parts.map((part) => outline(part, corners(sure(part.relation?.box), between(images[0], image))));
+export function statusLabel(image) {
+  if (isHidden(image)) return 'Hidden';
+  if (!image.keep) return 'Duplicate';
+  if (isDecided(image)) return 'Kept';
+  return image.verdict === 'review' ? 'Review' : 'Keep';
 }
 
-/** @param {string} collection @param {Group} group @param {Rest.Duplicate} image @param {Rest.Duplicate} keeper
- * @param {Choose} [choose] */
-function card(collection, group, image, keeper, choose) {
+const STATUS_CLASSES = {
+  Hidden: 'is-hidden',
+  Duplicate: 'redundant',
+  Kept: 'kept',
+  Keep: 'kept',
+  Review: 'needs-review',
+};
+
+/**
+ * Returns outlines that show where the group's crops lie in `image`. Crops of the group's center are drawn on the kept
+ * copy, unless that is itself cropped differently.
+ * @param {Group} group
+ * @param {Rest.Duplicate} image
+ * @param {Rest.Duplicate} keptCopy
+ */
+function cropOutlines({ images }, image, keptCopy) {
+  // A light line on top of a dark one is visible on any background.
+  /**
+   * @param {Rest.Duplicate} crop
+   * @param {number[][]} points
+   */
+  const outline = (crop, points) =>
+    svg('g', { 'data-crop': images.indexOf(crop) }, svg('polygon', { points }), svg('polygon', { points }));
+  if (image.relation?.is_whole) return image.relation.box ? [outline(image, corners(image.relation.box))] : [];
+  if (image !== (keptCopy.relation?.kind === 'part_of' ? images[0] : keptCopy)) return [];
+  const crops = images.filter(({ relation }) => relation?.box && relation.kind === 'part_of' && !relation.is_whole);
+  return crops.map((crop) => outline(crop, corners(nonNull(crop.relation?.box), transformBetween(images[0], image))));
+}
+
+/**
+ * @param {string} collection
+ * @param {Group} group
+ * @param {Rest.Duplicate} image
+ * @param {Rest.Duplicate} keptCopy
+ * @param {OnSelect} [onSelect]
+ */
+function renderCard(collection, group, image, keptCopy, onSelect) {
   const { id } = image;
-  const [fate, words] = [fateOf(image), described(group, image, keeper)];
-  const button = el('button', { className: 'shot', 'aria-label': `${id}. ${fate}. ${words}`, onclick: () => choose?.(image) });
-  const root = /** @type {Card} */ (el('li', { className: `card ${fate === 'Look' ? 'doubted' : image.keep ? 'stays' : isHidden(image) ? 'gone' : 'goes'}` }, button,
-    el('div', {}, el('p', { className: 'fate' }, el('b', {}, fate), ' ', el('span', {}, words)),
-      ...(fate === 'Look' && doubtOf(image) ? [el('p', { className: 'doubt' }, doubtOf(image))] : []),
-      el('p', { className: 'file', title: id }, el('span', {}, id.slice(0, -fileName(id).length)), el('bdi', {}, fileName(id))), facts(image, keeper))));
+  const status = statusLabel(image);
+  const description = describeRelation(group, image, keptCopy);
+  const button = el('button', {
+    className: 'card-image',
+    'aria-label': `${id}. ${status}. ${description}`,
+    onclick: () => onSelect?.(image),
+  });
+  const root = /** @type {Card} */ (
+    el(
+      'li',
+      { className: `card ${STATUS_CLASSES[status]}` },
+      button,
+      el(
+        'div',
+        {},
+        el('p', { className: 'verdict' }, el('b', {}, status), ' ', el('span', {}, description)),
+        ...(status === 'Review' && describeReviewReason(image)
+          ? [el('p', { className: 'review-reason' }, describeReviewReason(image))]
+          : []),
+        el(
+          'p',
+          { className: 'file', title: id },
+          el('span', {}, id.slice(0, -fileName(id).length)),
+          el('bdi', {}, fileName(id)),
+        ),
+        renderMetadata(image, keptCopy),
+      ),
+    )
+  );
+
   root.image = image;
-  root.ready = loaded(collection, id).then((picture) => {
-    if (!picture) return button.append('No thumbnail');
-    const { ratio } = picture;
+  root.ready = loadPreview(collection, id).then((preview) => {
+    if (!preview) return button.append('No thumbnail');
+    const { ratio } = preview;
     root.style.setProperty('--ratio', `${Math.min(3, Math.max(0.5, ratio))}`);
-    const drawn = svg('g', { transform: `scale(${ratio} 1)` }, square(picture, { sharp: group.images.length <= FEW }), ...outlines(group, image, keeper));
-    return button.append(svg('svg', { viewBox: `0 0 ${ratio} 1`, 'aria-hidden': true }, drawn));
+    const content = svg(
+      'g',
+      { transform: `scale(${ratio} 1)` },
+      svgImage(preview, { useOriginal: group.images.length <= MAX_LARGE_CARDS }),
+      ...cropOutlines(group, image, keptCopy),
+    );
+    return button.append(svg('svg', { viewBox: `0 0 ${ratio} 1`, 'aria-hidden': true }, content));
   });
   return root;
 }
 
-/** The list of a group's images: the keeper, then those of the class `kind`, then the rest. Waits for the first pictures.
- * @param {string} collection @param {Group} group @param {Rest.DuplicateKind} kind @param {Choose} [choose] */
-export async function cards(collection, group, kind, choose) {
-  const keeper = keeperOf(group);
+/**
+ * Renders a group's cards: the kept copy first, then duplicates of the given `kind`, then the rest. Waits briefly for
+ * the first thumbnails.
+ * @param {string} collection
+ * @param {Group} group
+ * @param {Rest.DuplicateKind} kind
+ * @param {OnSelect} [onSelect]
+ */
+export async function renderCards(collection, group, kind, onSelect) {
+  const keptCopy = findKeptCopy(group);
+
   /** @param {Rest.Duplicate} image */
-  const rank = (image) => (image === keeper ? 0 : relationOf(group, image, keeper)?.kind === kind ? 1 : 2);
-  // The order stays when decisions change the keeper.
-  group.order ??= group.images.toSorted((one, other) => rank(one) - rank(other)).map(({ id }) => id);
+  const rank = (image) => (image === keptCopy ? 0 : getRelation(group, image, keptCopy)?.kind === kind ? 1 : 2);
+  // Preserve the order when a decision changes the kept copy.
+  group.order ??= group.images.toSorted((a, b) => rank(a) - rank(b)).map(({ id }) => id);
   const byId = new Map(group.images.map((image) => [image.id, image]));
-  const all = group.order.filter((id) => byId.has(id)).map((id) => card(collection, group, sure(byId.get(id)), keeper, choose));
-  await Promise.race([Promise.all(all.slice(0, 30).map(({ ready }) => ready)), new Promise((resolve) => { setTimeout(resolve, 1000); })]);
-  return el('ul', { className: all.length > FEW ? 'cards many' : 'cards', 'aria-label': 'The pictures of this group' }, ...all);
+  const cards = group.order
+    .filter((id) => byId.has(id))
+    .map((id) => renderCard(collection, group, nonNull(byId.get(id)), keptCopy, onSelect));
+  await Promise.race([
+    Promise.all(cards.slice(0, 30).map(({ ready }) => ready)),
+    new Promise((resolve) => {
+      setTimeout(resolve, 1000);
+    }),
+  ]);
+
+  return el(
+    'ul',
+    { className: cards.length > MAX_LARGE_CARDS ? 'cards many' : 'cards', 'aria-label': 'Images in this group' },
+    ...cards,
+  );
 }
 
 /** @param {Element} list */
-export const cardsOf = (list) => /** @type {Card[]} */ ([...list.children]);
+export const getCards = (list) => /** @type {Card[]} */ ([...list.children]);
 
-/** Marks the chosen image, and its outline if it is a part. Returns its button.
- * @param {Element} list @param {Group} group @param {Rest.Duplicate} chosen */
-export function mark(list, group, chosen) {
-  let found = null;
-  for (const card of cardsOf(list)) {
-    const [{ image }, button] = [card, $('.shot', card)];
-    Object.assign(button, { ariaPressed: image === chosen, tabIndex: image === chosen ? 0 : -1 });
-    if (image === chosen) found = button;
+/**
+ * Highlights the card of the selected image, and its outline if it is a crop. Returns the card's button.
+ * @param {Element} list
+ * @param {Group} group
+ * @param {Rest.Duplicate} selected
+ */
+export function highlightCard(list, group, selected) {
+  let selectedButton = null;
+  for (const card of getCards(list)) {
+    const { image } = card;
+    const button = $('.card-image', card);
+    Object.assign(button, { ariaPressed: image === selected, tabIndex: image === selected ? 0 : -1 });
+    if (image === selected) selectedButton = button;
   }
-  const all = /** @type {SVGElement[]} */ ([...list.querySelectorAll('[data-part]')]);
-  const own = all.find(({ dataset }) => group.images[Number(dataset.part)] === chosen);
-  for (const outline of all) outline.classList.toggle('faint', Boolean(own) && outline !== own);
-  return found;
+
+  const outlines = /** @type {SVGElement[]} */ ([...list.querySelectorAll('[data-crop]')]);
+  const selectedOutline = outlines.find(({ dataset }) => group.images[Number(dataset.crop)] === selected);
+  for (const outline of outlines) {
+    outline.classList.toggle('faint', Boolean(selectedOutline) && outline !== selectedOutline);
+  }
+  return selectedButton;
 }

@@ -1,83 +1,137 @@
-// What a group of duplicates means, and what the user's choices ask of the server. Each image of a group but the first,
-// the center, has a relation to the center.
-import { sure } from './ui.js';
+// Helpers for duplicate groups and for building decision requests. A group's first image is its center. Every other
+// image has a relation to the center.
+import { nonNull } from './ui.js';
 
 /** @param {Rest.Duplicate} image */
 export const isHidden = ({ decision }) => decision === 'hidden';
+
 /** @param {Rest.Duplicate} image */
 export const isDecided = ({ decision }) => decision === 'kept' || decision === 'hidden';
-/** Whether Omma proposes to hide an image.
- * @param {Rest.Duplicate} image */
-export const isProposed = (image) => !image.keep && !isDecided(image);
-/** Whether an image shows nothing that the center lacks.
- * @param {Rest.Duplicate} image */
+
+/** @param {Rest.Duplicate} image */
+export const isSuggestedToHide = (image) => !image.keep && !isDecided(image);
+
+/**
+ * Whether all of an image's content is also in the group's center.
+ * @param {Rest.Duplicate} image
+ */
 const isCopy = ({ relation }) => relation?.kind !== 'similar_shot' && !relation?.is_whole;
 
-/** The image with which the others are compared.
- * @param {Group} group */
-export function keeperOf({ images }) {
-  const kept = images.filter(({ keep }) => keep);
-  return kept.find((image) => isCopy(image) && image.verdict !== 'look') ?? kept.find(isCopy) ?? kept.find(({ relation }) => relation?.is_whole) ?? images[0];
+/**
+ * Returns the group's kept copy, which the other images are compared with.
+ * @param {Group} group
+ */
+export function findKeptCopy({ images }) {
+  const keptImages = images.filter(({ keep }) => keep);
+  return (
+    keptImages.find((image) => isCopy(image) && image.verdict !== 'review') ??
+    keptImages.find(isCopy) ??
+    keptImages.find(({ relation }) => relation?.is_whole) ??
+    images[0]
+  );
 }
 
-/** How an image relates to the keeper, or else to the center. The keeper has no relation.
- * @param {Group} group @param {Rest.Duplicate} image */
-export function relationOf(group, image, keeper = keeperOf(group)) {
-  if (image === keeper) return null;
+/**
+ * Returns an image's relation to the center, or the center's relation to the kept copy. Null for the kept copy.
+ * @param {Group} group
+ * @param {Rest.Duplicate} image
+ */
+export function getRelation(group, image, keptCopy = findKeptCopy(group)) {
+  if (image === keptCopy) return null;
   if (image.relation) return image.relation;
-  const back = sure(keeper.relation);
-  return { ...back, is_whole: back.kind === 'part_of' && !back.is_whole };
+  const reverse = nonNull(keptCopy.relation);
+  return { ...reverse, is_whole: reverse.kind === 'part_of' && !reverse.is_whole };
 }
 
-/** @param {Group} group @param {Rest.DuplicateKind} kind */
-export function ofKind(group, kind) {
-  const keeper = keeperOf(group);
-  return group.images.filter((image) => relationOf(group, image, keeper)?.kind === kind);
+/**
+ * @param {Group} group
+ * @param {Rest.DuplicateKind} kind
+ */
+export function filterByKind(group, kind) {
+  const keptCopy = findKeptCopy(group);
+  return group.images.filter((image) => getRelation(group, image, keptCopy)?.kind === kind);
 }
 
-/** @param {Group} group @param {Rest.DuplicateKind} kind */
-export const isOpen = (group, kind) => !ofKind(group, kind).every(isDecided);
+/**
+ * @param {Group} group
+ * @param {Rest.DuplicateKind} kind
+ */
+export const isUnresolved = (group, kind) => !filterByKind(group, kind).every(isDecided);
 
 /** @param {Rest.Duplicate[]} images */
 const ids = (images) => images.map(({ id }) => id);
 
-/** Decides a whole group. If `chosen` was spare, it takes the place of the copy that was kept for it.
- * @param {Group} group @param {Rest.Duplicate} chosen */
-export function keeping({ images }, chosen) {
+/**
+ * Builds a decision that resolves the whole group. If `selected` was redundant, it is kept instead of its preferred
+ * copy.
+ * @param {Group} group
+ * @param {Rest.Duplicate} selected
+ */
+export function keepDecision({ images }, selected) {
   /** @param {Rest.Duplicate} image */
-  const stays = (image) => image === chosen || (image.keep && (chosen.keep || image.id !== chosen.kept_id));
-  return { keep: ids(images.filter(stays)), hide: ids(images.filter((image) => !stays(image))) };
+  const isKept = (image) => image === selected || (image.keep && (selected.keep || image.id !== selected.preferred_id));
+  return { keep: ids(images.filter(isKept)), hide: ids(images.filter((image) => !isKept(image))) };
 }
 
-/** Hides one image, or keeps it too; null for the last one that is kept, also among copies that are still undecided.
- * @param {Group} group @param {Rest.Duplicate} chosen */
-export function toggling(group, chosen) {
-  const kept = group.images.filter(({ keep }) => keep);
-  if (!chosen.keep) return { keep: ids([...kept.filter((image) => isCopy(image) && image.verdict !== 'look'), chosen]) };
-  const others = kept.filter((image) => image !== chosen);
-  if (!others.length || (isCopy(chosen) && !others.some(isCopy) && group.images.some(isProposed))) return null;
-  // The other copies are named, so that the server proposes no other keeper.
-  return { keep: isCopy(chosen) && chosen.verdict !== 'look' ? ids(others.filter(isCopy)) : [], hide: [chosen.id] };
+/**
+ * Builds a decision that toggles `selected` between kept and hidden. Returns null if that would hide the last kept
+ * copy.
+ * @param {Group} group
+ * @param {Rest.Duplicate} selected
+ */
+export function toggleDecision(group, selected) {
+  const keptImages = group.images.filter(({ keep }) => keep);
+  if (!selected.keep) {
+    return { keep: ids([...keptImages.filter((image) => isCopy(image) && image.verdict !== 'review'), selected]) };
+  }
+  const others = keptImages.filter((image) => image !== selected);
+  if (!others.length || (isCopy(selected) && !others.some(isCopy) && group.images.some(isSuggestedToHide))) return null;
+  // List the other kept copies explicitly, so that the server does not suggest a different one.
+  return {
+    keep: isCopy(selected) && selected.verdict !== 'review' ? ids(others.filter(isCopy)) : [],
+    hide: [selected.id],
+  };
 }
 
-/** The images that are said to be no duplicates: the chosen one and the center, or all if the keeper is chosen.
- * @param {Group} group @param {Rest.Duplicate} chosen */
-export const parting = (group, chosen) => ids(chosen.relation && chosen !== keeperOf(group) ? [group.images[0], chosen] : group.images);
+/**
+ * Returns the IDs to mark as not duplicates: the selected image and the center, or the whole group if the kept copy or
+ * the center is selected.
+ * @param {Group} group
+ * @param {Rest.Duplicate} selected
+ */
+export const notDuplicateIds = (group, selected) =>
+  ids(selected.relation && selected !== findKeptCopy(group) ? [group.images[0], selected] : group.images);
 
-/** The images of a group after a decision, as the server would list them.
- * @param {Rest.Duplicate[]} images @param {Decision} decision @returns {Rest.Duplicate[]} */
-export function after(images, { keep = [], hide = [], not_duplicates: [apart] = [] }) {
+/**
+ * Applies a decision locally, and returns the group's images as the server would now list them.
+ * @param {Rest.Duplicate[]} images
+ * @param {Decision} decision
+ * @returns {Rest.Duplicate[]}
+ */
+export function applyDecision(images, { keep = [], hide = [], not_duplicates: [notDuplicates] = [] }) {
   return images.flatMap((image) => {
-    if (apart?.ids.includes(image.id)) return image.relation ? [] : isHidden(image) ? { ...image, decision: undefined } : image;
+    if (notDuplicates?.ids.includes(image.id)) {
+      if (image.relation) return [];
+      return isHidden(image) ? { ...image, decision: undefined } : image;
+    }
     if (keep.includes(image.id)) return { ...image, keep: true, decision: 'kept' };
-    return hide.includes(image.id) ? { ...image, keep: false, decision: 'hidden', reason: image.keep ? 'decided' : image.reason } : image;
+    return hide.includes(image.id)
+      ? { ...image, keep: false, decision: 'hidden', reason: image.keep ? 'decided' : image.reason }
+      : image;
   });
 }
 
-/** The request that takes a decision back. `images`: as they were before it.
- * @param {Rest.Duplicate[]} images @param {Decision} decision */
-export function undoing(images, { keep = [], hide = [], not_duplicates: [apart] = [] }) {
-  if (apart) return { reset: apart.ids };
-  const named = images.filter(({ id }) => keep.includes(id) || hide.includes(id));
-  return { keep: ids(named.filter(({ decision }) => decision === 'kept')), hide: ids(named.filter(isHidden)), unhide: ids(named.filter((image) => !isDecided(image))) };
+/**
+ * Builds the request that reverts a decision. `images` is the group's state before that decision.
+ * @param {Rest.Duplicate[]} images
+ * @param {Decision} decision
+ */
+export function undoDecision(images, { keep = [], hide = [], not_duplicates: [notDuplicates] = [] }) {
+  if (notDuplicates) return { reset: notDuplicates.ids };
+  const affected = images.filter(({ id }) => keep.includes(id) || hide.includes(id));
+  return {
+    keep: ids(affected.filter(({ decision }) => decision === 'kept')),
+    hide: ids(affected.filter(isHidden)),
+    unhide: ids(affected.filter((image) => !isDecided(image))),
+  };
 }

@@ -1,68 +1,80 @@
-// The button that starts the search for duplicates, and the progress of that job.
-import { at, jobs, json, posted } from './api.js';
-import { fill, hasEnded, notCompared, phrases } from './jobs.js';
-import { el, say, sure, write } from './ui.js';
-import { rejection } from './duplicate_list.js';
+// The button that starts a duplicate scan, and the scan's progress.
+import { collectionPath, fetchJson, jsonPost, listJobs } from './api.js';
+import { describeError } from './duplicate_list.js';
+import { describeProgress, describeSkipped, hasEnded, updateProgressBar } from './jobs.js';
+import { announce, el, nonNull, setText } from './ui.js';
 
-const EVERY = 700;
+const POLL_INTERVAL_MS = 700;
 
-/** What the groups lack after a job that no longer runs.
- * @param {Maybe<Rest.Job>} job */
-function shortfall(job) {
-  if (job?.state === 'failed') return `The search for duplicates has failed: ${job.last_error}`;
-  return job?.skipped_count ? `${notCompared(job)}, so copies may be missing.` : '';
+/**
+ * Returns a warning if a scan failed or skipped images, and an empty string otherwise.
+ * @param {Maybe<Rest.Job>} job
+ */
+function scanWarning(job) {
+  if (job?.state === 'failed') return `The duplicate scan failed: ${job.last_error}`;
+  return job?.skipped_count ? `${describeSkipped(job)}, so some duplicates may be missing.` : '';
 }
 
-export class Finder {
-  /** @type {Maybe<string>} */ collection = null;
-  /** @type {Maybe<Rest.Job>} */ job = null;
-  words = el('span');
-  bar = el('progress', { hidden: true });
+export class DuplicateScan {
+  /** @type {Maybe<string>} */
+  collection = null;
+  /** @type {Maybe<Rest.Job>} */
+  job = null;
+  status = el('span');
+  progressBar = el('progress', { hidden: true });
 
-  /** `ended()` is called when a job has ended, `tell(message)` when it cannot be started.
-   * @param {{ ended(): void, tell(message: string): void }} actions */
-  constructor({ ended, tell }) {
-    this.ended = ended;
-    this.tell = tell;
+  /**
+   * `onEnd` is called when a scan ends, and `showError` if it cannot be started.
+   * @param {{ onEnd(): void, showError(message: string): void }} actions
+   */
+  constructor({ onEnd, showError }) {
+    this.onEnd = onEnd;
+    this.showError = showError;
     this.button = el('button', { id: 'find', onclick: () => this.start() });
-    this.root = el('div', { className: 'finder' }, this.button, this.words, this.bar);
+    this.root = el('div', { className: 'scan' }, this.button, this.status, this.progressBar);
   }
 
   get isRunning() {
     return this.job ? !hasEnded(this.job) && this.job.state !== 'failed' : false;
   }
 
-  /** Follows the newest job of a collection; null for none.
-   * @param {Maybe<string>} collection */
-  async follow(collection) {
+  /**
+   * Tracks the latest scan of a collection. Pass null to stop.
+   * @param {Maybe<string>} collection
+   */
+  async track(collection) {
     clearTimeout(this.timer);
-    Object.assign(this, { collection, job: null });
-    const all = collection ? await jobs(collection, { quiet: true }).catch(() => []) : [];
-    if (collection === this.collection) this.#show(all.find(({ kind }) => kind === 'find_duplicates'));
+    this.collection = collection;
+    this.job = null;
+    const jobs = collection ? await listJobs(collection, { noKeyPrompt: true }).catch(() => []) : [];
+    if (collection === this.collection) this.#show(jobs.find(({ kind }) => kind === 'find_duplicates'));
   }
 
   async start() {
     const { collection } = this;
     if (this.isRunning) return;
-    this.tell('');
+    this.showError('');
     try {
       /** @type {Rest.Job} */
-      const job = await json(at(sure(collection), '/duplicates'), posted({}));
+      const job = await fetchJson(collectionPath(nonNull(collection), '/duplicates'), jsonPost({}));
       if (collection !== this.collection) return;
-      say('Looking for duplicates.');
+      announce('Scanning for duplicates.');
       this.#show(job);
-      if (!this.isRunning) this.ended();
+      if (!this.isRunning) this.onEnd();
     } catch (error) {
-      this.tell(rejection(/** @type {Problem} */ (error), 'look for duplicates'));
+      this.showError(describeError(/** @type {CaughtError} */ (error), 'scan for duplicates'));
     }
   }
 
-  /** `isFirst`: whether the button is all that the user can do.
-   * @param {boolean} isFirst */
-  invite(isFirst) {
-    this.button.className = isFirst ? 'main' : 'plain';
-    write(this.button, this.isRunning ? 'Looking' : isFirst && this.job?.state !== 'done' ? 'Find duplicates' : 'Look again');
-    // A disabled button would lose the focus.
+  /**
+   * Updates the button's label and style. It is the primary button if the view has no other action.
+   * @param {boolean} isPrimary
+   */
+  updateButton(isPrimary) {
+    this.button.className = isPrimary ? 'primary' : 'plain';
+    const idleLabel = isPrimary && this.job?.state !== 'done' ? 'Find duplicates' : 'Scan again';
+    setText(this.button, this.isRunning ? 'Scanning' : idleLabel);
+    // Use `aria-disabled`, because a disabled button would lose the focus.
     this.button.ariaDisabled = `${this.isRunning}`;
   }
 
@@ -70,18 +82,23 @@ export class Finder {
   #show(job) {
     clearTimeout(this.timer);
     this.job = job;
-    this.invite(this.button.className === 'main');
-    write(this.words, job && this.isRunning ? [...phrases(job), job.last_error].filter(Boolean).join(', ') : shortfall(job));
-    if (job) fill(this.bar, job);
-    this.bar.hidden = !this.isRunning;
-    if (job && this.isRunning) this.timer = setTimeout(() => this.#ask(job), EVERY);
+    this.updateButton(this.button.className === 'primary');
+    setText(
+      this.status,
+      job && this.isRunning ? [...describeProgress(job), job.last_error].filter(Boolean).join(', ') : scanWarning(job),
+    );
+    if (job) updateProgressBar(this.progressBar, job);
+    this.progressBar.hidden = !this.isRunning;
+    if (job && this.isRunning) this.timer = setTimeout(() => this.#poll(job), POLL_INTERVAL_MS);
   }
 
-  /** @param {Rest.Job} before */
-  async #ask(before) {
-    const job = await /** @type {Promise<Rest.Job>} */ (json(`v1/jobs/${before.job_id}`, { quiet: true })).catch(({ passing }) => (passing ? before : null));
-    if (before !== this.job) return;
+  /** @param {Rest.Job} previous */
+  async #poll(previous) {
+    const job = await /** @type {Promise<Rest.Job>} */ (
+      fetchJson(`v1/jobs/${previous.job_id}`, { noKeyPrompt: true })
+    ).catch(({ isRetryable }) => (isRetryable ? previous : null));
+    if (previous !== this.job) return;
     this.#show(job);
-    if (!this.isRunning) this.ended();
+    if (!this.isRunning) this.onEnd();
   }
 }

@@ -1,90 +1,134 @@
-// The groups of one class, loaded page by page, and the decisions about them.
-import { at, json, params, posted } from './api.js';
-import { isHidden, isOpen, isProposed, ofKind } from './duplicate_group.js';
+// A paginated list of the duplicate groups of one kind, and the requests that resolve them.
+import { collectionPath, fetchJson, jsonPost, queryString } from './api.js';
+import { filterByKind, isHidden, isSuggestedToHide, isUnresolved } from './duplicate_group.js';
 
-const PAGE = 50;
-/** Most images of one decision. */
-const MOST = 1000;
+const PAGE_SIZE = 50;
+const MAX_IDS_PER_DECISION = 1000;
 
-/** @param {string} collection @param {Params} options @returns {Promise<Rest.Duplicates>} */
-export const pageOf = (collection, options) => json(at(collection, `/duplicates?${params(options)}`), { cache: 'no-store' });
+/**
+ * @param {string} collection
+ * @param {Params} options
+ * @returns {Promise<Rest.Duplicates>}
+ */
+export const fetchDuplicates = (collection, options) =>
+  fetchJson(collectionPath(collection, `/duplicates?${queryString(options)}`), { cache: 'no-store' });
 
-/** The message of an error. `what` the user wanted to do, such as "hide pictures".
- * @param {Problem} problem @param {string} what */
-export const rejection = ({ status, message }, what) => (status === 403 ? `Your key may not ${what} here. That takes a key that may write. Nothing has changed.` : message);
+/**
+ * Returns the message for a failed action. `action` is a verb phrase, such as "hide images".
+ * @param {CaughtError} error
+ * @param {string} action
+ */
+export const describeError = ({ status, message }, action) =>
+  status === 403 ? `Your API key needs write permission to ${action}. Nothing was changed.` : message;
 
 export class GroupList {
-  /** @type {Group[]} */ groups = [];
-  /** @type {Rest.KindCount[]} */ counts = [];
-  /** @type {Maybe<Promise<void>>} */ loading;
-  token = '';
-  more = true;
-  dropped = false;
+  /** @type {Group[]} */
+  groups = [];
+  /** @type {Rest.KindCount[]} */
+  counts = [];
+  /** @type {Maybe<Promise<void>>} */
+  loading;
+  pageToken = '';
+  hasMore = true;
+  isDiscarded = false;
 
-  /** With `onlyOpen`, groups that were decided before are left out.
-   * @param {string} collection @param {Rest.DuplicateKind} kind @param {boolean} onlyOpen */
-  constructor(collection, kind, onlyOpen) {
+  /**
+   * @param {string} collection
+   * @param {Rest.DuplicateKind} kind
+   * @param {boolean} unresolvedOnly
+   */
+  constructor(collection, kind, unresolvedOnly) {
     this.collection = collection;
     this.kind = kind;
-    this.onlyOpen = onlyOpen;
+    this.unresolvedOnly = unresolvedOnly;
   }
 
-  /** The group at a place; undefined after the last.
-   * @param {number} place @returns {Promise<Group | undefined>} */
-  async get(place) {
-    while (place >= this.groups.length && this.more && !this.dropped) {
-      this.loading ??= this.#load().finally(() => { this.loading = null; });
+  /**
+   * Returns the group at `index`, loading pages as needed, or undefined past the end.
+   * @param {number} index
+   * @returns {Promise<Group | undefined>}
+   */
+  async get(index) {
+    while (index >= this.groups.length && this.hasMore && !this.isDiscarded) {
+      this.loading ??= this.#loadPage().finally(() => {
+        this.loading = null;
+      });
       await this.loading;
     }
-    return this.groups[place];
+    return this.groups[index];
   }
 
-  async #load() {
-    const page = await pageOf(this.collection, { kind: this.kind, page_size: PAGE, page_token: this.token });
-    if (!this.token) this.counts = page.counts;
-    this.groups.push(...page.groups.filter((group) => !this.onlyOpen || isOpen(group, this.kind)));
-    this.token = page.next_page_token;
-    this.more = Boolean(this.token);
+  async #loadPage() {
+    const page = await fetchDuplicates(this.collection, {
+      kind: this.kind,
+      page_size: PAGE_SIZE,
+      page_token: this.pageToken,
+    });
+    if (!this.pageToken) this.counts = page.counts;
+    this.groups.push(...page.groups.filter((group) => !this.unresolvedOnly || isUnresolved(group, this.kind)));
+    this.pageToken = page.next_page_token;
+    this.hasMore = Boolean(this.pageToken);
   }
 
   /** @param {Decision} decision */
   decide(decision) {
-    return json(at(this.collection, '/duplicates/decisions'), posted(decision));
+    return fetchJson(collectionPath(this.collection, '/duplicates/decisions'), jsonPost(decision));
   }
 
-  /** Gives a group other images, and corrects the counts.
-   * @param {Group} group @param {Rest.Duplicate[]} images */
-  change(group, images) {
-    for (const [some, sign] of /** @type {const} */ ([[group.images, -1], [images, 1]])) {
-      for (const image of some) {
-        const counted = this.counts.find(({ kind }) => kind === image.relation?.kind);
-        if (!counted) continue;
-        counted.image_count += sign;
-        counted.hidden_count += isHidden(image) ? sign : 0;
+  /**
+   * Replaces a group's images and updates the counts.
+   * @param {Group} group
+   * @param {Rest.Duplicate[]} images
+   */
+  replaceImages(group, images) {
+    for (const [members, sign] of /** @type {const} */ ([
+      [group.images, -1],
+      [images, 1],
+    ])) {
+      for (const image of members) {
+        const kindCount = this.counts.find(({ kind }) => kind === image.relation?.kind);
+        if (!kindCount) continue;
+        kindCount.image_count += sign;
+        kindCount.hidden_count += isHidden(image) ? sign : 0;
       }
     }
     group.images = images;
   }
 
-  /** `how`: hide or unhide. Calls `tell(ids)` for those that are done.
-   * @param {'hide' | 'unhide'} how @param {string[]} ids @param {(ids: string[]) => void} tell @returns {Promise<undefined>} */
-  async decideMany(how, ids, tell = () => {}) {
-    for (let i = 0; i < ids.length; i += MOST) {
-      const some = ids.slice(i, i + MOST);
-      await this.decide({ [how]: some });
-      tell(some);
+  /**
+   * Hides or unhides images in batches, and calls `onProgress` after each batch.
+   * @param {'hide' | 'unhide'} action
+   * @param {string[]} ids
+   * @param {(ids: string[]) => void} onProgress
+   * @returns {Promise<undefined>}
+   */
+  async decideMany(action, ids, onProgress = () => {}) {
+    for (let i = 0; i < ids.length; i += MAX_IDS_PER_DECISION) {
+      const batch = ids.slice(i, i + MAX_IDS_PER_DECISION);
+      await this.decide({ [action]: batch });
+      onProgress(batch);
     }
   }
 
-  /** Hides all proposed images of the class, or shows all hidden ones, until `isStopped()`.
-   * @param {'hide' | 'unhide'} how @param {(ids: string[]) => void} tell @param {() => boolean} isStopped */
-  async decideAll(how, tell, isStopped) {
-    let token = '';
+  /**
+   * Hides all suggested duplicates of this kind, or unhides all hidden ones. Stops early if `isStopped` returns true.
+   * @param {'hide' | 'unhide'} action
+   * @param {(ids: string[]) => void} onProgress
+   * @param {() => boolean} isStopped
+   */
+  async decideAll(action, onProgress, isStopped) {
+    let pageToken = '';
     do {
-      const page = await pageOf(this.collection, { kind: this.kind, page_size: 200, page_token: token });
-      const images = page.groups.flatMap((group) => ofKind(group, this.kind)).filter(how === 'hide' ? isProposed : isHidden);
-      await this.decideMany(how, images.map(({ id }) => id), tell);
-      token = page.next_page_token;
-    } while (token && !isStopped());
+      const page = await fetchDuplicates(this.collection, { kind: this.kind, page_size: 200, page_token: pageToken });
+      const images = page.groups
+        .flatMap((group) => filterByKind(group, this.kind))
+        .filter(action === 'hide' ? isSuggestedToHide : isHidden);
+      await this.decideMany(
+        action,
+        images.map(({ id }) => id),
+        onProgress,
+      );
+      pageToken = page.next_page_token;
+    } while (pageToken && !isStopped());
   }
 }

@@ -1,164 +1,269 @@
-// Goes through the groups of a list, one at a time, by keys or buttons.
-import { $, count, el, plural, say, sure, write } from './ui.js';
-import { cards, cardsOf, mark } from './duplicate_cards.js';
-import { Flip, keyed } from './duplicate_flip.js';
-import { after, isHidden, isOpen, keeperOf, keeping, parting, toggling, undoing } from './duplicate_group.js';
+// Reviews duplicate groups one at a time, with buttons or keyboard shortcuts.
+import { getCards, highlightCard, renderCards } from './duplicate_cards.js';
+import { CompareDialog, shortcutButton } from './duplicate_compare.js';
+import {
+  applyDecision,
+  findKeptCopy,
+  isHidden,
+  isUnresolved,
+  keepDecision,
+  notDuplicateIds,
+  toggleDecision,
+  undoDecision,
+} from './duplicate_group.js';
+import { $, el, formatNumber, nonNull, plural, setText, showToast } from './ui.js';
 
 /** @import { GroupList } from './duplicate_list.js' */
 
 export class Review {
-  /** @type {GroupList | null} */ list = null;
-  /** @type {Group | null} */ group = null;
-  /** @type {Rest.Duplicate | undefined} */ chosen;
-  place = 0;
-  turn = 0;
+  /** @type {GroupList | null} */
+  list = null;
+  /** @type {Group | null} */
+  group = null;
+  /** @type {Rest.Duplicate | undefined} */
+  selected;
+  index = 0;
+  generation = 0;
   body = el('div', { className: 'group', tabIndex: -1 });
-  where = el('span', { id: 'where' });
+  positionLabel = el('span', { id: 'group-position' });
 
-  /** `act(what, work)` runs one change at a time, `done(words, undo)` notes it, `undo()` takes the last one back.
-   * `rejoin()` brings back the images that have left their groups.
-   * @param {{ act(what: string, work: () => Promise<void>): void, done(words: string, undo: Undo): void, undo(): void, rejoin: Undo }} actions */
-  constructor({ act, done, undo, rejoin }) {
-    this.act = act;
-    this.done = done;
-    this.rejoin = rejoin;
-    this.flip = new Flip((image) => this.#keep(image));
+  /**
+   * `runAction` runs one change at a time, `recordChange` adds it to the undo stack, and `undo` reverts the last one.
+   * `rescan` starts a scan, which restores images that were removed from their groups.
+   * @param {{
+   *   runAction(description: string, work: () => Promise<void>): void,
+   *   recordChange(message: string, undo: Undo): void,
+   *   undo(): void,
+   *   rescan: Undo,
+   * }} actions
+   */
+  constructor({ runAction, recordChange, undo, rescan }) {
+    this.runAction = runAction;
+    this.recordChange = recordChange;
+    this.rescan = rescan;
+    this.compareDialog = new CompareDialog((image) => this.#keep(image));
     /** @type {Record<string, () => void>} */
     this.keys = {
-      k: () => this.#keep(sure(this.chosen)), h: () => this.#toggle(), x: () => this.#part(), f: () => this.#compare(), u: undo,
-      p: () => this.#step(-1), n: () => this.#step(1), arrowleft: () => this.#move(-1), arrowright: () => this.#move(1),
+      k: () => this.#keep(nonNull(this.selected)),
+      h: () => this.#toggle(),
+      x: () => this.#markNotDuplicates(),
+      f: () => this.#compare(),
+      u: undo,
+      p: () => this.#stepGroup(-1),
+      n: () => this.#stepGroup(1),
+      arrowleft: () => this.#moveSelection(-1),
+      arrowright: () => this.#moveSelection(1),
     };
-    const texts = { k: 'Keep', f: 'Flip', h: 'Hide', x: 'No duplicates', u: 'Undo', p: 'Previous', n: 'Next' };
-    this.buttons = Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, keyed(key.toUpperCase(), text, this.keys[key], key === 'k' ? 'key main' : 'key')]));
+
+    const labels = { k: 'Keep', f: 'Compare', h: 'Hide', x: 'Not duplicates', u: 'Undo', p: 'Previous', n: 'Next' };
+    this.buttons = Object.fromEntries(
+      Object.entries(labels).map(([key, text]) => [
+        key,
+        shortcutButton(key.toUpperCase(), text, this.keys[key], key === 'k' ? 'key primary' : 'key'),
+      ]),
+    );
+
     const { k, f, h, x, u, p, n } = this.buttons;
-    this.root = el('section', { className: 'review', 'aria-label': 'One group' }, this.body,
-      el('div', { className: 'keys' },
-        el('p', {}, k, el('span', { className: 'key arrows' }, el('kbd', {}, '←'), el('kbd', {}, '→'), 'Choose'), f, h, x),
-        el('p', {}, u, p, this.where, n)),
-      this.flip.root);
+    this.root = el(
+      'section',
+      { className: 'review', 'aria-label': 'Duplicate group' },
+      this.body,
+      el(
+        'div',
+        { className: 'toolbar' },
+        el(
+          'p',
+          {},
+          k,
+          el('span', { className: 'key arrows' }, el('kbd', {}, '←'), el('kbd', {}, '→'), 'Select'),
+          f,
+          h,
+          x,
+        ),
+        el('p', {}, u, p, this.positionLabel, n),
+      ),
+      this.compareDialog.root,
+    );
   }
 
-  /** Handles a key; false if it has no meaning here.
-   * @param {KeyboardEvent} event */
-  press({ key, repeat }) {
-    const action = /** @type {Maybe<() => void>} */ ((this.flip.root.open ? this.flip : this).keys[key.toLowerCase()]);
+  /**
+   * Handles a key press, and returns whether it was a shortcut.
+   * @param {KeyboardEvent} event
+   */
+  handleKey({ key, repeat }) {
+    const action = /** @type {Maybe<() => void>} */ (
+      (this.compareDialog.root.open ? this.compareDialog : this).keys[key.toLowerCase()]
+    );
     if (action && !this.root.contains(document.activeElement)) this.body.focus({ preventScroll: true });
-    // A key that is held down must not decide about groups that nobody has seen.
+    // Ignore key repeat for decisions, so that holding a key does not resolve groups that the user has not seen.
     if (action && !(repeat && /^[khxu]$/i.test(key))) action();
     return Boolean(action);
   }
 
-  /** Shows the group at a place of a list, or the end of the list. `id`: the image to choose, if not the keeper.
-   * @param {GroupList} list @param {number} place @param {Maybe<string>} [id] */
-  async show(list, place, id) {
-    const mine = ++this.turn;
-    const group = await list.get(place);
+  /**
+   * Shows the group at `index`, or the end of the list. Selects the image `id`, or the kept copy by default.
+   * @param {GroupList} list
+   * @param {number} index
+   * @param {Maybe<string>} [id]
+   */
+  async show(list, index, id) {
+    const generation = ++this.generation;
+    const group = await list.get(index);
     const isGroup = group !== undefined && group.images.length > 1;
-    const shown = isGroup ? await cards(list.collection, group, list.kind, (image) => this.#choose(image)) : this.#nothing(list, group);
-    if (mine !== this.turn) return;
+    const content = isGroup
+      ? await renderCards(list.collection, group, list.kind, (image) => this.#select(image))
+      : this.#renderEmptyState(list, group);
+    if (generation !== this.generation) return;
+
     const hadFocus = document.activeElement === document.body || this.body.contains(document.activeElement);
-    if (place !== this.place) scrollTo({ top: Math.min(scrollY, this.root.offsetTop - 70), behavior: 'instant' });
-    Object.assign(this, { list, place, group: isGroup ? group : null });
-    this.body.replaceChildren(shown);
-    write(this.where, group ? `${count(place + 1)} of ${count(list.groups.length)}${list.more ? '+' : ''}` : '');
-    this.#allow({ p: place > 0, n: group, k: isGroup, f: isGroup, h: isGroup, x: isGroup });
-    if (isGroup) this.#choose(group.images.find((image) => image.id === id) ?? keeperOf(group), false);
-    if (hadFocus) ($('[aria-pressed=true]', shown) ?? this.body).focus({ preventScroll: true });
-    // The next group is ready before it is asked for.
-    list.get(place + 1).then((next) => (next && next.images.length < 30 ? cards(list.collection, next, list.kind) : null), () => {});
+    if (index !== this.index) scrollTo({ top: Math.min(scrollY, this.root.offsetTop - 70), behavior: 'instant' });
+    this.list = list;
+    this.index = index;
+    this.group = isGroup ? group : null;
+    this.body.replaceChildren(content);
+    setText(
+      this.positionLabel,
+      group ? `${formatNumber(index + 1)} of ${formatNumber(list.groups.length)}${list.hasMore ? '+' : ''}` : '',
+    );
+
+    this.#setEnabled({ p: index > 0, n: group, k: isGroup, f: isGroup, h: isGroup, x: isGroup });
+    if (isGroup) this.#select(group.images.find((image) => image.id === id) ?? findKeptCopy(group), false);
+    if (hadFocus) ($('[aria-pressed=true]', content) ?? this.body).focus({ preventScroll: true });
+
+    // Preload the next group.
+    list.get(index + 1).then(
+      (next) => (next && next.images.length < 30 ? renderCards(list.collection, next, list.kind) : null),
+      () => {},
+    );
   }
 
-  /** @param {GroupList} list @param {Group} [group] */
-  #nothing({ groups, kind, onlyOpen, counts }, group) {
-    const open = groups.filter((one) => isOpen(one, kind)).length;
-    const isEmpty = !counts.some((one) => one.kind === kind && one.image_count);
-    const [title, text] = group ? ['These are no duplicates', 'They will not be in one group again.']
-      : open ? ['That was the last group', `${plural(open, 'group is', 'groups are')} still undecided.`]
-        : isEmpty ? ['None of this kind', ''] : ['All of these are decided', onlyOpen ? 'Untick “Only undecided” to see them again.' : ''];
-    return el('div', { className: 'waiting' }, el('h2', {}, title), el('p', {}, text));
+  /**
+   * @param {GroupList} list
+   * @param {Group} [group]
+   */
+  #renderEmptyState({ groups, kind, unresolvedOnly, counts }, group) {
+    const unresolvedCount = groups.filter((item) => isUnresolved(item, kind)).length;
+    const isEmpty = !counts.some((item) => item.kind === kind && item.image_count);
+
+    /**
+     * @param {string} title
+     * @param {string} text
+     */
+    const message = (title, text) => el('div', { className: 'placeholder' }, el('h2', {}, title), el('p', {}, text));
+
+    if (group) return message('Marked as not duplicates', 'These images will not be grouped again.');
+    if (unresolvedCount) {
+      return message('No more groups', `${plural(unresolvedCount, 'group is', 'groups are')} still unresolved.`);
+    }
+    if (isEmpty) return message('No duplicates of this kind', '');
+    return message('All resolved', unresolvedOnly ? 'Uncheck “Unresolved only” to see them again.' : '');
   }
 
-  /** A disabled button would lose the focus.
-   * @param {Record<string, unknown>} which */
-  #allow(which) {
-    for (const [key, isAllowed] of Object.entries(which)) this.buttons[key].ariaDisabled = `${!isAllowed}`;
+  /**
+   * Enables or disables buttons with `aria-disabled`, because a disabled button would lose the focus.
+   * @param {Record<string, unknown>} enabledByKey
+   */
+  #setEnabled(enabledByKey) {
+    for (const [key, isEnabled] of Object.entries(enabledByKey)) this.buttons[key].ariaDisabled = `${!isEnabled}`;
   }
 
-  /** @param {Rest.Duplicate} chosen */
-  #choose(chosen, focus = true) {
+  /** @param {Rest.Duplicate} selected */
+  #select(selected, focus = true) {
     const { buttons } = this;
-    const group = sure(this.group);
-    this.chosen = chosen;
-    const button = mark(this.body.children[0], group, chosen);
+    const group = nonNull(this.group);
+    this.selected = selected;
+    const button = highlightCard(this.body.children[0], group, selected);
     if (focus) button?.focus();
-    const hidden = keeping(group, chosen).hide.length;
-    write(buttons.k.children[1], hidden ? `Keep this, hide ${count(hidden)}` : 'Keep all');
-    write(buttons.h.children[1], chosen.keep ? 'Hide this' : isHidden(chosen) ? 'Show again' : 'Keep too');
-    write(buttons.x.children[1], parting(group, chosen).length < group.images.length ? 'This is no duplicate' : 'No duplicates');
-    this.#allow({ h: toggling(group, chosen) });
+
+    const hideCount = keepDecision(group, selected).hide.length;
+    setText(buttons.k.children[1], hideCount ? `Keep this, hide ${formatNumber(hideCount)}` : 'Keep all');
+    setText(buttons.h.children[1], selected.keep ? 'Hide this' : isHidden(selected) ? 'Unhide' : 'Also keep');
+    setText(
+      buttons.x.children[1],
+      notDuplicateIds(group, selected).length < group.images.length ? 'Not a duplicate' : 'Not duplicates',
+    );
+    this.#setEnabled({ h: toggleDecision(group, selected) });
   }
 
   get #images() {
-    return cardsOf(this.body.children[0]).map(({ image }) => image);
+    return getCards(this.body.children[0]).map(({ image }) => image);
   }
 
-  /** @param {number} way */
-  #move(way) {
+  /** @param {number} direction */
+  #moveSelection(direction) {
     if (!this.group) return;
-    const all = this.#images;
-    this.#choose(sure(all.at((all.indexOf(sure(this.chosen)) + way) % all.length)));
+    const images = this.#images;
+    this.#select(nonNull(images.at((images.indexOf(nonNull(this.selected)) + direction) % images.length)));
   }
 
-  /** @param {number} way */
-  #step(way) {
-    if (this.buttons[way < 0 ? 'p' : 'n'].ariaDisabled === 'false') this.act('see this', () => this.show(sure(this.list), this.place + way));
+  /** @param {number} direction */
+  #stepGroup(direction) {
+    if (this.buttons[direction < 0 ? 'p' : 'n'].ariaDisabled === 'false') {
+      this.runAction('view this group', () => this.show(nonNull(this.list), this.index + direction));
+    }
   }
 
   #compare() {
     if (!this.group) return;
-    const keeper = keeperOf(this.group);
-    this.flip.show(sure(this.list).collection, this.group, keeper, sure(this.chosen === keeper ? this.#images.find((image) => image !== keeper) : this.chosen));
+    const keptCopy = findKeptCopy(this.group);
+    this.compareDialog.show(
+      nonNull(this.list).collection,
+      this.group,
+      keptCopy,
+      nonNull(this.selected === keptCopy ? this.#images.find((image) => image !== keptCopy) : this.selected),
+    );
   }
 
   /** @param {Rest.Duplicate} image */
   #keep(image) {
     if (!this.group) return;
-    this.flip.root.close();
-    const decision = keeping(this.group, image);
-    this.#decide(decision, `Kept ${count(decision.keep.length)}, hid ${count(decision.hide.length)}.`, 1);
+    this.compareDialog.root.close();
+    const decision = keepDecision(this.group, image);
+    this.#decide(decision, `Kept ${formatNumber(decision.keep.length)}, hid ${formatNumber(decision.hide.length)}.`, 1);
   }
 
   #toggle() {
-    if (!this.group || !this.chosen) return;
-    const decision = toggling(this.group, this.chosen);
-    if (decision) this.#decide(decision, `${this.chosen.keep ? 'Hid' : 'Kept'} 1 picture.`, 0);
-    else say('One copy stays. Keep another one first.', { shown: true });
+    if (!this.group || !this.selected) return;
+    const decision = toggleDecision(this.group, this.selected);
+    if (decision) this.#decide(decision, `${this.selected.keep ? 'Hid' : 'Kept'} 1 image.`, 0);
+    else showToast('You cannot hide the last copy. Keep another one first.');
   }
 
-  #part() {
-    if (!this.group || !this.chosen) return;
-    const ids = parting(this.group, this.chosen);
-    const isAll = ids.length === this.group.images.length;
-    this.#decide({ not_duplicates: [{ ids }] }, isAll ? 'Noted: no duplicates.' : 'Noted: no duplicate.', Number(isAll));
+  #markNotDuplicates() {
+    if (!this.group || !this.selected) return;
+    const ids = notDuplicateIds(this.group, this.selected);
+    const isWholeGroup = ids.length === this.group.images.length;
+    this.#decide(
+      { not_duplicates: [{ ids }] },
+      isWholeGroup ? 'Marked as not duplicates.' : 'Marked as not a duplicate.',
+      Number(isWholeGroup),
+    );
   }
 
-  /** Stores a decision, then goes `way` groups on.
-   * @param {Decision} decision @param {string} words @param {number} way */
-  #decide(decision, words, way) {
-    const [list, group, { id }] = [sure(this.list), sure(this.group), sure(this.chosen)];
-    const [{ place }, { images }] = [this, group];
-    this.act('decide about duplicates', async () => {
+  /**
+   * Saves a decision, and then advances by `advanceBy` groups.
+   * @param {Decision} decision
+   * @param {string} message
+   * @param {number} advanceBy
+   */
+  #decide(decision, message, advanceBy) {
+    const list = nonNull(this.list);
+    const group = nonNull(this.group);
+    const { id } = nonNull(this.selected);
+    const { index } = this;
+    const { images } = group;
+    this.runAction('resolve duplicates', async () => {
       await list.decide(decision);
-      list.change(group, after(images, decision));
-      this.done(words, async () => {
-        await list.decide(undoing(images, decision));
-        if (decision.not_duplicates) return this.rejoin();
+      list.replaceImages(group, applyDecision(images, decision));
+      this.recordChange(message, async () => {
+        await list.decide(undoDecision(images, decision));
+        if (decision.not_duplicates) return this.rescan();
         if (list !== this.list) return false;
-        list.change(group, images);
-        await this.show(list, place, id);
+        list.replaceImages(group, images);
+        await this.show(list, index, id);
         return true;
       });
-      if (list === this.list) await this.show(list, place + way, way ? null : id);
+      if (list === this.list) await this.show(list, index + advanceBy, advanceBy ? null : id);
     });
   }
 }

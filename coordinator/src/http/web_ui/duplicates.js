@@ -1,207 +1,330 @@
-// The view of the duplicates: their classes, what can be done with a whole class, and one group at a time.
-import { $, count, el, plural, say, sure, targetOf, write } from './ui.js';
-import { Freeing } from './duplicate_freeing.js';
-import { Finder } from './duplicate_job.js';
-import { GroupList, pageOf, rejection } from './duplicate_list.js';
+// The duplicates view: a tab for each kind of duplicate, bulk actions, and the review of individual groups.
+import { CleanupDialog } from './duplicate_cleanup.js';
+import { DuplicateScan } from './duplicate_job.js';
+import { GroupList, describeError, fetchDuplicates } from './duplicate_list.js';
 import { Review } from './duplicate_review.js';
+import { $, announce, el, eventTarget, formatNumber, nonNull, plural, setText, showToast } from './ui.js';
 
-const CLASSES = {
-  identical: ['Identical', 'The same file, byte for byte.'],
-  same_image: ['Same picture', 'Resized, recompressed, turned, grey, or with a caption.'],
-  part_of: ['Part of', 'Cut out of a picture, or pasted into one.'],
-  similar_shot: ['Other shots', 'Alike, but no copies. Omma never proposes to hide them.'],
+const CATEGORIES = {
+  identical: { title: 'Identical', description: 'The same file, byte for byte.' },
+  same_image: { title: 'Same image', description: 'Resized, recompressed, rotated, grayscale or captioned.' },
+  part_of: { title: 'Cropped', description: 'Cropped from another image, or pasted into one.' },
+  similar_shot: {
+    title: 'Similar shots',
+    description: 'Similar, but not duplicates. Omma never suggests hiding them.',
+  },
 };
-const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(CLASSES));
-const SAFE = 'This page touches no file. Hidden pictures are only left out of searches.';
-/** Most changes that can be undone. */
-const UNDONE = 200;
+
+const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(CATEGORIES));
+const SAFETY_NOTE = 'Hiding an image only removes it from search results. Your files are not changed.';
+const MAX_UNDO_STEPS = 200;
 
 class DuplicatesView {
-  /** @type {Maybe<string>} */ collection = null;
-  /** @type {GroupList | null} */ list = null;
-  /** @type {Undo[]} */ past = [];
-  /** @type {Maybe<string>} */ before;
-  busy = false;
-  stopped = false;
-  turn = 0;
+  /** @type {Maybe<string>} */
+  collection = null;
+  /** @type {GroupList | null} */
+  list = null;
+  /** @type {Undo[]} */
+  undoStack = [];
+  /** @type {Maybe<string>} */
+  previousTitle;
+  isBusy = false;
+  isStopped = false;
+  generation = 0;
   title = el('h1');
-  lead = el('p');
-  meaning = el('p');
-  last = el('span', { id: 'last' });
-  freeing = new Freeing();
-  problem = el('p', { className: 'problem', role: 'alert', hidden: true });
+  subtitle = el('p');
+  categoryDescription = el('p');
+  lastAction = el('span', { id: 'last-action' });
+  cleanupDialog = new CleanupDialog();
+  errorMessage = el('p', { className: 'error-message', role: 'alert', hidden: true });
 
-  /** `changed()` is called when searches may have other hits.
-   * @param {HTMLElement} root @param {() => void} changed */
-  constructor(root, changed) {
+  /**
+   * `onChange` is called after any change that may affect search results.
+   * @param {HTMLElement} root
+   * @param {() => void} onChange
+   */
+  constructor(root, onChange) {
     this.root = root;
-    this.changed = changed;
-    this.finder = new Finder({ ended: () => this.#found(), tell: (message) => this.#tell(message) });
-    this.review = new Review({ act: (...all) => this.#act(...all), done: (...all) => this.#done(...all), undo: () => this.#undo(), rejoin: () => this.#rejoin() });
-    this.tabs = KINDS.map((kind) => el('a', { href: `#/duplicates/${kind}` }, el('b'), ' ', el('span', {}, CLASSES[kind][0]), ' ', el('small')));
-    this.open = el('input', { id: 'undecided', type: 'checkbox', checked: true, onchange: () => this.#load(this.list?.kind) });
-    this.all = Object.fromEntries(/** @type {const} */ (['hide', 'unhide']).map((how) => [how, el('button', { id: `${how}-all`, className: 'plain', onclick: () => this.#decideAll(how) })]));
-    const free = () => this.freeing.show(sure(this.collection)).catch((error) => {
-      this.freeing.root.close();
-      this.#tell(error.message);
+    this.onChange = onChange;
+    this.scan = new DuplicateScan({ onEnd: () => this.#onScanEnd(), showError: (message) => this.#showError(message) });
+    this.review = new Review({
+      runAction: (...args) => this.#runAction(...args),
+      recordChange: (...args) => this.#recordChange(...args),
+      undo: () => this.#undo(),
+      rescan: () => this.#rescan(),
     });
+
+    this.tabs = KINDS.map((kind) =>
+      el('a', { href: `#/duplicates/${kind}` }, el('b'), ' ', el('span', {}, CATEGORIES[kind].title), ' ', el('small')),
+    );
+
+    this.unresolvedCheckbox = el('input', {
+      id: 'undecided',
+      type: 'checkbox',
+      checked: true,
+      onchange: () => this.#load(this.list?.kind),
+    });
+
+    this.bulkButtons = Object.fromEntries(
+      /** @type {const} */ (['hide', 'unhide']).map((action) => [
+        action,
+        el('button', { id: `${action}-all`, className: 'plain', onclick: () => this.#decideAll(action) }),
+      ]),
+    );
+
+    const openCleanup = () =>
+      this.cleanupDialog.show(nonNull(this.collection)).catch((error) => {
+        this.cleanupDialog.root.close();
+        this.#showError(error.message);
+      });
+
     root.replaceChildren(
-      el('div', { className: 'top' }, el('div', {}, this.title, this.lead), el('nav', { 'aria-label': 'Kinds of duplicates' }, ...this.tabs), this.finder.root),
-      el('div', { className: 'class' }, this.meaning, el('p', { className: 'acts' }, this.last, this.all.hide, this.all.unhide, el('button', { id: 'free', className: 'plain', onclick: free }, 'Free the disk…'), el('label', {}, this.open, 'Only undecided'))),
-      this.problem, this.review.root, this.freeing.root);
+      el(
+        'div',
+        { className: 'top' },
+        el('div', {}, this.title, this.subtitle),
+        el('nav', { 'aria-label': 'Kinds of duplicates' }, ...this.tabs),
+        this.scan.root,
+      ),
+      el(
+        'div',
+        { className: 'category-bar' },
+        this.categoryDescription,
+        el(
+          'p',
+          { className: 'actions' },
+          this.lastAction,
+          this.bulkButtons.hide,
+          this.bulkButtons.unhide,
+          el('button', { id: 'free-space', className: 'plain', onclick: openCleanup }, 'Free up space…'),
+          el('label', {}, this.unresolvedCheckbox, 'Unresolved only'),
+        ),
+      ),
+      this.errorMessage,
+      this.review.root,
+      this.cleanupDialog.root,
+    );
+
     root.className = 'loading';
     addEventListener('keydown', (event) => {
-      if (root.hidden || root.className || event.ctrlKey || event.metaKey || event.altKey || targetOf(event).matches('select') || $('dialog[open]:not(#flip)')) return;
-      if (this.review.press(event)) event.preventDefault();
+      if (
+        root.hidden ||
+        root.className ||
+        event.ctrlKey ||
+        event.metaKey ||
+        event.altKey ||
+        eventTarget(event).matches('select') ||
+        $('dialog[open]:not(#compare)')
+      ) {
+        return;
+      }
+      if (this.review.handleKey(event)) event.preventDefault();
     });
   }
 
-  /** Without a `kind`, shows the first class that has something left to hide.
-   * @param {string | undefined} collection @param {string} [kind] */
+  /**
+   * Shows the view. `kind` defaults to the first kind that has duplicates left to hide.
+   * @param {string | undefined} collection
+   * @param {string} [kind]
+   */
   async show(collection, kind) {
-    this.before ??= document.title;
+    this.previousTitle ??= document.title;
     document.title = 'Duplicates – Omma';
-    this.#tell('');
+    this.#showError('');
     if (collection !== this.collection) {
-      Object.assign(this, { collection, past: [] });
+      this.collection = collection;
+      this.undoStack = [];
       this.root.className = 'loading';
-      this.#done('');
-      await this.finder.follow(collection);
+      this.#recordChange('');
+      await this.scan.track(collection);
     }
     if (collection) await this.#load(kind);
-    else this.#draw([]);
+    else this.#render([]);
   }
 
   leave() {
-    if (this.before && document.title.startsWith('Duplicates')) document.title = this.before;
-    Object.assign(this, { collection: null, before: null, turn: this.turn + 1, stopped: true });
-    this.finder.follow(null);
-    this.review.flip.root.close();
-    this.freeing.root.close();
+    if (this.previousTitle && document.title.startsWith('Duplicates')) document.title = this.previousTitle;
+    this.collection = null;
+    this.previousTitle = null;
+    this.generation = this.generation + 1;
+    this.isStopped = true;
+    this.scan.track(null);
+    this.review.compareDialog.root.close();
+    this.cleanupDialog.root.close();
   }
 
-  /** @param {Maybe<string>} wanted */
-  async #load(wanted) {
+  /** @param {Maybe<string>} requestedKind */
+  async #load(requestedKind) {
     const { collection } = this;
-    const mine = ++this.turn;
+    const generation = ++this.generation;
     if (!collection) return;
+
     try {
-      const named = KINDS.find((kind) => kind === wanted);
-      const counts = named ? [] : (await pageOf(collection, { page_size: 1 })).counts;
-      /** @param {(one: Rest.KindCount) => unknown} isFit */
-      const first = (isFit) => KINDS.find((kind) => counts.some((one) => one.kind === kind && isFit(one)));
-      const kind = named ?? first((one) => one.image_count > one.hidden_count) ?? first((one) => one.image_count) ?? 'identical';
-      if (mine !== this.turn) return;
-      if (this.list) this.list.dropped = true;
-      this.list = new GroupList(collection, kind, this.open.checked);
+      const validKind = KINDS.find((kind) => kind === requestedKind);
+      const counts = validKind ? [] : (await fetchDuplicates(collection, { page_size: 1 })).counts;
+
+      /** @param {(kindCount: Rest.KindCount) => unknown} predicate */
+      const findKind = (predicate) =>
+        KINDS.find((kind) => counts.some((kindCount) => kindCount.kind === kind && predicate(kindCount)));
+      const kind =
+        validKind ??
+        findKind((kindCount) => kindCount.image_count > kindCount.hidden_count) ??
+        findKind((kindCount) => kindCount.image_count) ??
+        'identical';
+      if (generation !== this.generation) return;
+
+      if (this.list) this.list.isDiscarded = true;
+      this.list = new GroupList(collection, kind, this.unresolvedCheckbox.checked);
       await this.review.show(this.list, 0);
-      if (mine === this.turn) this.#draw();
+      if (generation === this.generation) this.#render();
     } catch (error) {
-      if (mine === this.turn) this.#tell(/** @type {Error} */ (error).message);
+      if (generation === this.generation) this.#showError(/** @type {Error} */ (error).message);
     }
   }
 
-  #draw(counts = sure(this.list).counts) {
+  #render(counts = nonNull(this.list).counts) {
     /** @param {string} kind */
-    const of = (kind) => counts.find((one) => one.kind === kind) ?? { image_count: 0, hidden_count: 0 };
-    const copies = ['identical', 'same_image', 'part_of'].reduce((sum, kind) => sum + of(kind).image_count, 0);
-    const isEmpty = !counts.some(({ image_count: n }) => n);
-    // The last decision may have emptied the lists, and can still be undone.
-    this.root.className = isEmpty && !this.past.length ? 'none' : '';
-    this.finder.invite(Boolean(this.root.className));
-    this.finder.root.hidden = !this.collection;
-    const isNew = isEmpty && this.finder.job?.state !== 'done';
-    write(this.title, isNew ? 'Which pictures are here twice?' : copies ? plural(copies, 'duplicate') : 'No duplicates');
-    write(this.lead, isNew ? `Omma finds copies, even if they are smaller, turned or cropped, and proposes which to keep. ${SAFE}` : SAFE);
+    const countFor = (kind) =>
+      counts.find((kindCount) => kindCount.kind === kind) ?? { image_count: 0, hidden_count: 0 };
+    const duplicateCount = ['identical', 'same_image', 'part_of'].reduce(
+      (sum, kind) => sum + countFor(kind).image_count,
+      0,
+    );
+    const isEmpty = !counts.some(({ image_count: total }) => total);
+    // Skip the empty state while there is a decision to undo, even if no duplicates are left.
+    this.root.className = isEmpty && !this.undoStack.length ? 'no-duplicates' : '';
+    this.scan.updateButton(Boolean(this.root.className));
+    this.scan.root.hidden = !this.collection;
+
+    const needsFirstScan = isEmpty && this.scan.job?.state !== 'done';
+    setText(
+      this.title,
+      needsFirstScan ? 'Review duplicates' : duplicateCount ? plural(duplicateCount, 'duplicate') : 'No duplicates',
+    );
+
+    setText(
+      this.subtitle,
+      needsFirstScan
+        ? `Omma finds duplicates, even if they are resized, rotated or cropped, and suggests which to keep. ${SAFETY_NOTE}`
+        : SAFETY_NOTE,
+    );
+
     if (!this.collection) return;
-    const { kind } = sure(this.list);
+
+    const { kind } = nonNull(this.list);
     for (const [i, tab] of this.tabs.entries()) {
-      const { image_count: n, hidden_count: hidden } = of(KINDS[i]);
+      const { image_count: total, hidden_count: hidden } = countFor(KINDS[i]);
       tab.ariaCurrent = KINDS[i] === kind ? 'page' : null;
-      write($('b', tab), count(n));
-      write($('small', tab), hidden ? `${count(hidden)} hidden` : '');
+      setText($('b', tab), formatNumber(total));
+      setText($('small', tab), hidden ? `${formatNumber(hidden)} hidden` : '');
     }
-    write(this.meaning, CLASSES[kind][1]);
-    const { image_count: n, hidden_count: hidden } = of(kind);
-    Object.assign(this.all.hide, { textContent: 'Hide all that are spare', hidden: kind === 'similar_shot', ariaDisabled: n === hidden });
-    Object.assign(this.all.unhide, { textContent: 'Show all again', ariaDisabled: !hidden });
+
+    setText(this.categoryDescription, CATEGORIES[kind].description);
+    const { image_count: total, hidden_count: hidden } = countFor(kind);
+    Object.assign(this.bulkButtons.hide, {
+      textContent: 'Hide all duplicates',
+      hidden: kind === 'similar_shot',
+      ariaDisabled: total === hidden,
+    });
+    Object.assign(this.bulkButtons.unhide, { textContent: 'Unhide all', ariaDisabled: !hidden });
   }
 
-  async #found() {
-    this.changed();
+  async #onScanEnd() {
+    this.onChange();
     await this.#load(this.root.className ? null : this.list?.kind);
-    say(`${this.title.textContent}. ${this.finder.words.textContent}`.trim());
+    announce(`${this.title.textContent}. ${this.scan.status.textContent}`.trim());
   }
 
   /** @param {string} message */
-  #tell(message) {
-    Object.assign(this.problem, { textContent: message, hidden: !message });
-    if (message && this.problem.getBoundingClientRect().top < 60) say(message, { shown: true });
+  #showError(message) {
+    this.errorMessage.textContent = message;
+    this.errorMessage.hidden = !message;
+    if (message && this.errorMessage.getBoundingClientRect().top < 60) showToast(message);
   }
 
-  /** @param {string} what @param {() => Promise<void>} work */
-  async #act(what, work) {
-    if (this.busy) return;
-    this.busy = true;
-    this.#tell('');
+  /**
+   * @param {string} description
+   * @param {() => Promise<void>} work
+   */
+  async #runAction(description, work) {
+    if (this.isBusy) return;
+    this.isBusy = true;
+    this.#showError('');
     document.body.classList.add('busy');
-    await work().catch((error) => this.#tell(rejection(error, what)));
+    await work().catch((error) => this.#showError(describeError(error, description)));
     document.body.classList.remove('busy');
-    this.busy = false;
-    if (this.collection && !this.root.className) this.#draw();
+    this.isBusy = false;
+    if (this.collection && !this.root.className) this.#render();
   }
 
-  /** Notes a change. `undo()` takes it back, and returns whether the page is up to date then.
-   * @param {string} words @param {Undo} [undo] */
-  #done(words, undo) {
-    if (undo) this.past = [...this.past.slice(1 - UNDONE), undo];
-    this.review.buttons.u.ariaDisabled = `${!this.past.length}`;
-    write(this.last, words);
-    if (!words) return;
-    say(words);
-    this.changed();
+  /**
+   * Reports a change to the user, and pushes `undo` onto the undo stack.
+   * @param {string} message
+   * @param {Undo} [undo]
+   */
+  #recordChange(message, undo) {
+    if (undo) this.undoStack = [...this.undoStack.slice(1 - MAX_UNDO_STEPS), undo];
+    this.review.buttons.u.ariaDisabled = `${!this.undoStack.length}`;
+    setText(this.lastAction, message);
+    if (!message) return;
+    announce(message);
+    this.onChange();
   }
 
   #undo() {
-    if (!this.past.length) return;
-    this.#act('undo this', async () => {
-      if (!(await sure(this.past.at(-1))())) await this.#load(this.list?.kind);
-      this.past.pop();
-      this.#done('Undone.');
+    if (!this.undoStack.length) return;
+    this.#runAction('undo this', async () => {
+      const undo = nonNull(this.undoStack.at(-1));
+      const isUpToDate = await undo();
+      if (!isUpToDate) await this.#load(this.list?.kind);
+      this.undoStack.pop();
+      this.#recordChange('Undone.');
     });
   }
 
-  /** Only a job puts images into groups. */
-  async #rejoin() {
-    await this.finder.start();
+  /** Starts a scan, which is the only way to put images back into groups. */
+  async #rescan() {
+    await this.scan.start();
     return true;
   }
 
-  /** A second click stops it.
-   * @param {'hide' | 'unhide'} how */
-  #decideAll(how) {
-    const [list, button] = [sure(this.list), this.all[how]];
-    this.stopped = this.busy;
+  /**
+   * Hides or unhides all duplicates of the current kind. A second click stops the operation.
+   * @param {'hide' | 'unhide'} action
+   */
+  #decideAll(action) {
+    const list = nonNull(this.list);
+    const button = this.bulkButtons[action];
+    this.isStopped = this.isBusy;
     if (button.ariaDisabled === 'true') return;
-    this.#act(how === 'hide' ? 'hide pictures' : 'show pictures again', async () => {
-      /** @type {string[]} */ const ids = [];
-      const words = () => (how === 'hide' ? `Hid ${plural(ids.length, 'picture')}.` : `${plural(ids.length, 'picture')} shown again.`);
-      /** @param {string[]} some */
-      const tell = (some) => {
-        ids.push(...some);
-        write(this.last, words());
-        write(button, 'Stop');
+    this.#runAction(action === 'hide' ? 'hide images' : 'unhide images', async () => {
+      /** @type {string[]} */
+      const ids = [];
+      const message = () =>
+        action === 'hide' ? `Hid ${plural(ids.length, 'image')}.` : `${plural(ids.length, 'image')} unhidden.`;
+
+      /** @param {string[]} batch */
+      const onProgress = (batch) => {
+        ids.push(...batch);
+        setText(this.lastAction, message());
+        setText(button, 'Stop');
       };
+
       try {
-        await list.decideAll(how, tell, () => this.stopped);
-        if (!ids.length) this.#done('Nothing is left for that.');
+        await list.decideAll(action, onProgress, () => this.isStopped);
+        if (!ids.length) this.#recordChange('Nothing to change.');
       } finally {
-        if (ids.length) this.#done(words(), () => list.decideMany(how === 'hide' ? 'unhide' : 'hide', ids));
+        if (ids.length) {
+          this.#recordChange(message(), () => list.decideMany(action === 'hide' ? 'unhide' : 'hide', ids));
+        }
         if (ids.length) await this.#load(this.list?.kind);
       }
     });
   }
 }
 
-/** @param {HTMLElement} root @param {() => void} changed */
-export const open = (root, changed) => new DuplicatesView(root, changed);
+/**
+ * @param {HTMLElement} root
+ * @param {() => void} onChange
+ */
+export const open = (root, onChange) => new DuplicatesView(root, onChange);

@@ -1,209 +1,327 @@
-// The live wall: the subscriptions of a collection, and the pictures that arrive for one of them.
-import { at, base64, images, json, params, posted } from './api.js';
-import { cutOut } from './crop.js';
-import { addressOf } from './route.js';
-import { $, el, plural, say, sure, write } from './ui.js';
+// The alerts view: a collection's subscriptions, and a live grid of the images that match the selected one.
+import { collectionPath, fetchJson, getImages, jsonPost, queryString, toBase64 } from './api.js';
+import { cropToJpeg } from './crop.js';
+import { buildUrl } from './route.js';
+import { $, announce, el, nonNull, plural, setText, sleep } from './ui.js';
 
-/** Most pictures on the wall. */
-const KEPT = 120;
-/** Events are read from the oldest one on. With more pages than these, the wall begins with the next new event. */
-const EARLIER_PAGES = 20;
+const MAX_TILES = 120;
+/** Events are read oldest first. If the backlog has this many pages, it is skipped and only new events are shown. */
+const MAX_BACKLOG_PAGES = 20;
 const PAGE_SIZE = 1000;
 
-/** @param {number} ms */
-const pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
-/** @param {string} collection @param {string} name */
-const pathOf = (collection, name, rest = '') => at(collection, `/subscriptions/${encodeURIComponent(name)}${rest}`);
-/** @param {Rest.Subscription} subscription */
-const about = ({ text, image_id: id }) => (text ? `“${text}”` : `pictures like ${id.split('/').pop() || 'the one it was given'}`);
+/**
+ * @param {string} collection
+ * @param {string} name
+ */
+const subscriptionPath = (collection, name, suffix = '') =>
+  collectionPath(collection, `/subscriptions/${encodeURIComponent(name)}${suffix}`);
 
-/** A free name for a subscription to these words, or this file name.
- * @param {string} words @param {Rest.Subscription[]} taken */
-function nameFor(words, taken) {
-  const stem = words.toLowerCase().normalize('NFD').replace(/\p{M}|\.\w+$/gu, '').match(/[a-z0-9]+/g)?.join('-').slice(-40).replace(/^-/, '') ?? 'watch';
+/** @param {Rest.Subscription} subscription */
+const describeSubscription = ({ text, image_id: id }) =>
+  text ? `“${text}”` : `images like ${id.split('/').pop() || 'the uploaded image'}`;
+
+/**
+ * Derives an unused subscription name from a query text or file name.
+ * @param {string} text
+ * @param {Rest.Subscription[]} existing
+ */
+function uniqueName(text, existing) {
+  const stem =
+    text
+      .toLowerCase()
+      .normalize('NFD')
+      .replace(/\p{M}|\.\w+$/gu, '')
+      .match(/[a-z0-9]+/g)
+      ?.join('-')
+      .slice(-40)
+      .replace(/^-/, '') ?? 'watch';
+
   for (let n = 1; ; n += 1) {
     const name = n > 1 ? `${stem}-${n}` : stem;
-    if (!taken.some((one) => one.name === name)) return name;
+    if (!existing.some((item) => item.name === name)) return name;
   }
 }
 
-/** The picture of a search, as a subscription takes it.
- * @param {State} state */
-async function pictureOf({ query, image, part }) {
-  const { like, file } = sure(query);
-  if (file) return { picture: await base64(image ? await cutOut(image, part) : file) };
-  return { image_id: like, ...(part && { box: { left: part.x, top: part.y, width: part.w, height: part.h } }) };
+/**
+ * Converts the current search's query image to the target of a subscription.
+ * @param {State} state
+ */
+async function imageTarget({ query, image, crop }) {
+  const { imageId, file } = nonNull(query);
+  if (file) return { image: await toBase64(image ? await cropToJpeg(image, crop) : file) };
+  return { image_id: imageId, ...(crop && { box: { left: crop.x, top: crop.y, width: crop.w, height: crop.h } }) };
 }
 
-/** @param {string} collection @param {Rest.Event} event @param {string} [small] */
-function tile(collection, { image_id: id, score, time }, small) {
-  const when = new Date(time);
-  const shown = when.toLocaleString('en-GB', { dateStyle: Date.now() - when.getTime() > 432e5 ? 'medium' : undefined, timeStyle: 'medium' });
-  const picture = small ? el('img', { alt: '', src: `data:image/jpeg;base64,${small}` }) : el('span', { className: 'nothing' }, 'No picture');
-  const link = el('a', { href: addressOf({ collection, query: { like: id }, marks: [], models: [] }) }, picture, el('b', {}, id));
-  return el('li', {}, link, el('small', {}, el('time', { dateTime: time }, shown), ` · score ${score.toFixed(2)}`));
+/**
+ * @param {string} collection
+ * @param {Rest.Event} event
+ * @param {string} [thumbnail]
+ */
+function renderTile(collection, { image_id: id, score, time }, thumbnail) {
+  const date = new Date(time);
+  const isOld = Date.now() - date.getTime() > 12 * 60 * 60 * 1000;
+  const formattedTime = date.toLocaleString('en-GB', { dateStyle: isOld ? 'medium' : undefined, timeStyle: 'medium' });
+  const image = thumbnail
+    ? el('img', { alt: '', src: `data:image/jpeg;base64,${thumbnail}` })
+    : el('span', { className: 'no-image' }, 'No thumbnail');
+  const link = el(
+    'a',
+    { href: buildUrl({ collection, query: { imageId: id }, feedback: [], models: [] }) },
+    image,
+    el('b', {}, id),
+  );
+  return el(
+    'li',
+    {},
+    link,
+    el('small', {}, el('time', { dateTime: time }, formattedTime), ` · score ${score.toFixed(2)}`),
+  );
 }
 
 class EventsView {
   collection = '';
-  /** @type {State | undefined} */ search;
-  /** @type {Rest.Subscription[]} */ all = [];
-  /** @type {Maybe<string>} */ before;
+  /** @type {State | undefined} */
+  search;
+  /** @type {Rest.Subscription[]} */
+  subscriptions = [];
+  /** @type {Maybe<string>} */
+  previousTitle;
   title = el('h1');
-  lead = el('p');
-  tabs = el('nav', { 'aria-label': 'Subscriptions' });
-  wall = el('ol', { 'aria-label': 'Pictures that have arrived' });
-  problem = el('p', { id: 'problem', role: 'alert', hidden: true });
-  narrowed = el('small');
+  subtitle = el('p');
+  tabs = el('nav', { 'aria-label': 'Alerts' });
+  grid = el('ol', { 'aria-label': 'Matching images' });
+  errorMessage = el('p', { id: 'alert-error', role: 'alert', hidden: true });
+  filterNote = el('small');
 
   /** @param {HTMLElement} root */
   constructor(root) {
     this.root = root;
-    const words = el('input', { id: 'watch', type: 'search', maxLength: 1000, required: true, placeholder: 'Describe what to watch for', 'aria-label': 'Describe what to watch for' });
+    const textInput = el('input', {
+      id: 'alert-text',
+      type: 'search',
+      maxLength: 1000,
+      required: true,
+      placeholder: 'Describe the images to match',
+      'aria-label': 'Describe the images to match',
+    });
+
     /** @param {Event} event */
     const submit = async (event) => {
       event.preventDefault();
-      if (await this.#create(words.value, async () => ({ text: words.value.trim() }))) words.value = '';
+      if (await this.#create(textInput.value, async () => ({ text: textInput.value.trim() }))) textInput.value = '';
     };
-    this.same = el('button', { id: 'watch-same', className: 'plain', onclick: () => this.#createSame() });
-    this.remove = el('button', { id: 'unwatch', className: 'plain', onclick: () => this.#delete() }, 'Stop watching');
-    this.words = words;
+
+    this.fromImageButton = el('button', {
+      id: 'alert-from-image',
+      className: 'plain',
+      onclick: () => this.#createFromImage(),
+    });
+
+    this.deleteButton = el(
+      'button',
+      { id: 'delete-alert', className: 'plain', onclick: () => this.#delete() },
+      'Delete alert',
+    );
+
+    this.textInput = textInput;
     root.replaceChildren(
-      el('div', { className: 'head' }, el('div', {}, this.title, this.lead), el('form', { onsubmit: submit }, words, el('button', { className: 'main', type: 'submit' }, 'Watch'), this.same, this.narrowed)),
-      el('div', { className: 'tabs' }, this.tabs, this.remove), this.problem, this.wall);
+      el(
+        'div',
+        { className: 'head' },
+        el('div', {}, this.title, this.subtitle),
+        el(
+          'form',
+          { onsubmit: submit },
+          textInput,
+          el('button', { className: 'primary', type: 'submit' }, 'Create alert'),
+          this.fromImageButton,
+          this.filterNote,
+        ),
+      ),
+      el('div', { className: 'tabs' }, this.tabs, this.deleteButton),
+      this.errorMessage,
+      this.grid,
+    );
   }
 
-  /** Without a `name`, shows the newest subscription. `search`: the state of the page, whose query it offers to watch for.
-   * @param {string | undefined} collection @param {string} [name] */
+  /**
+   * Shows the subscription `name`, or the newest one by default. `search` prefills the form for a new alert.
+   * @param {string | undefined} collection
+   * @param {string} [name]
+   */
   async show(collection, name, search = this.search) {
-    this.reading?.abort();
-    this.reading = new AbortController();
-    const { signal } = this.reading;
-    this.before ??= document.title;
-    document.title = 'Watch – Omma';
-    if (search !== this.search) this.words.value = sure(search).text;
-    Object.assign(this, { collection, search });
-    this.wall.replaceChildren();
-    this.#tell('');
+    this.controller?.abort();
+    this.controller = new AbortController();
+    const { signal } = this.controller;
+
+    this.previousTitle ??= document.title;
+    document.title = 'Alerts – Omma';
+    if (search !== this.search) this.textInput.value = nonNull(search).text;
+    this.collection = collection ?? '';
+    this.search = search;
+    this.grid.replaceChildren();
+    this.#showError('');
+
     try {
-      const all = [];
-      for (let next = collection && '?'; next;) {
+      const subscriptions = [];
+      for (let pageQuery = collection && '?'; pageQuery; ) {
         /** @type {Rest.Subscriptions} */
-        const page = await json(at(sure(collection), `/subscriptions${next}`), { signal });
-        all.push(...page.subscriptions);
-        next = page.next_page_token && `?page_token=${page.next_page_token}`;
+        const page = await fetchJson(collectionPath(nonNull(collection), `/subscriptions${pageQuery}`), { signal });
+        subscriptions.push(...page.subscriptions);
+        pageQuery = page.next_page_token && `?page_token=${page.next_page_token}`;
       }
-      this.all = all;
-      this.chosen = this.all.find((one) => one.name === name) ?? this.all.at(-1);
-      this.#draw();
-      if (name && name !== this.chosen?.name) this.#tell(`There is no subscription ${name} here.`);
-      if (this.chosen) await this.#follow(this.chosen, signal);
+      this.subscriptions = subscriptions;
+      this.selected = this.subscriptions.find((item) => item.name === name) ?? this.subscriptions.at(-1);
+      this.#render();
+      if (name && name !== this.selected?.name) this.#showError(`The alert ${name} does not exist.`);
+      if (this.selected) await this.#pollEvents(this.selected, signal);
     } catch (error) {
-      if (!signal.aborted) this.#tell(/** @type {Error} */ (error).message);
+      if (!signal.aborted) this.#showError(/** @type {Error} */ (error).message);
     }
   }
 
   leave() {
-    this.reading?.abort();
-    if (this.before && document.title.startsWith('Watch')) document.title = this.before;
-    this.before = null;
+    this.controller?.abort();
+    if (this.previousTitle && document.title.startsWith('Alerts')) document.title = this.previousTitle;
+    this.previousTitle = null;
   }
 
-  #draw() {
-    const { chosen } = this;
-    const { query, filter } = sure(this.search);
-    this.root.className = chosen ? '' : 'first';
-    write(this.title, chosen ? `Watching for ${about(chosen)}` : 'Be told when something arrives');
-    write(this.lead, chosen ? '' : 'Each picture that is stored from now on and fits appears here, within a second.');
-    Object.assign(this.same, { hidden: !query, textContent: 'Or watch for the picture of your search' });
-    write(this.narrowed, filter && `Only where ${filter}, as in your search.`);
-    this.tabs.replaceChildren(...this.all.map(({ name }) => el('a', { href: `#/events/${name}`, ariaCurrent: name === chosen?.name ? 'page' : null }, name)));
+  #render() {
+    const { selected } = this;
+    const { query, filter } = nonNull(this.search);
+    this.root.className = selected ? '' : 'no-alerts';
+    setText(this.title, selected ? `Alert for ${describeSubscription(selected)}` : 'Get alerts for new images');
+    setText(this.subtitle, selected ? '' : 'New images that match your alert appear here within a second.');
+    Object.assign(this.fromImageButton, { hidden: !query, textContent: 'Or use the image from your search' });
+    setText(this.filterNote, filter && `Uses your current filter: ${filter}`);
+    this.tabs.replaceChildren(
+      ...this.subscriptions.map(({ name }) =>
+        el('a', { href: `#/events/${name}`, ariaCurrent: name === selected?.name ? 'page' : null }, name),
+      ),
+    );
   }
 
-  /** Reads the events until `signal` ends that.
-   * @param {Rest.Subscription} subscription @param {AbortSignal} signal */
-  async #follow({ name, filter }, signal) {
+  /**
+   * Long-polls the subscription's events until `signal` is aborted.
+   * @param {Rest.Subscription} subscription
+   * @param {AbortSignal} signal
+   */
+  async #pollEvents({ name, filter }, signal) {
     const { collection } = this;
-    /** @type {[Params, Rest.Event[], number, number]} */
-    let [from, waiting, seen, pages] = [{}, [], 0, 0];
-    const count = () => write(this.lead, `${seen ? `${plural(seen, 'picture')} so far` : 'Nothing has arrived yet'}${typeof filter === 'string' ? `, where ${filter}` : ''}.`);
+    /** @type {Params} */
+    let cursorParams = {};
+    /** @type {Rest.Event[]} */
+    let pendingEvents = [];
+    let eventCount = 0;
+    let backlogPages = 0;
+    const updateSubtitle = () => {
+      const summary = eventCount ? `${plural(eventCount, 'image')} so far.` : 'No matches yet.';
+      setText(this.subtitle, typeof filter === 'string' ? `${summary} Filter: ${filter}` : summary);
+    };
+
     while (!signal.aborted) {
       try {
         /** @type {Rest.Events} */
-        const page = await json(pathOf(collection, name, `/events?${params({ ...from, page_size: PAGE_SIZE })}`), { signal });
+        const page = await fetchJson(
+          subscriptionPath(collection, name, `/events?${queryString({ ...cursorParams, page_size: PAGE_SIZE })}`),
+          { signal },
+        );
         const isBehind = page.events.length === PAGE_SIZE;
-        from = { cursor: page.cursor, wait: isBehind ? 0 : 15 };
-        waiting = [...waiting, ...page.events].slice(-KEPT);
-        seen += page.events.length;
-        pages = isBehind ? pages + 1 : 0;
-        if (this.isCutOff) this.#tell('');
-        if (page.missed) this.#tell('Some pictures were missed: their events are not kept any more.');
-        if (pages === EARLIER_PAGES) {
-          [from, waiting, seen] = [{ only_new: true }, [], 0];
-          this.#tell('Too many pictures have arrived before. The wall shows those from now on.');
+        cursorParams = { cursor: page.cursor, wait: isBehind ? 0 : 15 };
+        pendingEvents = [...pendingEvents, ...page.events].slice(-MAX_TILES);
+        eventCount += page.events.length;
+        backlogPages = isBehind ? backlogPages + 1 : 0;
+
+        if (this.isDisconnected) this.#showError('');
+        if (page.missed) this.#showError('Some older matches have expired and are not shown.');
+        if (backlogPages === MAX_BACKLOG_PAGES) {
+          cursorParams = { only_new: true };
+          pendingEvents = [];
+          eventCount = 0;
+          this.#showError('There are too many earlier matches. Only new ones are shown.');
         }
-        if (!isBehind && waiting.length) await this.#add(waiting, signal);
-        if (!isBehind) waiting = [];
-        count();
-      } catch (thrown) {
-        const error = /** @type {Problem} */ (thrown);
-        if (!error.passing) throw error;
-        this.#tell(`${error.message} Trying again.`, true);
-        await pause(2000);
+        if (!isBehind && pendingEvents.length) await this.#addTiles(pendingEvents, signal);
+        if (!isBehind) pendingEvents = [];
+        updateSubtitle();
+      } catch (caught) {
+        const error = /** @type {CaughtError} */ (caught);
+        if (!error.isRetryable) throw error;
+        this.#showError(`${error.message} Trying again.`, true);
+        await sleep(2000);
       }
     }
   }
 
-  /** @param {Rest.Event[]} events @param {AbortSignal} signal */
-  async #add(events, signal) {
+  /**
+   * @param {Rest.Event[]} events
+   * @param {AbortSignal} signal
+   */
+  async #addTiles(events, signal) {
     const { collection } = this;
-    const found = await images(collection, [...new Set(events.map(({ image_id: id }) => id))]);
+    const images = await getImages(collection, [...new Set(events.map(({ image_id: id }) => id))]);
     signal.throwIfAborted();
-    const small = new Map(found.map(({ id, thumbnail }) => [id, thumbnail]));
-    this.wall.prepend(...events.map((event) => tile(collection, event, small.get(event.image_id))).reverse());
-    while (this.wall.children.length > KEPT) this.wall.lastChild?.remove();
-    say(`${plural(events.length, 'new picture')}.`);
+    const thumbnails = new Map(images.map(({ id, thumbnail }) => [id, thumbnail]));
+    this.grid.prepend(
+      ...events.map((event) => renderTile(collection, event, thumbnails.get(event.image_id))).reverse(),
+    );
+    while (this.grid.children.length > MAX_TILES) this.grid.lastChild?.remove();
+    announce(`${plural(events.length, 'new image')}.`);
   }
 
-  /** Subscribes to what `target()` gives, and returns whether that has worked.
-   * @param {string} words @param {() => Promise<object>} target */
-  async #create(words, target) {
+  /**
+   * Creates a subscription named after `text`, and returns whether it succeeded.
+   * @param {string} text
+   * @param {() => Promise<object>} getTarget
+   */
+  async #create(text, getTarget) {
     const { collection } = this;
-    const { filter, models } = sure(this.search);
-    const name = nameFor(words, this.all);
+    const { filter, models } = nonNull(this.search);
+    const name = uniqueName(text, this.subscriptions);
     try {
-      const asked = await target();
-      await json(pathOf(collection, name), { ...posted({ ...asked, field: models[0], ...(filter && { filter }) }), method: 'PUT' });
+      const target = await getTarget();
+      await fetchJson(subscriptionPath(collection, name), {
+        ...jsonPost({ ...target, field: models[0], ...(filter && { filter }) }),
+        method: 'PUT',
+      });
       location.hash = `#/events/${name}`;
       return true;
     } catch (error) {
-      this.#tell(/** @type {Error} */ (error).message);
+      this.#showError(/** @type {Error} */ (error).message);
       return false;
     }
   }
 
-  #createSame() {
-    const search = sure(this.search);
-    const query = sure(search.query);
-    this.#create(sure((query.like ?? query.name).split('/').pop()), () => pictureOf(search));
+  #createFromImage() {
+    const search = nonNull(this.search);
+    const query = nonNull(search.query);
+    this.#create(nonNull((query.imageId ?? query.name).split('/').pop()), () => imageTarget(search));
   }
 
   async #delete() {
     const { collection } = this;
-    const { name } = sure(this.chosen);
-    if (!confirm(`Delete the subscription ${name} and its events? Programs that follow it get an error.`)) return;
-    await json(pathOf(collection, name), { method: 'DELETE' }).then(() => {
-      history.replaceState(history.state, '', '#/events');
-      this.show(collection);
-      $('#watch').focus();
-    }, (error) => this.#tell(error.message));
+    const { name } = nonNull(this.selected);
+    if (!confirm(`Delete the alert ${name} and its history? Applications that subscribe to it will get an error.`)) {
+      return;
+    }
+
+    await fetchJson(subscriptionPath(collection, name), { method: 'DELETE' }).then(
+      () => {
+        history.replaceState(history.state, '', '#/events');
+        this.show(collection);
+        $('#alert-text').focus();
+      },
+      (error) => this.#showError(error.message),
+    );
   }
 
-  /** `isCutOff`: the message goes once the server answers again.
-   * @param {string} message */
-  #tell(message, isCutOff = false) {
-    this.isCutOff = isCutOff;
-    Object.assign(this.problem, { textContent: message, hidden: !message });
+  /**
+   * Shows an error. With `isDisconnected`, it is cleared as soon as the server responds again.
+   * @param {string} message
+   */
+  #showError(message, isDisconnected = false) {
+    this.isDisconnected = isDisconnected;
+    this.errorMessage.textContent = message;
+    this.errorMessage.hidden = !message;
   }
 }
 

@@ -1,165 +1,344 @@
 // Suggests frequent attribute values below the filter field. A click adds the condition.
-import { escaped, list, named, valuesOf } from './api.js';
-import { periodName, periodsIn, takenIn } from './dates.js';
-import { numbersOf } from './order.js';
-import { details } from './thumbnails.js';
-import { count, el, inWords, readable } from './ui.js';
+import { countValues, listImages, quoteAttribute, quoteString } from './api.js';
+import { periodName, takenIn, toPeriods } from './dates.js';
+import { numericFields } from './order.js';
+import { getDetails } from './thumbnails.js';
+import { el, formatList, formatNumber, formatValue } from './ui.js';
 
 /** @typedef {{ name: string, values?: Rest.ValueCount[] }} Facet */
-/** @typedef {{ text: string, n?: number, condition: string }} Choice `n` pictures satisfy it. */
+/**
+ * @typedef {{ text: string, count?: number, condition: string }} Suggestion `count` is the number of matching images.
+ */
 
-/** Most suggested values per attribute. */
-const FEW = 12;
-/** Most values per attribute that are loaded. Typing finds those that are not suggested. */
-const MANY = 500;
+/** The maximum number of suggestions per attribute. */
+const MAX_SUGGESTIONS = 12;
+/** The maximum number of values loaded per attribute. Autocomplete searches all of them. */
+const MAX_LOADED_VALUES = 500;
 
-/** The attributes of files that people choose by. */
-const OF_FILE = ['taken', 'camera', 'folder', 'keywords', 'rating', 'modality', 'body_part'];
+/** The file metadata that is useful for filtering. */
+const FILE_FACETS = ['taken', 'camera', 'folder', 'keywords', 'rating', 'modality', 'body_part'];
 
 /** @param {Rest.Value} value */
-const timeOf = (value) => /** @type {{ time?: string }} */ (value).time;
+const getTimestamp = (value) => /** @type {{ time?: string }} */ (value).time;
 
 /** @param {Rest.Value} value */
-function literal(value) {
-  if (typeof value === 'string') return escaped(value, "'");
-  // Written in full, a large floating-point number would be read as an integer of another value.
+function filterLiteral(value) {
+  if (typeof value === 'string') return quoteString(value, "'");
+  // Without an exponent, the server would parse a large float as an integer with a slightly different value.
   if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
-  return timeOf(value) ?? String(value);
+  return getTimestamp(value) ?? String(value);
 }
 
-/** @param {string} filter @param {string} condition */
-const within = (filter, condition) => ` and ${filter} `.includes(` and ${condition} `);
-/** @param {string} filter @param {string} condition */
-const without = (filter, condition) => ` and ${filter} `.replace(` and ${condition} `, () => ' ').trim().replace(/^and( |$)/, '');
-/** @param {string} filter @param {string} condition */
-const withAlso = (filter, condition) => (filter ? `${/ or /i.test(filter) ? `(${filter})` : filter} and ${condition}` : condition);
+/**
+ * @param {string} filter
+ * @param {string} condition
+ */
+const hasCondition = (filter, condition) => ` and ${filter} `.includes(` and ${condition} `);
 
-/** A filter without its conditions on an attribute. Quotes, parentheses and `between` may have an `and` of their own.
- * @param {string} filter @param {string} name */
-function apartFrom(filter, name) {
+/**
+ * @param {string} filter
+ * @param {string} condition
+ */
+const removeCondition = (filter, condition) =>
+  ` and ${filter} `
+    .replace(` and ${condition} `, () => ' ')
+    .trim()
+    .replace(/^and( |$)/, '');
+
+/**
+ * @param {string} filter
+ * @param {string} condition
+ */
+const addCondition = (filter, condition) =>
+  filter ? `${/ or /i.test(filter) ? `(${filter})` : filter} and ${condition}` : condition;
+
+/**
+ * Removes all conditions on an attribute from a filter. An `and` inside quotes, parentheses or `between` is not a
+ * separator.
+ * @param {string} filter
+ * @param {string} name
+ */
+function removeAttribute(filter, name) {
   const parts = [...filter.matchAll(/((?:(['"`])(?:\\.|.)*?\2|\([^)]*\)|between \S+ and |(?! and ).)+)(?: and |$)/gi)];
-  return parts.map(([, part]) => part).filter((part) => !namesIn(part).includes(name)).join(' and ');
+  return parts
+    .map(([, part]) => part)
+    .filter((part) => !attributesInFilter(part).includes(name))
+    .join(' and ');
 }
 
-/** The attributes of these pictures and the fields of their collection, each with its most frequent values, if these could be counted.
- * Counts follow the filter, except for its conditions on the same attribute: its other values remain to be chosen.
- * @param {Rest.Collection} info @param {string[]} ids @param {string} filter @returns {Promise<Facet[]>} */
-async function facetsOf(info, ids, filter) {
-  const found = await Promise.all(ids.map((id) => details(info.name, id)));
-  const tags = info.fields.flatMap(({ name, kind, attributes = [] }) => (kind === 'keywords' ? [name] : attributes.filter((one) => /\.(label|cluster)$/.test(one))));
-  const own = [...new Set(found.flatMap((one) => Object.keys(one.own)))].slice(0, 11);
-  const ofFile = OF_FILE.filter((name) => found.some(({ all }) => name in all));
-  const names = [...new Set([...ofFile.filter((name) => name === 'taken'), ...tags, ...own, ...ofFile])].slice(0, 16);
-  const used = namesIn(filter);
-  const groups = Map.groupBy(names, (name) => (used.includes(name) ? apartFrom(filter, name) : filter));
-  const counted = Object.assign({}, ...await Promise.all([...groups].map(([rest, some]) => valuesOf(info.name, some, MANY, rest).catch(() => ({})))));
-  return [...new Set([...names, ...numbersOf(info)])].map((name) => ({ name, ...counted[name] }));
+/**
+ * Loads the most frequent values of the collection's fields, and of the attributes of the images `ids`. Each
+ * attribute's counts ignore the filter's conditions on that attribute, so that its other values can still be selected.
+ * @param {Rest.Collection} collection
+ * @param {string[]} ids
+ * @param {string} filter
+ * @returns {Promise<Facet[]>}
+ */
+async function loadFacets(collection, ids, filter) {
+  const details = await Promise.all(ids.map((id) => getDetails(collection.name, id)));
+  const tags = collection.fields.flatMap(({ name, kind, attributes = [] }) =>
+    kind === 'keywords' ? [name] : attributes.filter((item) => /\.(label|cluster)$/.test(item)),
+  );
+  const customNames = [...new Set(details.flatMap((item) => Object.keys(item.custom)))].slice(0, 11);
+  const metadataNames = FILE_FACETS.filter((name) => details.some(({ all }) => name in all));
+  const names = [
+    ...new Set([...metadataNames.filter((name) => name === 'taken'), ...tags, ...customNames, ...metadataNames]),
+  ].slice(0, 16);
+
+  const filteredNames = attributesInFilter(filter);
+  const groups = Map.groupBy(names, (name) => (filteredNames.includes(name) ? removeAttribute(filter, name) : filter));
+  const requests = [...groups].map(([baseFilter, attributes]) =>
+    countValues(collection.name, attributes, MAX_LOADED_VALUES, baseFilter).catch(() => ({})),
+  );
+  const valueCounts = Object.assign({}, ...(await Promise.all(requests)));
+  return [...new Set([...names, ...numericFields(collection)])].map((name) => ({ name, ...valueCounts[name] }));
 }
 
-/** The names of attributes in a filter: words that are neither quoted values nor keywords.
- * @param {string} filter */
-function namesIn(filter) {
-  const parts = filter.replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude').replace(/\s+(has\s+words|(begins|starts)\s+with)\b/gi, ' = ').matchAll(/'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu);
-  const names = [...parts].map(([, quoted, word]) => quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|id|between|exists|true|false)$/i.test(word) ? '' : word));
+/**
+ * Returns the attribute names in a filter, which are all words other than quoted values and keywords.
+ * @param {string} filter
+ */
+function attributesInFilter(filter) {
+  const parts = filter
+    .replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude')
+    .replace(/\s+(has\s+words|(begins|starts)\s+with)\b/gi, ' = ')
+    .matchAll(
+      /'(?:\\.|[^'])*'|"(?:\\.|[^"])*"|`((?:\\.|[^`])*)`|[\d.+-][^\s(),=<>!"'`]*|([\p{L}_][\p{L}\p{N}_.:-]*)/gsu,
+    );
+  const names = [...parts].map(
+    ([, quoted, word]) =>
+      quoted?.replace(/\\(.)/gs, '$1') ?? (/^(and|or|not|in|id|between|exists|true|false)$/i.test(word) ? '' : word),
+  );
   return [...new Set(names.filter(Boolean))];
 }
 
-/** A message if the filter names attributes that no picture has; else empty.
- * @param {string} collection @param {string} filter */
-async function misspelled(collection, filter) {
-  const names = namesIn(filter).slice(0, 16);
-  const counted = names.length ? await valuesOf(collection, names, 1) : {};
-  const wrong = names.filter((name) => !counted[name]?.values.length);
-  if (!wrong.length) return '';
-  const { images } = await list(collection, { page_size: 100 });
-  const there = [...new Set(/** @type {const} */ (['attributes', 'file_attributes']).flatMap((kind) => images.flatMap((image) => Object.keys(image[kind] ?? {}))))].slice(0, 12);
-  return `No picture has an attribute ${inWords(wrong)}. ${there.length ? `There ${there.length === 1 ? 'is' : 'are'} ${inWords(there)}.` : 'The first 100 have no attributes.'}`;
+/**
+ * Returns a warning if the filter uses attributes that no image has, and an empty string otherwise.
+ * @param {string} collection
+ * @param {string} filter
+ */
+async function checkFilterAttributes(collection, filter) {
+  const names = attributesInFilter(filter).slice(0, 16);
+  const valueCounts = names.length ? await countValues(collection, names, 1) : {};
+  const unknownNames = names.filter((name) => !valueCounts[name]?.values.length);
+  if (!unknownNames.length) return '';
+
+  const { images } = await listImages(collection, { page_size: 100 });
+  const availableNames = [
+    ...new Set(
+      /** @type {const} */ (['attributes', 'file_attributes']).flatMap((kind) =>
+        images.flatMap((image) => Object.keys(image[kind] ?? {})),
+      ),
+    ),
+  ].slice(0, 12);
+
+  const hint = availableNames.length
+    ? `Available attributes: ${formatList(availableNames)}.`
+    : 'The first 100 images have no attributes.';
+  return `No image has the attribute ${formatList(unknownNames)}. ${hint}`;
 }
 
-/** The incomplete condition at the end of a filter: the beginning of a value or name. */
-const TYPED = /(?:^|\s+and\s+)((?:\p{L}|\d{2,4}$)[^=<>'"`()]*)$/iu;
-/** The end of a `between` is no such beginning.
- * @param {string} filter */
-const typedIn = (filter) => filter.replace(/between \S+ and /gi, '= ').match(TYPED)?.[1].trim().toLowerCase();
+/** Matches a partially typed name or value at the end of a filter. */
+const PARTIAL_TERM = /(?:^|\s+and\s+)((?:\p{L}|\d{2,4}$)[^=<>'"`()]*)$/iu;
 
-/** Sorts texts that begin with the word first.
- * @type {(word: string) => (one: { text: string }, other: { text: string }) => number} */
-const by = (word) => ({ text: one }, { text: other }) => Number(other.toLowerCase().startsWith(word)) - Number(one.toLowerCase().startsWith(word));
+/**
+ * Returns the term to autocomplete, if any. The upper bound of a `between` is not autocompleted.
+ * @param {string} filter
+ */
+const getPartialTerm = (filter) =>
+  filter
+    .replace(/between \S+ and /gi, '= ')
+    .match(PARTIAL_TERM)?.[1]
+    .trim()
+    .toLowerCase();
 
-/** Years, and the months of the year that the filter has, or of the only one; or those whose names contain `word`.
- * @param {Rest.ValueCount[]} values @param {string} filter @param {string} [word] @returns {Choice[]} */
-function dateChoices(values, filter, word) {
-  const months = periodsIn(values, 'month');
+/**
+ * Returns a comparator that sorts suggestions starting with `word` first.
+ * @type {(word: string) => (a: { text: string }, b: { text: string }) => number}
+ */
+const prefixMatchesFirst =
+  (word) =>
+  ({ text: a }, { text: b }) =>
+    Number(b.toLowerCase().startsWith(word)) - Number(a.toLowerCase().startsWith(word));
+
+/**
+ * Suggests years, and the months of the filtered year or of the only year. If `word` is set, suggests the periods whose
+ * names contain it.
+ * @param {Rest.ValueCount[]} values
+ * @param {string} filter
+ * @param {string} [word]
+ * @returns {Suggestion[]}
+ */
+function suggestDates(values, filter, word) {
+  const months = toPeriods(values, 'month');
   const years = [...Map.groupBy(months, ({ from }) => new Date(from).setUTCMonth(0))];
-  /** @param {number} from @param {Unit} unit @param {number} n */
-  const choice = (from, unit, n) => ({ text: periodName(from, unit), n, condition: takenIn(from, unit) });
-  const ofYears = years.map(([from, some]) => choice(from, 'year', some.reduce((sum, month) => sum + month.count, 0)));
-  const ofMonths = months.toReversed().map((month) => choice(month.from, 'month', month.count));
-  if (word && !'taken'.includes(word)) return [...ofYears, ...ofMonths].filter(({ text }) => text.toLowerCase().includes(word)).slice(0, FEW + 1);
-  const year = years.length === 1 ? ofYears[0].text : /taken between (\d+)/.exec(filter)?.[1];
-  return [...ofYears.slice(0, 3 * FEW), ...ofMonths.filter(({ text }) => text.endsWith(` ${year}`))];
+
+  /**
+   * @param {number} from
+   * @param {Unit} unit
+   * @param {number} count
+   */
+  const suggestion = (from, unit, count) => ({ text: periodName(from, unit), count, condition: takenIn(from, unit) });
+  const yearSuggestions = years.map(([from, subset]) =>
+    suggestion(
+      from,
+      'year',
+      subset.reduce((sum, month) => sum + month.count, 0),
+    ),
+  );
+
+  const monthSuggestions = months.toReversed().map((month) => suggestion(month.from, 'month', month.count));
+  if (word && !'taken'.includes(word)) {
+    return [...yearSuggestions, ...monthSuggestions]
+      .filter(({ text }) => text.toLowerCase().includes(word))
+      .slice(0, MAX_SUGGESTIONS + 1);
+  }
+
+  const year = years.length === 1 ? yearSuggestions[0].text : /taken between (\d+)/.exec(filter)?.[1];
+  return [
+    ...yearSuggestions.slice(0, 3 * MAX_SUGGESTIONS),
+    ...monthSuggestions.filter(({ text }) => text.endsWith(` ${year}`)),
+  ];
 }
 
-/** Suggested conditions: values that contain `word`; else a few frequent values, or both sides of the median of many numbers or times.
- * @param {Facet} facet @param {string} filter @param {string} [word] @returns {Choice[]} */
-function choices({ name, values = [] }, filter, word) {
-  /** @param {string} text @param {string} sign @param {Rest.Value} value @param {number} [n] */
-  const ask = (text, sign, value, n) => ({ text, n, condition: `${named(name)} ${sign} ${literal(value)}` });
-  /** @param {Rest.ValueCount} counted */
-  const equal = ({ value, image_count: n }) => ask(readable(value), '=', value, n);
-  const isTime = values.some(({ value }) => timeOf(value));
-  if (name === 'taken' && isTime) return dateChoices(values, filter, word);
+/**
+ * Suggests conditions for one attribute: the values that contain `word`, or else the most frequent ones. Timestamps and
+ * numbers with many values are split at the median instead.
+ * @param {Facet} facet
+ * @param {string} filter
+ * @param {string} [word]
+ * @returns {Suggestion[]}
+ */
+function suggestConditions({ name, values = [] }, filter, word) {
+  /**
+   * @param {string} text
+   * @param {string} operator
+   * @param {Rest.Value} value
+   * @param {number} [count]
+   */
+  const suggestion = (text, operator, value, count) => ({
+    text,
+    count,
+    condition: `${quoteAttribute(name)} ${operator} ${filterLiteral(value)}`,
+  });
+
+  /** @param {Rest.ValueCount} valueCounts */
+  const equalsSuggestion = ({ value, image_count: count }) => suggestion(formatValue(value), '=', value, count);
+  const isTime = values.some(({ value }) => getTimestamp(value));
+  if (name === 'taken' && isTime) return suggestDates(values, filter, word);
   if (word && !name.toLowerCase().includes(word)) {
-    // Times are counted by months, so no picture has just that value.
-    return values.filter(({ value }) => !isTime && readable(value).toLowerCase().includes(word)).map(equal).sort(by(word)).slice(0, FEW);
+    // Timestamps are grouped by month, so an equality condition on them would match nothing.
+    return values
+      .filter(({ value }) => !isTime && formatValue(value).toLowerCase().includes(word))
+      .map(equalsSuggestion)
+      .sort(prefixMatchesFirst(word))
+      .slice(0, MAX_SUGGESTIONS);
   }
-  const { value: first, image_count: most } = values[0] ?? {};
-  if (!values.length || (values.length < 2 && !filter) || (most === 1 && typeof first === 'string' && !OF_FILE.includes(name))) return [];
-  if (name === 'year' && typeof first === 'number') return values.toSorted((a, b) => Number(b.value) - Number(a.value)).slice(0, 3 * FEW).map(equal);
-  if (typeof first === 'string' || (values.length <= FEW && !timeOf(first))) {
-    return values.slice(0, FEW).map(equal);
+
+  const { value: first, image_count: topCount } = values[0] ?? {};
+  if (
+    !values.length ||
+    (values.length < 2 && !filter) ||
+    (topCount === 1 && typeof first === 'string' && !FILE_FACETS.includes(name))
+  ) {
+    return [];
   }
-  const sorted = values.map(({ value }) => value).sort((a, b) => ((timeOf(a) ?? a) < (timeOf(b) ?? b) ? -1 : 1));
-  const middle = sorted[sorted.length >> 1];
-  const [less, more] = timeOf(middle) ? ['before', 'since'] : ['less than', 'at least'];
-  return [ask(`${less} ${readable(middle)}`, '<', middle), ask(`${more} ${readable(middle)}`, '>=', middle)];
+  if (name === 'year' && typeof first === 'number') {
+    return values
+      .toSorted((a, b) => Number(b.value) - Number(a.value))
+      .slice(0, 3 * MAX_SUGGESTIONS)
+      .map(equalsSuggestion);
+  }
+  if (typeof first === 'string' || (values.length <= MAX_SUGGESTIONS && !getTimestamp(first))) {
+    return values.slice(0, MAX_SUGGESTIONS).map(equalsSuggestion);
+  }
+
+  const sorted = values
+    .map(({ value }) => value)
+    .sort((a, b) => ((getTimestamp(a) ?? a) < (getTimestamp(b) ?? b) ? -1 : 1));
+  const median = sorted[sorted.length >> 1];
+  const less = getTimestamp(median) ? 'before' : 'less than';
+  const more = getTimestamp(median) ? 'since' : 'at least';
+  return [
+    suggestion(`${less} ${formatValue(median)}`, '<', median),
+    suggestion(`${more} ${formatValue(median)}`, '>=', median),
+  ];
 }
 
-/** Shows the suggestions in `place`. A click calls `write(filter)` with the new filter, or `caption(name)` to show an attribute.
- * @param {HTMLElement} place @param {Facet[]} facets @param {HTMLInputElement} field
- * @param {{ write(filter: string): void, caption(name: string): void, captioned?: string }} options */
-function showFacets(place, facets, field, { write, caption, captioned }) {
+/**
+ * Renders the suggestion menu. A click calls `applyFilter` with the new filter, or `setCaption` with an attribute name.
+ * @param {HTMLElement} container
+ * @param {Facet[]} facets
+ * @param {HTMLInputElement} field
+ * @param {{ applyFilter(filter: string): void, setCaption(name: string): void, captionAttribute?: string }} options
+ */
+function showFacets(container, facets, field, { applyFilter, setCaption, captionAttribute }) {
   /** @type {[HTMLElement, string][]} */
   const buttons = [];
-  const press = () => {
-    for (const [button, condition] of buttons) button.setAttribute('aria-pressed', `${within(field.value, condition)}`);
+  const updatePressed = () => {
+    for (const [button, condition] of buttons) {
+      button.setAttribute('aria-pressed', `${hasCondition(field.value, condition)}`);
+    }
   };
-  /** @param {string} name @param {...Child} children */
-  const row = (name, ...children) => el('div', { role: 'group', 'aria-label': name }, el('span', {}, name), ...children);
+
+  /**
+   * @param {string} name
+   * @param {...Child} children
+   */
+  const row = (name, ...children) =>
+    el('div', { role: 'group', 'aria-label': name }, el('span', {}, name), ...children);
+
   /** @param {string} [word] */
-  const offer = (word) => facets.map((facet) => /** @type {const} */ ([facet.name, choices(facet, field.value, word)])).filter(([, all]) => all.length).slice(0, 7);
-  const word = typedIn(field.value);
-  const fitting = word ? offer(word).sort(([, [one]], [, [other]]) => by(word)(one, other)) : [];
-  const offered = fitting.length ? fitting : offer();
-  place.classList.toggle('typed', fitting.length > 0);
-  const rows = offered.map(([name, all]) => row(name, ...all.map(({ text, n, condition }) => {
-    const onclick = () => {
-      const whole = fitting.length ? field.value.replace(TYPED, '') : field.value;
-      // One period takes the place of another, also of one that is not offered now.
-      const periods = name === 'taken' ? whole.match(/taken between \S+ and \S+/g) ?? [] : [];
-      const rest = [...all.map((one) => one.condition), ...periods].reduce(without, whole.trim());
-      write(within(whole, condition) ? rest : withAlso(rest, condition));
-      if (!fitting.length) return press();
-      field.focus();
-      return showFacets(place, facets, field, { write, caption, captioned });
-    };
-    const button = el('button', { ...(n && { 'data-count': count(n) }), onclick }, text);
-    buttons.push([button, condition]);
-    return button;
-  })));
-  const under = facets.map(({ name }) => el('button', { 'aria-pressed': name === captioned, onclick: () => caption(name === captioned ? '' : name) }, name));
-  place.replaceChildren(...rows, ...(under.length ? [row('Show under each picture', ...under)] : []), el('p', {}, `${facets.some(({ values = [] }) => values.length > FEW) ? 'Type to find other values, or' : 'Or'} write a condition, such as ${buttons.at(-1)?.[1] ?? "color = 'red' and price < 10"}.`));
-  press();
+  const suggest = (word) =>
+    facets
+      .map((facet) => /** @type {const} */ ([facet.name, suggestConditions(facet, field.value, word)]))
+      .filter(([, suggestions]) => suggestions.length)
+      .slice(0, 7);
+
+  const word = getPartialTerm(field.value);
+  const completions = word ? suggest(word).sort(([, [a]], [, [b]]) => prefixMatchesFirst(word)(a, b)) : [];
+  const visibleFacets = completions.length ? completions : suggest();
+  container.classList.toggle('autocomplete', completions.length > 0);
+  const rows = visibleFacets.map(([name, suggestions]) =>
+    row(
+      name,
+      ...suggestions.map(({ text, count, condition }) => {
+        const onclick = () => {
+          const filter = completions.length ? field.value.replace(PARTIAL_TERM, '') : field.value;
+          // A new period replaces the current one, even if that is not among the suggestions.
+          const periods = name === 'taken' ? (filter.match(/taken between \S+ and \S+/g) ?? []) : [];
+          const baseFilter = [...suggestions.map((item) => item.condition), ...periods].reduce(
+            removeCondition,
+            filter.trim(),
+          );
+          applyFilter(hasCondition(filter, condition) ? baseFilter : addCondition(baseFilter, condition));
+          if (!completions.length) return updatePressed();
+          field.focus();
+          return showFacets(container, facets, field, { applyFilter, setCaption, captionAttribute });
+        };
+
+        const button = el('button', { ...(count && { 'data-count': formatNumber(count) }), onclick }, text);
+        buttons.push([button, condition]);
+        return button;
+      }),
+    ),
+  );
+
+  const captionButtons = facets.map(({ name }) =>
+    el(
+      'button',
+      { 'aria-pressed': name === captionAttribute, onclick: () => setCaption(name === captionAttribute ? '' : name) },
+      name,
+    ),
+  );
+
+  if (captionButtons.length) rows.push(row('Show as caption', ...captionButtons));
+
+  const hasMoreValues = facets.some(({ values = [] }) => values.length > MAX_SUGGESTIONS);
+  const example = buttons.at(-1)?.[1] ?? "color = 'red' and price < 10";
+  const hint = `${hasMoreValues ? 'Type to find other values, or' : 'Or'} enter a condition, such as ${example}.`;
+  container.replaceChildren(...rows, el('p', {}, hint));
+  updatePressed();
 }
 
-export const open = () => ({ facetsOf, misspelled, showFacets });
+export const open = () => ({ loadFacets, checkFilterAttributes, showFacets });

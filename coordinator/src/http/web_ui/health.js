@@ -1,72 +1,135 @@
-// Describes a cluster's state in sentences.
-import { inWords, plural, sure } from './ui.js';
+// Summarizes the cluster's health and request statistics.
+import { formatList, nonNull, plural } from './ui.js';
 
-/** Shortens addresses to the parts that differ: "a" and "b" for "node-a.lan:7700" and "node-b.lan:7700".
- * @param {string[]} addresses */
+/**
+ * Shortens addresses to the parts that differ: "a" and "b" for "node-a.lan:7700" and "node-b.lan:7700".
+ * @param {string[]} addresses
+ */
 export function shortNames(addresses) {
-  const parts = addresses.map((address) => address.replace(/^\w+:\/\//, '').split(/([.:\-/])/));
-  /** @param {(part: string[]) => string | undefined} at */
-  const same = (at) => parts.every((part) => part.length > 1 && at(part) === at(parts[0]));
-  if (parts.length > 1 && new Set(addresses).size === addresses.length) {
-    while (same((part) => part[0])) for (const part of parts) part.shift();
-    while (same((part) => part.at(-1))) for (const part of parts) part.pop();
+  const tokenLists = addresses.map((address) => address.replace(/^\w+:\/\//, '').split(/([.:\-/])/));
+  /** @param {(tokens: string[]) => string | undefined} getToken */
+  const allShare = (getToken) =>
+    tokenLists.every((tokens) => tokens.length > 1 && getToken(tokens) === getToken(tokenLists[0]));
+  if (tokenLists.length > 1 && new Set(addresses).size === addresses.length) {
+    while (allShare((tokens) => tokens[0])) for (const tokens of tokenLists) tokens.shift();
+    while (allShare((tokens) => tokens.at(-1))) for (const tokens of tokenLists) tokens.pop();
   }
-  return parts.map((part) => part.join('').replace(/^[.:\-/]+|[.:\-/]+$/g, '') || '?');
+  return tokenLists.map((tokens) => tokens.join('').replace(/^[.:\-/]+|[.:\-/]+$/g, '') || '?');
 }
 
 /** @param {{ group_id: number }} group */
 export const groupName = ({ group_id: id }) => (id === 0 ? 'Metadata' : `Group ${id}`);
 
-/** For each RPC: the requests per second since `before`, `seconds` ago, and the latencies of 50 % and 99 % in milliseconds.
- * @param {Rest.Cluster} status @param {Rest.Cluster} past @param {number} seconds */
-export function traffic({ requests = [] }, { requests: before = [] }, seconds) {
-  const answered = requests.filter(({ rpc, count }) => count && !/^(Cluster|Job)Service/.test(rpc)).sort((a, b) => b.count - a.count);
-  return answered.map(({ rpc, count, latencies }) => {
-    const old = before.find((one) => one.rpc === rpc);
-    const fresh = count - (old?.count ?? 0);
-    // Without recent requests, the latencies are those since the start.
-    const earlier = fresh && old?.latencies;
-    /** @param {number} share */
-    const within = (share) => latencies.find(({ count: n }, i) => n - (earlier ? earlier[i].count : 0) >= share * (fresh || count))?.up_to_ms;
+/**
+ * Returns each RPC's request rate, and its median and 99th percentile latency in milliseconds, over the `seconds` since
+ * `previousStatus`.
+ * @param {Rest.Cluster} status
+ * @param {Rest.Cluster} previousStatus
+ * @param {number} seconds
+ */
+export function requestStats({ requests = [] }, { requests: previousRequests = [] }, seconds) {
+  const userRequests = requests
+    .filter(({ rpc, count }) => count && !/^(Cluster|Job)Service/.test(rpc))
+    .sort((a, b) => b.count - a.count);
+  return userRequests.map(({ rpc, count, latencies }) => {
+    const previous = previousRequests.find((item) => item.rpc === rpc);
+    const recentCount = count - (previous?.count ?? 0);
+    // If there were no recent requests, report the latencies since the server started.
+    const baseline = recentCount && previous?.latencies;
+    /** @param {number} fraction */
+    const percentile = (fraction) =>
+      latencies.find(({ count: n }, i) => n - (baseline ? baseline[i].count : 0) >= fraction * (recentCount || count))
+        ?.up_to_ms;
     const name = rpc.split('/')[1].replace(/\B[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
-    return { name, rate: fresh / seconds, half: within(0.5), most: within(0.99) };
+    return { name, rate: recentCount / seconds, median: percentile(0.5), p99: percentile(0.99) };
   });
 }
 
-/** `{ title, text, well }` for the JSON of `GET /v1/cluster`.
- * @param {Rest.Cluster} cluster @param {Map<string, string>} names @param {Rest.Job[] | null} [jobs] */
-export function health({ nodes = [], groups = [], moves_paused: paused }, names, jobs) {
+/**
+ * Returns a title and an explanation for the cluster's most serious problem, or a summary if it is healthy.
+ * @param {Rest.Cluster} cluster
+ * @param {Map<string, string>} names
+ * @param {Rest.Job[] | null} [jobs]
+ */
+export function summarizeHealth({ nodes = [], groups = [], moves_paused: paused }, names, jobs) {
   /** @param {Rest.Node} node */
-  const name = (node) => sure(names.get(node.node_id));
-  const counted = groups.filter(({ replicas }) => replicas?.length);
-  /** @param {Rest.Group} group */
-  const answering = ({ replicas }) => replicas.filter(({ reachable }) => reachable).length;
-  const stuck = counted.filter((group) => answering(group) * 2 <= group.replicas.length);
-  const damaged = counted.filter(({ agreement }) => agreement === 'different');
-  const leaderless = counted.filter((group) => !stuck.includes(group) && (!group.leader_node_id || group.leader_node_id === '0'));
-  const away = nodes.filter(({ reachable }) => !reachable);
-  const emptied = nodes.filter(({ state }) => state === 'draining');
-  const filling = counted.some(({ replicas }) => replicas.some(({ received_count: n }) => Number(n) > 0));
-  const copies = Math.min(...counted.filter(({ group_id: id }) => id !== 0).map(({ replicas }) => replicas.length));
-  const also = paused ? ' Moves between nodes are paused.' : '';
-  /** @param {string} title @param {string} text */
-  const trouble = (title, text) => ({ title, text: text + also, well: false });
-  const awayText = away.length && (away.length === 1 ? `Node ${name(away[0])} does not answer` : `Nodes ${inWords(away.map(name))} do not answer`);
+  const name = (node) => nonNull(names.get(node.node_id));
+  const activeGroups = groups.filter(({ replicas }) => replicas?.length);
 
-  if (damaged.length) {
-    return trouble(`Copies differ in ${inWords(damaged.map(groupName)).replace(/^Group/, 'group')}`, 'At least one copy is damaged. Keep all nodes until it is clear which.');
+  /** @param {Rest.Group} group */
+  const reachableCount = ({ replicas }) => replicas.filter(({ reachable }) => reachable).length;
+  const withoutQuorum = activeGroups.filter((group) => reachableCount(group) * 2 <= group.replicas.length);
+  const diverged = activeGroups.filter(({ sync_state: syncState }) => syncState === 'diverged');
+  const leaderless = activeGroups.filter(
+    (group) => !withoutQuorum.includes(group) && (!group.leader_node_id || group.leader_node_id === '0'),
+  );
+  const offline = nodes.filter(({ reachable }) => !reachable);
+  const draining = nodes.filter(({ state }) => state === 'draining');
+  const isRebuilding = activeGroups.some(({ replicas }) => replicas.some(({ received_count: n }) => Number(n) > 0));
+  const replicaCount = Math.min(
+    ...activeGroups.filter(({ group_id: id }) => id !== 0).map(({ replicas }) => replicas.length),
+  );
+  const pausedNote = paused ? ' Moves between nodes are paused.' : '';
+
+  /**
+   * @param {string} title
+   * @param {string} text
+   */
+  const unhealthy = (title, text) => ({ title, text: text + pausedNote, isHealthy: false });
+
+  /**
+   * @param {Rest.Node[]} subjects
+   * @param {string} state
+   */
+  const describeNodes = (subjects, state) =>
+    subjects.length === 1
+      ? `Node ${name(subjects[0])} is ${state}`
+      : `Nodes ${formatList(subjects.map(name))} are ${state}`;
+
+  /** @param {Rest.Group[]} subjects */
+  const listGroups = (subjects) => formatList(subjects.map(groupName)).replaceAll('Group', 'group');
+  const offlineTitle = offline.length ? describeNodes(offline, 'offline') : '';
+
+  if (diverged.length) {
+    return unhealthy(
+      `Replicas have diverged in ${listGroups(diverged)}`,
+      'At least one replica is corrupt. Do not remove any node until you know which one.',
+    );
   }
-  if (stuck.length) {
-    const what = stuck.length === counted.length ? 'Nothing' : `No picture in ${inWords(stuck.map(groupName)).replaceAll('Group', 'group')}`;
-    return trouble(awayText || 'Too few copies answer', `${what} can be changed, and searches may miss pictures, until enough nodes are back. Nothing is lost as long as their disks are whole.`);
+  if (withoutQuorum.length) {
+    const writes =
+      withoutQuorum.length === activeGroups.length ? 'All writes' : `Writes to ${listGroups(withoutQuorum)}`;
+    return unhealthy(
+      offlineTitle || 'Too few replicas are online',
+      `${writes} fail and searches may be incomplete until enough nodes are back. No data is lost if their disks are intact.`,
+    );
   }
-  if (awayText) return trouble(awayText, `Nothing is lost. ${leaderless.length ? 'Changes wait until a new leader is chosen.' : 'Searches and changes go on with the other copies.'}`);
-  if (leaderless.length) return trouble(`${inWords(leaderless.map(groupName))} ${leaderless.length === 1 ? 'is' : 'are'} choosing a leader`, 'Nothing is lost. Changes wait for a moment.');
-  const lost = nodes[0]?.models?.find(({ name }) => !nodes.some(({ models }) => models?.some((one) => one.name === name && one.loaded)));
-  if (lost) return trouble(`No node runs ${lost.name}`, 'Searches and changes that need it fail. The nodes below say why.');
-  if (!nodes.length) return trouble('There are no nodes yet', 'The cluster is still forming.');
-  if (jobs?.some(({ state }) => state === 'failed')) return trouble('A job has failed', 'It says why below.');
-  const stored = !Number.isFinite(copies) ? '' : copies === 1 ? ' Every picture is stored once, so a lost disk loses pictures.' : ` Every picture is stored ${copies} times.`;
-  const busy = emptied.length ? ` ${emptied.length === 1 ? `Node ${name(emptied[0])} is` : `Nodes ${inWords(emptied.map(name))} are`} being emptied.` : filling ? ' A copy is being rebuilt.' : '';
-  return { title: 'All is well', text: `${nodes.length === 1 ? 'The only node answers' : `All ${plural(nodes.length, 'node')} answer`}.${stored}${busy}${also}`, well: true };
+  if (offlineTitle) {
+    const impact = leaderless.length
+      ? 'Writes wait until a new leader is elected.'
+      : 'The other replicas continue to serve searches and writes.';
+    return unhealthy(offlineTitle, `No data is lost. ${impact}`);
+  }
+  if (leaderless.length) {
+    return unhealthy(`Electing a leader for ${listGroups(leaderless)}`, 'No data is lost. Writes are briefly delayed.');
+  }
+
+  const missingModel = nodes[0]?.models?.find(
+    ({ name }) => !nodes.some(({ models }) => models?.some((item) => item.name === name && item.loaded)),
+  );
+  if (missingModel) {
+    return unhealthy(
+      `No node has loaded ${missingModel.name}`,
+      'Searches and writes that need this model fail. See the nodes below for details.',
+    );
+  }
+  if (!nodes.length) return unhealthy('There are no nodes yet', 'The cluster is still forming.');
+  if (jobs?.some(({ state }) => state === 'failed')) return unhealthy('A job has failed', 'See below for details.');
+
+  const sentences = [nodes.length === 1 ? 'The node is online.' : `All ${plural(nodes.length, 'node')} are online.`];
+  if (replicaCount === 1) sentences.push('There is only one replica, so a disk failure loses the index.');
+  else if (Number.isFinite(replicaCount)) sentences.push(`Every image has ${replicaCount} replicas.`);
+  if (draining.length) sentences.push(`${describeNodes(draining, 'draining')}.`);
+  else if (isRebuilding) sentences.push('A replica is being rebuilt.');
+  return { title: 'Healthy', text: sentences.join(' ') + pausedNote, isHealthy: true };
 }

@@ -1,149 +1,232 @@
-// Jobs: a line about that of one collection, and a list with buttons for the view of the cluster.
-import { jobs as load, steer } from './api.js';
-import { $, count, el, lasting, plural, present, say, sure, write } from './ui.js';
+// Job progress: a banner for the current collection, and a list with controls for the cluster view.
+import { controlJob, listJobs } from './api.js';
+import { $, announce, el, formatDuration, formatNumber, nonNull, plural, setText, showToast } from './ui.js';
 
-const EVERY = 2000;
-const SELDOM = 15000;
-/** Delay of the first request, so that the first pictures load before it. */
-const FIRST = 500;
-/** Most ended jobs in the list. */
-const ENDED = 3;
+const POLL_INTERVAL_MS = 2000;
+const IDLE_POLL_INTERVAL_MS = 15000;
+/** Delays the first request, so that it does not compete with the first thumbnails. */
+const INITIAL_DELAY_MS = 500;
+const MAX_ENDED_JOBS = 3;
 
 /** @param {Rest.Job} job */
 export const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
-/** @param {Rest.Job} job */
-const isUnderway = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
-/** @param {Rest.Job} job */
-const total = (job) => job.done_count + job.remaining_count + (job.kind === 'backfill' ? job.skipped_count : 0);
-/** @param {Rest.Job} job */
-const title = ({ field, kind }) => /** @type {Record<string, string>} */ ({ backfill: `Adding ${field?.replace(/(.+)-regions$/, 'regions for $1')}`, find_duplicates: 'Finding duplicates', update_matching: 'Updating attributes' })[kind] ?? 'Deleting by filter';
-/** @param {Rest.Job} job */
-export const notCompared = (job) => `${plural(job.skipped_count, 'picture')} could not be compared`;
 
-/** A job that goes on after a missed deadline has no problem that anybody could mend.
- * @param {Rest.Job} job */
-const problemOf = ({ state, last_error: error }) => (state === 'running' && /deadline|overloaded/i.test(error) ? 'slowly, because the server is busy' : error);
+/** @param {Rest.Job} job */
+const isActive = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
 
-/** How far a job is, as phrases.
- * @param {Rest.Job} job */
-export function phrases(job) {
-  const { state, done_count: done, skipped_count: skipped, time_left: left = 0 } = job;
-  const lacking = job.kind === 'find_duplicates' ? notCompared(job) : `${plural(skipped, 'picture')} ${job.kind === 'backfill' ? 'without a thumbnail must be indexed again' : 'had no room'}`;
+/** @param {Rest.Job} job */
+const totalImages = (job) => job.done_count + job.remaining_count + (job.kind === 'backfill' ? job.skipped_count : 0);
+
+/** @param {Rest.Job} job */
+function jobTitle({ field, kind }) {
+  if (kind === 'backfill') return `Adding ${field?.replace(/(.+)-regions$/, 'regions for $1')}`;
+  if (kind === 'find_duplicates') return 'Finding duplicates';
+  return kind === 'update_matching' ? 'Updating attributes' : 'Deleting by filter';
+}
+
+/** @param {Rest.Job} job */
+export function describeSkipped({ kind, skipped_count: skipped }) {
+  const images = plural(skipped, 'image');
+  if (kind === 'find_duplicates') return `${images} could not be compared`;
+  if (kind === 'backfill') return `${images} without a thumbnail must be indexed again`;
+  return `${images} exceeded the attribute limits`;
+}
+
+/**
+ * Returns a job's last error. Timeouts of a running job need no action, so they are reported as a slowdown.
+ * @param {Rest.Job} job
+ */
+const describeJobError = ({ state, last_error: error }) =>
+  state === 'running' && /deadline|overloaded/i.test(error) ? 'slowed down because the server is busy' : error;
+
+/**
+ * Describes a job's progress as a list of phrases.
+ * @param {Rest.Job} job
+ */
+export function describeProgress(job) {
+  const { state, done_count: done, skipped_count: skipped, time_left: secondsLeft = 0 } = job;
   if (state === 'queued') return ['queued behind an earlier job'];
-  if (state === 'waiting') return [skipped ? lacking : 'follows new pictures'];
-  if (job.kind === 'find_duplicates' && state === 'running' && done && !job.remaining_count) return ['forming the groups'];
-  return present([
-    state !== 'running' && state,
-    hasEnded(job) ? plural(done, 'picture') : total(job) && (done || state !== 'running') ? `${count(done)} of ${plural(total(job), 'picture')}` : state === 'running' && `starting${total(job) ? ` on ${plural(total(job), 'picture')}` : ''}`,
-    state === 'running' && left > 0 && `${lasting(left)} left`,
-    state !== 'cancelled' && skipped > 0 && lacking,
-  ]).map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
+  if (state === 'waiting') return [skipped ? describeSkipped(job) : 'waiting for new images'];
+  if (job.kind === 'find_duplicates' && state === 'running' && done && !job.remaining_count) {
+    return ['grouping duplicates'];
+  }
+
+  const isRunning = state === 'running';
+  const total = totalImages(job);
+  /** @type {string[]} */
+  const phrases = isRunning ? [] : [state];
+  if (hasEnded(job)) phrases.push(plural(done, 'image'));
+  else if (total && (done || !isRunning)) phrases.push(`${formatNumber(done)} of ${plural(total, 'image')}`);
+  else if (isRunning) phrases.push(total ? `starting on ${plural(total, 'image')}` : 'starting');
+  if (isRunning && secondsLeft > 0) phrases.push(`${formatDuration(secondsLeft)} left`);
+  if (state !== 'cancelled' && skipped > 0) phrases.push(describeSkipped(job));
+
+  // Prevent line breaks between a number and its unit.
+  return phrases.map((phrase) => phrase.replace(/(\d) /g, '$1\u00a0'));
 }
 
-/** @param {HTMLProgressElement} bar @param {Rest.Job} job */
-export function fill(bar, job) {
-  Object.assign(bar, { max: total(job) || 1, value: job.done_count, ariaLabel: title(job), hidden: !isUnderway(job) });
+/**
+ * @param {HTMLProgressElement} bar
+ * @param {Rest.Job} job
+ */
+export function updateProgressBar(bar, job) {
+  Object.assign(bar, {
+    max: totalImages(job) || 1,
+    value: job.done_count,
+    ariaLabel: jobTitle(job),
+    hidden: !isActive(job),
+  });
 }
 
-/** The line about a collection's newest job that is underway. It lies over the page, so that no picture moves. */
-export class JobLine {
-  /** @type {Maybe<string>} */ collection = null;
-  /** @type {Map<number, string> | null} */ before = null;
+/** Shows the progress of a collection's newest active job. It floats above the content to avoid layout shifts. */
+export class JobBanner {
+  /** @type {Maybe<string>} */
+  collection = null;
+  /** @type {Map<number, string> | null} */
+  previousStates = null;
 
-  /** `changed(collection)` is called when a job has begun or has another state. It promises that collection.
-   * @param {HTMLElement} root @param {(collection: string) => Promise<Rest.Collection | undefined>} changed */
-  constructor(root, changed) {
+  /**
+   * `onChange` is called when a job starts or changes state, and must resolve to the refreshed collection.
+   * @param {HTMLElement} root
+   * @param {(collection: string) => Promise<Rest.Collection | undefined>} onChange
+   */
+  constructor(root, onChange) {
     this.root = root;
-    this.changed = changed;
-    document.addEventListener('visibilitychange', () => this.#ask());
+    this.onChange = onChange;
+    document.addEventListener('visibilitychange', () => this.#poll());
   }
 
   /** @param {Maybe<string>} collection */
-  follow(collection) {
+  track(collection) {
     if (collection === this.collection) return;
-    Object.assign(this, { collection, before: null });
+    this.collection = collection;
+    this.previousStates = null;
     this.root.hidden = true;
-    this.#later(FIRST);
+    this.#schedulePoll(INITIAL_DELAY_MS);
   }
 
-  /** @param {number} wait */
-  #later(wait) {
+  /** @param {number} delayMs */
+  #schedulePoll(delayMs) {
     clearTimeout(this.timer);
-    this.timer = setTimeout(() => this.#ask(), wait);
+    this.timer = setTimeout(() => this.#poll(), delayMs);
   }
 
-  async #ask() {
+  async #poll() {
     const { collection } = this;
     if (!collection || document.hidden) return;
-    const jobs = await load(collection, { quiet: true, signal: AbortSignal.timeout(SELDOM) }).catch(() => null);
+    const jobs = await listJobs(collection, {
+      noKeyPrompt: true,
+      signal: AbortSignal.timeout(IDLE_POLL_INTERVAL_MS),
+    }).catch(() => null);
     if (collection !== this.collection) return;
-    const job = jobs?.find((one) => isUnderway(one) && one.state !== 'queued');
-    this.#later(job ? EVERY : SELDOM);
+
+    const job = jobs?.find((item) => isActive(item) && item.state !== 'queued');
+    this.#schedulePoll(job ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS);
     this.root.hidden = !job;
     if (job) {
-      write($('b', this.root), title(job));
-      write($('span', this.root), phrases(job).join(', '));
-      fill($('progress', this.root), job);
+      setText($('b', this.root), jobTitle(job));
+      setText($('span', this.root), describeProgress(job).join(', '));
+      updateProgressBar($('progress', this.root), job);
     }
-    if (jobs) this.#compare(jobs);
+    if (jobs) this.#reportChanges(jobs);
   }
 
   /** @param {Rest.Job[]} jobs */
-  async #compare(jobs) {
-    const { before } = this;
-    this.before = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
-    const changed = before ? jobs.filter(({ job_id: id, state }) => before.get(id) !== state) : [];
-    const info = changed.length ? await this.changed(sure(this.collection)) : null;
-    const added = changed.find(({ field, state }) => field && state === 'done');
-    if (!added) return;
-    const { source, kind } = info?.fields?.find(({ name }) => name === added.field) ?? {};
-    const so = ['number', 'keywords', 'attributes'].includes(kind ?? '') ? 'filters know it' : 'is the default';
-    if (source === 'map') return say('All pictures are on the map now.', { shown: true });
-    say(source === 'regions' ? 'All pictures have regions now: things are found inside them.' : `${added.field} has seen all pictures, and ${so} now.`, { shown: true });
+  async #reportChanges(jobs) {
+    const { previousStates } = this;
+    this.previousStates = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
+    const changedJobs = previousStates ? jobs.filter(({ job_id: id, state }) => previousStates.get(id) !== state) : [];
+    const info = changedJobs.length ? await this.onChange(nonNull(this.collection)) : null;
+    const completedJob = changedJobs.find(({ field, state }) => field && state === 'done');
+    if (!completedJob) return;
+
+    const { source, kind } = info?.fields?.find(({ name }) => name === completedJob.field) ?? {};
+    const isFilterable = ['number', 'keywords', 'attributes'].includes(kind ?? '');
+    if (source === 'map') {
+      showToast('All images are now on the map.');
+    } else if (source === 'regions') {
+      showToast('Regions are ready. Searches now find objects inside images.');
+    } else {
+      showToast(
+        `${completedJob.field} is ready, and ${isFilterable ? 'can be used in filters' : 'is now the default'}.`,
+      );
+    }
   }
 }
 
-/** The jobs of all collections. Their rows stay, so that a button keeps the focus while the figures change. */
+/** Lists the jobs of all collections. Rows are updated in place, so that their buttons keep the focus. */
 export class JobList {
-  /** @type {Map<number, HTMLElement>} */ rows = new Map();
+  /** @type {Map<number, HTMLElement>} */
+  rows = new Map();
   list = el('ul', { className: 'nodes' });
 
-  /** `changed()` is called after the user has changed a job.
-   * @param {() => void} changed */
-  constructor(changed) {
-    this.changed = changed;
+  /**
+   * `onChange` is called after the user pauses, resumes or cancels a job.
+   * @param {() => void} onChange
+   */
+  constructor(onChange) {
+    this.onChange = onChange;
     this.root = el('section', { className: 'jobs', hidden: true }, el('h2', {}, 'Jobs'), this.list);
   }
 
   /** @param {Rest.Job[]} jobs */
   show(jobs) {
-    const ended = jobs.filter(hasEnded).slice(0, ENDED);
-    const shown = jobs.filter((job) => !hasEnded(job) || ended.includes(job));
-    this.root.hidden = !shown.length;
-    this.rows = new Map(shown.map((job) => [job.job_id, this.#row(job)]));
+    const endedJobs = jobs.filter(hasEnded).slice(0, MAX_ENDED_JOBS);
+    const visibleJobs = jobs.filter((job) => !hasEnded(job) || endedJobs.includes(job));
+    this.root.hidden = !visibleJobs.length;
+    this.rows = new Map(visibleJobs.map((job) => [job.job_id, this.#renderRow(job)]));
+
     /** @type {Element[]} */
     const rows = [...this.rows.values()];
-    for (const row of [...this.list.children]) if (!rows.includes(row)) row.remove();
-    for (const [i, row] of rows.entries()) if (!row.isConnected) this.list.insertBefore(row, this.list.children[i] ?? null);
+    for (const row of [...this.list.children]) {
+      if (!rows.includes(row)) row.remove();
+    }
+    for (const [i, row] of rows.entries()) {
+      if (!row.isConnected) this.list.insertBefore(row, this.list.children[i] ?? null);
+    }
   }
 
   /** @param {Rest.Job} job */
-  #row(job) {
-    const row = this.rows.get(job.job_id) ?? el('li', { tabIndex: -1 },
-      el('div', {}, el('b', {}, title(job)), el('span', {}, job.collection), el('small')),
-      el('p', { className: 'acts' }, el('button', { className: 'plain' }), el('button', { className: 'plain' })), el('progress'));
+  #renderRow(job) {
+    const row =
+      this.rows.get(job.job_id) ??
+      el(
+        'li',
+        { tabIndex: -1 },
+        el('div', {}, el('b', {}, jobTitle(job)), el('span', {}, job.collection), el('small')),
+        el('p', { className: 'actions' }, el('button', { className: 'plain' }), el('button', { className: 'plain' })),
+        el('progress'),
+      );
+
     const rate = job.images_per_second;
-    write($('small', row), [...phrases(job), rate && `${count(rate.toFixed(rate < 10 ? 1 : 0))} a second`, problemOf(job)].filter(Boolean).join(', '));
-    fill($('progress', row), job);
+    setText(
+      $('small', row),
+      [
+        ...describeProgress(job),
+        rate && `${formatNumber(rate.toFixed(rate < 10 ? 1 : 0))} per second`,
+        describeJobError(job),
+      ]
+        .filter(Boolean)
+        .join(', '),
+    );
+
+    updateProgressBar($('progress', row), job);
     if (hasEnded(job) && row.contains(document.activeElement)) row.focus();
-    $('.acts', row).hidden = hasEnded(job);
-    [['paused', 'failed'].includes(job.state) ? 'Resume' : 'Pause', 'Cancel'].forEach((how, i) => {
+    $('.actions', row).hidden = hasEnded(job);
+
+    const toggleAction = ['paused', 'failed'].includes(job.state) ? 'Resume' : 'Pause';
+    for (const [i, action] of [toggleAction, 'Cancel'].entries()) {
       const button = row.querySelectorAll('button')[i];
-      write(button, how);
-      button.ariaLabel = `${how}: ${title(job)}, ${job.collection}`;
-      button.onclick = () => steer(job.job_id, how.toLowerCase())
-        .then(({ state }) => say(`The job is ${state}.`), ({ message }) => say(message, { shown: true })).then(this.changed);
-    });
+      setText(button, action);
+      button.ariaLabel = `${action}: ${jobTitle(job)}, ${job.collection}`;
+      button.onclick = () =>
+        controlJob(job.job_id, action.toLowerCase())
+          .then(
+            ({ state }) => announce(`The job is ${state}.`),
+            ({ message }) => showToast(message),
+          )
+          .then(this.onChange);
+    }
     return row;
   }
 }

@@ -1,271 +1,441 @@
-// The map of a collection. It shows the page's search and filter, as the wall does.
-import { WHOLE, around, covers, holds } from './map_camera.js';
+// The embedding map of a collection. It reflects the same search and filter as the grid.
+import { FULL_MAP, boundingArea, containsArea, containsPoint } from './map_camera.js';
 import { MapCanvas } from './map_canvas.js';
-import { attributesOf, coloringOf, inShort } from './map_colors.js';
+import { buildColoring, formatCompact, varyingAttributes } from './map_colors.js';
 import { Gestures } from './map_gestures.js';
 import { selectInside } from './map_lasso.js';
-import { Making } from './map_making.js';
-import { clustersOf } from './map_places.js';
+import { findClusters } from './map_layout.js';
 import { Samples } from './map_samples.js';
-import { Side } from './map_side.js';
-import { Source } from './map_source.js';
-import { Preview, toolsOf } from './map_tools.js';
-import { ALIKE, hasQuery } from './query.js';
+import { MapSetup } from './map_setup.js';
+import { Sidebar } from './map_sidebar.js';
+import { MapSource } from './map_source.js';
+import { Preview, createToolbar } from './map_tools.js';
+import { MATCH_THRESHOLD, hasQuery } from './query.js';
 import { selection } from './selection.js';
-import { el, plural, say } from './ui.js';
+import { el, plural, showToast } from './ui.js';
 
-/** @typedef {import('./map_camera.js').Spot} Spot */
+/** @typedef {import('./map_camera.js').Position} Position */
 /** @typedef {import('./map_source.js').Point} Point */
 
-/** So many hits light up if it is not known which ones match, or if none does. */
-const NEAREST = 30;
-/** Least milliseconds between two scenes while points arrive. */
-const CALM = 250;
-const dark = matchMedia('(prefers-color-scheme: dark)');
+/** The number of hits to highlight if there are no good matches, or if hits have no relevance. */
+const FALLBACK_HIT_COUNT = 30;
+/** Throttles rendering while points are loading. */
+const MIN_RENDER_INTERVAL_MS = 250;
+const darkMode = matchMedia('(prefers-color-scheme: dark)');
 
-/** An address takes only plain names.
- * @param {string} attribute */
-const inLink = (attribute) => (/^[\w.-]+$/.test(attribute) ? attribute : '');
+/**
+ * Returns the attribute name if it can be used in the URL, and an empty string otherwise.
+ * @param {string} attribute
+ */
+const urlSafeName = (attribute) => (/^[\w.-]+$/.test(attribute) ? attribute : '');
 
-/** The hits that light up, and a sentence about them.
- * @param {Answered} search */
-function litOf({ answer, query, order }) {
-  const hits = answer.hits.filter(({ id }) => id !== query?.like).slice(0, 1000);
-  if (order) hits.sort((one, other) => (other.score ?? 0) - (one.score ?? 0));
-  const fitting = hits.filter(({ relevance = 0 }) => relevance >= ALIKE);
-  const lit = fitting.length ? fitting : hits.slice(0, NEAREST);
-  const sentence = fitting.length ? `${fitting.length >= 999 ? 'The best ' : ''}${plural(fitting.length, 'picture fits', 'pictures fit')}`
-    : !hits.length ? 'Nothing found' : hits[0].relevance == null ? 'These come nearest' : 'Nothing fits well. These come nearest';
-  return { ids: lit.map(({ id }) => id), sentence };
+/**
+ * Returns the IDs of the hits to highlight, and a summary for the sidebar.
+ * @param {LoadedState} search
+ */
+function selectHighlights({ results, query, order }) {
+  const hits = results.hits.filter(({ id }) => id !== query?.imageId).slice(0, 1000);
+  if (order) hits.sort((a, b) => (b.score ?? 0) - (a.score ?? 0));
+  if (!hits.length) return { ids: [], summary: 'No results' };
+
+  const matches = hits.filter(({ relevance = 0 }) => relevance >= MATCH_THRESHOLD);
+  if (matches.length) {
+    const prefix = matches.length >= 999 ? 'Top ' : '';
+    return { ids: matches.map(({ id }) => id), summary: prefix + plural(matches.length, 'result') };
+  }
+  const summary = hits[0].relevance == null ? 'Closest results' : 'No good matches. Showing the closest results';
+  return { ids: hits.slice(0, FALLBACK_HIT_COUNT).map(({ id }) => id), summary };
 }
 
 class MapView {
-  /** @type {Maybe<string>} */ collection = null;
-  /** @type {Maybe<Rest.Field>} */ field;
-  /** @type {Maybe<Samples>} */ samples;
-  /** @type {Maybe<State>} */ search;
-  /** The answer whose hits are `lit`. @type {Maybe<Answer>} */
-  answer;
-  /** @type {Point[]} */ lit = [];
-  /** The attribute that colors the points; empty for the clusters. */
+  /** @type {Maybe<string>} */
+  collection = null;
+  /** @type {Maybe<Rest.Field>} */
+  field;
+  /** @type {Maybe<Samples>} */
+  samples;
+  /** @type {Maybe<State>} */
+  search;
+  /**
+   * The search results that `highlighted` was computed from.
+   * @type {Maybe<Results>}
+   */
+  results;
+  /** @type {Point[]} */
+  highlighted = [];
+  /** The attribute to color the points by. If empty, they are colored by cluster. */
   attribute = '';
-  /** The category that is shown alone. @type {string | null} */
-  single = null;
-  /** The count of the job when the samples were loaded. */
-  placed = 0;
-  /** The user has moved the camera, so arriving points must not. */
-  steered = false;
+  /**
+   * If set, only the points of this legend category are shown.
+   * @type {string | null}
+   */
+  isolatedCategory = null;
+  /** The number of images that the map job had placed when the samples were loaded. */
+  placedCount = 0;
+  /** Once set, the camera is no longer adjusted to fit newly loaded points. */
+  hasUserMovedCamera = false;
   isShown = false;
-  composing = 0;
+  renderTimer = 0;
   preview = new Preview();
-  /** @type {Record<string, AbortController>} */ running = {};
+  /** @type {Record<string, AbortController>} */
+  tasks = {};
 
-  /** @param {HTMLElement} root @param {PageActions} page */
-  constructor(root, page) {
-    this.page = page;
-    this.canvas = new MapCanvas({ moved: () => this.preview.hide(), rested: () => this.#look() });
-    this.making = new Making({ found: (...found) => this.#found(...found), failed: (error) => this.#failed(error) });
-    this.side = new Side(this.making.progress, { color: (attribute) => this.#color(attribute), single: (name) => this.#single(name), clear: page.clear });
-    this.side.relayNotices();
+  /**
+   * @param {HTMLElement} root
+   * @param {AppActions} app
+   */
+  constructor(root, app) {
+    this.app = app;
+    this.canvas = new MapCanvas({ onMove: () => this.preview.hide(), onIdle: () => this.#loadViewport() });
+    this.setup = new MapSetup({
+      onFieldStatus: (...args) => this.#onFieldStatus(...args),
+      onError: (error) => this.#showError(error),
+    });
+
+    this.sidebar = new Sidebar(this.setup.progress, {
+      colorBy: (attribute) => this.#colorBy(attribute),
+      toggleCategory: (name) => this.#toggleCategory(name),
+      clear: app.clear,
+    });
+
+    this.sidebar.mirrorNotices();
     const { camera } = this.canvas;
-    const tools = toolsOf(camera);
-    this.stage = el('div', { id: 'map-stage' }, this.canvas.root, el('i', { className: 'sight' }), tools.root, this.side.selecting, this.preview.root);
-    this.body = el('div', { id: 'map-body' }, this.side.root, this.stage);
-    root.append(this.body, this.making.offer);
-    for (const name of ['pointerdown', 'wheel', 'keydown']) this.stage.addEventListener(name, () => { this.steered = true; }, { capture: true, passive: true });
+    const tools = createToolbar(camera);
+    this.stage = el(
+      'div',
+      { id: 'map-stage' },
+      this.canvas.root,
+      el('i', { className: 'crosshair' }),
+      tools.root,
+      this.sidebar.selectingNotice,
+      this.preview.root,
+    );
+
+    this.body = el('div', { id: 'map-body' }, this.sidebar.root, this.stage);
+    root.append(this.body, this.setup.prompt);
+    for (const name of ['pointerdown', 'wheel', 'keydown']) {
+      this.stage.addEventListener(
+        name,
+        () => {
+          this.hasUserMovedCamera = true;
+        },
+        { capture: true, passive: true },
+      );
+    }
+
     this.gestures = new Gestures(this.canvas.root, camera, {
-      wantsLasso: () => tools.lasso.ariaPressed === 'true',
-      hover: (at) => this.#hover(at),
-      loop: (path, closed) => this.#loop(path, closed),
-      choose: (at, toggles, reach) => {
-        const id = (this.canvas.pointAt(at) ?? this.canvas.pointAt(at, reach))?.id;
+      isLassoMode: () => tools.lasso.ariaPressed === 'true',
+      onHover: (position) => this.#onHover(position),
+      onLasso: (path, isClosed) => this.#onLasso(path, isClosed),
+      onClick: (position, toggleSelection, radius) => {
+        const id = (this.canvas.pointAt(position) ?? this.canvas.pointAt(position, radius))?.id;
         this.preview.hide();
         if (id === undefined) return;
-        if (!toggles) page.open(id);
-        else selection[selection.has(id) ? 'delete' : 'add']([id]);
+        if (!toggleSelection) app.open(id);
+        else if (selection.has(id)) selection.delete([id]);
+        else selection.add([id]);
       },
     });
-    dark.addEventListener('change', () => this.#compose());
-    // Emptying the selection also ends a lasso that is still adding to it.
-    selection.listen(() => selection.size || this.running.lasso?.abort());
+
+    darkMode.addEventListener('change', () => this.#render());
+    // Clearing the selection also cancels any lasso that is still adding to it.
+    selection.subscribe(() => {
+      if (!selection.size) this.tasks.lasso?.abort();
+    });
   }
 
-  /** @param {string | undefined} collection @param {string | undefined} attribute @param {State} search */
+  /**
+   * @param {string | undefined} collection
+   * @param {string | undefined} attribute
+   * @param {State} search
+   */
   show(collection, attribute, search) {
-    if (collection !== this.collection) this.#forget();
-    if (collection !== this.collection || !this.isShown) this.making.follow(collection);
-    if ((attribute ?? '') !== inLink(this.attribute)) Object.assign(this, { attribute: attribute ?? '', single: null });
-    Object.assign(this, { collection, search, isShown: true });
-    this.#follow();
+    if (collection !== this.collection) this.#reset();
+    if (collection !== this.collection || !this.isShown) this.setup.track(collection);
+    if ((attribute ?? '') !== urlSafeName(this.attribute)) {
+      this.attribute = attribute ?? '';
+      this.isolatedCategory = null;
+    }
+    this.collection = collection;
+    this.search = search;
+    this.isShown = true;
+    this.#applySearch();
   }
 
   leave() {
     this.isShown = false;
-    this.making.follow(null);
+    this.setup.track(null);
   }
 
-  /** Attributes have changed, so the points must be loaded again. */
-  outdate() {
-    this.outdated = true;
-    if (this.isShown) this.making.follow(this.collection);
+  /** Reloads the points after attributes have changed. */
+  invalidate() {
+    this.isStale = true;
+    if (this.isShown) this.setup.track(this.collection);
   }
 
-  #forget() {
+  #reset() {
     this.samples?.close();
-    for (const one of Object.values(this.running)) one.abort();
-    Object.assign(this, { samples: null, field: null, answer: null, lit: [], attribute: '', single: null, steered: false });
-    this.side.tell();
-    this.#compose();
+    for (const controller of Object.values(this.tasks)) controller.abort();
+    this.samples = null;
+    this.field = null;
+    this.results = null;
+    this.highlighted = [];
+    this.attribute = '';
+    this.isolatedCategory = null;
+    this.hasUserMovedCamera = false;
+    this.sidebar.showNotice();
+    this.#render();
   }
 
-  /** Ends the running task of this name, and returns the signal for the next.
-   * @param {string} task */
-  #begin(task) {
-    this.running[task]?.abort();
-    this.running[task] = new AbortController();
-    return this.running[task].signal;
+  /**
+   * Aborts the running task with this name, and returns the abort signal for its replacement.
+   * @param {string} task
+   */
+  #startTask(task) {
+    this.tasks[task]?.abort();
+    this.tasks[task] = new AbortController();
+    return this.tasks[task].signal;
   }
 
-  /** The page shows errors of the filter below its field.
-   * @param {Problem} error */
-  #failed(error) {
-    if (error.name !== 'AbortError' && !error.aboutFilter) this.side.tell(error.message);
+  /**
+   * Shows an error in the sidebar. Filter errors are skipped, because the header shows them.
+   * @param {CaughtError} error
+   */
+  #showError(error) {
+    if (error.name !== 'AbortError' && !error.isFilterError) this.sidebar.showNotice(error.message);
   }
 
-  /** @param {Rest.Field | undefined} field @param {number} placed @param {boolean} isRunning */
-  #found(field, placed, isRunning) {
+  /**
+   * @param {Rest.Field | undefined} field
+   * @param {number} placedCount
+   * @param {boolean} isRunning
+   */
+  #onFieldStatus(field, placedCount, isRunning) {
     this.body.hidden = !field;
-    if (!field || !this.collection) return this.#forget();
-    // A job that is through adds a few pictures at a time, which are not worth loading a large sample again.
-    const grown = isRunning ? placed > 2 * this.placed : placed > this.placed && (this.samples?.ground.complete || placed > 1.02 * this.placed);
-    if (this.samples && field.id === this.field?.id && !grown && !this.outdated) return;
+    if (!field || !this.collection) return this.#reset();
+    // After the backfill, images are added a few at a time, which does not justify reloading a large sample.
+    const hasGrown = isRunning
+      ? placedCount > 2 * this.placedCount
+      : placedCount > this.placedCount &&
+        (this.samples?.unfiltered.isComplete || placedCount > 1.02 * this.placedCount);
+    if (this.samples && field.id === this.field?.id && !hasGrown && !this.isStale) return;
+
     this.samples?.close();
-    if (this.outdated) this.side.tell();
-    Object.assign(this, { field, placed, answer: null, outdated: false });
-    this.samples = new Samples(new Source(this.collection, field.name), {
-      changed: () => { this.composing ||= setTimeout(() => this.#compose(), this.canvas.scene.points.length && this.samples?.loading ? CALM : 0); },
-      failed: (error) => {
-        this.outdated ||= !error.refused;
-        this.#failed(error);
+    if (this.isStale) this.sidebar.showNotice();
+    this.field = field;
+    this.placedCount = placedCount;
+    this.results = null;
+    this.isStale = false;
+    this.samples = new Samples(new MapSource(this.collection, field.name), {
+      onChange: () => {
+        this.renderTimer ||= setTimeout(
+          () => this.#render(),
+          this.canvas.scene.points.length && this.samples?.isLoading ? MIN_RENDER_INTERVAL_MS : 0,
+        );
+      },
+      onError: (error) => {
+        this.isStale ||= !error.isClientError;
+        this.#showError(error);
       },
     });
-    this.#follow();
+    this.#applySearch();
   }
 
-  /** Applies the page's filter and search. */
-  async #follow() {
-    const { samples, search, canvas: { camera } } = this;
+  /** Applies the current filter, and highlights the current search results. */
+  async #applySearch() {
+    const {
+      samples,
+      search,
+      canvas: { camera },
+    } = this;
     if (!samples || !search) return;
-    samples.narrow(search.filter);
-    this.#look();
-    const answer = hasQuery(search) ? search.answer : null;
-    if (answer && answer === this.answer) return this.#compose();
-    this.answer = answer;
-    const { ids, sentence } = answer ? litOf({ ...search, answer }) : { ids: [], sentence: '' };
+    samples.setFilter(search.filter);
+    this.#loadViewport();
+
+    const results = hasQuery(search) ? search.results : null;
+    if (results && results === this.results) return this.#render();
+    this.results = results;
+    const { ids, summary } = results ? selectHighlights({ ...search, results }) : { ids: [], summary: '' };
     try {
-      this.lit = await samples.source.find(ids, this.#begin('hits'));
+      this.highlighted = await samples.source.find(ids, this.#startTask('hits'));
     } catch (error) {
-      return this.#failed(/** @type {Problem} */ (error));
+      return this.#showError(/** @type {CaughtError} */ (error));
     }
-    this.side.search(answer && search, `${sentence}${this.lit.length < ids.length ? `; ${ids.length - this.lit.length} are not on the map yet` : ''}`);
-    if (this.lit.filter((point) => holds(camera.area(), point)).length < this.lit.length / 2) camera.fit();
-    this.#compose();
+
+    this.sidebar.showSearch(
+      results && search,
+      `${summary}${this.highlighted.length < ids.length ? `; ${ids.length - this.highlighted.length} are not on the map yet` : ''}`,
+    );
+
+    if (this.highlighted.filter((point) => containsPoint(camera.area(), point)).length < this.highlighted.length / 2) {
+      camera.fit();
+    }
+    this.#render();
   }
 
-  /** Gives the canvas and the legend what is known now. */
-  #compose() {
-    clearTimeout(this.composing);
-    this.composing = 0;
-    const { samples, canvas, single } = this;
-    // Until a new sample has points, the old scene is better than none.
-    if (samples?.whole.loading && !samples.whole.points.length) return;
-    const ground = samples?.ground.points ?? [];
-    const cluster = `${this.field?.name}.cluster`;
-    const attribute = this.attribute || cluster;
-    const coloring = coloringOf(ground, attribute, dark.matches, attribute === cluster ? this.field?.words : undefined);
+  /** Updates the canvas and the legend from the points loaded so far. */
+  #render() {
+    clearTimeout(this.renderTimer);
+    this.renderTimer = 0;
+    const { samples, canvas, isolatedCategory } = this;
+    // Keep the old scene until the new sample has some points.
+    if (samples?.overview.isLoading && !samples.overview.points.length) return;
+
+    const unfiltered = samples?.unfiltered.points ?? [];
+    const clusterAttribute = `${this.field?.name}.cluster`;
+    const attribute = this.attribute || clusterAttribute;
+    const coloring = buildColoring(
+      unfiltered,
+      attribute,
+      darkMode.matches,
+      attribute === clusterAttribute ? this.field?.map?.cluster_names : undefined,
+    );
+
     /** @param {Point} point */
-    const isChosen = ({ values }) => single === null || `${values[attribute]}` === single;
-    const points = (samples?.points ?? []).filter(isChosen);
-    const isPart = single !== null || samples?.whole !== samples?.ground;
-    const clusters = clustersOf((samples?.whole.points ?? []).filter(isChosen), cluster);
-    const others = new Set([...attributesOf(ground), attribute].filter((name) => name !== cluster));
-    this.side.offer([['', 'cluster'], ...[...others].map((name) => /** @type {[string, string]} */ ([name, name]))], this.attribute);
-    this.side.explain(coloring, single);
-    this.page.drew(ground);
-    if (ground.length > 1 && !this.steered && canvas.measure()) this.#frame(ground);
-    canvas.show({ collection: this.collection ?? '', points, faint: isPart ? ground : [], lit: this.lit, clusters, colorOf: (point) => coloring.colors[coloring.of(point)] });
-    this.#count();
+    const isVisible = ({ values }) => isolatedCategory === null || `${values[attribute]}` === isolatedCategory;
+    const points = (samples?.points ?? []).filter(isVisible);
+    const isFiltered = isolatedCategory !== null || samples?.overview !== samples?.unfiltered;
+    const clusters = findClusters((samples?.overview.points ?? []).filter(isVisible), clusterAttribute);
+
+    const otherAttributes = new Set(
+      [...varyingAttributes(unfiltered), attribute].filter((name) => name !== clusterAttribute),
+    );
+    this.sidebar.setColorOptions(
+      [['', 'cluster'], ...[...otherAttributes].map((name) => /** @type {[string, string]} */ ([name, name]))],
+      this.attribute,
+    );
+
+    this.sidebar.showLegend(coloring, isolatedCategory);
+    this.app.onPointsDrawn(unfiltered);
+
+    if (unfiltered.length > 1 && !this.hasUserMovedCamera && canvas.measure()) this.#fitCamera(unfiltered);
+    canvas.show({
+      collection: this.collection ?? '',
+      points,
+      dimmed: isFiltered ? unfiltered : [],
+      highlighted: this.highlighted,
+      clusters,
+      getColor: (point) => coloring.colors[coloring.colorIndex(point)],
+    });
+    this.#updateCount();
   }
 
-  /** @param {Point[]} ground */
-  #frame(ground) {
+  /** @param {Point[]} unfiltered */
+  #fitCamera(unfiltered) {
     const { camera } = this.canvas;
-    // The first page alone, so that the map stands still while the others arrive.
-    const home = around(ground.slice(0, ground.length < 3000 && this.samples?.ground.complete ? undefined : 1000));
-    if (covers(home, camera.home) && covers(camera.home, home) && Math.abs(camera.zoom - 1) < 1e-6) return;
-    camera.home = home;
-    camera.fit(home, { gently: false });
+    // Fit only the first page of points, so that the map does not shift while more pages load.
+    const home = boundingArea(
+      unfiltered.slice(0, unfiltered.length < 3000 && this.samples?.unfiltered.isComplete ? undefined : 1000),
+    );
+    if (
+      containsArea(home, camera.dataBounds) &&
+      containsArea(camera.dataBounds, home) &&
+      Math.abs(camera.zoom - 1) < 1e-6
+    ) {
+      return;
+    }
+
+    camera.dataBounds = home;
+    camera.fit(home, { animate: false });
   }
 
-  /** Loads the points and the count for the view. */
-  async #look() {
-    const { samples, canvas: { camera } } = this;
+  /** Loads the points and the image count for the visible area. */
+  async #loadViewport() {
+    const {
+      samples,
+      canvas: { camera },
+    } = this;
     if (!samples || !this.isShown) return;
-    const [area, signal] = [camera.counted, this.#begin('count')];
-    samples.look(area, camera.area(0.1));
-    this.inView = samples.allIn(area)?.length ?? await samples.source.count(area, signal).catch((error) => { this.#failed(error); });
-    if (!signal.aborted) this.#count();
+    const area = camera.countingArea;
+    const signal = this.#startTask('count');
+    samples.loadViewport(area, camera.area(0.1));
+    this.countInView =
+      samples.allPointsIn(area)?.length ??
+      (await samples.source.count(area, signal).catch((error) => {
+        this.#showError(error);
+      }));
+    if (!signal.aborted) this.#updateCount();
   }
 
-  #count() {
-    const { samples, canvas: { camera } } = this;
-    const area = camera.counted;
-    const all = samples?.allIn(area)?.length ?? this.inView;
-    this.stage.ariaBusy = `${!samples || samples.loading || this.composing > 0}`;
-    if (samples && all !== undefined) this.side.count(samples.points.filter((point) => holds(area, point)).length, all, area === WHOLE);
+  #updateCount() {
+    const {
+      samples,
+      canvas: { camera },
+    } = this;
+    const area = camera.countingArea;
+    const total = samples?.allPointsIn(area)?.length ?? this.countInView;
+    this.stage.ariaBusy = `${!samples || samples.isLoading || this.renderTimer > 0}`;
+    if (samples && total !== undefined) {
+      this.sidebar.showCount(
+        samples.points.filter((point) => containsPoint(area, point)).length,
+        total,
+        area === FULL_MAP,
+      );
+    }
   }
 
   /** @param {string} attribute */
-  #color(attribute) {
-    Object.assign(this, { attribute, single: null });
-    history.replaceState(history.state, '', inLink(attribute) ? `#/map/${attribute}` : '#/map');
-    this.#compose();
+  #colorBy(attribute) {
+    this.attribute = attribute;
+    this.isolatedCategory = null;
+    history.replaceState(history.state, '', urlSafeName(attribute) ? `#/map/${attribute}` : '#/map');
+    this.#render();
   }
 
   /** @param {string} name */
-  #single(name) {
-    this.single = name === this.single ? null : name;
-    this.steered = true;
-    this.#compose();
-    if (!this.attribute) this.canvas.camera.fit(this.canvas.scene.clusters.find((cluster) => cluster.name === this.single)?.area);
+  #toggleCategory(name) {
+    this.isolatedCategory = name === this.isolatedCategory ? null : name;
+    this.hasUserMovedCamera = true;
+    this.#render();
+    if (!this.attribute) {
+      this.canvas.camera.fit(
+        this.canvas.scene.clusters.find((cluster) => cluster.name === this.isolatedCategory)?.area,
+      );
+    }
   }
 
-  /** @param {Spot | null} at */
-  #hover(at) {
+  /** @param {Position | null} position */
+  #onHover(position) {
     const { canvas } = this;
-    const point = at && canvas.pointAt(at);
-    canvas.root.classList.toggle('over', Boolean(point));
-    if (!at || !point) return this.preview.hide();
-    const about = [`${this.field?.name}.cluster`, this.attribute].map((name) => inShort(point.values[name])).filter(Boolean).join(' · ');
-    this.preview.show(canvas.scene.collection, point.id, about, at, canvas.camera);
+    const point = position && canvas.pointAt(position);
+    canvas.root.classList.toggle('hovering', Boolean(point));
+    if (!position || !point) return this.preview.hide();
+    const caption = [`${this.field?.name}.cluster`, this.attribute]
+      .map((name) => formatCompact(point.values[name]))
+      .filter(Boolean)
+      .join(' · ');
+    this.preview.show(canvas.scene.collection, point.id, caption, position, canvas.camera);
   }
 
-  /** @param {Spot[]} path @param {boolean} closed */
-  async #loop(path, closed) {
+  /**
+   * @param {Position[]} path
+   * @param {boolean} isClosed
+   */
+  async #onLasso(path, isClosed) {
     const { canvas, samples } = this;
-    const outline = path.map((at) => canvas.camera.toMap(at));
+    const outline = path.map((position) => canvas.camera.toMap(position));
     this.preview.hide();
-    canvas.outline = outline;
+    canvas.lassoPath = outline;
     canvas.draw();
-    if (!closed) return;
-    // A further lasso leaves the running ones alone.
-    const signal = this.running.lasso?.signal.aborted === false ? this.running.lasso.signal : this.#begin('lasso');
-    const note = samples && outline.length > 2 && await this.side.whileSelecting(selectInside(samples, outline, signal).catch((error) => this.#failed(error)));
-    if (note) say(note, { shown: true });
-    if (canvas.outline === outline) canvas.outline = [];
+    if (!isClosed) return;
+
+    // Concurrent lassos share one signal, so that a new lasso does not cancel earlier ones.
+    const signal = this.tasks.lasso?.signal.aborted === false ? this.tasks.lasso.signal : this.#startTask('lasso');
+    const note =
+      samples &&
+      outline.length > 2 &&
+      (await this.sidebar.whileSelecting(
+        selectInside(samples, outline, signal).catch((error) => this.#showError(error)),
+      ));
+    if (note) showToast(note);
+    if (canvas.lassoPath === outline) canvas.lassoPath = [];
     canvas.draw();
   }
 }
 
-/** @param {HTMLElement} root @param {unknown} _ @param {PageActions} page */
-export const open = (root, _, page) => new MapView(root, page);
+/**
+ * @param {HTMLElement} root
+ * @param {unknown} _
+ * @param {AppActions} app
+ */
+export const open = (root, _, app) => new MapView(root, app);

@@ -1,39 +1,64 @@
-// The thumbnails of the map from afar. They stand beside their points, because one would hide a whole small cluster.
-import { Room } from './map_places.js';
+// Places thumbnails on the zoomed-out map. They are offset from their points, since one could hide an entire small
+// cluster.
+import { OccupancyGrid } from './map_layout.js';
 
-/** @typedef {import('./map_camera.js').Spot} Spot */
+/** @typedef {import('./map_camera.js').Position} Position */
 /** @typedef {import('./map_source.js').Point} Point */
-/** @typedef {import('./map_places.js').Tile} Tile */
+/** @typedef {import('./map_layout.js').Tile} Tile */
 
-/** Only so many dots are kept free, or the strays of a large sample would leave no room. */
-const SPARED = 1500;
-/** Pixels for a name below a thumbnail. */
-export const CAPTION = 22;
+/** The maximum number of dots that thumbnails must not cover. With more, outliers would leave no free space. */
+const MAX_PROTECTED_DOTS = 1500;
+/** The height of the label below a thumbnail, in pixels. */
+export const CAPTION_HEIGHT = 22;
 
 export class Callouts {
-  /** @type {Tile[]} */ tiles = [];
+  /** @type {Tile[]} */
+  tiles = [];
 
-  /** `before`: the thumbnails of the last frame, which keep their places if they can.
-   * @param {import('./map_camera.js').Camera} camera @param {Point[]} dots @param {number} side @param {Tile[]} before */
-  constructor(camera, dots, side, before) {
+  /**
+   * `side` is the thumbnail size in pixels. The tiles of the previous frame keep their positions where possible.
+   * @param {import('./map_camera.js').Camera} camera
+   * @param {Point[]} dots
+   * @param {number} side
+   * @param {Tile[]} previousTiles
+   */
+  constructor(camera, dots, side, previousTiles) {
     this.camera = camera;
     this.side = side;
-    this.room = new Room(camera);
-    // The buttons stand in the upper right corner: in a column, or on phones in a row.
-    const [width, height] = matchMedia('(max-width: 760px)').matches ? [164, 54] : [58, 166];
-    this.room.take({ x: camera.width - width / 2, y: height / 2 }, width, height);
-    this.ways = new Map(before.map(({ point, x, y, from }) => [point.id, from && { x: (x - from.x) / side, y: (y - from.y) / side }]));
-    for (const dot of dots.slice(0, SPARED)) this.room.spare(camera.toView(dot));
+    this.occupancy = new OccupancyGrid(camera);
+
+    // Reserve the top right corner for the toolbar, which is horizontal on phones and vertical otherwise.
+    const isPhone = matchMedia('(max-width: 760px)').matches;
+    const width = isPhone ? 164 : 58;
+    const height = isPhone ? 54 : 166;
+    this.occupancy.reserve({ x: camera.width - width / 2, y: height / 2 }, width, height);
+
+    this.previousOffsets = new Map(
+      previousTiles.map(({ point, x, y, from }) => [
+        point.id,
+        from && { x: (x - from.x) / side, y: (y - from.y) / side },
+      ]),
+    );
+    for (const dot of dots.slice(0, MAX_PROTECTED_DOTS)) this.occupancy.reserveDot(camera.toView(dot));
   }
 
-  /** Adds a point's thumbnail if there is room for it, and for a caption of this width.
-   * @param {Point} point */
-  add(point, caption = 0) {
+  /**
+   * Adds a thumbnail for `point` if there is space for it and its caption. Returns the new tile, if any.
+   * @param {Point} point
+   */
+  add(point, captionWidth = 0) {
     const { side } = this;
     const from = this.camera.toView(point);
-    const below = caption && CAPTION;
-    const way = this.room.takeBeside({ x: from.x, y: from.y + below / 2 }, Math.max(side, caption) + 8, side + below + 8, side, this.ways.get(point.id));
-    const tile = way && { x: from.x + way.x * side, y: from.y + way.y * side, point, side, from };
+    const captionHeight = captionWidth && CAPTION_HEIGHT;
+    const offset = this.occupancy.reserveNear(
+      { x: from.x, y: from.y + captionHeight / 2 },
+      Math.max(side, captionWidth) + 8,
+      side + captionHeight + 8,
+      side,
+      this.previousOffsets.get(point.id),
+    );
+
+    const tile = offset && { x: from.x + offset.x * side, y: from.y + offset.y * side, point, side, from };
     if (tile) this.tiles.push(tile);
     return tile;
   }

@@ -1,64 +1,99 @@
-// Draws the map, and knows what is at a spot of it.
-import { CAPTION, Callouts } from './map_callouts.js';
-import { Camera, clamp, holds } from './map_camera.js';
-import { batchesOf, dots, haze, hazeOf, lasso, leader, name, tick, tile } from './map_paint.js';
-import { Room, nearest, spacingOf, tilesOf } from './map_places.js';
+// Renders the map on a canvas, and finds the point at a given position.
+import { CAPTION_HEIGHT, Callouts } from './map_callouts.js';
+import { Camera, clamp, containsPoint } from './map_camera.js';
+import { OccupancyGrid, estimateSpacing, nearestPoint, placeTiles } from './map_layout.js';
+import {
+  batchByColor,
+  createHeatmap,
+  drawCheckmark,
+  drawDots,
+  drawHeatmap,
+  drawLabel,
+  drawLasso,
+  drawLeaderLine,
+  drawTile,
+} from './map_paint.js';
 import { selection } from './selection.js';
-import { thumbnail } from './thumbnails.js';
-import { el, sure } from './ui.js';
+import { getThumbnail } from './thumbnails.js';
+import { el, nonNull } from './ui.js';
 
-/** @typedef {import('./map_camera.js').Spot} Spot */
+/** @typedef {import('./map_camera.js').Position} Position */
 /** @typedef {import('./map_source.js').Point} Point */
-/** @typedef {import('./map_places.js').Tile} Tile */
+/** @typedef {import('./map_layout.js').Tile} Tile */
 /** @typedef {import('./map_paint.js').Batch} Batch */
-/** `points` have their colors, `faint` ones are grey, and `lit` ones, the best first, are the hits of a search.
- * @typedef {{ collection: string, points: Point[], faint: Point[], lit: Point[], clusters: import('./map_places.js').Cluster[],
- *   colorOf(point: Point): string | undefined }} Scene */
+/**
+ * The content to draw. `points` are colored, `dimmed` points are gray, and `highlighted` are search hits, best first.
+ * @typedef {{
+ *   collection: string,
+ *   points: Point[],
+ *   dimmed: Point[],
+ *   highlighted: Point[],
+ *   clusters: import('./map_layout.js').Cluster[],
+ *   getColor(point: Point): string | undefined,
+ * }} Scene
+ */
 
-/** From this zoom on, or with so few points in view, points become thumbnails. */
-const NEAR = 2.4;
-const FEW = 150;
-const MOST_TILES = 400;
-/** The best hits have thumbnails at any zoom. */
-const BEST = 12;
-/** Thumbnails that are asked for at once. Those that leave the view meanwhile are never asked for. */
-const AT_ONCE = 90;
-/** Milliseconds without a move, after which the view is at rest. */
-const REST = 140;
+/** Points are drawn as thumbnails from this zoom level on, or if few enough of them are visible. */
+const THUMBNAIL_ZOOM = 2.4;
+const MAX_POINTS_AS_THUMBNAILS = 150;
+const MAX_TILES = 400;
+/** The number of top hits that get a thumbnail at every zoom level. */
+const TOP_HIT_COUNT = 12;
+/** Limits pending thumbnail requests, so that tiles that quickly leave the view are never loaded. */
+const MAX_PENDING_THUMBNAILS = 90;
+/** The time without camera movement after which the view counts as idle. */
+const IDLE_DELAY_MS = 140;
 
 export class MapCanvas {
-  /** @type {Scene} */ scene = { collection: '', points: [], faint: [], lit: [], clusters: [], colorOf: () => undefined };
-  /** @type {Record<'points' | 'faint' | 'lit', Batch[]>} */ batches = { points: [], faint: [], lit: [] };
-  /** @type {Point[]} */ selected = [];
-  /** @type {Tile[]} */ tiles = [];
-  /** @type {Map<string, Thumbnail>} */ pictures = new Map();
-  /** The lasso, on the map. @type {Spot[]} */
-  outline = [];
-  moving = false;
+  /** @type {Scene} */
+  scene = { collection: '', points: [], dimmed: [], highlighted: [], clusters: [], getColor: () => undefined };
+  /** @type {Record<'points' | 'dimmed' | 'highlighted', Batch[]>} */
+  batches = { points: [], dimmed: [], highlighted: [] };
+  /** @type {Point[]} */
+  selected = [];
+  /** @type {Tile[]} */
+  tiles = [];
+  /** @type {Map<string, Thumbnail>} */
+  thumbnails = new Map();
+  /**
+   * The lasso being drawn, in map coordinates.
+   * @type {Position[]}
+   */
+  lassoPath = [];
+  isMoving = false;
   frame = 0;
   spacing = 0;
 
-  /** `rested()` is called when the camera has stopped, `moved()` at each of its steps.
-   * @param {{ moved(): void, rested(): void }} listener */
-  constructor({ moved, rested }) {
-    this.root = el('canvas', { tabIndex: 0, role: 'application', 'aria-label': 'Map of the pictures', 'aria-describedby': 'map-keys' });
-    this.pen = sure(this.root.getContext('2d'));
+  /**
+   * `onMove` is called for each camera movement, and `onIdle` once the camera has stopped.
+   * @param {{ onMove(): void, onIdle(): void }} listener
+   */
+  constructor({ onMove, onIdle }) {
+    this.root = el('canvas', {
+      tabIndex: 0,
+      role: 'application',
+      'aria-label': 'Image map',
+      'aria-describedby': 'map-keys',
+    });
+
+    this.context = nonNull(this.root.getContext('2d'));
     this.camera = new Camera(() => {
-      this.moving = true;
-      clearTimeout(this.resting);
-      this.resting = setTimeout(() => {
-        this.moving = false;
+      this.isMoving = true;
+      clearTimeout(this.idleTimer);
+      this.idleTimer = setTimeout(() => {
+        this.isMoving = false;
         this.draw();
-        rested();
-      }, REST);
-      moved();
+        onIdle();
+      }, IDLE_DELAY_MS);
+      onMove();
       this.draw();
     });
+
     new ResizeObserver(() => this.measure() && this.camera.pan(0, 0)).observe(this.root);
-    selection.listen(() => this.#mark());
+    selection.subscribe(() => this.#updateSelection());
   }
 
-  /** Returns whether the canvas is shown. */
+  /** Resizes the camera to match the canvas, and returns whether the canvas is visible. */
   measure() {
     const { clientWidth: width, clientHeight: height } = this.root;
     if (width && height) this.camera.resize(width, height);
@@ -68,121 +103,222 @@ export class MapCanvas {
   /** @param {Scene} scene */
   show(scene) {
     const style = getComputedStyle(this.root);
-    const [paper, ink, quiet, iris, line] = ['raised', 'ink', 'quiet', 'iris', 'line'].map((color) => style.getPropertyValue(`--${color}`));
-    this.theme = { paper, ink, quiet, iris, line, font: style.fontFamily };
+    const [surface, text, muted, accent, border] = ['surface', 'text', 'muted', 'accent', 'border'].map((color) =>
+      style.getPropertyValue(`--${color}`),
+    );
+    this.theme = { surface, text, muted, accent, border, font: style.fontFamily };
+
     /** @param {Point} point */
-    const colorOf = (point) => scene.colorOf(point) ?? quiet;
-    if (scene.collection !== this.scene.collection) this.pictures.clear();
+    const getColor = (point) => scene.getColor(point) ?? muted;
+
+    if (scene.collection !== this.scene.collection) this.thumbnails.clear();
     this.scene = scene;
-    this.spacing = spacingOf(scene.faint.length ? scene.faint : scene.points);
-    const ids = new Set((scene.lit.length ? scene.lit : scene.points).map(({ id }) => id));
+    this.spacing = estimateSpacing(scene.dimmed.length ? scene.dimmed : scene.points);
+    const ids = new Set((scene.highlighted.length ? scene.highlighted : scene.points).map(({ id }) => id));
     this.tiles = this.tiles.filter(({ point }) => ids.has(point.id));
-    this.batches = { points: batchesOf(scene.points, colorOf), faint: [{ color: quiet, points: scene.faint }], lit: [{ color: iris, points: scene.lit }] };
-    this.haze = scene.lit.length ? hazeOf(scene.lit, () => iris) : hazeOf(scene.points, colorOf);
-    this.#mark();
+    this.batches = {
+      points: batchByColor(scene.points, getColor),
+      dimmed: [{ color: muted, points: scene.dimmed }],
+      highlighted: [{ color: accent, points: scene.highlighted }],
+    };
+
+    this.heatmap = scene.highlighted.length
+      ? createHeatmap(scene.highlighted, () => accent)
+      : createHeatmap(scene.points, getColor);
+    this.#updateSelection();
   }
 
-  /** The picture at a spot of the view.
-   * @param {Spot} at */
-  pointAt(at, reach = 12) {
+  /**
+   * Returns the point whose thumbnail is at `position`, or else the nearest point within `radius` pixels.
+   * @param {Position} position
+   */
+  pointAt(position, radius = 12) {
     const { camera, scene } = this;
-    const over = this.tiles.find(({ x, y, side, point }) => Math.max(Math.abs(x - at.x), Math.abs(y - at.y)) <= side / 2 && this.#imageOf(point));
-    return over?.point ?? nearest(scene.lit, camera.toMap(at), reach / camera.scale) ?? nearest(scene.points, camera.toMap(at), reach / camera.scale);
+    const tile = this.tiles.find(
+      ({ x, y, side, point }) =>
+        Math.max(Math.abs(x - position.x), Math.abs(y - position.y)) <= side / 2 && this.#loadedImage(point),
+    );
+    return (
+      tile?.point ??
+      nearestPoint(scene.highlighted, camera.toMap(position), radius / camera.scale) ??
+      nearestPoint(scene.points, camera.toMap(position), radius / camera.scale)
+    );
   }
 
   draw() {
     this.frame ||= requestAnimationFrame(() => {
       this.frame = 0;
-      if (this.theme && this.root.clientWidth) this.#draw(this.theme);
+      if (this.theme && this.root.clientWidth) this.#render(this.theme);
     });
   }
 
-  #mark() {
-    this.selected = selection.size ? [...this.scene.points, ...this.scene.lit].filter(({ id }) => selection.has(id)) : [];
+  #updateSelection() {
+    this.selected = selection.size
+      ? [...this.scene.points, ...this.scene.highlighted].filter(({ id }) => selection.has(id))
+      : [];
     this.draw();
   }
 
   /** @param {import('./map_paint.js').Theme} theme */
-  #draw(theme) {
-    const { pen, camera, scene, batches, root } = this;
-    const sharpness = Math.min(devicePixelRatio, 2);
-    const [width, height] = [camera.width, camera.height].map((side) => Math.round(side * sharpness));
-    if (root.width !== width || root.height !== height) Object.assign(root, { width, height });
-    pen.reset();
-    pen.scale(sharpness, sharpness);
-    Object.assign(pen, { font: `600 ${camera.width < 600 ? 11 : 13}px ${theme.font}`, textAlign: 'center', textBaseline: 'middle', imageSmoothingQuality: this.moving ? 'low' : 'medium' });
-    const area = camera.area(0.06);
-    const seen = scene.points.filter((point) => holds(area, point));
-    const crowd = Math.max(seen.length, scene.faint.filter((point) => holds(area, point)).length);
-    const radius = clamp(Math.min(0.17 * Math.sqrt(camera.width * camera.height / (crowd + 1)), 0.6 * this.spacing * camera.scale), 1.1, 3.6);
-    const hasty = this.moving && crowd > 3000;
-    pen.globalAlpha = (scene.lit.length ? 0.8 : 0.3) * clamp((NEAR + 1 - camera.zoom) / NEAR, 0, 1);
-    if (this.haze && pen.globalAlpha) haze(pen, camera, this.haze);
-    pen.globalAlpha = 0.16;
-    dots(pen, camera, batches.faint, radius, hasty);
-    pen.globalAlpha = clamp(0.85 - 0.2 * (camera.zoom - NEAR), 0.5, 0.85);
-    dots(pen, camera, batches.points, radius, hasty);
-    // A veil pales dense places, too; transparent dots would add up there.
-    Object.assign(pen, { globalAlpha: 0.62, fillStyle: theme.paper });
-    if (scene.lit.length) pen.fillRect(0, 0, camera.width, camera.height);
-    pen.globalAlpha = 1;
-    dots(pen, camera, [{ color: theme.paper, points: scene.lit }], radius + 2.2);
-    dots(pen, camera, batches.lit, radius + 1.2);
-    dots(pen, camera, [{ color: theme.ink, points: this.selected }], radius + 0.6, hasty);
-    const labels = this.#place(seen);
-    const lit = new Set(scene.lit.map(({ id }) => id));
-    for (const one of this.tiles.filter(({ point }) => this.#imageOf(point))) leader(pen, one, lit.size ? theme.iris : scene.colorOf(one.point) ?? theme.quiet);
-    for (const one of this.tiles) {
-      const image = this.#imageOf(one.point);
-      if (!image) continue;
-      const selected = selection.has(one.point.id);
-      tile(pen, one, image, selected ? theme.ink : lit.has(one.point.id) ? theme.iris : scene.colorOf(one.point) ?? theme.quiet);
-      if (selected) tick(pen, one, theme);
+  #render(theme) {
+    const { context, camera, scene, batches, root } = this;
+    const pixelRatio = Math.min(devicePixelRatio, 2);
+    const [width, height] = [camera.width, camera.height].map((side) => Math.round(side * pixelRatio));
+    if (root.width !== width || root.height !== height) {
+      root.width = width;
+      root.height = height;
     }
-    for (const label of labels) name(pen, label, theme);
-    if (this.outline.length) lasso(pen, this.outline.map((spot) => camera.toView(spot)), theme);
-    if (!this.moving) this.#load();
+
+    context.reset();
+    context.scale(pixelRatio, pixelRatio);
+    context.font = `600 ${camera.width < 600 ? 11 : 13}px ${theme.font}`;
+    context.textAlign = 'center';
+    context.textBaseline = 'middle';
+    context.imageSmoothingQuality = this.isMoving ? 'low' : 'medium';
+
+    const area = camera.area(0.06);
+    const visiblePoints = scene.points.filter((point) => containsPoint(area, point));
+    const visibleCount = Math.max(
+      visiblePoints.length,
+      scene.dimmed.filter((point) => containsPoint(area, point)).length,
+    );
+    const radius = clamp(
+      Math.min(
+        0.17 * Math.sqrt((camera.width * camera.height) / (visibleCount + 1)),
+        0.6 * this.spacing * camera.scale,
+      ),
+      1.1,
+      3.6,
+    );
+
+    const useSquares = this.isMoving && visibleCount > 3000;
+
+    context.globalAlpha =
+      (scene.highlighted.length ? 0.8 : 0.3) * clamp((THUMBNAIL_ZOOM + 1 - camera.zoom) / THUMBNAIL_ZOOM, 0, 1);
+    if (this.heatmap && context.globalAlpha) drawHeatmap(context, camera, this.heatmap);
+    context.globalAlpha = 0.16;
+    drawDots(context, camera, batches.dimmed, radius, useSquares);
+    context.globalAlpha = clamp(0.85 - 0.2 * (camera.zoom - THUMBNAIL_ZOOM), 0.5, 0.85);
+    drawDots(context, camera, batches.points, radius, useSquares);
+
+    // Dim the non-matching points with an overlay. Translucent dots would add up to full color in dense areas.
+    context.globalAlpha = 0.62;
+    context.fillStyle = theme.surface;
+    if (scene.highlighted.length) context.fillRect(0, 0, camera.width, camera.height);
+    context.globalAlpha = 1;
+    drawDots(context, camera, [{ color: theme.surface, points: scene.highlighted }], radius + 2.2);
+    drawDots(context, camera, batches.highlighted, radius + 1.2);
+    drawDots(context, camera, [{ color: theme.text, points: this.selected }], radius + 0.6, useSquares);
+
+    const labels = this.#layOut(visiblePoints);
+    const highlighted = new Set(scene.highlighted.map(({ id }) => id));
+    for (const tile of this.tiles.filter(({ point }) => this.#loadedImage(point))) {
+      drawLeaderLine(context, tile, highlighted.size ? theme.accent : (scene.getColor(tile.point) ?? theme.muted));
+    }
+
+    for (const tile of this.tiles) {
+      const image = this.#loadedImage(tile.point);
+      if (!image) continue;
+      const selected = selection.has(tile.point.id);
+      drawTile(
+        context,
+        tile,
+        image,
+        selected
+          ? theme.text
+          : highlighted.has(tile.point.id)
+            ? theme.accent
+            : (scene.getColor(tile.point) ?? theme.muted),
+      );
+      if (selected) drawCheckmark(context, tile, theme);
+    }
+
+    for (const label of labels) drawLabel(context, label, theme);
+    if (this.lassoPath.length) {
+      drawLasso(
+        context,
+        this.lassoPath.map((position) => camera.toView(position)),
+        theme,
+      );
+    }
+    if (!this.isMoving) this.#loadThumbnails();
   }
 
-  /** Chooses the thumbnails, and returns the names that have room.
-   * @param {Point[]} seen */
-  #place(seen) {
+  /**
+   * Places the thumbnails, and returns the cluster labels that fit.
+   * @param {Point[]} visiblePoints
+   */
+  #layOut(visiblePoints) {
     const { camera, scene } = this;
-    const near = camera.zoom >= NEAR || (!scene.lit.length && seen.length <= FEW);
-    const side = (camera.width < 600 ? 0.75 : 1) * (near ? clamp(34 + 9 * Math.log2(camera.zoom), 46, 110) : 54);
-    const callouts = near ? null : new Callouts(camera, [...scene.lit, ...seen], side, this.tiles);
-    for (const point of scene.lit.slice(0, BEST)) callouts?.add(point);
-    // Names may lie over dots, and over thumbnails from near, or each would leave a hole among them. They never hide hits from afar.
-    const forNames = new Room(camera);
-    for (const one of callouts?.tiles ?? []) forNames.take(one, side, side);
-    for (const point of near ? [] : scene.lit) forNames.spare(camera.toView(point));
-    const named = scene.clusters.map(({ name: text, point }) => {
-      const width = this.pen.measureText(text).width + 12;
-      const one = scene.lit.length || this.pictures.get(point.id)?.missing ? undefined : callouts?.add(point, width);
-      if (one) forNames.take({ x: one.x, y: one.y + CAPTION / 2 }, Math.max(width, side), side + CAPTION);
-      return { name: text, width, placed: Boolean(one), ...(one ? { x: one.x, y: one.y + (side + CAPTION) / 2 } : camera.toView(point)) };
+    const isZoomedIn =
+      camera.zoom >= THUMBNAIL_ZOOM || (!scene.highlighted.length && visiblePoints.length <= MAX_POINTS_AS_THUMBNAILS);
+    const side = (camera.width < 600 ? 0.75 : 1) * (isZoomedIn ? clamp(34 + 9 * Math.log2(camera.zoom), 46, 110) : 54);
+    const callouts = isZoomedIn
+      ? null
+      : new Callouts(camera, [...scene.highlighted, ...visiblePoints], side, this.tiles);
+    for (const point of scene.highlighted.slice(0, TOP_HIT_COUNT)) callouts?.add(point);
+
+    // Labels may cover dots. When zoomed in they may also cover thumbnails, to avoid gaps. When zoomed out they never
+    // cover hits.
+    const labelSpace = new OccupancyGrid(camera);
+    for (const tile of callouts?.tiles ?? []) labelSpace.reserve(tile, side, side);
+    for (const point of isZoomedIn ? [] : scene.highlighted) labelSpace.reserveDot(camera.toView(point));
+    const candidates = scene.clusters.map(({ name: text, point }) => {
+      const width = this.context.measureText(text).width + 12;
+      const tile =
+        scene.highlighted.length || this.thumbnails.get(point.id)?.missing ? undefined : callouts?.add(point, width);
+      if (tile) {
+        labelSpace.reserve({ x: tile.x, y: tile.y + CAPTION_HEIGHT / 2 }, Math.max(width, side), side + CAPTION_HEIGHT);
+      }
+      return {
+        name: text,
+        width,
+        placed: Boolean(tile),
+        ...(tile ? { x: tile.x, y: tile.y + (side + CAPTION_HEIGHT) / 2 } : camera.toView(point)),
+      };
     });
-    const labels = named.filter((label) => label.placed || forNames.take(label, label.width + 4, CAPTION));
-    // Thumbnails that are there stay, or each move would exchange them.
-    const stay = this.wasNear ? this.tiles.map(({ point }) => point) : [];
-    this.tiles = callouts?.tiles ?? tilesOf([...stay, ...(scene.lit.length ? scene.lit : seen)], camera, new Room(camera), { side, gap: 5, most: MOST_TILES });
-    this.wasNear = near;
+
+    const labels = candidates.filter(
+      (label) => label.placed || labelSpace.reserve(label, label.width + 4, CAPTION_HEIGHT),
+    );
+    // Give priority to thumbnails that are already shown, so that they do not change with every movement.
+    const previousPoints = this.wasZoomedIn ? this.tiles.map(({ point }) => point) : [];
+    this.tiles =
+      callouts?.tiles ??
+      placeTiles(
+        [...previousPoints, ...(scene.highlighted.length ? scene.highlighted : visiblePoints)],
+        camera,
+        new OccupancyGrid(camera),
+        { side, gap: 5, maxTiles: MAX_TILES },
+      );
+
+    this.wasZoomedIn = isZoomedIn;
     return labels;
   }
 
   /** @param {Point} point */
-  #imageOf({ id }) {
-    const image = this.pictures.get(id)?.image;
+  #loadedImage({ id }) {
+    const image = this.thumbnails.get(id)?.image;
     return image?.complete && image.naturalWidth ? image : null;
   }
 
-  /** Asks for the thumbnails that are missing, and draws again until they are there. */
-  #load() {
-    const shown = new Set(this.tiles.map(({ point }) => point.id));
-    if (this.pictures.size > 2 * MOST_TILES) this.pictures = new Map([...this.pictures].filter(([id]) => shown.has(id)));
-    const missing = this.tiles.filter(({ point }) => !this.#imageOf(point) && !this.pictures.get(point.id)?.missing);
-    for (const { point: { id } } of missing.slice(0, AT_ONCE)) this.pictures.set(id, thumbnail(this.scene.collection, id));
-    clearTimeout(this.waiting);
-    if (missing.length) this.waiting = setTimeout(() => this.draw(), REST);
+  /** Requests missing thumbnails, and schedules redraws until they have loaded. */
+  #loadThumbnails() {
+    const visibleIds = new Set(this.tiles.map(({ point }) => point.id));
+    if (this.thumbnails.size > 2 * MAX_TILES) {
+      this.thumbnails = new Map([...this.thumbnails].filter(([id]) => visibleIds.has(id)));
+    }
+
+    const missing = this.tiles.filter(
+      ({ point }) => !this.#loadedImage(point) && !this.thumbnails.get(point.id)?.missing,
+    );
+    for (const {
+      point: { id },
+    } of missing.slice(0, MAX_PENDING_THUMBNAILS)) {
+      this.thumbnails.set(id, getThumbnail(this.scene.collection, id));
+    }
+
+    clearTimeout(this.redrawTimer);
+    if (missing.length) this.redrawTimer = setTimeout(() => this.draw(), IDLE_DELAY_MS);
   }
 }

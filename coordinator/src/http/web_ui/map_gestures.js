@@ -1,116 +1,153 @@
-// Turns the mouse, fingers and keys on the map into moves of the camera, clicks and lassos.
+// Translates mouse, touch and keyboard input on the map into camera movements, clicks and lassos.
 import { clamp } from './map_camera.js';
 
-/** @typedef {import('./map_camera.js').Spot} Spot */
-/** All spots are those of the view. `choose`: `toggles` the selection instead of opening. `loop`: the lasso so far, or `closed`.
- * @typedef {{ hover(at: Spot | null): void, choose(at: Spot, toggles: boolean, reach?: number): void,
- *   loop(path: Spot[], closed: boolean): void, wantsLasso(): boolean }} Actions */
+/** @typedef {import('./map_camera.js').Position} Position */
+/**
+ * Gesture callbacks. Positions are in view coordinates. `onLasso` is called while drawing, and with `isClosed` at the
+ * end.
+ * @typedef {{
+ *   onHover(position: Position | null): void,
+ *   onClick(position: Position, toggleSelection: boolean, radius?: number): void,
+ *   onLasso(path: Position[], isClosed: boolean): void,
+ *   isLassoMode(): boolean,
+ * }} Actions
+ */
 
-/** Pixels that a pointer may slip in a click. */
-const SLIP = 5;
-const STEP = 80;
+const CLICK_TOLERANCE_PIXELS = 5;
+const PAN_STEP_PIXELS = 80;
 
-/** @param {Spot} one @param {Spot} other */
-const distance = (one, other) => Math.hypot(one.x - other.x, one.y - other.y);
+/**
+ * @param {Position} a
+ * @param {Position} b
+ */
+const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
 
 export class Gestures {
-  /** @type {Map<number, Spot>} */ pointers = new Map();
-  /** Where the pointer went down, while this may become a click. @type {Spot | null} */
-  pressed = null;
-  /** @type {Spot[] | null} */ path = null;
+  /** @type {Map<number, Position>} */
+  pointers = new Map();
+  /**
+   * Where the pointer was pressed. Null once the gesture can no longer be a click.
+   * @type {Position | null}
+   */
+  clickPosition = null;
+  /** @type {Position[] | null} */
+  lassoPath = null;
 
-  /** @param {HTMLElement} surface @param {import('./map_camera.js').Camera} camera @param {Actions} actions */
+  /**
+   * @param {HTMLElement} surface
+   * @param {import('./map_camera.js').Camera} camera
+   * @param {Actions} actions
+   */
   constructor(surface, camera, actions) {
     this.surface = surface;
     this.camera = camera;
     this.actions = actions;
-    surface.addEventListener('pointerdown', (event) => this.#down(event));
-    surface.addEventListener('pointermove', (event) => this.#move(event));
-    surface.addEventListener('pointerup', (event) => this.#up(event));
+    surface.addEventListener('pointerdown', (event) => this.#onPointerDown(event));
+    surface.addEventListener('pointermove', (event) => this.#onPointerMove(event));
+    surface.addEventListener('pointerup', (event) => this.#onPointerUp(event));
     surface.addEventListener('pointercancel', (event) => {
       this.pointers.delete(event.pointerId);
-      this.#drop();
+      this.#cancelGesture();
     });
-    // Not on pointerup: a finger's click would then hit the viewer, which has opened under it.
-    surface.addEventListener('click', (event) => this.pressed && actions.choose(this.pressed, actions.wantsLasso() || event.shiftKey || event.ctrlKey || event.metaKey));
-    surface.addEventListener('pointerleave', () => actions.hover(null));
-    surface.addEventListener('keydown', (event) => this.#key(event));
-    surface.addEventListener('wheel', (event) => {
-      event.preventDefault();
-      // A pinch on a touchpad comes as small steps with Ctrl.
-      const pixels = event.deltaY * (event.deltaMode ? 30 : 1) * (event.ctrlKey ? 4 : 1);
-      camera.magnify(2 ** (-clamp(pixels, -150, 150) / 280), this.#at(event));
-    }, { passive: false });
+
+    // Handle `click` instead of `pointerup`. Otherwise, a tap's click event would land on the viewer that it just
+    // opened.
+    surface.addEventListener(
+      'click',
+      (event) =>
+        this.clickPosition &&
+        actions.onClick(this.clickPosition, actions.isLassoMode() || event.shiftKey || event.ctrlKey || event.metaKey),
+    );
+
+    surface.addEventListener('pointerleave', () => actions.onHover(null));
+    surface.addEventListener('keydown', (event) => this.#onKeyDown(event));
+    surface.addEventListener(
+      'wheel',
+      (event) => {
+        event.preventDefault();
+        // Browsers report a touchpad pinch as small wheel events with Ctrl.
+        const pixels = event.deltaY * (event.deltaMode ? 30 : 1) * (event.ctrlKey ? 4 : 1);
+        camera.zoomBy(2 ** (-clamp(pixels, -150, 150) / 280), this.#pointerPosition(event));
+      },
+      { passive: false },
+    );
   }
 
   /** @param {MouseEvent} event */
-  #at({ clientX, clientY }) {
+  #pointerPosition({ clientX, clientY }) {
     const { left, top } = this.surface.getBoundingClientRect();
     return { x: clientX - left, y: clientY - top };
   }
 
-  #drop() {
-    this.pressed = null;
-    this.path = null;
-    this.actions.loop([], false);
+  #cancelGesture() {
+    this.clickPosition = null;
+    this.lassoPath = null;
+    this.actions.onLasso([], false);
   }
 
   /** @param {PointerEvent} event */
-  #down(event) {
+  #onPointerDown(event) {
     if (event.button) return;
-    const at = this.#at(event);
+    const position = this.#pointerPosition(event);
     this.surface.setPointerCapture(event.pointerId);
-    this.pointers.set(event.pointerId, at);
-    this.pressed = at;
-    this.path = event.shiftKey || this.actions.wantsLasso() ? [at] : null;
-    if (this.pointers.size > 1) this.#drop();
+    this.pointers.set(event.pointerId, position);
+    this.clickPosition = position;
+    this.lassoPath = event.shiftKey || this.actions.isLassoMode() ? [position] : null;
+    if (this.pointers.size > 1) this.#cancelGesture();
   }
 
   /** @param {PointerEvent} event */
-  #move(event) {
-    const at = this.#at(event);
-    const before = this.pointers.get(event.pointerId);
-    if (!before) return this.actions.hover(at);
-    if (this.pressed && distance(at, this.pressed) < SLIP) return;
-    this.pressed = null;
-    this.pointers.set(event.pointerId, at);
-    const other = [...this.pointers].find(([id]) => id !== event.pointerId)?.[1];
-    if (other) {
-      this.camera.pan((at.x - before.x) / 2, (at.y - before.y) / 2);
-      this.camera.magnify((distance(at, other) || 1) / (distance(before, other) || 1), { x: (at.x + other.x) / 2, y: (at.y + other.y) / 2 });
-    } else if (this.path) {
-      if (distance(at, this.path[this.path.length - 1]) > 2) this.path.push(at);
-      this.actions.loop(this.path, false);
-    } else this.camera.pan(at.x - before.x, at.y - before.y);
+  #onPointerMove(event) {
+    const position = this.#pointerPosition(event);
+    const previous = this.pointers.get(event.pointerId);
+    if (!previous) return this.actions.onHover(position);
+    if (this.clickPosition && distance(position, this.clickPosition) < CLICK_TOLERANCE_PIXELS) return;
+
+    this.clickPosition = null;
+    this.pointers.set(event.pointerId, position);
+    const otherPointer = [...this.pointers].find(([id]) => id !== event.pointerId)?.[1];
+    if (otherPointer) {
+      this.camera.pan((position.x - previous.x) / 2, (position.y - previous.y) / 2);
+      this.camera.zoomBy((distance(position, otherPointer) || 1) / (distance(previous, otherPointer) || 1), {
+        x: (position.x + otherPointer.x) / 2,
+        y: (position.y + otherPointer.y) / 2,
+      });
+    } else if (this.lassoPath) {
+      if (distance(position, this.lassoPath[this.lassoPath.length - 1]) > 2) this.lassoPath.push(position);
+      this.actions.onLasso(this.lassoPath, false);
+    } else {
+      this.camera.pan(position.x - previous.x, position.y - previous.y);
+    }
   }
 
   /** @param {PointerEvent} event */
-  #up(event) {
+  #onPointerUp(event) {
     this.pointers.delete(event.pointerId);
-    if (this.path) this.actions.loop(this.path, true);
-    this.path = null;
+    if (this.lassoPath) this.actions.onLasso(this.lassoPath, true);
+    this.lassoPath = null;
   }
 
   /** @param {KeyboardEvent} event */
-  #key(event) {
+  #onKeyDown(event) {
     const { camera, actions } = this;
-    const middle = { x: camera.width / 2, y: camera.height / 2 };
-    const step = event.shiftKey ? STEP / 8 : STEP;
-    const closer = () => camera.magnify(2, middle, { gently: true });
+    const center = { x: camera.width / 2, y: camera.height / 2 };
+    const step = event.shiftKey ? PAN_STEP_PIXELS / 8 : PAN_STEP_PIXELS;
+    const zoomIn = () => camera.zoomBy(2, center, { animate: true });
     /** @type {Record<string, () => void>} */
     const keys = {
       ArrowLeft: () => camera.pan(step, 0),
       ArrowRight: () => camera.pan(-step, 0),
       ArrowUp: () => camera.pan(0, step),
       ArrowDown: () => camera.pan(0, -step),
-      '+': closer,
-      '=': closer,
-      '-': () => camera.magnify(0.5, middle, { gently: true }),
+      '+': zoomIn,
+      '=': zoomIn,
+      '-': () => camera.zoomBy(0.5, center, { animate: true }),
       0: () => camera.fit(),
-      Enter: () => actions.choose(middle, false, Math.hypot(middle.x, middle.y)),
-      ' ': () => actions.choose(middle, true, Math.hypot(middle.x, middle.y)),
-      ...(this.path && { Escape: () => this.#drop() }),
+      Enter: () => actions.onClick(center, false, Math.hypot(center.x, center.y)),
+      ' ': () => actions.onClick(center, true, Math.hypot(center.x, center.y)),
+      ...(this.lassoPath && { Escape: () => this.#cancelGesture() }),
     };
+
     if (!keys[event.key] || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
     event.stopPropagation();

@@ -1,126 +1,194 @@
-// The strokes of the map: haze, dots, thumbnails, names and the lasso.
-import { el, sure } from './ui.js';
+// Drawing primitives for the map: the heatmap, dots, thumbnails, labels and the lasso.
+import { el, nonNull } from './ui.js';
 
-/** @typedef {CanvasRenderingContext2D} Pen */
+/** @typedef {CanvasRenderingContext2D} Context */
 /** @typedef {import('./map_camera.js').Camera} Camera */
 /** @typedef {import('./map_source.js').Point} Point */
-/** Dots of one color.
- * @typedef {{ color: string, points: Point[] }} Batch */
-/** @typedef {Record<'paper' | 'ink' | 'quiet' | 'iris' | 'line' | 'font', string>} Theme */
+/**
+ * Dots of one color.
+ * @typedef {{ color: string, points: Point[] }} Batch
+ */
+/** @typedef {Record<'surface' | 'text' | 'muted' | 'accent' | 'border' | 'font', string>} Theme */
 
-const BATCH = 1500;
-const TURN = 2 * Math.PI;
-/** Pixels of the haze's side, and the share of the map that it reaches beyond each edge. */
-const HAZE = 256;
-const BEYOND = 0.1;
+const BATCH_SIZE = 1500;
+const FULL_CIRCLE = 2 * Math.PI;
+/** The width and height of the heatmap. */
+const HEATMAP_PIXELS = 256;
+/** How far the heatmap extends beyond each edge of the map, in map units. */
+const HEATMAP_MARGIN = 0.1;
 
-/** Changing the color for each dot is slow, and with one batch for each color the last would cover the others.
- * @param {Point[]} points @param {(point: Point) => string} colorOf @returns {Batch[]} */
-export function batchesOf(points, colorOf) {
+/**
+ * Groups points into small batches of one color. Switching colors for every dot is slow, but with a single batch per
+ * color, the last color would cover the others.
+ * @param {Point[]} points
+ * @param {(point: Point) => string} getColor
+ * @returns {Batch[]}
+ */
+export function batchByColor(points, getColor) {
   const batches = [];
-  for (let from = 0; from < points.length; from += BATCH) {
-    for (const [color, some] of Map.groupBy(points.slice(from, from + BATCH), colorOf)) batches.push({ color, points: some });
+  for (let from = 0; from < points.length; from += BATCH_SIZE) {
+    for (const [color, batch] of Map.groupBy(points.slice(from, from + BATCH_SIZE), getColor)) {
+      batches.push({ color, points: batch });
+    }
   }
   return batches;
 }
 
-/** A soft picture of where points are, which makes lands of them.
- * @param {Point[]} points @param {(point: Point) => string} colorOf */
-export function hazeOf(points, colorOf) {
-  const [sharp, soft] = [0, 1].map(() => sure(el('canvas', { width: HAZE, height: HAZE }).getContext('2d')));
-  const scale = HAZE / (1 + 2 * BEYOND);
-  sharp.globalAlpha = 0.2;
-  for (const { color, points: some } of batchesOf(points.slice(0, 2 * BATCH), colorOf)) {
-    sharp.fillStyle = color;
-    for (const { x, y } of some) disc(sharp, (x + BEYOND) * scale, (y + BEYOND) * scale, 4);
+/**
+ * Renders a blurred image of the point density, which makes clusters look like continuous regions.
+ * @param {Point[]} points
+ * @param {(point: Point) => string} getColor
+ */
+export function createHeatmap(points, getColor) {
+  const [source, blurred] = [0, 1].map(() =>
+    nonNull(el('canvas', { width: HEATMAP_PIXELS, height: HEATMAP_PIXELS }).getContext('2d')),
+  );
+  const scale = HEATMAP_PIXELS / (1 + 2 * HEATMAP_MARGIN);
+  source.globalAlpha = 0.2;
+  for (const { color, points: batch } of batchByColor(points.slice(0, 2 * BATCH_SIZE), getColor)) {
+    source.fillStyle = color;
+    for (const { x, y } of batch) drawCircle(source, (x + HEATMAP_MARGIN) * scale, (y + HEATMAP_MARGIN) * scale, 4);
   }
-  soft.filter = 'blur(4px)';
-  soft.drawImage(sharp.canvas, 0, 0);
-  return soft.canvas;
+  blurred.filter = 'blur(4px)';
+  blurred.drawImage(source.canvas, 0, 0);
+  return blurred.canvas;
 }
 
-/** @param {Pen} pen @param {Camera} camera @param {HTMLCanvasElement} picture */
-export function haze(pen, camera, picture) {
-  const { x, y } = camera.toView({ x: -BEYOND, y: -BEYOND });
-  const side = camera.scale * (1 + 2 * BEYOND);
-  pen.drawImage(picture, x, y, side, side);
+/**
+ * @param {Context} context
+ * @param {Camera} camera
+ * @param {HTMLCanvasElement} heatmap
+ */
+export function drawHeatmap(context, camera, heatmap) {
+  const { x, y } = camera.toView({ x: -HEATMAP_MARGIN, y: -HEATMAP_MARGIN });
+  const side = camera.scale * (1 + 2 * HEATMAP_MARGIN);
+  context.drawImage(heatmap, x, y, side, side);
 }
 
-/** @param {Pen} pen @param {number} x @param {number} y @param {number} radius */
-function disc(pen, x, y, radius) {
-  pen.beginPath();
-  pen.arc(x, y, radius, 0, TURN);
-  pen.fill();
+/**
+ * @param {Context} context
+ * @param {number} x
+ * @param {number} y
+ * @param {number} radius
+ */
+function drawCircle(context, x, y, radius) {
+  context.beginPath();
+  context.arc(x, y, radius, 0, FULL_CIRCLE);
+  context.fill();
 }
 
-/** `hasty`: as squares, which take a fraction of the time.
- * @param {Pen} pen @param {Camera} camera @param {Batch[]} batches @param {number} radius */
-export function dots(pen, camera, batches, radius, hasty = false) {
+/**
+ * Draws batches of dots. Squares are several times faster to draw than circles.
+ * @param {Context} context
+ * @param {Camera} camera
+ * @param {Batch[]} batches
+ * @param {number} radius
+ */
+export function drawDots(context, camera, batches, radius, useSquares = false) {
   const { scale, width, height } = camera;
   const origin = camera.toView({ x: 0, y: 0 });
   const side = radius * Math.sqrt(Math.PI);
   for (const { color, points } of batches) {
-    pen.fillStyle = color;
+    context.fillStyle = color;
     for (const point of points) {
       const x = origin.x + point.x * scale;
       const y = origin.y + point.y * scale;
       if (x < -radius || y < -radius || x > width + radius || y > height + radius) continue;
-      if (hasty) pen.fillRect(x - side / 2, y - side / 2, side, side);
-      else disc(pen, x, y, radius);
+      if (useSquares) context.fillRect(x - side / 2, y - side / 2, side, side);
+      else drawCircle(context, x, y, radius);
     }
   }
 }
 
-/** The middle of a picture as a square, with a rim in its point's color.
- * @param {Pen} pen @param {import('./map_places.js').Tile} tile @param {HTMLImageElement} image @param {string} color */
-export function tile(pen, { x, y, side }, image, color, rim = 2) {
+/**
+ * Draws a square, center-cropped thumbnail with a colored border.
+ * @param {Context} context
+ * @param {import('./map_layout.js').Tile} tile
+ * @param {HTMLImageElement} image
+ * @param {string} color
+ */
+export function drawTile(context, { x, y, side }, image, color, borderWidth = 2) {
   const { naturalWidth: width, naturalHeight: height } = image;
-  const [part, inner] = [Math.min(width, height), side - 2 * rim];
-  pen.fillStyle = color;
-  pen.beginPath();
-  pen.roundRect(x - side / 2, y - side / 2, side, side, 3);
-  pen.fill();
-  pen.drawImage(image, (width - part) / 2, (height - part) / 2, part, part, x - inner / 2, y - inner / 2, inner, inner);
+  const cropSize = Math.min(width, height);
+  const innerSize = side - 2 * borderWidth;
+  context.fillStyle = color;
+  context.beginPath();
+  context.roundRect(x - side / 2, y - side / 2, side, side, 3);
+  context.fill();
+  context.drawImage(
+    image,
+    (width - cropSize) / 2,
+    (height - cropSize) / 2,
+    cropSize,
+    cropSize,
+    x - innerSize / 2,
+    y - innerSize / 2,
+    innerSize,
+    innerSize,
+  );
 }
 
-/** The line from a thumbnail to its point, if it stands beside that.
- * @param {Pen} pen @param {import('./map_places.js').Tile} tile @param {string} color */
-export function leader(pen, { x, y, from }, color) {
+/**
+ * Draws a line from an offset thumbnail to its point.
+ * @param {Context} context
+ * @param {import('./map_layout.js').Tile} tile
+ * @param {string} color
+ */
+export function drawLeaderLine(context, { x, y, from }, color) {
   if (!from) return;
-  Object.assign(pen, { strokeStyle: color, lineWidth: 1 });
-  pen.stroke(new Path2D(`M${from.x} ${from.y}L${x} ${y}`));
+  context.strokeStyle = color;
+  context.lineWidth = 1;
+  context.stroke(new Path2D(`M${from.x} ${from.y}L${x} ${y}`));
 }
 
-/** Marks a thumbnail as selected.
- * @param {Pen} pen @param {import('./map_places.js').Tile} tile @param {Theme} theme */
-export function tick(pen, { x, y, side }, theme) {
-  const [left, top] = [x - side / 2 + 11, y - side / 2 + 11];
-  pen.fillStyle = theme.ink;
-  disc(pen, left, top, 8);
-  Object.assign(pen, { strokeStyle: theme.paper, lineWidth: 2 });
-  pen.stroke(new Path2D(`M${left - 4} ${top}l3 3 5-6`));
+/**
+ * Marks a thumbnail as selected.
+ * @param {Context} context
+ * @param {import('./map_layout.js').Tile} tile
+ * @param {Theme} theme
+ */
+export function drawCheckmark(context, { x, y, side }, theme) {
+  const left = x - side / 2 + 11;
+  const top = y - side / 2 + 11;
+  context.fillStyle = theme.text;
+  drawCircle(context, left, top, 8);
+  context.strokeStyle = theme.surface;
+  context.lineWidth = 2;
+  context.stroke(new Path2D(`M${left - 4} ${top}l3 3 5-6`));
 }
 
-/** @param {Pen} pen @param {import('./map_camera.js').Spot & { name: string, width: number }} label @param {Theme} theme */
-export function name(pen, { x, y, name: text, width }, theme) {
-  Object.assign(pen, { fillStyle: theme.paper, globalAlpha: 0.86 });
-  pen.beginPath();
-  pen.roundRect(x - width / 2, y - 10, width, 20, 6);
-  pen.fill();
-  Object.assign(pen, { fillStyle: theme.ink, globalAlpha: 1 });
-  pen.fillText(text, x, y + 0.5);
+/**
+ * @param {Context} context
+ * @param {import('./map_camera.js').Position & { name: string, width: number }} label
+ * @param {Theme} theme
+ */
+export function drawLabel(context, { x, y, name: text, width }, theme) {
+  context.fillStyle = theme.surface;
+  context.globalAlpha = 0.86;
+  context.beginPath();
+  context.roundRect(x - width / 2, y - 10, width, 20, 6);
+  context.fill();
+  context.fillStyle = theme.text;
+  context.globalAlpha = 1;
+  context.fillText(text, x, y + 0.5);
 }
 
-/** @param {Pen} pen @param {import('./map_camera.js').Spot[]} outline in the view @param {Theme} theme */
-export function lasso(pen, outline, theme) {
-  pen.save();
-  pen.beginPath();
-  for (const { x, y } of outline) pen.lineTo(x, y);
-  pen.closePath();
-  Object.assign(pen, { strokeStyle: theme.ink, fillStyle: theme.ink, lineWidth: 1.5 });
-  pen.setLineDash([5, 4]);
-  pen.stroke();
-  pen.globalAlpha = 0.07;
-  pen.fill('evenodd');
-  pen.restore();
+/**
+ * @param {Context} context
+ * @param {import('./map_camera.js').Position[]} outline In view coordinates.
+ * @param {Theme} theme
+ */
+export function drawLasso(context, outline, theme) {
+  context.save();
+  context.beginPath();
+  for (const { x, y } of outline) context.lineTo(x, y);
+  context.closePath();
+  context.strokeStyle = theme.text;
+  context.fillStyle = theme.text;
+  context.lineWidth = 1.5;
+  context.setLineDash([5, 4]);
+  context.stroke();
+  context.globalAlpha = 0.07;
+  context.fill('evenodd');
+  context.restore();
 }

@@ -1,110 +1,139 @@
-// The points that the map has in memory: a sample of the whole, and a denser one of the part in view.
-import { WHOLE, covers, holds, sizeOf } from './map_camera.js';
-import { Source } from './map_source.js';
+// The map's points in memory: an overview sample of the full map, and a denser detail sample of the visible area.
+import { FULL_MAP, areaSize, containsArea, containsPoint } from './map_camera.js';
+import { MapSource } from './map_source.js';
 
 /** @typedef {import('./map_camera.js').Area} Area */
 /** @typedef {import('./map_source.js').Point} Point */
-/** @typedef {{ changed(): void, failed(error: Problem): void }} Listener */
+/** @typedef {{ onChange(): void, onError(error: CaughtError): void }} Listener */
 
-// Most points of a sample. There are at most two of each kind, however large the collection is.
-const OF_WHOLE = 12000;
-const OF_PART = 8000;
-/** A view with less than this share of a sample's area gets a denser one. */
-const DENSER = 0.4;
+// At most two samples of each kind exist at a time, so memory use does not depend on the collection's size.
+const MAX_OVERVIEW_POINTS = 12000;
+const MAX_DETAIL_POINTS = 8000;
+/** A denser sample is loaded once the view covers less than this fraction of the current sample's area. */
+const RESAMPLE_THRESHOLD = 0.4;
 
 class Sample {
-  /** @type {Point[]} */ points = [];
-  /** It has all points of its area. */
-  complete = false;
-  loading = true;
-  stop = new AbortController();
+  /** @type {Point[]} */
+  points = [];
+  /** Whether the sample contains every point in its area. */
+  isComplete = false;
+  isLoading = true;
+  controller = new AbortController();
 
-  /** @param {Source} source @param {Area} area @param {number} most @param {Listener} listener */
-  constructor(source, area, most, { changed, failed }) {
+  /**
+   * @param {MapSource} source
+   * @param {Area} area
+   * @param {number} maxPoints
+   * @param {Listener} listener
+   */
+  constructor(source, area, maxPoints, { onChange, onError }) {
     this.area = area;
     const load = async () => {
-      for await (const { points, last } of source.pages(area, this.stop.signal)) {
+      for await (const { points, isLastPage } of source.pages(area, this.controller.signal)) {
         this.points.push(...points);
-        this.complete = last;
-        if (last || this.points.length >= most) return;
-        changed();
+        this.isComplete = isLastPage;
+        if (isLastPage || this.points.length >= maxPoints) return;
+        onChange();
       }
     };
-    load().catch((error) => this.stop.signal.aborted || failed(error)).then(() => {
-      this.loading = false;
-      if (!this.stop.signal.aborted) changed();
-    });
+
+    load()
+      .catch((error) => this.controller.signal.aborted || onError(error))
+      .then(() => {
+        this.isLoading = false;
+        if (!this.controller.signal.aborted) onChange();
+      });
   }
 }
 
 export class Samples {
-  /** @type {Maybe<Sample>} */ part;
-  /** The sample before `part`, which fills the view until that is loaded. @type {Maybe<Sample>} */
-  before;
+  /** @type {Maybe<Sample>} */
+  detail;
+  /**
+   * The previous detail sample, which stays visible while the new one loads.
+   * @type {Maybe<Sample>}
+   */
+  previousDetail;
 
-  /** @param {Source} source without a filter @param {Listener} listener */
+  /**
+   * @param {MapSource} source Must not have a filter.
+   * @param {Listener} listener
+   */
   constructor(source, listener) {
     this.source = source;
     this.listener = listener;
-    /** Without the filter. It gives the map its shape, names and colors, so that a filter changes none of them. */
-    this.ground = new Sample(source, WHOLE, OF_WHOLE, listener);
-    this.whole = this.ground;
+    /**
+     * The overview without the filter. It defines the map's bounds and colors, so that filtering does not change them.
+     */
+    this.unfiltered = new Sample(source, FULL_MAP, MAX_OVERVIEW_POINTS, listener);
+    this.overview = this.unfiltered;
   }
 
   /** @param {string} filter */
-  narrow(filter) {
+  setFilter(filter) {
     if (filter === this.source.filter) return;
-    this.#forgetParts();
-    if (this.whole !== this.ground) this.whole.stop.abort();
-    this.source = new Source(this.source.collection, this.source.field, filter);
-    this.whole = filter ? new Sample(this.source, WHOLE, OF_WHOLE, this.listener) : this.ground;
+    this.#clearDetail();
+    if (this.overview !== this.unfiltered) this.overview.controller.abort();
+    this.source = new MapSource(this.source.collection, this.source.field, filter);
+    this.overview = filter ? new Sample(this.source, FULL_MAP, MAX_OVERVIEW_POINTS, this.listener) : this.unfiltered;
   }
 
-  /** Loads what a view needs. `wider` is that view with a margin, so that small moves need nothing.
-   * @param {Area} view @param {Area} wider */
-  look(view, wider) {
-    const { part } = this;
+  /**
+   * Loads a detail sample if the view needs one. `paddedView` adds a margin, so that small movements need no reload.
+   * @param {Area} view
+   * @param {Area} paddedView
+   */
+  loadViewport(view, paddedView) {
+    const { detail } = this;
+
     /** @param {Sample} sample */
-    const serves = ({ area, complete }) => covers(area, view) && (complete || sizeOf(wider) >= DENSER * sizeOf(area));
-    if (serves(this.whole)) {
-      if (!part) return;
-      this.#forgetParts();
+    const isSufficient = ({ area, isComplete }) =>
+      containsArea(area, view) && (isComplete || areaSize(paddedView) >= RESAMPLE_THRESHOLD * areaSize(area));
+    if (isSufficient(this.overview)) {
+      if (!detail) return;
+      this.#clearDetail();
     } else {
-      if (part && serves(part)) return;
-      part?.stop.abort();
-      if (part?.points.length) this.before = part;
-      // In a wider view, the old sample would be a dense patch.
-      if (this.before && sizeOf(wider) > 1.5 * sizeOf(this.before.area)) this.before = null;
-      this.part = new Sample(this.source, wider, OF_PART, this.listener);
+      if (detail && isSufficient(detail)) return;
+      detail?.controller.abort();
+      if (detail?.points.length) this.previousDetail = detail;
+      // After zooming out, the old sample would show as a misleading dense patch.
+      if (this.previousDetail && areaSize(paddedView) > 1.5 * areaSize(this.previousDetail.area)) {
+        this.previousDetail = null;
+      }
+      this.detail = new Sample(this.source, paddedView, MAX_DETAIL_POINTS, this.listener);
     }
-    this.listener.changed();
+    this.listener.onChange();
   }
 
-  /** All points that pass the filter, each once. Those of wider samples come first. */
+  /** All loaded points that match the filter, without duplicates. Overview points come first. */
   get points() {
-    if (!this.part?.loading) this.before = null;
-    if (!this.part) return this.whole.points;
-    const all = [this.whole, this.before, this.part].flatMap((sample) => sample?.points ?? []);
-    return [...new Map(all.map((point) => [point.id, point])).values()];
+    if (!this.detail?.isLoading) this.previousDetail = null;
+    if (!this.detail) return this.overview.points;
+    const points = [this.overview, this.previousDetail, this.detail].flatMap((sample) => sample?.points ?? []);
+    return [...new Map(points.map((point) => [point.id, point])).values()];
   }
 
-  get loading() {
-    return [this.ground, this.whole, this.part].some((sample) => sample?.loading);
+  get isLoading() {
+    return [this.unfiltered, this.overview, this.detail].some((sample) => sample?.isLoading);
   }
 
-  /** The points of an area, if they are all in memory.
-   * @param {Area} area */
-  allIn(area) {
-    return [this.whole, this.part].find((sample) => sample?.complete && covers(sample.area, area))?.points.filter((point) => holds(area, point));
+  /**
+   * Returns the points in an area, or undefined if not all of them are loaded.
+   * @param {Area} area
+   */
+  allPointsIn(area) {
+    return [this.overview, this.detail]
+      .find((sample) => sample?.isComplete && containsArea(sample.area, area))
+      ?.points.filter((point) => containsPoint(area, point));
   }
 
   close() {
-    for (const sample of [this.ground, this.whole, this.part]) sample?.stop.abort();
+    for (const sample of [this.unfiltered, this.overview, this.detail]) sample?.controller.abort();
   }
 
-  #forgetParts() {
-    this.part?.stop.abort();
-    this.part = null;
-    this.before = null;
+  #clearDetail() {
+    this.detail?.controller.abort();
+    this.detail = null;
+    this.previousDetail = null;
   }
 }

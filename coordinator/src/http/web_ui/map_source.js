@@ -1,106 +1,150 @@
-// Asks the server for the points of a map: samples of an area, their number, and the places of hits.
-import { at, json, posted } from './api.js';
-import { WHOLE } from './map_camera.js';
-import { present } from './ui.js';
+// Fetches map data from the server: samples and counts for an area, and the positions of hits.
+import { collectionPath, fetchJson, jsonPost } from './api.js';
+import { FULL_MAP } from './map_camera.js';
+import { compact } from './ui.js';
 
 /** @typedef {import('./map_camera.js').Area} Area */
-/** `values`: the attributes that can color it.
- * @typedef {{ id: string, x: number, y: number, values: Record<string, Simple> }} Point */
-/** @typedef {string | number | Date} Simple */
+/**
+ * An image on the map. `values` holds the attributes that it can be colored by.
+ * @typedef {{ id: string, x: number, y: number, values: Record<string, PointValue> }} Point
+ */
+/** @typedef {string | number | Date} PointValue */
 
-const PAGE = 1000;
-const HIDDEN = 'omma.duplicates.hidden';
-// These two bound the memory of a point.
-const MOST_VALUES = 48;
-const LONGEST_TEXT = 80;
-const TRIES = 4;
+const PAGE_SIZE = 1000;
+const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
+// These limits bound the memory used by each point.
+const MAX_VALUES_PER_POINT = 48;
+const MAX_STRING_LENGTH = 80;
+const MAX_ATTEMPTS = 4;
 
-/** A value as the map keeps it: of a list, the first.
- * @param {Rest.Value} value @returns {Simple | undefined} */
-function simple(value) {
-  const one = Array.isArray(value) ? value[0] : value;
-  if (typeof one === 'object') return new Date(one.time);
-  if (typeof one === 'boolean') return one ? 'yes' : 'no';
-  if (typeof one === 'string') return one.length > LONGEST_TEXT ? undefined : one;
-  return one === undefined ? one : Number(one);
+/**
+ * Converts an attribute value to a scalar for coloring. A list is represented by its first element.
+ * @param {Rest.Value} value
+ * @returns {PointValue | undefined}
+ */
+function toPointValue(value) {
+  const scalar = Array.isArray(value) ? value[0] : value;
+  if (typeof scalar === 'object') return new Date(scalar.time);
+  if (typeof scalar === 'boolean') return scalar ? 'yes' : 'no';
+  if (typeof scalar === 'string') return scalar.length > MAX_STRING_LENGTH ? undefined : scalar;
+  return scalar === undefined ? scalar : Number(scalar);
 }
 
-export class Source {
-  /** `field`: the name of the map. `filter`: that of the page.
-   * @param {string} collection @param {string} field */
+export class MapSource {
+  /**
+   * `field` is the name of the map field, and `filter` is the user's filter.
+   * @param {string} collection
+   * @param {string} field
+   */
   constructor(collection, field, filter = '') {
     this.collection = collection;
     this.field = field;
     this.filter = filter;
   }
 
-  /** The points of an area, page by page. They come in a fixed random order, so the first pages are an even sample, and
-   * the sample of a smaller area has the points that were seen there before.
-   * @param {Area} area @param {AbortSignal} signal */
+  /**
+   * Yields the points in an area, page by page. Their order is random but fixed, so the first pages are a uniform
+   * sample, and points stay visible when zooming in.
+   * @param {Area} area
+   * @param {AbortSignal} signal
+   */
   async *pages(area, signal) {
-    const filter = this.#within(area);
-    for (let token = '', last = false; !last;) {
+    const filter = this.#areaFilter(area);
+    for (let token = '', isLastPage = false; !isLastPage; ) {
       /** @type {Rest.Images & Rest.Paged} */
-      const page = await this.#ask('/list', { filter, order: 'shuffled', page_size: PAGE, page_token: token }, signal);
+      const page = await this.#post(
+        '/list',
+        { filter, order: 'shuffled', page_size: PAGE_SIZE, page_token: token },
+        signal,
+      );
       token = page.next_page_token;
-      last = !token;
-      yield { points: this.#points(page.images), last };
+      isLastPage = !token;
+      yield { points: this.#toPoints(page.images), isLastPage };
     }
   }
 
-  /** @param {Area} area @param {AbortSignal} signal */
+  /**
+   * @param {Area} area
+   * @param {AbortSignal} signal
+   */
   async count(area, signal) {
     /** @type {{ image_count: number }} */
-    const answer = await this.#ask('/count', { filter: this.#within(area) }, signal);
-    return Number(answer.image_count);
+    const response = await this.#post('/count', { filter: this.#areaFilter(area) }, signal);
+    return Number(response.image_count);
   }
 
-  /** The points of up to 1000 pictures, in their order.
-   * @param {string[]} ids @param {AbortSignal} signal */
+  /**
+   * Returns the points of up to 1000 images, in the order of `ids`.
+   * @param {string[]} ids
+   * @param {AbortSignal} signal
+   */
   async find(ids, signal) {
-    /** @type {Map<string, Point>} */ const found = new Map();
-    for (let left = ids; left.length;) {
+    /** @type {Map<string, Point>} */
+    const pointsById = new Map();
+    for (let remainingIds = ids; remainingIds.length; ) {
       /** @type {Rest.Images & { remaining_ids: string[] }} */
-      const part = await this.#ask('/get', { ids: left }, signal);
-      for (const point of this.#points(part.images)) found.set(point.id, point);
-      left = part.remaining_ids;
+      const response = await this.#post('/get', { ids: remainingIds }, signal);
+      for (const point of this.#toPoints(response.images)) pointsById.set(point.id, point);
+      remainingIds = response.remaining_ids;
     }
-    return present(ids.map((id) => found.get(id)));
+    return compact(ids.map((id) => pointsById.get(id)));
   }
 
   /** @param {Area} area */
-  #within({ left, top, right, bottom } = WHOLE) {
-    /** @param {string} axis @param {number} from @param {number} to */
+  #areaFilter({ left, top, right, bottom } = FULL_MAP) {
+    /**
+     * @param {string} axis
+     * @param {number} from
+     * @param {number} to
+     */
     const range = (axis, from, to) => `\`${this.field}.${axis}\` between ${from.toFixed(9)} and ${to.toFixed(9)}`;
     // The parentheses keep a duplicate hidden even if its kept copy is outside of the view.
-    const visible = present([!this.filter.includes(HIDDEN) && `not ${HIDDEN} = true`, this.filter && `(${this.filter})`]).join(' and ');
+    const visible = compact([
+      !this.filter.includes(HIDDEN_ATTRIBUTE) && `not ${HIDDEN_ATTRIBUTE} = true`,
+      this.filter && `(${this.filter})`,
+    ]).join(' and ');
     return `${range('x', left, right)} and ${range('y', top, bottom)} and (${visible} and exists(\`${this.field}.x\`))`;
   }
 
-  /** @param {Rest.Image[]} images @returns {Point[]} */
-  #points(images) {
-    return images.flatMap(({ id, attributes, file_attributes: ofFile, fields = {} }) => {
-      const { [`${this.field}.x`]: x, [`${this.field}.y`]: y, ...others } = fields;
+  /**
+   * @param {Rest.Image[]} images
+   * @returns {Point[]}
+   */
+  #toPoints(images) {
+    return images.flatMap(({ id, attributes, file_attributes: fileAttributes, fields = {} }) => {
+      const { [`${this.field}.x`]: x, [`${this.field}.y`]: y, ...otherFields } = fields;
       if (typeof x !== 'number' || typeof y !== 'number') return [];
-      const entries = Object.entries({ ...others, ...ofFile, ...attributes }).slice(0, MOST_VALUES);
-      const values = Object.fromEntries(entries.flatMap(([name, value]) => {
-        const kept = simple(value);
-        return kept === undefined ? [] : [[name, kept]];
-      }));
+      const entries = Object.entries({ ...otherFields, ...fileAttributes, ...attributes }).slice(
+        0,
+        MAX_VALUES_PER_POINT,
+      );
+      const values = Object.fromEntries(
+        entries.flatMap(([name, value]) => {
+          const pointValue = toPointValue(value);
+          return pointValue === undefined ? [] : [[name, pointValue]];
+        }),
+      );
       return [{ id, x, y, values }];
     });
   }
 
-  /** Retries after temporary errors.
+  /**
+   * Sends a request, and retries after transient errors.
    * @template T
-   * @param {string} route @param {object} body @param {AbortSignal} signal @returns {Promise<T>} */
-  async #ask(route, body, signal) {
-    for (let tries = 1; ; tries += 1) {
+   * @param {string} route
+   * @param {object} body
+   * @param {AbortSignal} signal
+   * @returns {Promise<T>}
+   */
+  async #post(route, body, signal) {
+    for (let attempt = 1; ; attempt += 1) {
       try {
-        return await json(at(this.collection, route), posted(body, { signal }));
+        return await fetchJson(collectionPath(this.collection, route), jsonPost(body, { signal }));
       } catch (error) {
-        if (!/** @type {Problem} */ (error).passing || tries === TRIES) throw error;
-        await new Promise((resolve) => { setTimeout(resolve, 1000 * tries); });
+        if (!(/** @type {CaughtError} */ (error).isRetryable) || attempt === MAX_ATTEMPTS) throw error;
+        await new Promise((resolve) => {
+          setTimeout(resolve, 1000 * attempt);
+        });
       }
     }
   }

@@ -1,33 +1,57 @@
-// What lies over the map: its buttons, and the picture that is pointed at.
+// The map's overlays: the toolbar and the hover preview.
 import { clamp } from './map_camera.js';
-import { thumbnail } from './thumbnails.js';
+import { getThumbnail } from './thumbnails.js';
 import { el } from './ui.js';
 
-/** Milliseconds before a thumbnail is asked for, so that a passing pointer asks for none. */
-const LINGER = 70;
+/** Delays the preview, so that moving the pointer across the map loads no thumbnails. */
+const HOVER_DELAY_MS = 70;
 
-/** @param {string} outline an SVG path, in a square of 20 */
-export function icon(outline) {
+/** @param {string} pathData An SVG path in a 20 × 20 view box. */
+export function icon(pathData) {
   const [svg, path] = ['svg', 'path'].map((name) => document.createElementNS('http://www.w3.org/2000/svg', name));
-  for (const [name, value] of Object.entries({ viewBox: '0 0 20 20', fill: 'none', stroke: 'currentColor', 'stroke-width': '1.8', 'aria-hidden': 'true' })) svg.setAttribute(name, value);
-  path.setAttribute('d', outline);
+  for (const [name, value] of Object.entries({
+    viewBox: '0 0 20 20',
+    fill: 'none',
+    stroke: 'currentColor',
+    'stroke-width': '1.8',
+    'aria-hidden': 'true',
+  })) {
+    svg.setAttribute(name, value);
+  }
+
+  path.setAttribute('d', pathData);
   svg.append(path);
   return svg;
 }
 
 /** @param {import('./map_camera.js').Camera} camera */
-export function toolsOf(camera) {
-  /** @param {string} id @param {string} title @param {string} outline @param {() => void} onclick */
-  const tool = (id, title, outline, onclick) => el('button', { id: `map-${id}`, title, 'aria-label': title, onclick }, icon(outline));
-  const lasso = tool('lasso', 'Select with a lasso', 'M6 12.5C-1 9 3 3 10 3s11 7 3 9.5c-3 .8-8 1-8-1s4-1 3 3c-.4 1.5-1.5 2.5-3 3', () => {
-    lasso.ariaPressed = `${lasso.ariaPressed !== 'true'}`;
-  });
+export function createToolbar(camera) {
+  /**
+   * @param {string} id
+   * @param {string} title
+   * @param {string} pathData
+   * @param {() => void} onclick
+   */
+  const tool = (id, title, pathData, onclick) =>
+    el('button', { id: `map-${id}`, title, 'aria-label': title, onclick }, icon(pathData));
+  const lasso = tool(
+    'lasso',
+    'Lasso select',
+    'M6 12.5C-1 9 3 3 10 3s11 7 3 9.5c-3 .8-8 1-8-1s4-1 3 3c-.4 1.5-1.5 2.5-3 3',
+    () => {
+      lasso.ariaPressed = `${lasso.ariaPressed !== 'true'}`;
+    },
+  );
+
   lasso.ariaPressed = 'false';
-  const root = el('div', { className: 'map-tools' },
-    tool('in', 'Zoom in', 'M10 4v12M4 10h12', () => camera.magnify(2, undefined, { gently: true })),
-    tool('out', 'Zoom out', 'M4 10h12', () => camera.magnify(0.5, undefined, { gently: true })),
-    tool('all', 'Show the whole map', 'M3 7V3h4M13 3h4v4M17 13v4h-4M7 17H3v-4', () => camera.fit()),
-    lasso);
+  const root = el(
+    'div',
+    { className: 'map-tools' },
+    tool('in', 'Zoom in', 'M10 4v12M4 10h12', () => camera.zoomBy(2, undefined, { animate: true })),
+    tool('out', 'Zoom out', 'M4 10h12', () => camera.zoomBy(0.5, undefined, { animate: true })),
+    tool('all', 'Reset view', 'M3 7V3h4M13 3h4v4M17 13v4h-4M7 17H3v-4', () => camera.fit()),
+    lasso,
+  );
   return { root, lasso };
 }
 
@@ -41,21 +65,33 @@ export class Preview {
     this.root.hidden = true;
   }
 
-  /** @param {string} collection @param {string} id @param {string} about
-   * @param {import('./map_camera.js').Spot} at @param {{ width: number, height: number }} view */
-  show(collection, id, about, { x, y }, { width, height }) {
+  /**
+   * @param {string} collection
+   * @param {string} id
+   * @param {string} caption
+   * @param {import('./map_camera.js').Position} position
+   * @param {{ width: number, height: number }} view
+   */
+  show(collection, id, caption, { x, y }, { width, height }) {
     const { root } = this;
     if (id === this.id) return;
     this.hide();
     this.id = id;
     this.timer = setTimeout(async () => {
-      const small = thumbnail(collection, id);
-      await small.ready;
+      const thumbnail = getThumbnail(collection, id);
+      await thumbnail.ready;
       if (id !== this.id) return;
-      root.replaceChildren(...(small.loaded && !small.missing ? [el('img', { src: small.image.src, alt: '', referrerPolicy: 'no-referrer' })] : []), el('b', {}, id.split('/').pop()), el('span', {}, about));
+      root.replaceChildren(
+        ...(thumbnail.loaded && !thumbnail.missing
+          ? [el('img', { src: thumbnail.image.src, alt: '', referrerPolicy: 'no-referrer' })]
+          : []),
+        el('b', {}, id.split('/').pop()),
+        el('span', {}, caption),
+      );
+
       root.hidden = false;
       root.style.left = `${x + 20 + root.offsetWidth < width ? x + 20 : x - 20 - root.offsetWidth}px`;
       root.style.top = `${clamp(y - root.offsetHeight / 2, 4, height - root.offsetHeight - 4)}px`;
-    }, LINGER);
+    }, HOVER_DELAY_MS);
   }
 }

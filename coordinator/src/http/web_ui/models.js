@@ -1,41 +1,66 @@
-// The choice among a collection's models. `models` in a state are their names; without any, the server chooses.
-import { el, inWords, plural } from './ui.js';
+// The model selector. `State.models` lists the selected models. If it is empty, the server picks one.
+import { el, formatList, plural } from './ui.js';
 
-/** What Omma's usual models are to people. @type {Record<string, string>} */
-const CALLED = { 'efficientnet-lite0': 'built-in', siglip2: 'siglip2, for sentences' };
+/**
+ * Labels for the standard models.
+ * @type {Record<string, string>}
+ */
+const DISPLAY_NAMES = { 'efficientnet-lite0': 'Built-in', siglip2: 'siglip2, for sentences' };
 
-/** The switch between the models; null if the collection has only one. `choose(models)` searches again.
- * @param {Rest.Collection | undefined} info @param {Answered} state @param {(models: string[]) => Promise<void>} choose */
-export function modelSwitch(info, { models, answer }, choose) {
-  // Regions cannot be chosen: searches use those of their model.
-  const fields = info?.fields?.filter(({ kind }) => kind === 'vector') ?? [];
+/**
+ * Creates the model selector, or returns null if the collection has only one model.
+ * @param {Rest.Collection | undefined} collection
+ * @param {LoadedState} state
+ * @param {(models: string[]) => Promise<void>} onSelect
+ */
+export function modelSelect(collection, { models, results }, onSelect) {
+  // Region fields are not listed, because a search uses its model's regions automatically.
+  const fields = collection?.fields?.filter(({ kind }) => kind === 'vector') ?? [];
   if (fields.length < 2) return null;
-  const options = new Map(fields.map(({ name }) => [name, CALLED[name] ?? name]));
-  const together = fields.filter(({ model, state }) => model && state === 'ready').map(({ name }) => name);
-  if (together.length > 1) options.set(`${together}`, 'all together');
-  const chosen = models.length ? models : answer.fields ?? [];
-  if (!options.has(`${chosen}`)) options.set(`${chosen}`, inWords(chosen));
-  const list = el('select', { id: 'model' }, ...[...options].map(([value, text]) => el('option', { value }, text)));
-  const reset = () => { list.value = `${chosen}`; };
+
+  const options = new Map(fields.map(({ name }) => [name, DISPLAY_NAMES[name] ?? name]));
+  const readyModels = fields.filter(({ model, state }) => model && state === 'ready').map(({ name }) => name);
+  if (readyModels.length > 1) options.set(`${readyModels}`, 'All models');
+  const selected = models.length ? models : (results.fields ?? []);
+  if (!options.has(`${selected}`)) options.set(`${selected}`, formatList(selected));
+
+  const select = el('select', { id: 'model' }, ...[...options].map(([value, text]) => el('option', { value }, text)));
+  const reset = () => {
+    select.value = `${selected}`;
+  };
+
   reset();
-  // A search that succeeds replaces the switch.
-  list.onchange = () => choose(list.value.split(',')).then(reset);
-  return el('label', { className: 'model' }, 'Model', list);
+  // A successful search replaces this element, so the reset is visible only after a failure.
+  select.onchange = () => onSelect(select.value.split(',')).then(reset);
+  return el('label', { className: 'model' }, 'Model', select);
 }
 
 /** @param {string[]} names */
-const noWords = (names) => `${inWords(names)} ${names.length === 1 ? 'takes' : 'take'} no words`;
+const noTextSupportMessage = (names) =>
+  `${formatList(names)} ${names.length === 1 ? 'does' : 'do'} not support text search`;
 
-/** Why the chosen models have not answered a query.
- * @param {State} state @param {Problem} problem */
-export const whyNot = ({ models, text }, { reason, message }) => (text && reason === 'NO_ENCODER' ? `${noWords(models)}, so another model has searched.` : message);
+/**
+ * Explains why the selected models could not be used for a query.
+ * @param {State} state
+ * @param {CaughtError} error
+ */
+export const describeModelFallback = ({ models, text }, { reason, message }) =>
+  text && reason === 'NO_ENCODER' ? `${noTextSupportMessage(models)}, so another model was used.` : message;
 
-/** What the models of an answer have left out; else empty.
- * @param {Answered} state */
-export function leftOut({ models, answer: { fields = [], missing_counts: missing = {} } }) {
-  const wordless = fields.length ? models.filter((name) => !fields.includes(name)) : [];
+/**
+ * Describes the images and models that the results do not cover. Returns an empty string if they are complete.
+ * @param {LoadedState} state
+ */
+export function describeCoverage({ models, results: { fields = [], missing_counts: missing = {} } }) {
+  const skippedModels = fields.length ? models.filter((name) => !fields.includes(name)) : [];
   return [
-    ...Object.entries(missing).map(([name, n]) => (name.endsWith('-regions') ? `The regions of ${plural(n, 'picture')} are not there yet.` : `${name} has not seen ${plural(n, 'picture')} yet.`)),
-    wordless.length > 0 && `${noWords(wordless)}.`,
-  ].filter(Boolean).join(' ');
+    ...Object.entries(missing).map(([name, count]) =>
+      name.endsWith('-regions')
+        ? `The regions of ${plural(count, 'image')} are not indexed yet.`
+        : `${name} has not indexed ${plural(count, 'image')} yet.`,
+    ),
+    skippedModels.length > 0 && `${noTextSupportMessage(skippedModels)}.`,
+  ]
+    .filter(Boolean)
+    .join(' ');
 }

@@ -1,41 +1,59 @@
-// The original pictures that the server has, scaled for this screen.
-import { at, request } from './api.js';
+// Fetches original images from the server, scaled to the screen size.
+import { collectionPath, request } from './api.js';
 
-/** The shown picture, its neighbors, and a few to go back to. */
-const KEPT = 6;
-/** Sizes are multiples of this, so that caches have them more often. */
-const STEP = 256;
-const LARGEST = 4096;
+/** The cache holds the current image, its neighbors and a few recently viewed ones. */
+const CACHE_SIZE = 6;
+/** Requested sizes are rounded up to a multiple of this, to improve cache hit rates. */
+const SIZE_STEP = 256;
+const MAX_SIZE = 4096;
 
-/** @type {Map<string, { address: Promise<string | null>, stop: AbortController }>} */ const kept = new Map();
+/** @type {Map<string, { objectUrl: Promise<string | null>, controller: AbortController }>} */
+const cache = new Map();
 
-/** The longest side of a picture that fills the window.
- * @param {number} ratio */
-function sizeFor(ratio) {
+/**
+ * Returns the longer side, in device pixels, of an image with this aspect ratio that fills the window.
+ * @param {number} ratio
+ */
+function screenSize(ratio) {
   const height = Math.min(innerHeight, innerWidth / ratio);
-  return Math.min(LARGEST, Math.ceil(Math.max(height, height * ratio, 1) * devicePixelRatio / STEP) * STEP);
+  return Math.min(
+    MAX_SIZE,
+    Math.ceil((Math.max(height, height * ratio, 1) * devicePixelRatio) / SIZE_STEP) * SIZE_STEP,
+  );
 }
 
-/** Promises a URL of the original, or null if the server has none. It is fetched, because an element could not send the key.
- * @param {string} collection @param {string} id @param {number} ratio */
-export function served(collection, id, ratio) {
-  const path = at(collection, `/images/${encodeURIComponent(id)}/original?size=${sizeFor(ratio)}`);
-  let entry = kept.get(path);
+/**
+ * Resolves to an object URL for the original, or to null if the server has none. Uses `fetch`, because an `<img>`
+ * cannot send the API key.
+ * @param {string} collection
+ * @param {string} id
+ * @param {number} ratio
+ */
+export function fetchOriginal(collection, id, ratio) {
+  const path = collectionPath(collection, `/images/${encodeURIComponent(id)}/original?size=${screenSize(ratio)}`);
+  let entry = cache.get(path);
   if (!entry) {
-    const stop = new AbortController();
-    const address = request(path, { quiet: true, signal: stop.signal }).then((answer) => answer.blob()).then(URL.createObjectURL, (error) => {
-      if (error.status === 404) return null;
-      kept.delete(path);
-      throw error;
-    });
-    entry = { address, stop };
+    const controller = new AbortController();
+    const objectUrl = request(path, { noKeyPrompt: true, signal: controller.signal })
+      .then((response) => response.blob())
+      .then(URL.createObjectURL, (error) => {
+        if (error.status === 404) return null;
+        cache.delete(path);
+        throw error;
+      });
+    entry = { objectUrl, controller };
   }
-  kept.delete(path);
-  kept.set(path, entry);
-  for (const [old, { address, stop }] of [...kept].slice(0, -KEPT)) {
-    kept.delete(old);
-    stop.abort();
-    address.then((url) => url && URL.revokeObjectURL(url), () => {});
+
+  // Mark the entry as most recently used, and evict the oldest ones.
+  cache.delete(path);
+  cache.set(path, entry);
+  for (const [oldPath, { objectUrl, controller }] of [...cache].slice(0, -CACHE_SIZE)) {
+    cache.delete(oldPath);
+    controller.abort();
+    objectUrl.then(
+      (url) => url && URL.revokeObjectURL(url),
+      () => {},
+    );
   }
-  return entry.address;
+  return entry.objectUrl;
 }

@@ -1,213 +1,402 @@
-// The panel for the query: first an invitation; then the query's picture with its frame, or a line above the hits.
-import { $, byTouch, copy, count, el, inWords, plural, present, say, sure, withCommands } from './ui.js';
-import { choosePicture } from './picture_input.js';
+// The search panel. It shows a drop prompt, the query image with its crop frame, or a summary bar above the results.
 import { CropFrame } from './crop.js';
-import { leftOut, modelSwitch } from './models.js';
-import { orderSwitch } from './order.js';
-import { thumbnail } from './thumbnails.js';
+import { openFilePicker } from './image_input.js';
+import { describeCoverage, modelSelect } from './models.js';
+import { sortSelect } from './order.js';
+import { getThumbnail } from './thumbnails.js';
+import {
+  $,
+  announce,
+  compact,
+  copyToClipboard,
+  el,
+  formatCommands,
+  formatList,
+  formatNumber,
+  isTouchDevice,
+  nonNull,
+  plural,
+} from './ui.js';
 
-/** Default endpoint of the command line. */
-const USUAL_ENDPOINT = 'http://127.0.0.1:7700';
+/** The default endpoint of the CLI. */
+const DEFAULT_ENDPOINT = 'http://127.0.0.1:7700';
 
-/** More marks than this share a chip. */
-const CHIPS = 8;
+/** With more feedback images than this, they are collapsed into a single chip. */
+const MAX_CHIPS = 8;
 
-/** A command for this server.
- * @param {...Maybe<string | false>} words */
-export function commandOf(...words) {
+/**
+ * Builds an `omma` command line that targets this server.
+ * @param {...Maybe<string | false>} args
+ */
+export function cliCommand(...args) {
   const endpoint = $('meta[name=endpoint]').content;
-  return ['omma', ...words, endpoint !== USUAL_ENDPOINT && `--endpoint ${endpoint}`].filter(Boolean).join(' ');
+  return ['omma', ...args, endpoint !== DEFAULT_ENDPOINT && `--endpoint ${endpoint}`].filter(Boolean).join(' ');
 }
 
 /** @param {Partial<Rest.Collection>} collection */
-function sentencesAdvice({ name, fields = [] }) {
-  const there = fields.find(({ model }) => model === 'siglip2');
-  return `${there ? `The model ${there.name}` : `\`${commandOf('collection add-model', name, 'siglip2')}\` adds a model that`} understands whole sentences, in many languages.`;
+function suggestTextModel({ name, fields = [] }) {
+  const field = fields.find(({ model }) => model === 'siglip2');
+  const benefit = 'understands full sentences in many languages.';
+  if (field) return `The model ${field.name} ${benefit}`;
+  return `Run \`${cliCommand('collection add-model', name, 'siglip2')}\` to add a model that ${benefit}`;
 }
 
 const corners = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { className: name, 'data-corner': name }));
-/** @param {string} text @param {() => void} onclick */
+
+/**
+ * @param {string} text
+ * @param {() => void} onclick
+ */
 const button = (text, onclick, className = 'plain') => el('button', { className, onclick }, text);
+
 const notice = () => el('p', { id: 'notice', role: 'alert', hidden: true });
 
-export function tellError(message = '') {
-  const place = $('#notice');
-  if (!place) return;
-  place.hidden = !message;
-  place.replaceChildren(...withCommands(message));
+export function showNotice(message = '') {
+  const element = $('#notice');
+  if (!element) return;
+  element.hidden = !message;
+  element.replaceChildren(...formatCommands(message));
 }
 
-/** Without a query: invites the user to drop a picture. `rejection`: why the last picture could not be read.
- * `late`: the stored pictures are still loading.
- * @param {HTMLElement} panel @param {Partial<State> & { total?: number, sampled?: boolean, late?: boolean }} options */
-export function showInvitation(panel, { collection, total, sampled, filter, rejection, late }) {
-  panel.className = sampled || late ? 'invite' : 'invite alone';
-  const touch = byTouch();
+/**
+ * Prompts the user to drop an image, or shows why the last one could not be read.
+ * @param {HTMLElement} panel
+ * @param {Partial<State> & { total?: number, hasImages?: boolean, isLoading?: boolean }} options
+ */
+export function showDropPrompt(panel, { collection, total, hasImages, filter, imageError, isLoading }) {
+  panel.className = hasImages || isLoading ? 'prompt' : 'prompt centered';
+  const isTouch = isTouchDevice();
+  const scope = total ? ` among ${plural(total, filter ? 'filtered image' : 'image')} in ${collection}` : '';
   panel.replaceChildren(
-    el('div', { className: 'waiting' }, ...corners(),
-      ...(rejection
-        ? [el('h2', {}, 'This picture cannot be read'), el('p', { className: 'hint', role: 'alert' }, rejection)]
-        : [el('h2', {}, touch ? 'Start with a picture' : 'Drop a picture here'), el('p', {}, 'You see what looks like it', `${total ? `, out of ${plural(total, 'picture')} in ${collection}` : ''}${filter && total ? ' that the filter leaves' : ''}.`)]),
-      button(touch ? 'Take or choose one' : 'Choose a picture', choosePicture, 'main'),
-      sampled && el('p', { className: 'hint' }, `Or describe one, or ${touch ? 'tap' : 'click'} one of these.`)),
+    el(
+      'div',
+      { className: 'placeholder' },
+      ...corners(),
+      ...(imageError
+        ? [el('h2', {}, 'This image cannot be read'), el('p', { className: 'hint', role: 'alert' }, imageError)]
+        : [
+            el('h2', {}, isTouch ? 'Search by image' : 'Drop an image here'),
+            el('p', {}, `Find similar images${scope}.`),
+          ]),
+      button(isTouch ? 'Take or choose a photo' : 'Choose an image', openFilePicker, 'primary'),
+      hasImages &&
+        el('p', { className: 'hint' }, `You can also type a search, or ${isTouch ? 'tap' : 'click'} any image.`),
+    ),
     notice(),
   );
-  if (filter && !sampled) tellError('No picture passes the filter.');
+  if (filter && !hasImages) showNotice('No images match the filter.');
 }
 
-/** Without a query, above a timeline or an order that was chosen: a line that leaves the room to the pictures.
- * @param {HTMLElement} panel @param {Child} order */
-function showLine(panel, order) {
+/**
+ * Shows a compact bar with a hint and the sort control, above a timeline or a sorted listing.
+ * @param {HTMLElement} panel
+ * @param {Child} sortControl
+ */
+function showBrowseBar(panel, sortControl) {
   panel.className = 'strip browse';
-  const hint = byTouch() ? 'Touch and hold to select.' : 'Drop a picture anywhere to see what looks like it, or describe one above.';
-  panel.replaceChildren(el('p', { className: 'sum' }, hint), notice(), el('p', { className: 'acts' }, order));
-}
-
-/** Without a query: shows what belongs beside all pictures of the collection `info`.
- * @param {HTMLElement} panel @param {Answered} state @param {Rest.Collection | undefined} info
- * @param {(change: Partial<State>) => Promise<void>} refine */
-export function showBrowsing(panel, state, info, refine) {
-  const { collection, filter, rejection, answer, passed } = state;
-  const sampled = Boolean(answer.dates || answer.hits.length);
-  const order = sampled && orderSwitch(info, state, false, (chosen) => refine({ order: chosen }));
-  if (sampled && (answer.dates || state.order)) {
-    showLine(panel, order);
-    if (rejection) tellError(`This picture cannot be read. ${rejection}`);
-  } else {
-    showInvitation(panel, { collection, total: passed ?? info?.image_count, sampled, filter, rejection });
-    if (order) $('.waiting', panel).append(el('div', { className: 'acts' }, order));
-  }
-  const missing = leftOut(state);
-  if (missing && !rejection) tellError(missing);
-}
-
-/** For an empty collection: explains how to add pictures.
- * @param {HTMLElement} panel @param {Maybe<string>} name */
-export function showEmpty(panel, name) {
-  const command = commandOf('index ~/Pictures', (name ?? 'photos') !== 'photos' && `--collection ${name}`);
-  panel.className = 'invite alone empty';
+  const hint = isTouchDevice()
+    ? 'Touch and hold to select.'
+    : 'Drop an image anywhere to find similar ones, or type a search above.';
   panel.replaceChildren(
-    el('h2', {}, name ? `There is no picture in ${name} yet` : 'There are no pictures yet'),
-    el('p', {}, 'Type this where Omma runs. It takes in a folder of yours.'),
-    el('p', { className: 'command' }, el('code', {}, command), button('Copy', () => copy(command))),
-    el('div', { className: 'waiting' }, ...corners(),
-      el('h2', {}, byTouch() ? 'Or begin with a few' : 'Or drop a picture here'),
-      el('p', {}, 'Pictures from here are added. You can search them at once.'),
-      button('Choose pictures', choosePicture, 'main')),
+    el('p', { className: 'summary' }, hint),
+    notice(),
+    el('p', { className: 'actions' }, sortControl),
+  );
+}
+
+/**
+ * Shows the panel for browsing a collection without a query.
+ * @param {HTMLElement} panel
+ * @param {LoadedState} state
+ * @param {Rest.Collection | undefined} info
+ * @param {(change: Partial<State>) => Promise<void>} refine
+ */
+export function showBrowsing(panel, state, info, refine) {
+  const { collection, filter, imageError, results, filteredCount } = state;
+  const hasImages = Boolean(results.dates || results.hits.length);
+  const sortControl = hasImages && sortSelect(info, state, false, (newOrder) => refine({ order: newOrder }));
+  if (hasImages && (results.dates || state.order)) {
+    showBrowseBar(panel, sortControl);
+    if (imageError) showNotice(`This image cannot be read. ${imageError}`);
+  } else {
+    showDropPrompt(panel, { collection, total: filteredCount ?? info?.image_count, hasImages, filter, imageError });
+    if (sortControl) $('.placeholder', panel).append(el('div', { className: 'actions' }, sortControl));
+  }
+  const coverageNote = describeCoverage(state);
+  if (coverageNote && !imageError) showNotice(coverageNote);
+}
+
+/**
+ * Explains how to add images to an empty collection.
+ * @param {HTMLElement} panel
+ * @param {Maybe<string>} name
+ */
+export function showEmpty(panel, name) {
+  const command = cliCommand('index ~/Pictures', (name ?? 'photos') !== 'photos' && `--collection ${name}`);
+  panel.className = 'prompt centered empty';
+  panel.replaceChildren(
+    el('h2', {}, name ? `No images in ${name} yet` : 'No images yet'),
+    el('p', {}, 'To index a folder, run this command on the machine where Omma is running.'),
+    el(
+      'p',
+      { className: 'command' },
+      el('code', {}, command),
+      button('Copy', () => copyToClipboard(command)),
+    ),
+    el(
+      'div',
+      { className: 'placeholder' },
+      ...corners(),
+      el('h2', {}, isTouchDevice() ? 'Or upload a few images' : 'Or drop images here'),
+      el('p', {}, 'Uploaded images are searchable immediately.'),
+      button('Choose images', openFilePicker, 'primary'),
+    ),
     notice(),
   );
 }
 
-/** The query's picture, and the line about its frame. Calls `changed(part)` when the frame moves.
- * @param {HTMLElement} panel @param {Query} query @param {State} state @param {(part: Maybe<Part>) => void} changed */
-function framed(panel, query, { image, part }, changed) {
-  const name = query.like ?? query.name;
-  const picture = el('div', { className: 'picture' });
+/**
+ * Returns the elements for the query image with its crop frame, and for the crop hint below it.
+ * @param {HTMLElement} panel
+ * @param {Query} query
+ * @param {State} state
+ * @param {(crop: Maybe<Crop>) => void} onCropChange
+ */
+function renderQueryImage(panel, query, { image, crop }, onCropChange) {
+  const name = query.imageId ?? query.name;
+  const container = el('div', { className: 'query-image' });
   if (!image) {
     panel.style.setProperty('--ratio', '1.5');
-    picture.classList.add('bare');
-    picture.append(el('b', {}, name));
-    if (query.file) picture.append(el('p', {}, 'This browser cannot show it, but Omma can read it.'));
-    return [picture];
+    container.classList.add('no-thumbnail');
+    container.append(el('b', {}, name));
+    if (query.file) {
+      container.append(el('p', {}, 'This browser cannot display this file, but Omma can search with it.'));
+    }
+    return [container];
   }
-  const whole = button('Whole picture', () => {
+
+  const resetButton = button('Reset crop', () => {
     frame.set(null);
-    changed(null);
+    onCropChange(null);
     frame.frame.focus({ preventScroll: true });
   });
-  whole.id = 'whole';
-  whole.hidden = !part;
-  image.alt = query.like ?? 'Your picture';
+  resetButton.id = 'reset-crop';
+  resetButton.hidden = !crop;
+  image.alt = query.imageId ?? 'Your image';
   image.draggable = false;
   panel.style.setProperty('--ratio', `${Math.min(3, Math.max(0.5, image.naturalWidth / image.naturalHeight))}`);
-  picture.append(image, el('div', { className: 'frame', tabIndex: 0, role: 'application', 'aria-label': 'Frame around what you look for. Arrow keys move it, with Shift they change its size.' }, ...corners()));
-  const frame = new CropFrame(picture, (to) => {
-    whole.hidden = !to;
-    changed(to);
+  container.append(
+    image,
+    el(
+      'div',
+      {
+        className: 'frame',
+        tabIndex: 0,
+        role: 'application',
+        'aria-label': 'Crop area. Use the arrow keys to move it, and hold Shift to resize it.',
+      },
+      ...corners(),
+    ),
+  );
+
+  const frame = new CropFrame(container, (newCrop) => {
+    resetButton.hidden = !newCrop;
+    onCropChange(newCrop);
   });
-  frame.set(part);
-  // The server needs a thumbnail to crop a stored picture.
-  if (image.foreign) picture.classList.add('still');
-  return [picture, el('p', { className: 'acts part' }, !image.foreign && el('span', {}, 'Drag the corners to what matters'), whole)];
+  frame.set(crop);
+  // The server needs a thumbnail to crop a stored image.
+  if (image.isCrossOrigin) container.classList.add('no-crop');
+  return [
+    container,
+    el(
+      'p',
+      { className: 'actions crop-hint' },
+      !image.isCrossOrigin && el('span', {}, 'Drag the corners to crop'),
+      resetButton,
+    ),
+  ];
 }
 
-/** @param {string} sign @param {Child} what @param {string} name @param {() => void} onclick */
-function chip(sign, what, name, onclick) {
+/**
+ * @param {string} sign
+ * @param {Child} content
+ * @param {string} name
+ * @param {() => void} onclick
+ */
+function chip(sign, content, name, onclick) {
   const label = `Remove ${name}`;
-  return el('li', {}, el('button', { className: 'chip', title: label, 'aria-label': label, onclick }, sign && el('b', {}, sign), what, '×'));
+  return el(
+    'li',
+    {},
+    el(
+      'button',
+      { className: 'chip', title: label, 'aria-label': label, onclick },
+      sign && el('b', {}, sign),
+      content,
+      '×',
+    ),
+  );
 }
 
-/** @param {string} collection @param {string} id */
-function thumb(collection, id) {
-  const small = thumbnail(collection, id);
-  const place = el('img', { alt: '' });
-  small.ready.then(() => {
-    if (small.missing) place.replaceWith(el('span', {}, id));
-    else place.src = small.image.src;
+/**
+ * @param {string} collection
+ * @param {string} id
+ */
+function chipThumbnail(collection, id) {
+  const thumbnail = getThumbnail(collection, id);
+  const element = el('img', { alt: '' });
+  thumbnail.ready.then(() => {
+    if (thumbnail.missing) element.replaceWith(el('span', {}, id));
+    else element.src = thumbnail.image.src;
   });
-  return place;
+  return element;
 }
 
-/** Shows the query in the collection `info`. `refine({ … })` repeats the search with these changes.
- * @param {HTMLElement} panel @param {Answered} state @param {Rest.Collection | undefined} info
- * @param {{ changed(part: Maybe<Part>): void, refine(change: Partial<State>): Promise<void>, clear(): void }} actions */
-export function showQuery(panel, state, info, { changed, refine, clear }) {
-  const { collection, query, text, marks, alike, distinct, answer } = state;
+/**
+ * Shows the current query and its options. `refine` repeats the search with the given changes.
+ * @param {HTMLElement} panel
+ * @param {LoadedState} state
+ * @param {Rest.Collection | undefined} info
+ * @param {{
+ *   onCropChange(crop: Maybe<Crop>): void,
+ *   refine(change: Partial<State>): Promise<void>,
+ *   clear(): void,
+ * }} actions
+ */
+export function showQuery(panel, state, info, { onCropChange, refine, clear }) {
+  const { collection, query, text, feedback, goodMatchesOnly, hideDuplicates, results } = state;
   panel.className = query ? 'query' : 'strip';
-  const [picture, part] = query ? framed(panel, query, state, changed) : [];
-  const few = marks.length <= CHIPS;
-  const chips = (few ? marks : []).map((mark) => chip(mark.way === 'more' ? '+' : '−', thumb(sure(collection), mark.id), `${mark.way} of ${mark.id}`, () => refine({ marks: marks.filter((one) => one !== mark) })));
-  if (!few) chips.push(chip('', el('span', {}, `Like ${plural(marks.length, 'picture')}`), 'the marked pictures', () => refine({ marks: [] })));
-  if (text && (query || marks.length)) chips.unshift(chip('', el('span', {}, text), text, () => refine({ text: '' })));
-  const { reading } = answer;
-  if (reading?.filter) chips.push(chip('', el('span', {}, `Taken: ${reading.date}`), 'the date', () => refine({ text: reading.text })));
-  panel.replaceChildren(...present([
-    picture,
-    el('p', { className: 'sum' }, el('strong', { id: 'sum' }), ' ', el('span', { id: 'among' })),
-    el('p', { id: 'left-out', hidden: true }),
-    chips.length && el('ul', { className: 'chips', 'aria-label': 'Together with' }, ...chips),
-    notice(),
-    part,
-    el('p', { className: 'acts' },
-      modelSwitch(info, state, (models) => refine({ models })),
-      orderSwitch(info, state, true, (order) => refine({ order })),
-      (alike || answer.hits[0]?.relevance != null) && el('label', {}, el('input', { id: 'alike', type: 'checkbox', checked: alike, onchange: () => refine({ alike: !alike }) }), 'Only what is really alike'),
-      el('label', { title: 'Shows one picture of each group of duplicates' }, el('input', { id: 'distinct', type: 'checkbox', checked: distinct, onchange: () => refine({ distinct: !distinct }) }), 'No duplicates'),
-      button('Start over', clear)),
-  ]));
+  const [queryImage, cropHint] = query ? renderQueryImage(panel, query, state, onCropChange) : [];
+
+  const showEachChip = feedback.length <= MAX_CHIPS;
+  const chips = (showEachChip ? feedback : []).map((example) =>
+    chip(
+      example.direction === 'more' ? '+' : '−',
+      chipThumbnail(nonNull(collection), example.id),
+      `${example.direction} like ${example.id}`,
+      () => refine({ feedback: feedback.filter((item) => item !== example) }),
+    ),
+  );
+
+  if (!showEachChip) {
+    chips.push(
+      chip('', el('span', {}, `Similar to ${plural(feedback.length, 'image')}`), 'the example images', () =>
+        refine({ feedback: [] }),
+      ),
+    );
+  }
+  if (text && (query || feedback.length)) {
+    chips.unshift(chip('', el('span', {}, text), text, () => refine({ text: '' })));
+  }
+
+  const { parsed_query: parsedQuery } = results;
+  if (parsedQuery?.filter) {
+    chips.push(
+      chip('', el('span', {}, `Taken: ${parsedQuery.date}`), 'the date', () => refine({ text: parsedQuery.text })),
+    );
+  }
+
+  panel.replaceChildren(
+    ...compact([
+      queryImage,
+      el('p', { className: 'summary' }, el('strong', { id: 'summary' }), ' ', el('span', { id: 'summary-detail' })),
+      el('p', { id: 'coverage-note', hidden: true }),
+      chips.length && el('ul', { className: 'chips', 'aria-label': 'Search refinements' }, ...chips),
+      notice(),
+      cropHint,
+      el(
+        'p',
+        { className: 'actions' },
+        modelSelect(info, state, (models) => refine({ models })),
+        sortSelect(info, state, true, (order) => refine({ order })),
+        (goodMatchesOnly || results.hits[0]?.relevance != null) &&
+          el(
+            'label',
+            {},
+            el('input', {
+              id: 'good-matches',
+              type: 'checkbox',
+              checked: goodMatchesOnly,
+              onchange: () => refine({ goodMatchesOnly: !goodMatchesOnly }),
+            }),
+            'Good matches only',
+          ),
+        el(
+          'label',
+          { title: 'Show one image from each group of duplicates' },
+          el('input', {
+            id: 'hide-duplicates',
+            type: 'checkbox',
+            checked: hideDuplicates,
+            onchange: () => refine({ hideDuplicates: !hideDuplicates }),
+          }),
+          'Hide duplicates',
+        ),
+        button('Clear search', clear),
+      ),
+    ]),
+  );
 }
 
-/** Shows the summary above the hits. `end`: how many of them match, if that is known.
- * @param {Answered} state @param {number} shown @param {number | undefined} end @param {Partial<Rest.Collection>} info */
-export function showSum(state, shown, end, info = {}) {
-  const { query, part, text, marks, filter, alike, answer, passed } = state;
-  const total = passed ?? Number(info.image_count) - (answer.fields?.length === 1 ? answer.missing_counts?.[answer.fields[0]] ?? 0 : 0);
-  const { coverage, timings, unknown_words: unknown } = answer;
-  const said = end ?? shown;
-  const fit = end === undefined || part ? ['comes near', 'come near'] : text || marks.length ? ['fits', 'fit'] : ['looks like it', 'look like it'];
-  // They are certain, although most of such a picture may be quite different.
-  const verified = answer.hits.filter((hit) => hit.verified).length;
-  /** @param {number} seconds */
-  const ms = (seconds) => `${Math.max(1, Math.round(seconds * 1000))} ms`;
-  const found = verified ? `Found in ${plural(verified, 'picture')}` : said ? `${plural(said, 'picture')} ${fit[said === 1 ? 0 : 1]}` : alike || shown ? (query ? 'Nothing like it here' : 'Nothing fits well') : 'Nothing found';
-  const about = [];
-  if (!coverage?.total_groups && unknown) about.push('');
-  else if (!shown && alike) about.push('Untick the box to see what comes nearest.');
-  else if (shown && !said && !verified) about.push('These come nearest.');
-  else if (!shown && filter) about.push('No picture passes the filter.');
-  else if (total > 0) about.push(`among ${count(total)}${timings?.total ? `, in ${ms(timings.total)}` : ''}`);
-  const { total_groups: asked = 0, successful_groups: answered = 0 } = coverage ?? {};
-  if (answered < asked) about.push('. A part of the server did not answer, so some may be missing.');
-  sure($('#sum')).textContent = /^[A-Z]/.test(about[0]) ? `${found}.` : found;
-  $('#among').textContent = about.join('');
-  const missing = leftOut(state);
-  Object.assign($('#left-out'), { textContent: missing, hidden: !missing });
-  const { date, negated } = answer.reading ?? {};
-  if (date && !shown) tellError(`Nothing was found for the date ${date}. To search for it as text, put it in quotes: "${date}".`);
-  else if (negated) tellError(`To avoid “${negated}”, choose − on such a picture.`);
-  else if (unknown?.length) {
-    const words = inWords(unknown.map((word) => `“${word}”`));
-    tellError(`Nothing is known of ${words}${shown ? '; searched for the rest' : ''}. ${sentencesAdvice(info)}`);
+/**
+ * Returns the headline of the result summary.
+ * @param {LoadedState} state
+ * @param {number} hitCount
+ * @param {number} resultCount
+ * @param {number} verifiedCount
+ */
+function summaryTitle({ query, goodMatchesOnly }, hitCount, resultCount, verifiedCount) {
+  // Verified hits certainly contain the query, even if they look different overall.
+  if (verifiedCount) return `Found in ${plural(verifiedCount, 'image')}`;
+  if (resultCount) return plural(resultCount, 'result');
+  if (!goodMatchesOnly && !hitCount) return 'No results';
+  return query ? 'No similar images' : 'No good matches';
+}
+
+/**
+ * Shows the summary above the results. `matchCount` is the number of good matches, if known.
+ * @param {LoadedState} state
+ * @param {number} hitCount
+ * @param {number | undefined} matchCount
+ * @param {Partial<Rest.Collection>} info
+ */
+export function showSummary(state, hitCount, matchCount, info = {}) {
+  const { filter, goodMatchesOnly, results, filteredCount } = state;
+  const unindexedCount = results.fields?.length === 1 ? (results.missing_counts?.[results.fields[0]] ?? 0) : 0;
+  const total = filteredCount ?? Number(info.image_count) - unindexedCount;
+  const { coverage, timings, unknown_words: unknownWords } = results;
+  const resultCount = matchCount ?? hitCount;
+  const verifiedCount = results.hits.filter((hit) => hit.verified).length;
+  const title = summaryTitle(state, hitCount, resultCount, verifiedCount);
+
+  const latency = timings?.total ? ` (${Math.max(1, Math.round(timings.total * 1000))} ms)` : '';
+  let detail = '';
+  if (coverage?.total_groups || !unknownWords) {
+    if (!hitCount && goodMatchesOnly) detail = 'Uncheck “Good matches only” to see the closest results.';
+    else if (hitCount && !resultCount && !verifiedCount) detail = 'Showing the closest results.';
+    else if (!hitCount && filter) detail = 'No images match the filter.';
+    else if (total > 0) detail = `out of ${formatNumber(total)}${latency}`;
   }
-  say(`${found}. ${plural(shown, 'picture')} shown. ${missing}`);
+  if (coverage && coverage.successful_groups < coverage.total_groups) {
+    detail += '. Part of the cluster did not respond, so results may be incomplete.';
+  }
+
+  const isDetailSentence = /^[A-Z]/.test(detail);
+  nonNull($('#summary')).textContent = isDetailSentence ? `${title}.` : title;
+  $('#summary-detail').textContent = detail;
+
+  const coverageNote = describeCoverage(state);
+  Object.assign($('#coverage-note'), { textContent: coverageNote, hidden: !coverageNote });
+  const { date, negated } = results.parsed_query ?? {};
+  if (date && !hitCount) {
+    showNotice(`No results for the date ${date}. To search for it as text, put it in quotes: "${date}".`);
+  } else if (negated) {
+    showNotice(`To see less of “${negated}”, click − on an image that shows it.`);
+  } else if (unknownWords?.length) {
+    const words = formatList(unknownWords.map((word) => `“${word}”`));
+    showNotice(
+      `The model does not recognize ${words}${hitCount ? ', so only the other words were used' : ''}. ${suggestTextModel(info)}`,
+    );
+  }
+  announce(`${title}. ${plural(hitCount, 'image')} shown. ${coverageNote}`);
 }

@@ -1,164 +1,285 @@
-// Turns a state of the page into a search.
-import { counts, list, named, recommend, search } from './api.js';
-import { cutOut } from './crop.js';
-import { periodsOf } from './dates.js';
-import { inOrder, orderedBy } from './order.js';
-import { thumbnail } from './thumbnails.js';
-import { present, sure } from './ui.js';
+// Translates the UI state into search and list requests.
+import { countImages, listImages, quoteAttribute, recommend, search } from './api.js';
+import { cropToJpeg } from './crop.js';
+import { fetchDateHistogram } from './dates.js';
+import { sortAttribute, sortHits } from './order.js';
+import { getThumbnail } from './thumbnails.js';
+import { compact, nonNull } from './ui.js';
 
-/** Files with more bytes are scaled down. The limit is lower with a frame, because each of its moves sends the picture again. */
-const LARGE = 4e6;
-const LARGE_IF_FRAMED = 3e5;
-/** Weight of a mark; the query has weight 1. */
-const WEIGHTS = { more: 1, less: -0.5 };
-/** Each interest is a search for so many hits. */
-const RECOMMENDED = 200;
-/** Hits with at least this relevance match their query. The server sees to that, for every calibrated model. */
-export const ALIKE = 0.5;
+/**
+ * Larger files are downscaled before upload. The limit is lower with a crop, because every change uploads the image
+ * again.
+ */
+const MAX_UPLOAD_BYTES = 4e6;
+const MAX_CROPPED_UPLOAD_BYTES = 3e5;
+/** The weights of feedback images, relative to a query weight of 1. */
+const FEEDBACK_WEIGHTS = { more: 1, less: -0.5 };
+/** The number of recommendations to request. The server runs a search of this size for each cluster of liked images. */
+const RECOMMENDATION_COUNT = 200;
+/** The minimum relevance of a good match. The server calibrates models to this threshold. */
+export const MATCH_THRESHOLD = 0.5;
 
-/** Most terms of a search. */
-const TERMS = 16;
+/** The server's limit on the number of targets in a search. */
+const MAX_TARGETS = 16;
 
-const HIDDEN = 'omma.duplicates.hidden';
+const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
 
-/** Whether a state has a query.
- * @param {State} state */
-export const hasQuery = ({ query, text, marks }) => Boolean(query || text || marks.length);
+/** @param {State} state */
+export const hasQuery = ({ query, text, feedback }) => Boolean(query || text || feedback.length);
 
-/** A whole state.
- * @param {Partial<State>} wanted */
-export function stateFrom(wanted) {
-  const state = { filter: '', under: '', order: '', query: null, text: '', marks: [], models: [], alike: false, distinct: false, ...wanted };
-  state.alike &&= hasQuery(state);
+/**
+ * Creates a state, with defaults for all missing properties.
+ * @param {Partial<State>} overrides
+ */
+export function createState(overrides) {
+  const state = {
+    filter: '',
+    captionAttribute: '',
+    order: '',
+    query: null,
+    text: '',
+    feedback: [],
+    models: [],
+    goodMatchesOnly: false,
+    hideDuplicates: false,
+    ...overrides,
+  };
+
+  state.goodMatchesOnly &&= hasQuery(state);
   return state;
 }
 
-/** The query's decoded picture; null if the browser cannot decode it. The server may still be able to.
- * @param {string} collection @param {Query | null} query */
-export async function pictureOf(collection, query) {
+/**
+ * Loads and decodes the query image. Returns null if the browser cannot decode it, although the server still might.
+ * @param {string} collection
+ * @param {Query | null} query
+ */
+export async function loadQueryImage(collection, query) {
   if (!query) return null;
   /** @type {QueryImage} */
   const image = new Image();
-  if (query.file) image.src = URL.createObjectURL(query.file);
-  else {
-    const small = thumbnail(collection, query.like);
-    await small.ready;
-    if (small.missing || !small.loaded) return null;
-    image.src = small.image.src;
-    image.foreign = small.foreign;
+  if (query.file) {
+    image.src = URL.createObjectURL(query.file);
+  } else {
+    const thumbnail = getThumbnail(collection, query.imageId);
+    await thumbnail.ready;
+    if (thumbnail.missing || !thumbnail.loaded) return null;
+    image.src = thumbnail.image.src;
+    image.isCrossOrigin = thumbnail.isCrossOrigin;
   }
-  return image.decode().then(() => image, () => null);
+
+  return image.decode().then(
+    () => image,
+    () => null,
+  );
 }
 
-/** The pictures of some lists, page by page. `more()` loads the next ones into `hits`; null at the end.
- * @param {string} collection @param {Params[]} lists @param {AbortSignal} [signal] */
-async function all(collection, lists, signal) {
-  /** @type {Answer} */
-  const answer = { hits: [] };
-  answer.more = async (stop) => {
-    // An empty page may have successors.
-    for (let images = []; answer.more && !images.length;) {
-      const page = await list(collection, lists[0], stop);
+/**
+ * Concatenates several listings into paginated results, and loads the first page.
+ * @param {string} collection
+ * @param {Params[]} listings
+ * @param {AbortSignal} [signal]
+ */
+async function paginate(collection, listings, signal) {
+  /** @type {Results} */
+  const results = { hits: [] };
+  results.loadMore = async (pageSignal) => {
+    // An empty page is not necessarily the last one.
+    for (let images = []; results.loadMore && !images.length; ) {
+      const page = await listImages(collection, listings[0], pageSignal);
       images = page.images;
-      answer.hits.push(...images);
-      answer.missing_counts = page.missing_counts;
-      lists[0].page_token = page.next_page_token;
-      if (!page.next_page_token) lists.shift();
-      if (!lists.length) answer.more = null;
+      results.hits.push(...images);
+      results.missing_counts = page.missing_counts;
+      listings[0].page_token = page.next_page_token;
+      if (!page.next_page_token) listings.shift();
+      if (!listings.length) results.loadMore = null;
     }
   };
-  await answer.more(signal);
-  return answer;
+
+  await results.loadMore(signal);
+  return results;
 }
 
-/** Adds to a filter that hidden duplicates are left out, unless it already mentions them. The server then hides only those
- * whose kept copy passes the filter, so conditions for paging must be added outside of the result.
- * @param {string} filter */
-const shownOf = (filter) => (filter.includes(HIDDEN) ? filter : `not ${HIDDEN} = true${filter && ` and (${filter})`}`);
+/**
+ * Extends a filter to exclude hidden duplicates, unless it already mentions them. The server hides a duplicate only if
+ * its kept copy matches the same filter, so pagination conditions must be added outside of the returned expression.
+ * @param {string} filter
+ */
+const excludeHidden = (filter) =>
+  filter.includes(HIDDEN_ATTRIBUTE) ? filter : `not ${HIDDEN_ATTRIBUTE} = true${filter && ` and (${filter})`}`;
 
-/** The periods of a timeline: months, or years if there are too many of these. Null if there can be none.
- * @param {string} collection @param {string} filter @param {AbortSignal} [signal] */
-async function datesOf(collection, filter, signal) {
-  const months = await periodsOf(collection, filter, 'month', { signal });
-  const dates = months.truncated ? await periodsOf(collection, filter, 'year', { signal }) : months;
+/**
+ * Counts images by month, or by year if there are too many months. Omits `dates` if no timeline can be shown.
+ * @param {string} collection
+ * @param {string} filter
+ * @param {AbortSignal} [signal]
+ */
+async function fetchTimelineDates(collection, filter, signal) {
+  const months = await fetchDateHistogram(collection, filter, 'month', { signal });
+  const dates = months.truncated ? await fetchDateHistogram(collection, filter, 'year', { signal }) : months;
   return dates.truncated || !dates.periods.length ? { count: dates.count } : { count: dates.count, dates };
 }
 
-/** The condition that an attribute is a number or a time.
- * @param {string} name */
-const orderable = (name) => `${name} < 0 or ${name} >= 0 or ${name} >= 0001-01-01T00:00:00Z`;
+/**
+ * Returns a filter that matches if the attribute is a number or a timestamp.
+ * @param {string} name
+ */
+const isSortableFilter = (name) => `${name} < 0 or ${name} >= 0 or ${name} >= 0001-01-01T00:00:00Z`;
 
-/** All pictures in a state's order. Those without a number or a time to be ordered by come last.
- * @param {State} state @param {AbortSignal} [signal] @returns {Promise<Answer>} */
-async function allShown(state, signal) {
+/**
+ * Lists all images in the state's sort order. Images without a sortable value come last.
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Results>}
+ */
+async function browse(state, signal) {
   const { filter, order } = state;
-  const [collection, shown, name] = [sure(state.collection), shownOf(filter), orderedBy(state)];
+  const collection = nonNull(state.collection);
+  const visibleFilter = excludeHidden(filter);
+  const name = sortAttribute(state);
   /** @type {Params[]} */
-  const lists = name ? [{ filter: shown, order_by: order }, { filter: `(${shown}) and not (${orderable(named(name))})` }] : [{ filter: shown }];
-  // An error must quote the filter as the user has typed it.
-  const listing = all(collection, lists, signal).catch(async (error) => {
-    if (filter) await list(collection, { filter, page_size: 1 }, signal);
+  const listings = name
+    ? [
+        { filter: visibleFilter, order_by: order },
+        { filter: `(${visibleFilter}) and not (${isSortableFilter(quoteAttribute(name))})` },
+      ]
+    : [{ filter: visibleFilter }];
+  // On failure, retry with only the user's filter, so that the error quotes it as typed.
+  const listing = paginate(collection, listings, signal).catch(async (error) => {
+    if (filter) await listImages(collection, { filter, page_size: 1 }, signal);
     throw error;
   });
-  // Both are asked at once, so that a collection without dates is no slower for it.
-  const [answer, counted] = await Promise.all([listing, ['', '-taken'].includes(order) ? datesOf(collection, shown, signal).catch(() => null) : null]);
-  return counted?.dates ? { hits: [], missing_counts: answer.missing_counts, ...counted } : Object.assign(answer, counted);
+  // Run both requests in parallel, so that collections without dates are not slowed down.
+  const [results, timeline] = await Promise.all([
+    listing,
+    ['', '-taken'].includes(order) ? fetchTimelineDates(collection, visibleFilter, signal).catch(() => null) : null,
+  ]);
+  return timeline?.dates
+    ? { hits: [], missing_counts: results.missing_counts, ...timeline }
+    : Object.assign(results, timeline);
 }
 
-/** Whether each collection has pictures with dates. @type {Map<string, boolean>} */
-const dated = new Map();
+/**
+ * Caches whether each collection has any dated images.
+ * @type {Map<string, boolean>}
+ */
+const hasDatesByCollection = new Map();
 
-/** How many pictures pass a state's filter, and whether its collection has dates. The page can do without both, so this never fails.
- * @param {State} state @param {Promise<Answer>} answering @returns {Promise<Partial<State>>} */
-export async function factsOf(state, answering) {
-  const [collection, { filter }] = [sure(state.collection), state];
-  const { count, dates } = hasQuery(state) ? { count: undefined, dates: undefined } : await answering;
-  if (dates || (count !== undefined && !filter && !dated.get(collection))) dated.set(collection, Boolean(dates));
-  /** @param {string} filter */
-  const passing = (filter) => counts(collection, { filter }, { quiet: true, signal: AbortSignal.timeout(2000) }).then((answer) => answer.image_count, () => undefined);
-  const [passed, withDate] = await Promise.all([filter ? count ?? passing(shownOf(filter)) : undefined, dated.has(collection) ? undefined : passing('exists(taken)')]);
-  if (withDate !== undefined) dated.set(collection, withDate > 0);
-  return { passed, dated: dated.get(collection) };
-}
-
-/** The query's picture as a part of a search. With a box, the server verifies the hits, which finds the thing exactly.
- * @param {Query} query @param {State} state @returns {Promise<Target>} */
-async function target({ like, file }, { image, part, text, marks }) {
-  const box = part ? { box: [part.x, part.y, part.w, part.h] } : {};
-  if (!file) return { image_id: like, ...box };
-  if (!image || !(marks.length || text || file.size > (part ? LARGE_IF_FRAMED : LARGE))) return { picture: file, ...box };
-  return { picture: await cutOut(image, part), ...(part && { box: [0, 0, 1, 1] }) };
-}
-
-/** @param {State} state @param {AbortSignal} [signal] @returns {Promise<Answer>} */
-export async function answerTo(state, signal) {
-  if (!hasQuery(state)) return allShown(state, signal);
-  const answer = await hitsOf(state, signal);
-  return { ...answer, hits: inOrder(answer.hits, state, ({ relevance = ALIKE }) => relevance >= ALIKE) };
-}
-
-/** @param {State} state @param {AbortSignal} [signal] @returns {Promise<Answer>} */
-async function hitsOf(state, signal) {
-  const { filter, query, text, marks, models, alike, distinct } = state;
-  const collection = sure(state.collection);
-  /** @type {{ filter?: string }} */
-  const narrowed = filter ? { filter } : {};
-  const by = orderedBy(state);
-  /** @param {Mark['way']} wanted */
-  const marked = (wanted) => marks.filter(({ way }) => way === wanted).map(({ id }) => id);
-  const dislikes = marked('less');
-  const likes = [query?.like, ...marked('more')].filter((id) => id && !dislikes.includes(id));
-  // The sum of boots and a teapot is neither.
-  if (likes.length > 1 && !(text || query?.file || state.part || (models[1] && marks.length < TERMS))) {
-    const answer = await recommend(collection, { likes, dislikes, k: RECOMMENDED, field: models[0], collapse_duplicates: distinct, attribute_names: by ? [by] : [], ...narrowed }, signal);
-    /** @param {boolean} fit */
-    const are = (fit) => answer.hits.filter(({ relevance = ALIKE }) => (relevance >= ALIKE) === fit);
-    return { ...answer, hits: [...are(true), ...(alike ? [] : are(false))] };
+/**
+ * Fetches the number of images that match the filter, and whether the collection has dates. Both are optional, so their
+ * errors are ignored.
+ * @param {State} state
+ * @param {Promise<Results>} pendingResults
+ * @returns {Promise<Partial<State>>}
+ */
+export async function fetchStats(state, pendingResults) {
+  const collection = nonNull(state.collection);
+  const { filter } = state;
+  const { count, dates } = hasQuery(state) ? { count: undefined, dates: undefined } : await pendingResults;
+  if (dates || (count !== undefined && !filter && !hasDatesByCollection.get(collection))) {
+    hasDatesByCollection.set(collection, Boolean(dates));
   }
-  const parts = [
-    query && await target(query, state),
+
+  /** @param {string} filter */
+  const countMatching = (filter) =>
+    countImages(collection, { filter }, { noKeyPrompt: true, signal: AbortSignal.timeout(2000) }).then(
+      (results) => results.image_count,
+      () => undefined,
+    );
+
+  const [filteredCount, datedCount] = await Promise.all([
+    filter ? (count ?? countMatching(excludeHidden(filter))) : undefined,
+    hasDatesByCollection.has(collection) ? undefined : countMatching('exists(taken)'),
+  ]);
+  if (datedCount !== undefined) hasDatesByCollection.set(collection, datedCount > 0);
+  return { filteredCount, hasDates: hasDatesByCollection.get(collection) };
+}
+
+/**
+ * Converts the query image to a search target. Sending a box makes the server verify the hits geometrically.
+ * @param {Query} query
+ * @param {State} state
+ * @returns {Promise<Target>}
+ */
+async function imageTarget({ imageId, file }, { image, crop, text, feedback }) {
+  const box = crop ? { box: [crop.x, crop.y, crop.w, crop.h] } : {};
+  if (!file) return { image_id: imageId, ...box };
+
+  const maxBytes = crop ? MAX_CROPPED_UPLOAD_BYTES : MAX_UPLOAD_BYTES;
+  const shouldDownscale = feedback.length || text || file.size > maxBytes;
+  if (!image || !shouldDownscale) return { image: file, ...box };
+  return { image: await cropToJpeg(image, crop), ...(crop && { box: [0, 0, 1, 1] }) };
+}
+
+/**
+ * Whether a hit is a good match. Hits without a relevance always count as one.
+ * @param {Hit} hit
+ */
+const isGoodMatch = ({ relevance = MATCH_THRESHOLD }) => relevance >= MATCH_THRESHOLD;
+
+/**
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Results>}
+ */
+export async function fetchResults(state, signal) {
+  if (!hasQuery(state)) return browse(state, signal);
+  const results = await fetchHits(state, signal);
+  return { ...results, hits: sortHits(results.hits, state, isGoodMatch) };
+}
+
+/**
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Results>}
+ */
+async function fetchHits(state, signal) {
+  const { filter, query, text, feedback, models, goodMatchesOnly, hideDuplicates } = state;
+  const collection = nonNull(state.collection);
+  /** @type {{ filter?: string }} */
+  const filterOption = filter ? { filter } : {};
+  const sortBy = sortAttribute(state);
+
+  /** @param {Feedback['direction']} kind */
+  const feedbackIds = (kind) => feedback.filter(({ direction }) => direction === kind).map(({ id }) => id);
+  const dislikes = feedbackIds('less');
+  const likes = [query?.imageId, ...feedbackIds('more')].filter((id) => id && !dislikes.includes(id));
+
+  // Prefer recommendations for several liked images, because the sum of unrelated embeddings resembles none of them.
+  const needsSearch = text || query?.file || state.crop || (models[1] && feedback.length < MAX_TARGETS);
+  if (likes.length > 1 && !needsSearch) {
+    const results = await recommend(
+      collection,
+      {
+        likes,
+        dislikes,
+        k: RECOMMENDATION_COUNT,
+        field: models[0],
+        collapse_duplicates: hideDuplicates,
+        attribute_names: sortBy ? [sortBy] : [],
+        ...filterOption,
+      },
+      signal,
+    );
+
+    const matches = results.hits.filter(isGoodMatch);
+    const others = goodMatchesOnly ? [] : results.hits.filter((hit) => !isGoodMatch(hit));
+    return { ...results, hits: [...matches, ...others] };
+  }
+
+  const targets = [
+    query && (await imageTarget(query, state)),
     text && { text },
-    ...marks.map(({ id, way }) => ({ image_id: id, weight: WEIGHTS[way] })),
+    ...feedback.map(({ id, direction }) => ({ image_id: id, weight: FEEDBACK_WEIGHTS[direction] })),
   ];
-  return search(collection, present(parts), { k: 1000, models, ...narrowed, ...(text && { parse_dates: true }), ...(by && { attribute_names: by }), ...(alike && { min_relevance: ALIKE }), ...(distinct && { collapse_duplicates: true }), signal });
+  return search(collection, compact(targets), {
+    k: 1000,
+    models,
+    ...filterOption,
+    ...(text && { parse_dates: true }),
+    ...(sortBy && { attribute_names: sortBy }),
+    ...(goodMatchesOnly && { min_relevance: MATCH_THRESHOLD }),
+    ...(hideDuplicates && { collapse_duplicates: true }),
+    signal,
+  });
 }

@@ -1,18 +1,20 @@
-// The selected pictures of the shown collection. Every view may change them; selected.js offers what can be done with them.
-import { $, count, loadView, say } from './ui.js';
+// The set of selected images, shared by all views. selection_bar.js provides the actions on it.
+import { $, formatNumber, loadView, showToast } from './ui.js';
 
-/** Bounds the memory, and the requests that one action takes. */
+/** Limits memory use, and the number of requests for one bulk action. */
 export const MAX_SELECTED = 100000;
 
 class Selection {
-  /** @type {Set<string>} */ #ids = new Set();
-  /** @type {Set<() => void>} */ #listeners = new Set();
+  /** @type {Set<string>} */
+  #ids = new Set();
+  /** @type {Set<() => void>} */
+  #listeners = new Set();
 
   get size() {
     return this.#ids.size;
   }
 
-  /** In the order in which they were added. */
+  /** The selected IDs, in the order in which they were added. */
   get ids() {
     return [...this.#ids];
   }
@@ -22,54 +24,68 @@ class Selection {
     return this.#ids.has(id);
   }
 
-  /** Adds ids until `MAX_SELECTED` are selected. Returns false if some had no room.
-   * @param {Iterable<string>} ids */
+  /**
+   * Adds IDs up to the limit of `MAX_SELECTED`. Returns false if some did not fit.
+   * @param {Iterable<string>} ids
+   */
   add(ids) {
-    const before = this.size;
-    let room = true;
+    const previousSize = this.size;
+    let hasCapacity = true;
     for (const id of ids) {
-      room = this.size < MAX_SELECTED || this.has(id);
-      if (!room) break;
+      hasCapacity = this.size < MAX_SELECTED || this.has(id);
+      if (!hasCapacity) break;
       this.#ids.add(id);
     }
-    this.#tell(before);
-    return room;
+    this.#notify(previousSize);
+    return hasCapacity;
   }
 
   /** @param {Iterable<string>} ids */
   delete(ids) {
-    const before = this.size;
+    const previousSize = this.size;
     for (const id of ids) this.#ids.delete(id);
-    this.#tell(before);
+    this.#notify(previousSize);
   }
 
   clear() {
     this.delete(this.ids);
   }
 
-  /** Calls `listener` after each change. Returns a function that ends this.
-   * @param {() => void} listener */
-  listen(listener) {
+  /**
+   * Calls `listener` after each change. Returns a function that unsubscribes it.
+   * @param {() => void} listener
+   */
+  subscribe(listener) {
     this.#listeners.add(listener);
-    return () => { this.#listeners.delete(listener); };
+    return () => {
+      this.#listeners.delete(listener);
+    };
   }
 
-  /** @param {number} before */
-  #tell(before) {
-    if (this.size !== before) for (const listener of this.#listeners) listener();
+  /** @param {number} previousSize */
+  #notify(previousSize) {
+    if (this.size !== previousSize) {
+      for (const listener of this.#listeners) listener();
+    }
   }
 }
 
 export const selection = new Selection();
-/** Tells the user that `add` has left some out. */
-export const tooMany = () => say(`At most ${count(MAX_SELECTED)} pictures can be selected.`, { shown: true });
 
-/** Loads the bar when the first picture is selected. `search(ids)` searches by pictures; `changed()` is called when attributes were set.
- * @param {Parameters<typeof import('./selected.js').open>[1]} actions */
-export function offerSelection(actions) {
-  const stop = selection.listen(() => {
-    stop();
-    const loading = /** @type {Promise<typeof import('./selected.js')>} */ (loadView('selected'));
-    loading.then(({ open }) => open($('#selected'), actions), ({ message }) => say(message, { shown: true }));
+/** Tells the user that the selection is full. */
+export const showSelectionLimit = () => showToast(`At most ${formatNumber(MAX_SELECTED)} images can be selected.`);
+
+/**
+ * Loads the selection bar when the first image is selected.
+ * @param {Parameters<typeof import('./selection_bar.js').open>[1]} actions
+ */
+export function initSelectionBar(actions) {
+  const unsubscribe = selection.subscribe(() => {
+    unsubscribe();
+    const loading = /** @type {Promise<typeof import('./selection_bar.js')>} */ (loadView('selection_bar'));
+    loading.then(
+      ({ open }) => open($('#selection-bar'), actions),
+      ({ message }) => showToast(message),
+    );
   });
 }

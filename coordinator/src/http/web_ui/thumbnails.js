@@ -1,153 +1,212 @@
-// Loads thumbnails and attributes of pictures, many with each request: a request takes longer than a thumbnail.
-import { images } from './api.js';
+// Loads and caches thumbnails and attributes. Requests are batched, because their overhead exceeds the cost of a
+// thumbnail.
+import { getImages } from './api.js';
 
-const TOGETHER = 30;
-/** Concurrent requests. Few, so that they do not delay searches. */
-const AT_ONCE = 2;
-const TIMEOUT = 2500;
-const KEPT = 2000;
-/** Width by height of a picture while its real ratio is unknown. */
-const USUAL_RATIO = 4 / 3;
+const BATCH_SIZE = 30;
+/** Kept low, so that thumbnail requests do not delay searches. */
+const MAX_CONCURRENT_REQUESTS = 2;
+const READY_TIMEOUT_MS = 2500;
+const CACHE_SIZE = 2000;
+/** The aspect ratio to assume until the real one is known. */
+const DEFAULT_RATIO = 4 / 3;
 
-/** @type {Map<string, Thumbnail>} */ const known = new Map();
-/** @type {Thumbnail[]} */ let waiting = [];
-let loading = 0;
+/** @type {Map<string, Thumbnail>} */
+const cache = new Map();
+/** @type {Thumbnail[]} */
+let queue = [];
+let activeRequests = 0;
 
-/** @type {Map<string, Rest.Collection>} */ const sources = new Map();
+/** @type {Map<string, Rest.Collection>} */
+const collections = new Map();
 
-/** Remembers a collection, for the URL of its original pictures.
- * @param {Rest.Collection} collection */
-export const knowSource = (collection) => sources.set(collection.name, collection);
+/**
+ * Registers a collection, so that `originalUrl` can use its URL template.
+ * @param {Rest.Collection} collection
+ */
+export const registerCollection = (collection) => collections.set(collection.name, collection);
 
-/** URL of the original picture, if the collection has a URL template for http or https; else null.
- * @param {string} collection @param {string} id */
-export function originalOf(collection, id) {
-  const template = sources.get(collection)?.image_url;
+/**
+ * Returns the URL of the original image, or null if the collection has no HTTP(S) URL template.
+ * @param {string} collection
+ * @param {string} id
+ */
+export function originalUrl(collection, id) {
+  const template = collections.get(collection)?.image_url;
   try {
-    const address = template && new URL(template.replaceAll('{id}', encodeURIComponent(id)), location.href);
-    return address && /^https?:$/.test(address.protocol) ? address.href : null;
+    const url = template && new URL(template.replaceAll('{id}', encodeURIComponent(id)), location.href);
+    return url && /^https?:$/.test(url.protocol) ? url.href : null;
   } catch {
     return null;
   }
 }
 
-/** Width by height, read from a JPEG's frame header, because browsers only know it after loading the picture.
- * @param {string} base64 */
-function ratioOf(base64) {
+/**
+ * Reads the aspect ratio from a JPEG's frame header, without waiting for the browser to load the image.
+ * @param {string} base64
+ */
+function jpegAspectRatio(base64) {
   const bytes = atob(base64);
   /** @param {number} i */
-  const two = (i) => bytes.charCodeAt(i) * 256 + bytes.charCodeAt(i + 1);
+  const readUint16 = (i) => bytes.charCodeAt(i) * 256 + bytes.charCodeAt(i + 1);
   let i = 2;
-  while (two(i) > 0xffc2) i += 2 + two(i + 2);
-  return two(i + 7) / two(i + 5);
+  while (readUint16(i) > 0xffc2) i += 2 + readUint16(i + 2);
+  return readUint16(i + 7) / readUint16(i + 5);
 }
 
-/** @param {Thumbnail} entry @param {string} [small] */
-async function show(entry, small) {
+/**
+ * @param {Thumbnail} entry
+ * @param {string} [base64]
+ */
+async function setImageSource(entry, base64) {
   const { image } = entry;
-  const src = small ? null : originalOf(entry.collection, entry.id);
-  let ratio = small && ratioOf(small);
-  if (small) image.src = `data:image/jpeg;base64,${small}`;
-  else if (src) {
-    entry.foreign = true;
+  const src = base64 ? null : originalUrl(entry.collection, entry.id);
+  let ratio = base64 && jpegAspectRatio(base64);
+  if (base64) {
+    image.src = `data:image/jpeg;base64,${base64}`;
+  } else if (src) {
+    entry.isCrossOrigin = true;
     image.referrerPolicy = 'no-referrer';
-    // A loaded picture has a size, so `decode()` is not needed.
-    await new Promise((onload) => { Object.assign(image, { onload, onerror: onload, src }); });
+    // A loaded image has a size, so `decode()` is not needed.
+    await new Promise((onload) => {
+      Object.assign(image, { onload, onerror: onload, src });
+    });
     ratio = image.naturalWidth / image.naturalHeight;
   }
+
   entry.missing = !ratio;
-  entry.ratio = Math.min(4, Math.max(0.4, ratio || USUAL_RATIO));
+  entry.ratio = Math.min(4, Math.max(0.4, ratio || DEFAULT_RATIO));
   entry.loaded = true;
-  entry.settled();
+  entry.resolveReady();
 }
 
-/** Requests pictures. Retries after temporary errors.
- * @param {string} collection @param {string[]} ids @returns {Promise<Rest.Image[]>} */
-async function ask(collection, ids, tries = 5) {
+/**
+ * Fetches images, and retries after transient errors. Returns an empty list on failure.
+ * @param {string} collection
+ * @param {string[]} ids
+ * @returns {Promise<Rest.Image[]>}
+ */
+async function fetchWithRetry(collection, ids, retriesLeft = 5) {
   try {
-    return await images(collection, ids);
+    return await getImages(collection, ids);
   } catch (error) {
-    if (!/** @type {Problem} */ (error).passing || !tries) return [];
-    await new Promise((resolve) => { setTimeout(resolve, 1000); });
-    return ask(collection, ids, tries - 1);
+    if (!(/** @type {CaughtError} */ (error).isRetryable) || !retriesLeft) return [];
+    await new Promise((resolve) => {
+      setTimeout(resolve, 1000);
+    });
+    return fetchWithRetry(collection, ids, retriesLeft - 1);
   }
 }
 
 /** @param {Thumbnail[]} entries */
-async function load(entries) {
+async function loadBatch(entries) {
   setTimeout(() => {
     for (const entry of entries) {
-      entry.ratio ??= USUAL_RATIO;
-      entry.settled();
+      entry.ratio ??= DEFAULT_RATIO;
+      entry.resolveReady();
     }
-  }, TIMEOUT);
-  const found = await ask(entries[0].collection, entries.map(({ id }) => id));
-  const byId = new Map(found.map((one) => [one.id, one]));
+  }, READY_TIMEOUT_MS);
+
+  const images = await fetchWithRetry(
+    entries[0].collection,
+    entries.map(({ id }) => id),
+  );
+  const byId = new Map(images.map((image) => [image.id, image]));
   for (const entry of entries) {
-    const { attributes, file_attributes: ofFile, fields, thumbnail: small, lines = [] } = byId.get(entry.id) ?? {};
-    entry.tell({ own: attributes ?? {}, all: { ...attributes, ...ofFile, ...fields, ...attributes }, lines });
-    show(entry, small);
+    const {
+      attributes,
+      file_attributes: fileAttributes,
+      fields,
+      thumbnail: base64,
+      lines = [],
+    } = byId.get(entry.id) ?? {};
+
+    entry.resolveAttributes({
+      custom: attributes ?? {},
+      all: { ...attributes, ...fileAttributes, ...fields, ...attributes },
+      lines,
+    });
+    setImageSource(entry, base64);
   }
 }
 
-function work() {
-  while (loading < AT_ONCE && waiting.length) {
-    const some = waiting.filter(({ collection }) => collection === waiting[0].collection).slice(0, TOGETHER);
-    waiting = waiting.filter((entry) => !some.includes(entry));
-    for (const entry of some) entry.begun = true;
-    loading += 1;
-    load(some).finally(() => {
-      loading -= 1;
-      work();
+function processQueue() {
+  while (activeRequests < MAX_CONCURRENT_REQUESTS && queue.length) {
+    const batch = queue.filter(({ collection }) => collection === queue[0].collection).slice(0, BATCH_SIZE);
+    queue = queue.filter((entry) => !batch.includes(entry));
+    for (const entry of batch) entry.isRequested = true;
+    activeRequests += 1;
+    loadBatch(batch).finally(() => {
+      activeRequests -= 1;
+      processQueue();
     });
   }
 }
 
 function prune() {
-  for (const [key, entry] of known) {
-    if (known.size <= KEPT) return;
-    // Scrolling past pictures leaves entries that were never requested.
-    if ((entry.begun ? entry.loaded : !waiting.includes(entry)) && !entry.image.isConnected) known.delete(key);
+  for (const [key, entry] of cache) {
+    if (cache.size <= CACHE_SIZE) return;
+    // Scrolling past images leaves entries that were never requested.
+    if ((entry.isRequested ? entry.loaded : !queue.includes(entry)) && !entry.image.isConnected) cache.delete(key);
   }
 }
 
-/** The entry of a picture: `image`, `ratio` (once known), `missing`, and the promises `ready` and `attributes`.
- * @param {string} collection @param {string} id */
-export function thumbnail(collection, id) {
+/**
+ * Returns an image's cache entry, and queues it for loading if necessary.
+ * @param {string} collection
+ * @param {string} id
+ */
+export function getThumbnail(collection, id) {
   const key = `${collection}/${id}`;
-  let entry = known.get(key);
+  let entry = cache.get(key);
   if (!entry) {
-    const fresh = /** @type {Thumbnail} */ ({ collection, id, image: new Image() });
-    fresh.image.alt = id;
-    fresh.image.draggable = false;
-    fresh.ready = new Promise((resolve) => { fresh.settled = resolve; });
-    fresh.attributes = new Promise((resolve) => { fresh.tell = resolve; });
-    entry = fresh;
-    if (known.size > KEPT) prune();
-    known.set(key, entry);
+    const newEntry = /** @type {Thumbnail} */ ({ collection, id, image: new Image() });
+    newEntry.image.alt = id;
+    newEntry.image.draggable = false;
+    newEntry.ready = new Promise((resolve) => {
+      newEntry.resolveReady = resolve;
+    });
+    newEntry.attributes = new Promise((resolve) => {
+      newEntry.resolveAttributes = resolve;
+    });
+    entry = newEntry;
+    if (cache.size > CACHE_SIZE) prune();
+    cache.set(key, entry);
   }
-  if (!entry.begun && !waiting.includes(entry)) {
-    // Pictures that are requested at the same time share a request.
-    if (!waiting.length) queueMicrotask(work);
-    waiting.push(entry);
+  if (!entry.isRequested && !queue.includes(entry)) {
+    // Defer to a microtask, so that thumbnails requested together share a batch.
+    if (!queue.length) queueMicrotask(processQueue);
+    queue.push(entry);
   }
   return entry;
 }
 
-/** Notes that attributes of pictures were set.
- * @param {string} collection @param {string[]} ids @param {Rest.Attributes} set */
-export function amend(collection, ids, set) {
+/**
+ * Applies an attribute update to the cache.
+ * @param {string} collection
+ * @param {string[]} ids
+ * @param {Rest.Attributes} updates
+ */
+export function updateCachedAttributes(collection, ids, updates) {
   for (const id of ids) {
-    const entry = known.get(`${collection}/${id}`);
-    if (entry) entry.attributes = entry.attributes.then(({ own, all, lines }) => ({ own: { ...own, ...set }, all: { ...all, ...set }, lines }));
+    const entry = cache.get(`${collection}/${id}`);
+    if (entry) {
+      entry.attributes = entry.attributes.then(({ custom, all, lines }) => ({
+        custom: { ...custom, ...updates },
+        all: { ...all, ...updates },
+        lines,
+      }));
+    }
   }
 }
 
-/** Cancels waiting requests, because other pictures are needed now. */
-export function forgetWaiting() {
-  waiting = [];
+/** Drops the queued thumbnails that have not been requested yet. */
+export function clearThumbnailQueue() {
+  queue = [];
 }
 
-/** The attributes of a stored picture: its `own`, and `all` with those of its file.
- * @param {string} collection @param {string} id */
-export const details = (collection, id) => thumbnail(collection, id).attributes;
+/**
+ * Resolves to an image's attributes and OCR lines.
+ * @param {string} collection
+ * @param {string} id
+ */
+export const getDetails = (collection, id) => getThumbnail(collection, id).attributes;

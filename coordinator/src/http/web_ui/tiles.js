@@ -1,116 +1,178 @@
-// A picture on the wall or in the timeline, and what clicks, taps and keys do with it.
-import { selection, tooMany } from './selection.js';
-import { details, thumbnail } from './thumbnails.js';
-import { $, el, readable, say, sure, targetOf } from './ui.js';
+// The image tiles of the grid and the timeline, and their mouse, touch and keyboard handling.
+import { selection, showSelectionLimit } from './selection.js';
+import { getDetails, getThumbnail } from './thumbnails.js';
+import { $, el, eventTarget, formatValue, nonNull, showToast } from './ui.js';
 
-/** Actions of keys on a picture. @type {Record<string, Act>} */
-const ACTS = { '+': 'more', '=': 'more', '-': 'less' };
-/** Milliseconds for which a finger rests on a picture to select it. */
-const HOLD = 450;
+/**
+ * The keyboard shortcuts for the focused tile.
+ * @type {Record<string, ImageAction>}
+ */
+const KEY_ACTIONS = { '+': 'more', '=': 'more', '-': 'less' };
+/** The duration of the long press that selects a tile. */
+const LONG_PRESS_MS = 450;
 
 /** @param {Event} event */
-const tileOf = (event) => /** @type {Tile | null} */ (targetOf(event).closest('.hit'));
+const eventTile = (event) => /** @type {Tile | null} */ (eventTarget(event).closest('.hit'));
 
-/** Replaces a missing thumbnail with the picture's attributes.
- * @param {Tile} tile @param {string} collection @param {string} id */
-async function describe(tile, collection, id) {
-  tile.classList.add('bare');
-  const facts = el('span', { className: 'facts' });
-  sure($('.show', tile)).replaceChildren(el('b', {}, id), facts);
-  const found = (await details(collection, id)).own;
-  facts.textContent = Object.entries(found).map(([name, value]) => `${name}: ${readable(value)}`).join('\n');
+/**
+ * Replaces a missing thumbnail with the image's attributes.
+ * @param {Tile} tile
+ * @param {string} collection
+ * @param {string} id
+ */
+async function showPlaceholder(tile, collection, id) {
+  tile.classList.add('no-thumbnail');
+  const attributeList = el('span', { className: 'attributes' });
+  nonNull($('.tile-button', tile)).replaceChildren(el('b', {}, id), attributeList);
+  const attributes = (await getDetails(collection, id)).custom;
+  attributeList.textContent = Object.entries(attributes)
+    .map(([name, value]) => `${name}: ${formatValue(value)}`)
+    .join('\n');
 }
 
-/** @param {string} collection @param {string} id */
-export function newTile(collection, id) {
-  const entry = thumbnail(collection, id);
-  /** @param {Act | 'pick'} what @param {string} text @param {string} label */
-  const act = (what, text, label) => el('button', { tabIndex: -1, title: label, 'aria-label': `${label}: ${id}`, 'data-act': what }, text);
-  const marks = el('span', { className: 'marks' }, act('more', '+', 'More of this'), act('less', '−', 'Less of this'), act('like', 'More like this', 'More like this'));
-  const words = el('span', { className: 'words', 'aria-hidden': 'true' }, el('b', {}, id), el('small'));
-  const parts = [el('button', { className: 'show' }, entry.image), words, marks, act('pick', '', 'Select'), el('i', { className: 'bar' }), el('small', { className: 'under' }), el('small', { className: 'matched' })];
+/**
+ * @param {string} collection
+ * @param {string} id
+ */
+export function createTile(collection, id) {
+  const entry = getThumbnail(collection, id);
+
+  /**
+   * @param {ImageAction | 'select'} action
+   * @param {string} text
+   * @param {string} label
+   */
+  const actionButton = (action, text, label) =>
+    el('button', { tabIndex: -1, title: label, 'aria-label': `${label}: ${id}`, 'data-action': action }, text);
+  const actions = el(
+    'span',
+    { className: 'tile-actions' },
+    actionButton('more', '+', 'More like this'),
+    actionButton('less', '−', 'Less like this'),
+    actionButton('like', 'Find similar', 'Find similar'),
+  );
+
+  const info = el('span', { className: 'tile-info', 'aria-hidden': 'true' }, el('b', {}, id), el('small'));
+  const parts = [
+    el('button', { className: 'tile-button' }, entry.image),
+    info,
+    actions,
+    actionButton('select', '', 'Select'),
+    el('i', { className: 'score-bar' }),
+    el('small', { className: 'caption' }),
+    el('small', { className: 'matched' }),
+  ];
+
   const tile = /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, ...parts)));
-  entry.ready.then(() => (entry.missing ? describe(tile, collection, id) : null));
+  entry.ready.then(() => (entry.missing ? showPlaceholder(tile, collection, id) : null));
   return tile;
 }
 
 /** @param {Tile} tile */
-function showPicked(tile) {
-  const picked = selection.has(tile.hit.id);
-  tile.classList.toggle('picked', picked);
-  sure($('[data-act=pick]', tile)).ariaPressed = `${picked}`;
+function updateSelected(tile) {
+  const isSelected = selection.has(tile.hit.id);
+  tile.classList.toggle('is-selected', isSelected);
+  nonNull($('[data-action=select]', tile)).ariaPressed = `${isSelected}`;
 }
-selection.listen(() => {
-  for (const tile of document.querySelectorAll('#search .hit')) showPicked(/** @type {Tile} */ (tile));
+
+selection.subscribe(() => {
+  for (const tile of document.querySelectorAll('#search .hit')) updateSelected(/** @type {Tile} */ (tile));
 });
 
-/** Gives a tile its hit, and writes the attribute `under` below it.
- * @param {Tile} tile @param {string} collection @param {Hit} hit @param {string} under */
-export async function dress(tile, collection, hit, under) {
-  Object.assign(tile, { hit, under });
-  showPicked(tile);
-  const value = under ? (await details(collection, hit.id)).all[under] : undefined;
-  // Nobody compares scores by their sixth digit.
-  const short = typeof value === 'number' && Math.abs(value) < 1 ? Number(value.toPrecision(3)) : value;
-  if (tile.under === under) $('.under', tile).textContent = short === undefined ? '' : readable(short);
+/**
+ * Binds a tile to a hit, and shows the value of `captionAttribute` below it.
+ * @param {Tile} tile
+ * @param {string} collection
+ * @param {Hit} hit
+ * @param {string} captionAttribute
+ */
+export async function bindTile(tile, collection, hit, captionAttribute) {
+  tile.hit = hit;
+  tile.captionAttribute = captionAttribute;
+  updateSelected(tile);
+  const value = captionAttribute ? (await getDetails(collection, hit.id)).all[captionAttribute] : undefined;
+  // Three significant digits are enough for scores.
+  const displayValue = typeof value === 'number' && Math.abs(value) < 1 ? Number(value.toPrecision(3)) : value;
+  if (tile.captionAttribute === captionAttribute) {
+    $('.caption', tile).textContent = displayValue === undefined ? '' : formatValue(displayValue);
+  }
 }
 
-/** Calls `held(tile)` when a finger rests on a tile. The browser's menu, and the click that would follow, are left out.
- * @param {HTMLElement} list @param {(tile: Tile) => void} held */
-function onHold(list, held) {
-  let [timer, touched] = [0, false];
-  let done = false;
+/**
+ * Calls `callback` on a long press of a tile, and suppresses the context menu and the click that would follow.
+ * @param {HTMLElement} list
+ * @param {(tile: Tile) => void} callback
+ */
+function onLongPress(list, callback) {
+  let timer = 0;
+  let isTouch = false;
+  let hasFired = false;
   list.addEventListener('pointerdown', (event) => {
-    const tile = tileOf(event);
+    const tile = eventTile(event);
     clearTimeout(timer);
-    [touched, done] = [event.pointerType === 'touch', false];
-    if (!tile || !touched) return;
+    isTouch = event.pointerType === 'touch';
+    hasFired = false;
+    if (!tile || !isTouch) return;
     timer = setTimeout(() => {
-      done = true;
-      held(tile);
-    }, HOLD);
+      hasFired = true;
+      callback(tile);
+    }, LONG_PRESS_MS);
   });
-  for (const end of ['pointerup', 'pointercancel']) list.addEventListener(end, () => clearTimeout(timer));
-  list.addEventListener('contextmenu', (event) => touched && event.preventDefault());
-  list.addEventListener('touchend', (event) => done && event.cancelable && event.preventDefault());
+
+  for (const type of ['pointerup', 'pointercancel']) list.addEventListener(type, () => clearTimeout(timer));
+  list.addEventListener('contextmenu', (event) => isTouch && event.preventDefault());
+  list.addEventListener('touchend', (event) => hasFired && event.cancelable && event.preventDefault());
 }
 
-/** Handles the tiles in `list`. `between(from, to)` promises the ids from one tile to another, or null if `from` is of other hits.
- * `move(key, tile)` moves the focus, and returns false for a key that does not.
- * @param {HTMLElement} list @param {TileActions} actions
- * @param {{ between(from: Tile, to: Tile): Promise<string[] | null>, move(key: string, tile: Tile): boolean }} order */
-export function handleTiles(list, { open, act }, { between, move }) {
-  /** @type {Tile | undefined} */ let last;
+/**
+ * Handles input on the tiles in `list`. `idsBetween` resolves to the IDs in a range of tiles, or to null if `from`
+ * belongs to older results. `moveFocus` returns whether it handled the key.
+ * @param {HTMLElement} list
+ * @param {TileActions} actions
+ * @param {{
+ *   idsBetween(from: Tile, to: Tile): Promise<string[] | null>,
+ *   moveFocus(key: string, tile: Tile): boolean,
+ * }} navigation
+ */
+export function initTileEvents(list, { open, runAction }, { idsBetween, moveFocus }) {
+  /** @type {Tile | undefined} */
+  let anchorTile;
+
   /** @param {Tile} tile */
-  const pick = async (tile, range = false) => {
-    const from = selection.size ? last : undefined;
-    last = tile;
-    const ids = range && from && await between(from, tile).catch(({ message }) => {
-      say(message, { shown: true });
-      return [];
-    });
+  const select = async (tile, isRange = false) => {
+    const from = selection.size ? anchorTile : undefined;
+    anchorTile = tile;
+    const ids =
+      isRange &&
+      from &&
+      (await idsBetween(from, tile).catch(({ message }) => {
+        showToast(message);
+        return [];
+      }));
     if (!ids && selection.has(tile.hit.id)) selection.delete([tile.hit.id]);
-    else if (!selection.add(ids || [tile.hit.id])) tooMany();
+    else if (!selection.add(ids || [tile.hit.id])) showSelectionLimit();
   };
-  onHold(list, pick);
+
+  onLongPress(list, select);
   list.addEventListener('click', (event) => {
-    const tile = tileOf(event);
-    const what = /** @type {Act | 'pick' | undefined} */ (targetOf(event).dataset.act);
+    const tile = eventTile(event);
+    const action = /** @type {ImageAction | 'select' | undefined} */ (eventTarget(event).dataset.action);
     if (!tile) return;
-    // Enter is a click without a count, and always opens the picture.
-    const picking = event.shiftKey || event.ctrlKey || event.metaKey || (selection.size > 0 && event.detail > 0);
-    if (what && what !== 'pick') act(what, tile.hit, tile);
-    else if (what || picking) pick(tile, event.shiftKey);
+    // Enter fires a click with `detail` 0, which opens the image even while there is a selection.
+    const isSelecting = event.shiftKey || event.ctrlKey || event.metaKey || (selection.size > 0 && event.detail > 0);
+    if (action && action !== 'select') runAction(action, tile.hit, tile);
+    else if (action || isSelecting) select(tile, event.shiftKey);
     else open(tile.hit);
   });
+
   list.addEventListener('keydown', (event) => {
-    const tile = tileOf(event);
+    const tile = eventTile(event);
     if (!tile || event.ctrlKey || event.metaKey || event.altKey) return;
-    if (ACTS[event.key]) act(ACTS[event.key], tile.hit, tile);
-    else if (event.key === ' ') pick(tile, event.shiftKey);
-    else if (!move(event.key, tile)) return;
+    if (KEY_ACTIONS[event.key]) runAction(KEY_ACTIONS[event.key], tile.hit, tile);
+    else if (event.key === ' ') select(tile, event.shiftKey);
+    else if (!moveFocus(event.key, tile)) return;
     event.preventDefault();
   });
-  // Firefox clicks when the space bar is released.
-  list.addEventListener('keyup', (event) => event.key === ' ' && tileOf(event) && event.preventDefault());
+  // Firefox would fire a click when the space bar is released.
+  list.addEventListener('keyup', (event) => event.key === ' ' && eventTile(event) && event.preventDefault());
 }

@@ -1,18 +1,23 @@
-// Where the rows of a timeline are (pure). All rows have as many pictures, so counts suffice, and nothing moves when pictures arrive.
+// Computes the positions of the timeline's rows. The number of columns is fixed, so the layout depends only on image
+// counts, and does not shift as images load.
 
-/** Browsers limit the height of a page, and place things inexactly long before that. */
-const TALLEST = 2e6;
-/** At both ends of a taller timeline, a pixel of the page is a pixel of the timeline. */
-export const EDGE = 2e4;
+/** Browsers limit the height of a page, and lose positioning precision well before that limit. */
+const MAX_PAGE_HEIGHT = 2e6;
+/** Within this many pixels of either end, page and timeline coordinates have the same scale. */
+export const UNSCALED_MARGIN = 2e4;
 
-/** @typedef {{ name: string, year: string, index: number, count: number }} Section A heading, and the positions of its pictures. */
-/** @typedef {{ section: Section, y: number, from: number, to: number }} Line A row of pictures; a heading if `from` is `to`. */
+/** @typedef {{ name: string, year: string, index: number, count: number }} Section A heading and its images. */
+/** @typedef {{ section: Section, y: number, from: number, to: number }} Line A row, or a heading if empty. */
 
-/** The position of the last item for which `isBefore` holds, or else 0.
+/**
+ * Returns the index of the last item for which `isBefore` is true, or 0 if there is none.
  * @template T
- * @param {T[]} items @param {(item: T) => boolean} isBefore */
-function search(items, isBefore) {
-  let [low, high] = [0, items.length - 1];
+ * @param {T[]} items
+ * @param {(item: T) => boolean} isBefore
+ */
+function binarySearch(items, isBefore) {
+  let low = 0;
+  let high = items.length - 1;
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);
     if (isBefore(items[middle])) low = middle;
@@ -24,38 +29,50 @@ function search(items, isBefore) {
 export class TimelineLayout {
   height = 0;
 
-  /** `across`: pictures in a row. `pitch`, `head`: pixels that a row and a heading take.
-   * @param {Section[]} sections @param {number} across @param {number} pitch @param {number} head */
-  constructor(sections, across, pitch, head) {
-    this.across = across;
-    this.pitch = pitch;
-    this.head = head;
+  /**
+   * Heights are in pixels, and include the gaps.
+   * @param {Section[]} sections
+   * @param {number} columns
+   * @param {number} rowHeight
+   * @param {number} headingHeight
+   */
+  constructor(sections, columns, rowHeight, headingHeight) {
+    this.columns = columns;
+    this.rowHeight = rowHeight;
+    this.headingHeight = headingHeight;
     this.sections = sections.map((section) => {
       const y = this.height;
-      this.height += head + Math.ceil(section.count / across) * pitch;
+      this.height += headingHeight + Math.ceil(section.count / columns) * rowHeight;
       return { ...section, y };
     });
-    /** The height on the page. */
-    this.real = Math.min(TALLEST, this.height);
+    /** The height of the DOM element, which may be less than the timeline's full height. */
+    this.pageHeight = Math.min(MAX_PAGE_HEIGHT, this.height);
     this.count = sections.reduce((sum, { count }) => sum + count, 0);
   }
 
   /** @param {number} y */
   sectionAt(y) {
-    return this.sections[search(this.sections, (section) => section.y <= y)];
+    return this.sections[binarySearch(this.sections, (section) => section.y <= y)];
   }
 
-  /** The headings and rows between two heights.
-   * @param {number} top @param {number} bottom */
+  /**
+   * Returns the headings and rows between two vertical positions.
+   * @param {number} top
+   * @param {number} bottom
+   */
   lines(top, bottom) {
     /** @type {Line[]} */
     const lines = [];
-    for (let i = search(this.sections, ({ y }) => y <= top); this.sections[i]?.y < bottom; i += 1) {
+    for (let i = binarySearch(this.sections, ({ y }) => y <= top); this.sections[i]?.y < bottom; i += 1) {
       const section = this.sections[i];
       const { y, index, count } = section;
-      if (y + this.head > top) lines.push({ section, y, from: index, to: index });
-      for (let row = Math.max(0, Math.floor((top - y - this.head) / this.pitch)); row * this.across < count; row += 1) {
-        const line = this.lineOf(index + row * this.across);
+      if (y + this.headingHeight > top) lines.push({ section, y, from: index, to: index });
+      for (
+        let row = Math.max(0, Math.floor((top - y - this.headingHeight) / this.rowHeight));
+        row * this.columns < count;
+        row += 1
+      ) {
+        const line = this.rowAt(index + row * this.columns);
         if (line.y >= bottom) break;
         lines.push(line);
       }
@@ -63,42 +80,76 @@ export class TimelineLayout {
     return lines;
   }
 
-  /** The row of a picture.
-   * @param {number} index @returns {Line} */
-  lineOf(index) {
-    const section = this.sections[search(this.sections, (one) => one.index <= index)];
-    const row = Math.floor((index - section.index) / this.across);
-    const from = section.index + row * this.across;
-    return { section, y: section.y + this.head + row * this.pitch, from, to: Math.min(from + this.across, section.index + section.count) };
+  /**
+   * Returns the row that contains the image at `index`.
+   * @param {number} index
+   * @returns {Line}
+   */
+  rowAt(index) {
+    const section = this.sections[binarySearch(this.sections, (item) => item.index <= index)];
+    const row = Math.floor((index - section.index) / this.columns);
+    const from = section.index + row * this.columns;
+    return {
+      section,
+      y: section.y + this.headingHeight + row * this.rowHeight,
+      from,
+      to: Math.min(from + this.columns, section.index + section.count),
+    };
   }
 
-  /** The picture to which a key leads; undefined for other keys.
-   * @param {string} key @param {number} index */
-  stepTo(key, index) {
-    const { from, to } = this.lineOf(index);
-    /** @param {number} other */
-    const beside = (other) => {
-      if (other < 0 || other >= this.count) return index;
-      const line = this.lineOf(other);
+  /**
+   * Returns the index of the image that `key` moves the focus to, or undefined if it is not a navigation key.
+   * @param {string} key
+   * @param {number} index
+   */
+  nextFocusIndex(key, index) {
+    const { from, to } = this.rowAt(index);
+
+    /** @param {number} otherIndex */
+    const sameColumnInRow = (otherIndex) => {
+      if (otherIndex < 0 || otherIndex >= this.count) return index;
+      const line = this.rowAt(otherIndex);
       return Math.min(line.from + index - from, line.to - 1);
     };
-    return { ArrowLeft: Math.max(0, index - 1), ArrowRight: Math.min(this.count - 1, index + 1), ArrowUp: beside(from - 1), ArrowDown: beside(to), Home: 0, End: this.count - 1 }[key];
+
+    return {
+      ArrowLeft: Math.max(0, index - 1),
+      ArrowRight: Math.min(this.count - 1, index + 1),
+      ArrowUp: sameColumnInRow(from - 1),
+      ArrowDown: sameColumnInRow(to),
+      Home: 0,
+      End: this.count - 1,
+    }[key];
   }
 
-  /** A height in the timeline as one on the page.
-   * @param {number} y */
+  /**
+   * Converts a timeline position to a page position.
+   * @param {number} y
+   */
   toPage(y) {
-    return scaled(y, this.height, this.real);
+    return rescale(y, this.height, this.pageHeight);
   }
 
-  /** @param {number} y */
+  /**
+   * Converts a page position to a timeline position.
+   * @param {number} y
+   */
   fromPage(y) {
-    return scaled(y, this.real, this.height);
+    return rescale(y, this.pageHeight, this.height);
   }
 }
 
-/** @param {number} y @param {number} from @param {number} to */
-function scaled(y, from, to) {
-  if (from === to || y <= EDGE) return y;
-  return y >= from - EDGE ? y - from + to : Math.round(EDGE + (y - EDGE) * (to - 2 * EDGE) / (from - 2 * EDGE));
+/**
+ * @param {number} y
+ * @param {number} fromHeight
+ * @param {number} toHeight
+ */
+function rescale(y, fromHeight, toHeight) {
+  if (fromHeight === toHeight || y <= UNSCALED_MARGIN) return y;
+  return y >= fromHeight - UNSCALED_MARGIN
+    ? y - fromHeight + toHeight
+    : Math.round(
+        UNSCALED_MARGIN +
+          ((y - UNSCALED_MARGIN) * (toHeight - 2 * UNSCALED_MARGIN)) / (fromHeight - 2 * UNSCALED_MARGIN),
+      );
 }

@@ -1,83 +1,111 @@
-// The rail beside the timeline: it shows the years, and a drag on it goes anywhere.
-import { el, write } from './ui.js';
+// The scrubber next to the timeline. It shows the years, and dragging it jumps to a date.
+import { el, setText } from './ui.js';
 
-/** Pixels that the name of a year needs. */
-const APART = 22;
+/** The minimum distance between labels, in pixels. */
+const MIN_LABEL_SPACING = 22;
 
 export class Scrubber {
-  /** @type {import('./timeline_layout.js').TimelineLayout | undefined} */ layout;
+  /** @type {import('./timeline_layout.js').TimelineLayout | undefined} */
+  layout;
   y = 0;
-  resting = 0;
+  idleTimer = 0;
   years = el('div', { 'aria-hidden': 'true' });
   name = el('b');
   thumb = el('i', {}, this.name);
-  root = el('div', { id: 'scrubber', role: 'slider', tabIndex: 0, 'aria-label': 'Date', 'aria-orientation': 'vertical', 'aria-valuemin': '0', 'aria-valuemax': '100' }, this.years, this.thumb);
 
-  /** `go(y)` scrolls to a height of the timeline.
-   * @param {(y: number) => void} go */
-  constructor(go) {
+  root = el(
+    'div',
+    {
+      id: 'scrubber',
+      role: 'slider',
+      tabIndex: 0,
+      'aria-label': 'Date',
+      'aria-orientation': 'vertical',
+      'aria-valuemin': '0',
+      'aria-valuemax': '100',
+    },
+    this.years,
+    this.thumb,
+  );
+
+  /**
+   * `onSeek` is called with the timeline position to scroll to.
+   * @param {(y: number) => void} onSeek
+   */
+  constructor(onSeek) {
     const { root } = this;
+
     /** @param {PointerEvent} event */
-    const follow = ({ clientY }) => {
+    const seekToPointer = ({ clientY }) => {
       const { top, height } = root.getBoundingClientRect();
-      go(Math.max(0, Math.min(1, (clientY - top) / height)) * this.#range());
+      onSeek(Math.max(0, Math.min(1, (clientY - top) / height)) * this.#scrollRange());
     };
+
     root.onpointerdown = (event) => {
       if (event.button) return;
       root.setPointerCapture(event.pointerId);
-      root.classList.add('held');
-      follow(event);
+      root.classList.add('dragging');
+      seekToPointer(event);
     };
-    root.onpointermove = (event) => root.hasPointerCapture(event.pointerId) && follow(event);
-    root.onlostpointercapture = () => root.classList.remove('held');
+
+    root.onpointermove = (event) => root.hasPointerCapture(event.pointerId) && seekToPointer(event);
+    root.onlostpointercapture = () => root.classList.remove('dragging');
     root.onkeydown = (event) => {
       const sections = this.layout?.sections ?? [];
-      const [before, next] = [sections.findLast(({ y }) => y < this.y - 2), sections.find(({ y }) => y > this.y + 2)];
-      const to = { ArrowUp: before?.y ?? 0, ArrowDown: next?.y ?? this.y, Home: 0, End: this.#range() }[event.key];
+      const previous = sections.findLast(({ y }) => y < this.y - 2);
+      const next = sections.find(({ y }) => y > this.y + 2);
+      const to = { ArrowUp: previous?.y ?? 0, ArrowDown: next?.y ?? this.y, Home: 0, End: this.#scrollRange() }[
+        event.key
+      ];
       if (to === undefined) return;
       event.preventDefault();
-      go(to);
+      onSeek(to);
     };
   }
 
-  /** The last screen cannot be scrolled away. */
-  #range() {
+  /** Returns the maximum scroll position, at which the last rows are still visible. */
+  #scrollRange() {
     return Math.max(1, (this.layout?.height ?? 0) - innerHeight / 2);
   }
 
   /** @param {import('./timeline_layout.js').TimelineLayout} layout */
-  lay(layout) {
+  setLayout(layout) {
     this.layout = layout;
     this.root.hidden = layout.height < innerHeight * 1.5;
+
     const height = this.root.clientHeight;
-    const marks = [];
-    let [free, last] = [0, ''];
-    // Within one or two years, months say more.
-    const few = new Set(layout.sections.map(({ year }) => year)).size < 3;
+    const labels = [];
+    let nextFreeY = 0;
+    let lastYear = '';
+    // Also label months if the timeline covers only one or two years.
+    const showMonths = new Set(layout.sections.map(({ year }) => year)).size < 3;
     for (const { y, year, name } of layout.sections) {
-      const top = Math.min(1, y / this.#range()) * height;
-      const text = few && year === last ? name.slice(0, 3) : year;
-      if (top < free || text === last) continue;
-      const mark = el('span', {}, text);
-      mark.style.top = `${top}px`;
-      marks.push(mark);
-      [free, last] = [top + APART, year];
+      const top = Math.min(1, y / this.#scrollRange()) * height;
+      const text = showMonths && year === lastYear ? name.slice(0, 3) : year;
+      if (top < nextFreeY || text === lastYear) continue;
+      const label = el('span', {}, text);
+      label.style.top = `${top}px`;
+      labels.push(label);
+      nextFreeY = top + MIN_LABEL_SPACING;
+      lastYear = year;
     }
-    this.years.replaceChildren(...marks);
+    this.years.replaceChildren(...labels);
   }
 
-  /** @param {number} y The height of the timeline at the top of the window. */
+  /** @param {number} y The timeline position at the top of the viewport. */
   show(y) {
     const { root } = this;
-    const share = Math.max(0, Math.min(1, y / this.#range()));
+    const fraction = Math.max(0, Math.min(1, y / this.#scrollRange()));
     const name = this.layout?.sectionAt(y + 8).name ?? '';
-    this.thumb.style.top = `${share * 100}%`;
-    write(this.name, name);
-    Object.assign(root, { ariaValueNow: `${Math.round(share * 100)}`, ariaValueText: name });
+    this.thumb.style.top = `${fraction * 100}%`;
+    setText(this.name, name);
+    root.ariaValueNow = `${Math.round(fraction * 100)}`;
+    root.ariaValueText = name;
     if (y === this.y) return;
+
     this.y = y;
     root.classList.toggle('moving', y > 0);
-    clearTimeout(this.resting);
-    this.resting = setTimeout(() => root.classList.remove('moving'), 1500);
+    clearTimeout(this.idleTimer);
+    this.idleTimer = setTimeout(() => root.classList.remove('moving'), 1500);
   }
 }

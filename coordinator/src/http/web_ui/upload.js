@@ -1,18 +1,23 @@
-// Stores the first pictures of a new user, who drops them on the empty page.
-import { create, store } from './api.js';
+// Uploads the files that the user drops on an empty collection.
+import { createCollection, upsertImage } from './api.js';
 
-/** Stores files under their names, and calls `progress(done, total)`. Returns a message for each failed file.
- * @param {string} name @param {boolean} exists @param {File[]} files @param {(done: number, total: number) => void} progress */
-export async function addPictures(name, exists, files, progress) {
-  if (!exists) await create(name);
-  const problems = [];
-  for (const [done, file] of files.entries()) {
-    progress(done + 1, files.length);
+/**
+ * Uploads files with their names as IDs. Returns an error message for each file that failed.
+ * @param {string} collection
+ * @param {boolean} collectionExists
+ * @param {File[]} files
+ * @param {(done: number, total: number) => void} onProgress
+ */
+export async function uploadImages(collection, collectionExists, files, onProgress) {
+  if (!collectionExists) await createCollection(collection);
+  const errors = [];
+  for (const [index, file] of files.entries()) {
+    onProgress(index + 1, files.length);
     try {
-      await store(name, file.name, file);
+      await upsertImage(collection, file.name, file);
     } catch (error) {
-      problems.push(`${file.name}: ${/** @type {Error} */ (error).message}`);
+      errors.push(`${file.name}: ${/** @type {Error} */ (error).message}`);
     }
   }
-  return problems;
+  return errors;
 }

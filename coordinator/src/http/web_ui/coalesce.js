@@ -1,0 +1,26 @@
+// Limits the searches that dragging the crop frame triggers to one at a time.
+
+/**
+ * Wraps `task` so that it never runs concurrently. All calls made during a run are merged into one further run.
+ * @param {() => Promise<void>} task
+ * @param {(error: CaughtError) => void} onError
+ */
+export function coalesce(task, onError) {
+  let isRunning = false;
+  let isPending = false;
+  return async () => {
+    isPending = true;
+    if (isRunning) return;
+    isRunning = true;
+    try {
+      while (isPending) {
+        isPending = false;
+        await task();
+      }
+    } catch (error) {
+      onError(/** @type {CaughtError} */ (error));
+    } finally {
+      isRunning = false;
+    }
+  };
+}

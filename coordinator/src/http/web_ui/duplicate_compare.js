@@ -1,0 +1,145 @@
+// A dialog that overlays two aligned duplicates. Switching between them reveals their differences.
+import { describeRelation, statusLabel } from './duplicate_cards.js';
+import { FULL_IMAGE, corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
+import { announce, el, nonNull, setText, showToast } from './ui.js';
+
+/**
+ * Creates a button that displays its keyboard shortcut.
+ * @param {string} key
+ * @param {string} text
+ * @param {() => void} onclick
+ */
+export const shortcutButton = (key, text, onclick, className = 'key') =>
+  el(
+    'button',
+    { className, onclick, 'aria-keyshortcuts': key },
+    el('kbd', { 'aria-hidden': true }, key),
+    el('span', {}, text),
+  );
+
+export class CompareDialog {
+  /** @type {Group | undefined} */
+  group;
+  /** @type {Rest.Duplicate[]} */
+  pair = [];
+  /** @type {{ src: string, ratio: number, original: string | null }[]} */
+  previews = [];
+  /** @type {SVGElement[]} */
+  layers = [];
+  visibleIndex = 1;
+  stage = el('div', { className: 'aligned', onclick: () => this.toggle() });
+  name = el('h2', { id: 'compare-name' });
+  description = el('p');
+
+  /**
+   * `onKeep` is called when the user chooses to keep the visible image.
+   * @param {(image: Rest.Duplicate) => void} onKeep
+   */
+  constructor(onKeep) {
+    /** @type {Record<string, () => void>} */
+    this.keys = { f: () => this.toggle(), a: () => this.#swap(), k: () => onKeep(this.pair[this.visibleIndex]) };
+    Object.assign(this.keys, { arrowleft: this.keys.f, arrowright: this.keys.f });
+    this.root = el(
+      'dialog',
+      { id: 'compare', 'aria-labelledby': 'compare-name' },
+      this.stage,
+      el(
+        'div',
+        { className: 'info-bar' },
+        el('div', {}, this.name, this.description),
+        el(
+          'p',
+          { className: 'actions' },
+          shortcutButton('F', 'Switch', this.keys.f, 'key primary'),
+          shortcutButton('A', 'Swap alignment', this.keys.a),
+          shortcutButton('K', 'Keep this', this.keys.k),
+        ),
+      ),
+      el('button', { className: 'close', 'aria-label': 'Close', onclick: () => this.root.close() }, '×'),
+    );
+  }
+
+  /**
+   * Opens the dialog, with `other` transformed to align with `base`.
+   * @param {string} collection
+   * @param {Group} group
+   * @param {Rest.Duplicate} base
+   * @param {Rest.Duplicate} other
+   */
+  async show(collection, group, base, other) {
+    const previews = await Promise.all([base, other].map(({ id }) => loadPreview(collection, id)));
+    if (previews.includes(null)) return showToast('Both images need a thumbnail to be compared.');
+    this.group = group;
+    this.previews = previews.map(nonNull);
+    this.pair = [base, other];
+    this.visibleIndex = 1;
+    this.#render();
+    return this.root.open || this.root.showModal();
+  }
+
+  toggle() {
+    this.visibleIndex = 1 - this.visibleIndex;
+    this.#showVisibleLayer();
+  }
+
+  #swap() {
+    this.pair.reverse();
+    this.previews.reverse();
+    this.visibleIndex = 1 - this.visibleIndex;
+    this.#render();
+  }
+
+  #render() {
+    const [base, other] = this.pair;
+    const [{ ratio }] = this.previews;
+    const matrix = transformBetween(other, base);
+    const points = [...corners(FULL_IMAGE), ...corners(FULL_IMAGE, matrix)];
+    const xs = points.map(([x]) => x);
+    const ys = points.map(([, y]) => y);
+    const left = Math.min(...xs);
+    const right = Math.max(...xs);
+    const top = Math.min(...ys);
+    const bottom = Math.max(...ys);
+
+    const createLayers = () => [
+      svgImage(this.previews[0], { useOriginal: true }),
+      svgImage(this.previews[1], { matrix, useOriginal: true }),
+    ];
+
+    this.layers = createLayers();
+    // Faint copies in the background show the area outside a crop.
+    const content = svg(
+      'g',
+      { transform: `scale(${ratio} 1)` },
+      svg('g', { opacity: 0.2 }, ...createLayers()),
+      ...this.layers,
+    );
+    this.stage.replaceChildren(
+      svg(
+        'svg',
+        {
+          viewBox: [left * ratio, top, (right - left) * ratio, bottom - top].join(' '),
+          role: 'img',
+          'aria-labelledby': 'compare-name',
+        },
+        content,
+      ),
+    );
+    this.#showVisibleLayer();
+  }
+
+  #showVisibleLayer() {
+    const image = this.pair[this.visibleIndex];
+    for (const [i, layer] of this.layers.entries()) {
+      layer.setAttribute('visibility', i === this.visibleIndex ? 'visible' : 'hidden');
+    }
+    setText(this.name, image.id);
+    this.description.className = `verdict ${image.keep ? 'kept' : ''}`;
+    this.description.replaceChildren(
+      el('b', {}, statusLabel(image)),
+      ' ',
+      describeRelation(nonNull(this.group), image),
+    );
+    announce(image.id);
+  }
+}

@@ -1,0 +1,103 @@
+// Draws duplicates as SVG, and maps coordinates between them. Matrices are affine transforms in the format of CSS
+// `matrix()`. Coordinates are fractions of an image's width and height.
+import { getThumbnail, originalUrl } from './thumbnails.js';
+
+const IDENTITY = [1, 0, 0, 1, 0, 0];
+export const FULL_IMAGE = { left: 0, top: 0, width: 1, height: 1 };
+
+/**
+ * @param {number[]} matrix
+ * @param {number[]} point
+ */
+const transformPoint = ([a, b, c, d, e, f], [x, y]) => [a * x + c * y + e, b * x + d * y + f];
+
+/** @param {Rest.Duplicate} image */
+const transformToCenter = ({ relation }) => (relation?.transform?.length === 6 ? relation.transform : IDENTITY);
+
+/** @param {number[]} matrix */
+function inverse([a, b, c, d, e, f]) {
+  const determinant = a * d - b * c;
+  return determinant ? [d, -b, -c, a, c * f - d * e, b * e - a * f].map((n) => n / determinant) : IDENTITY;
+}
+
+/**
+ * Returns the transform from one image of a group to another, composed through the group's center.
+ * @param {Rest.Duplicate} from
+ * @param {Rest.Duplicate} to
+ */
+export function transformBetween(from, to) {
+  const [a, b, c, d, e, f] = transformToCenter(from);
+  const fromCenter = inverse(transformToCenter(to));
+  const linearPart = [...fromCenter.slice(0, 4), 0, 0];
+  return [
+    ...transformPoint(linearPart, [a, b]),
+    ...transformPoint(linearPart, [c, d]),
+    ...transformPoint(fromCenter, [e, f]),
+  ];
+}
+
+/** @param {Rest.Box} box */
+export const corners = ({ left: x, top: y, width, height }, matrix = IDENTITY) =>
+  [
+    [x, y],
+    [x + width, y],
+    [x + width, y + height],
+    [x, y + height],
+  ].map((point) => transformPoint(matrix, point));
+
+/**
+ * @param {string} name
+ * @param {Record<string, Params[string] | number[][]>} attributes
+ * @param {...Node} children
+ */
+export function svg(name, attributes = {}, ...children) {
+  const node = document.createElementNS('http://www.w3.org/2000/svg', name);
+  for (const [key, value] of Object.entries(attributes)) node.setAttribute(key, `${value}`);
+  node.append(...children);
+  return node;
+}
+
+/**
+ * Loads an image's thumbnail. Returns its URL, its aspect ratio and the original's URL, or null if it cannot be shown.
+ * @param {string} collection
+ * @param {string} id
+ */
+export async function loadPreview(collection, id) {
+  const thumbnail = getThumbnail(collection, id);
+  const { image } = thumbnail;
+  await thumbnail.attributes;
+  const isDecoded =
+    image.src &&
+    (await image.decode().then(
+      () => true,
+      () => false,
+    ));
+  return isDecoded
+    ? { src: image.src, ratio: image.naturalWidth / image.naturalHeight, original: originalUrl(collection, id) }
+    : null;
+}
+
+/**
+ * Creates an SVG image that fills the unit square, transformed by `matrix`. With `useOriginal`, the original replaces
+ * the thumbnail once it has loaded.
+ * @param {{ src: string, original: string | null }} preview
+ */
+export function svgImage({ src, original }, { matrix = IDENTITY, useOriginal = false } = {}) {
+  const node = svg('image', {
+    href: src,
+    width: 1,
+    height: 1,
+    preserveAspectRatio: 'none',
+    transform: `matrix(${matrix})`,
+  });
+
+  if (useOriginal && original) {
+    Object.assign(new Image(), { src: original })
+      .decode()
+      .then(
+        () => node.setAttribute('href', original),
+        () => {},
+      );
+  }
+  return node;
+}

@@ -1,0 +1,25 @@
+// Reports failed requests to the user.
+import { showFieldError } from './header.js';
+import { showNotice } from './panel.js';
+import { $, nonNull, showToast } from './ui.js';
+
+/**
+ * Shows why an image was rejected, and keeps the current results. Also shows a toast if the notice is scrolled out of
+ * view.
+ * @param {string} message
+ */
+export function showImageError(message) {
+  showNotice(message);
+  if (nonNull($('#notice')).getBoundingClientRect().bottom < 80) showToast(message);
+}
+
+/**
+ * Shows an error, and schedules `retry` if the error is transient.
+ * @param {CaughtError} error
+ * @param {() => void} retry
+ */
+export function showRequestError(error, retry, retryDelayMs = 2000) {
+  if (error.isFilterError) return showFieldError('filter', error.message);
+  showNotice(error.isRetryable ? `${error.message} Trying again.` : error.message);
+  if (error.isRetryable) setTimeout(retry, nonNull(error.retryAfter) * 1000 || retryDelayMs);
+}

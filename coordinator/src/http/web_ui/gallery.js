@@ -1,0 +1,56 @@
+// Shows results either in the grid or in the timeline, which is loaded on first use.
+import { Grid } from './grid.js';
+import { $, loadView, nonNull } from './ui.js';
+
+export class Gallery {
+  /** @type {import('./timeline.js').Timeline | undefined} */
+  timeline;
+
+  /**
+   * @param {HTMLElement} panel
+   * @param {TileActions} actions
+   */
+  constructor(panel, actions) {
+    this.actions = actions;
+    this.grid = new Grid($('#hits'), panel, actions);
+    /** @type {Grid | import('./timeline.js').Timeline} */
+    this.active = this.grid;
+  }
+
+  /**
+   * Preloads the first screen of a state. Returns false if a later call has superseded this one.
+   * @param {LoadedState} state
+   */
+  async prepare(state) {
+    if (!state.results.dates) return this.grid.prepare(state.results.hits, nonNull(state.collection));
+    const { open } = /** @type {typeof import('./timeline.js')} */ (await loadView('timeline'));
+    this.timeline ??= open($('#timeline'), this.actions);
+    await this.timeline.prepare(state);
+    return true;
+  }
+
+  /**
+   * Removes all images, for example while the map is shown.
+   * @param {string} collection
+   */
+  clear(collection) {
+    this.active = this.grid;
+    this.timeline?.leave();
+    this.grid.show([], { collection, captionAttribute: '', source: { hits: [] } });
+  }
+
+  /**
+   * @param {LoadedState} state
+   * @param {Hit[]} hits
+   * @param {Parameters<Grid['show']>[1]} options
+   */
+  show(state, hits, options) {
+    const timeline = state.results.dates && this.timeline;
+    if (timeline) this.clear(options.collection);
+    else this.timeline?.leave();
+    this.active = timeline || this.grid;
+    $('#hits').hidden = Boolean(timeline);
+    if (timeline) timeline.show(state);
+    else this.grid.show(hits, options);
+  }
+}

@@ -1,0 +1,375 @@
+// The result grid. Rows are added from the top once their aspect ratios are known, so images never shift.
+import { nextFocusIndex } from './arrow_keys.js';
+import { drawBox } from './bounding_box.js';
+import { nextRow, rowsBesidePanel } from './rows.js';
+import { describeMatches } from './text_matches.js';
+import { clearThumbnailQueue, getThumbnail } from './thumbnails.js';
+import { bindTile, createTile, initTileEvents } from './tiles.js';
+import { $, el, nonNull, sleep } from './ui.js';
+
+const LOOKAHEAD_SCREENS = 2.5;
+const MAX_TILES_BESIDE_PANEL = 16;
+const LOOKAHEAD_HITS = 32;
+/** The page height reserves space for up to this many unloaded hits, which keeps the scroll bar stable. */
+const MAX_PLACEHOLDER_HITS = 1000;
+/** The number of thumbnails to request as soon as new results arrive. */
+const PRELOAD_COUNT = 60;
+
+/**
+ * Requests the thumbnails of the first hits.
+ * @param {Hit[]} hits
+ * @param {string} collection
+ */
+export const preloadThumbnails = (hits, collection) =>
+  hits.slice(0, PRELOAD_COUNT).map((hit) => getThumbnail(collection, hit.id));
+
+export class Grid {
+  collection = '';
+  captionAttribute = '';
+  /** @type {Partial<Results>} */
+  source = {};
+  /** @type {Hit[]} */
+  hits = [];
+  /** @type {Map<string, Tile>} */
+  tiles = new Map();
+  /**
+   * Collects the list's new children during a full layout.
+   * @type {HTMLElement[] | null}
+   */
+  pendingChildren = null;
+  total = 0;
+  matchCount = 0;
+  placedCount = 0;
+  focusIndex = 0;
+  // Layout dimensions, in pixels.
+  width = 0;
+  rowHeight = 0;
+  gap = 0;
+  rowGap = 0;
+  bottom = 0;
+  generation = 0;
+  frame = 0;
+  hasShownHits = false;
+
+  /**
+   * `panel` overlaps the grid's top left corner, and the rows flow around it.
+   * @param {HTMLElement} list
+   * @param {HTMLElement} panel
+   * @param {TileActions} actions
+   */
+  constructor(list, panel, actions) {
+    this.list = list;
+    this.stage = nonNull(list.parentElement);
+    this.panel = panel;
+    this.divider = el('li', { className: 'divider', hidden: true }, el('span', {}, 'Less relevant'));
+    initTileEvents(list, actions, {
+      idsBetween: async (from, to) => this.#idsBetween(from, to),
+      moveFocus: (key, tile) => this.#moveFocus(key, tile),
+    });
+    addEventListener('scroll', () => this.#fillViewport(), { passive: true });
+    const observer = new ResizeObserver(() => this.#onResize());
+    observer.observe(this.stage);
+    observer.observe(panel);
+  }
+
+  /**
+   * Waits briefly for the aspect ratios of the first hits, to avoid a second layout. Returns false if a later call has
+   * superseded this one.
+   * @param {Hit[]} hits
+   * @param {string} collection
+   */
+  async prepare(hits, collection, timeout = this.hits.length ? 200 : 1500) {
+    const generation = ++this.generation;
+    clearThumbnailQueue();
+    const thumbnails = preloadThumbnails(hits, collection).map(({ ready }) => ready);
+    await Promise.race([Promise.all(thumbnails), sleep(timeout)]);
+    return generation === this.generation;
+  }
+
+  /**
+   * Shows hits, and dims those after the first `matchCount`. Loads more from `source` as the user scrolls. If `scroll`
+   * is null, the scroll position is unchanged.
+   * @param {Hit[]} hits
+   * @param {{
+   *   collection: string,
+   *   captionAttribute: string,
+   *   source: Results,
+   *   total?: number,
+   *   matchCount?: number,
+   *   scroll?: number | null,
+   * }} options
+   */
+  show(hits, { collection, captionAttribute, source, total = 0, matchCount = hits.length, scroll = null }) {
+    if (collection !== this.collection) this.tiles.clear();
+    this.hits = hits;
+    this.collection = collection;
+    this.captionAttribute = captionAttribute;
+    this.source = source;
+    this.total = total;
+    this.matchCount = matchCount;
+    this.focusIndex = 0;
+    this.list.classList.toggle('captioned', Boolean(captionAttribute));
+    this.#layOut(scroll);
+    // Marks the first results for performance measurements.
+    if (hits.length) performance.mark('images');
+    this.hasShownHits ||= hits.length > 0;
+  }
+
+  /**
+   * Returns the tile of a hit, if it has been placed.
+   * @param {string | null} id
+   */
+  tile(id) {
+    const tile = id === null ? undefined : this.tiles.get(id);
+    return tile?.isConnected ? tile : undefined;
+  }
+
+  /** @param {string} id */
+  focus(id) {
+    const index = this.hits.findIndex((hit) => hit.id === id);
+    if (index < 0 || index >= this.placedCount) return;
+    this.#focusTile(index, { preventScroll: true });
+    const tile = nonNull(this.tile(id));
+    const { top, bottom } = tile.getBoundingClientRect();
+    if (bottom < 60 || top > innerHeight) tile.scrollIntoView({ block: 'center', behavior: 'instant' });
+  }
+
+  /**
+   * Returns the previous hit, the hit `id`, and the next hit.
+   * @param {string} id
+   */
+  async withNeighbors(id) {
+    const index = this.hits.findIndex((hit) => hit.id === id);
+    return index < 0 ? [] : [-1, 0, 1].map((direction) => this.hits[index + direction]);
+  }
+
+  /** @param {Tile[]} endTiles */
+  #idsBetween(...endTiles) {
+    const [from, to] = endTiles.map(({ hit }) => this.hits.indexOf(hit)).sort((a, b) => a - b);
+    return from < 0 ? null : this.hits.slice(from, to + 1).map(({ id }) => id);
+  }
+
+  #sizeKey() {
+    return [this.stage.clientWidth, this.panel.offsetWidth, this.panel.offsetHeight].join();
+  }
+
+  #onResize() {
+    if (!this.stage.clientWidth || this.#sizeKey() === this.lastSizeKey) return;
+    const topTile = [...this.tiles.values()].find(
+      (tile) => tile.isConnected && tile.getBoundingClientRect().bottom > 80,
+    );
+    const previousTop = topTile?.getBoundingClientRect().top;
+    this.#layOut(null);
+    if (topTile && scrollY > 0) scrollBy(0, topTile.getBoundingClientRect().top - nonNull(previousTop));
+  }
+
+  /** @param {number | null} scroll */
+  #layOut(scroll) {
+    const width = this.stage.clientWidth;
+    const isPanelOverlaid = getComputedStyle(this.panel).position === 'absolute';
+    const panelWidth = isPanelOverlaid ? this.panel.offsetWidth : 0;
+    const panelHeight = isPanelOverlaid ? this.panel.offsetHeight : 0;
+    this.lastSizeKey = this.#sizeKey();
+
+    const style = getComputedStyle(this.list);
+
+    /** @param {string} name */
+    const pixels = (name) => parseFloat(style.getPropertyValue(name));
+    this.width = width;
+    this.rowHeight = pixels('--row-height');
+    this.gap = pixels('--gap');
+    this.rowGap = pixels('--row-gap');
+    this.placedCount = 0;
+    this.bottom = 0;
+
+    const previousTiles = this.tiles;
+    this.tiles = new Map();
+    for (const hit of this.hits) {
+      if (previousTiles.has(hit.id)) this.tiles.set(hit.id, nonNull(previousTiles.get(hit.id)));
+    }
+
+    this.divider.hidden = true;
+    this.pendingChildren = [];
+
+    const hasSpaceBeside = width - panelWidth > width * 0.35 && panelWidth > 0;
+    // With fewer than six good matches, less relevant hits also fill the space beside the panel.
+    const candidateCount = this.matchCount < 6 ? this.hits.length : Math.min(this.matchCount, this.hits.length);
+    if (hasSpaceBeside && candidateCount) {
+      const thumbnails = this.hits
+        .slice(0, Math.min(candidateCount, MAX_TILES_BESIDE_PANEL))
+        .map((hit) => getThumbnail(this.collection, hit.id));
+      // On the first render, fall back to a default ratio, so that late thumbnails do not shift the layout.
+      if (!this.hasShownHits) {
+        for (const entry of thumbnails) entry.ratio ??= 4 / 3;
+      }
+
+      const ratios = thumbnails.map(({ ratio }) => ratio ?? 4 / 3);
+      if (!thumbnails.every(({ ratio }) => ratio)) {
+        const { hits } = this;
+        Promise.all(thumbnails.map(({ ready }) => ready)).then(() => hits === this.hits && this.#layOut(null));
+      }
+
+      const left = panelWidth + this.gap * 2.5;
+      for (const row of rowsBesidePanel(
+        ratios,
+        width - left,
+        panelHeight,
+        this.rowHeight,
+        this.gap,
+        this.rowGap,
+        candidateCount <= MAX_TILES_BESIDE_PANEL,
+      )) {
+        this.#placeRow(row, left, width - left);
+      }
+    }
+
+    this.bottom = Math.max(this.bottom, panelHeight && panelHeight + this.rowGap);
+    this.#fillViewport(scroll ?? scrollY);
+
+    const focused = /** @type {HTMLElement} */ (document.activeElement);
+    this.list.replaceChildren(...this.pendingChildren);
+    this.pendingChildren = null;
+    if (focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true });
+    if (scroll !== null) scrollTo({ top: scroll, behavior: 'instant' });
+    this.#fillViewport();
+  }
+
+  #fillViewport(from = scrollY) {
+    const targetBottom = from + innerHeight * LOOKAHEAD_SCREENS;
+    while (this.placedCount < this.hits.length && this.bottom < targetBottom) {
+      if (this.placedCount && this.placedCount === this.matchCount && this.divider.hidden) this.#addDivider();
+      const end = this.placedCount < this.matchCount ? this.matchCount : this.hits.length;
+      for (let i = this.placedCount; i < Math.min(end, this.placedCount + LOOKAHEAD_HITS); i += 1) {
+        this.#requestRatio(i);
+      }
+      const row = nextRow((i) => this.#requestRatio(i), this.placedCount, end, this.width, this.rowHeight, this.gap);
+      // An incomplete last row waits for more hits.
+      if (!row || (this.source.loadMore && row.to === this.hits.length)) break;
+      this.#placeRow(row, 0, this.width);
+    }
+
+    const expectedCount = Math.max(
+      this.hits.length,
+      this.source.loadMore ? Math.min(this.total, this.hits.length + MAX_PLACEHOLDER_HITS) : 0,
+    );
+    this.list.style.height = `${this.bottom * (this.placedCount ? expectedCount / this.placedCount : 1)}px`;
+    this.list.style.backgroundPositionY = `${this.bottom}px`;
+    if (this.source.loadMore && !this.source.isLoading && this.hits.length - this.placedCount < LOOKAHEAD_HITS) {
+      this.#loadMore(this.source);
+    }
+  }
+
+  /** @param {Partial<Results>} source */
+  async #loadMore(source) {
+    source.isLoading = true;
+    await source.loadMore?.().catch(() => sleep(3000));
+    source.isLoading = false;
+    if (source !== this.source) return;
+    this.matchCount = this.hits.length;
+    this.#fillViewport();
+  }
+
+  /** @param {number} i */
+  #requestRatio(i) {
+    const entry = getThumbnail(this.collection, this.hits[i].id);
+    if (!entry.ratio && !entry.hasGridListener) {
+      entry.hasGridListener = true;
+      entry.ready.then(() => {
+        cancelAnimationFrame(this.frame);
+        this.frame = requestAnimationFrame(() => this.#fillViewport());
+      });
+    }
+    return entry.ratio;
+  }
+
+  #addDivider() {
+    this.divider.hidden = false;
+    this.divider.style.top = `${this.bottom}px`;
+    this.bottom += 56;
+    this.#add(this.divider);
+  }
+
+  /** @param {HTMLElement} node */
+  #add(node) {
+    if (this.pendingChildren) this.pendingChildren.push(node);
+    else this.list.append(node);
+  }
+
+  /**
+   * @param {import('./rows.js').Row} row
+   * @param {number} left
+   * @param {number} width
+   */
+  #placeRow({ to, height }, left, width) {
+    let x = left;
+    const ratios = this.hits
+      .slice(this.placedCount, to)
+      .map((hit) => getThumbnail(this.collection, hit.id).ratio ?? 4 / 3);
+    const gaps = (ratios.length - 1) * this.gap;
+    const naturalWidth = ratios.reduce((sum, r) => sum + r * height, 0);
+    const stretch = Math.abs(naturalWidth + gaps - width) < width * 0.12 ? (width - gaps) / naturalWidth : 1;
+    for (const ratio of ratios) {
+      const hit = this.hits[this.placedCount];
+      const tile = this.#renderTile(hit, this.placedCount);
+      const tileWidth = ratio * height * stretch;
+      Object.assign(tile.style, {
+        left: `${x}px`,
+        top: `${this.bottom}px`,
+        width: `${tileWidth}px`,
+        height: `${height}px`,
+      });
+      x += tileWidth + this.gap;
+      this.#add(tile);
+      this.placedCount += 1;
+    }
+    this.bottom += height + this.rowGap;
+  }
+
+  /**
+   * @param {Hit} hit
+   * @param {number} index
+   */
+  #renderTile(hit, index) {
+    const tile = this.tiles.get(hit.id) ?? createTile(this.collection, hit.id);
+    const entry = getThumbnail(this.collection, hit.id);
+    this.tiles.set(hit.id, tile);
+    if (tile.hit !== hit && !entry.missing) drawBox(nonNull($('.tile-button', tile)), hit, entry.image);
+    bindTile(tile, this.collection, hit, this.captionAttribute);
+    const rating = hit.relevance ?? hit.score;
+    $('small', tile).replaceChildren(
+      ...(rating == null ? [] : [el('span', {}, hit.relevance == null ? 'Score ' : 'Relevance '), rating.toFixed(2)]),
+    );
+
+    $('.matched', tile).textContent = describeMatches(hit);
+    $('.score-bar', tile).style.width = `${Math.round(Math.max(0, rating ?? 0) * 100)}%`;
+    tile.classList.toggle('dim', index >= this.matchCount);
+    nonNull($('.tile-button', tile)).tabIndex = index === this.focusIndex ? 0 : -1;
+    return tile;
+  }
+
+  /**
+   * @param {number} index
+   * @param {FocusOptions} [options]
+   */
+  #focusTile(index, options) {
+    const [previousButton, button] = [this.focusIndex, index].map(
+      (i) => /** @type {Maybe<HTMLElement>} */ (this.tiles.get(this.hits[i]?.id)?.querySelector('.tile-button')),
+    );
+    if (previousButton) previousButton.tabIndex = -1;
+    this.focusIndex = index;
+    nonNull(button).tabIndex = 0;
+    nonNull(button).focus(options);
+  }
+
+  /**
+   * @param {string} key
+   * @param {Tile} tile
+   */
+  #moveFocus(key, tile) {
+    /** @param {number} i */
+    const getRect = (i) => nonNull(this.tiles.get(this.hits[i].id)).getBoundingClientRect();
+    const to = nextFocusIndex(key, this.hits.indexOf(tile.hit), this.placedCount, getRect);
+    if (to !== null) this.#focusTile(to);
+    return to !== null;
+  }
+}

@@ -1,0 +1,220 @@
+// Types shared by the web UI's modules. The types of REST responses are in rest.d.ts.
+
+type Maybe<T> = T | null | undefined;
+
+/** The file metadata that the web UI reads by name. */
+type FileAttributes = Partial<Record<'camera' | 'folder' | 'format', string>> & {
+  taken?: { time: string };
+  missing?: boolean;
+  'omma.colors'?: string[];
+} & Partial<
+    Record<'year' | 'width' | 'height' | 'bytes' | 'page' | 'pages' | 'place.latitude' | 'place.longitude', number>
+  >;
+
+/** The element types that `$` returns for specific selectors. Nullable elements are not always in the DOM. */
+interface Elements {
+  '#text': HTMLInputElement;
+  '#filter': HTMLInputElement;
+  '#file': HTMLInputElement;
+  '#key-field': HTMLInputElement;
+  '#collection': HTMLSelectElement;
+  '#key': HTMLDialogElement;
+  '#shortcuts': HTMLDialogElement;
+  '#setup': HTMLDialogElement;
+  '#viewer': HTMLDialogElement;
+  'meta[name=endpoint]': HTMLMetaElement;
+  progress: HTMLProgressElement;
+  '#notice': HTMLElement | null;
+  '#summary': HTMLElement | null;
+  '.tile-button': HTMLElement | null;
+  [optionalSelector: `${string}${' img' | ']' | '] button'}`]: HTMLElement | null;
+}
+
+type ElementFor<Selector> = Selector extends keyof Elements ? Elements[Selector] : HTMLElement;
+/** The properties and attributes that `el` accepts. */
+type Properties<E> = { [Name in keyof E]?: E[Name] | null } & { [attribute: `${string}-${string}`]: string | boolean };
+/** A child passed to `el`. Falsy children are skipped. */
+type Child = Maybe<Node | string | false | 0>;
+
+/** A caught error, which may or may not be an `ApiError`. */
+type CaughtError = Error & Partial<import('./api.js').ApiError>;
+/** Options for `fetch`. With `noKeyPrompt`, a 401 response fails instead of prompting for an API key. */
+type RequestOptions = Omit<RequestInit, 'headers'> & { noKeyPrompt?: boolean; headers?: Record<string, string> };
+/** Query string parameters. */
+type Params = Record<string, string | number | boolean | number[]>;
+
+/** One target of a search. */
+interface Target {
+  image?: Blob;
+  image_id?: string;
+  text?: string;
+  weight?: number;
+  box?: number[];
+}
+
+/** A region of an image, in fractions of its width and height. */
+interface Crop {
+  x: number;
+  y: number;
+  w: number;
+  h: number;
+}
+
+/** The query image: either a stored image or an uploaded file. */
+type Query =
+  { imageId: string; file?: undefined; name?: undefined } | { imageId?: undefined; file: File; name: string };
+/** The decoded query image. The pixels of a cross-origin image cannot be read. */
+type QueryImage = HTMLImageElement & { isCrossOrigin?: boolean };
+
+/** An image that the user marked as a positive or negative example. */
+interface Feedback {
+  id: string;
+  direction: 'more' | 'less';
+}
+
+/** An action on an image: use it as feedback, or search for similar images (`like`). */
+type ImageAction = Feedback['direction'] | 'like';
+
+/** A search hit, or a listed image, which has no score. `ratio` is its aspect ratio. */
+type Hit = Partial<Rest.Hit> & { id: string; ratio?: number };
+/** The element that shows a hit. In a timeline, `index` is its position in `source`. */
+type Tile = HTMLElement & { hit: Hit; captionAttribute?: string; index: number; source?: object };
+
+interface TileActions {
+  open(hit: Hit): void;
+  runAction(action: ImageAction, hit: Hit, tile: Tile): void;
+}
+
+type Unit = 'day' | 'month' | 'year';
+
+/** The number of images taken in the interval [`from`, `to`), in Unix milliseconds. */
+interface Period {
+  from: number;
+  to: number;
+  count: number;
+}
+
+/** The image counts from which a timeline is laid out. `count` includes undated images. */
+interface DateHistogram {
+  filter: Rest.Filter;
+  unit: Unit;
+  count: number;
+  periods: Period[];
+}
+
+/** The results of a search or listing. */
+interface Results extends Partial<Omit<Rest.Search, 'hits'>> {
+  hits: Hit[];
+  /** Appends the next page to `hits`. Null after the last page. */
+  loadMore?: ((signal?: AbortSignal) => Promise<void>) | null;
+  isLoading?: boolean;
+  /** The total number of images in the listing. */
+  count?: number;
+  /** Set instead of `hits` if the results are shown as a timeline. */
+  dates?: DateHistogram;
+  source?: import('./timeline_source.js').TimelineSource;
+  /** The mean aspect ratio of the timeline's first images. */
+  ratio?: number;
+}
+
+/** The state of the search view. Each browser history entry has one. */
+interface State {
+  /** Unset if the server has no collections. */
+  collection?: string | null;
+  query: Query | null;
+  image?: QueryImage | null;
+  crop?: Crop | null;
+  text: string;
+  feedback: Feedback[];
+  models: string[];
+  filter: string;
+  /** The attribute that is shown under each image. */
+  captionAttribute: string;
+  /** The sort order, in the format described in order.js. */
+  order: string;
+  goodMatchesOnly: boolean;
+  hideDuplicates: boolean;
+  /** The error message if the last uploaded image could not be read. */
+  imageError?: string;
+  results?: Results;
+  /** Whether the results must be reloaded, because images were hidden or edited. */
+  stale?: boolean;
+  /** The number of images that match the filter, if one is set. */
+  filteredCount?: number;
+  /** Whether any image in the collection has a date. */
+  hasDates?: boolean;
+  scroll?: number;
+  /** The scroll position in a timeline: the viewport starts `offset` pixels below the row of image `index`. */
+  scrollAnchor?: { index: number; offset: number };
+  /** Links this state to its browser history entry. */
+  key?: number;
+}
+
+type LoadedState = State & { results: Results };
+
+/** `animateFrom` is the element that the view transition starts from, and `prefetched` a search already in flight. */
+interface NavigateOptions {
+  historyMode?: 'push' | 'replace';
+  animateFrom?: Maybe<HTMLElement>;
+  retryDelayMs?: number;
+  prefetched?: Maybe<Promise<Results>>;
+  note?: string;
+}
+
+/** Callbacks for views: open an image in the viewer, clear the search, and report images for filter suggestions. */
+interface AppActions {
+  open(id: string): void;
+  clear(): void;
+  onPointsDrawn(images: Hit[]): void;
+}
+
+/** A lazily loaded view. */
+interface View {
+  show(collection: string | undefined, kind: string | undefined, search: State): void;
+  leave(): void;
+  invalidate?(): void;
+}
+
+interface ViewModule<T> {
+  open(root: HTMLElement, onChange: () => void, app: AppActions): T;
+}
+
+/** An image's attributes and OCR lines. `custom` has the user's attributes; `all` adds file metadata and fields. */
+interface Details {
+  custom: Rest.Attributes;
+  all: Rest.Attributes;
+  lines: Rest.Line[];
+}
+
+interface Thumbnail {
+  collection: string;
+  id: string;
+  image: HTMLImageElement;
+  /** The aspect ratio. It is set by the time `ready` resolves. */
+  ratio?: number;
+  ready: Promise<void>;
+  resolveReady(): void;
+  attributes: Promise<Details>;
+  resolveAttributes(details: Details): void;
+  isRequested?: boolean;
+  loaded?: boolean;
+  missing?: boolean;
+  isCrossOrigin?: boolean;
+  /** Whether the grid is already waiting for `ready`. */
+  hasGridListener?: boolean;
+}
+
+/** A duplicate group. `order` lists its image IDs in the order in which they were first displayed. */
+type Group = Rest.DuplicateGroup & { order?: string[] };
+
+/** The request body for a decision about duplicates. */
+interface Decision {
+  keep?: string[];
+  hide?: string[];
+  unhide?: string[];
+  reset?: string[];
+  not_duplicates?: { ids: string[] }[];
+}
+
+/** Reverts a change. Resolves to true if the view is up to date and needs no reload. */
+type Undo = () => Promise<boolean | undefined>;
