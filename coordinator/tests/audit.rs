@@ -1,4 +1,4 @@
-//! Tests the audit log: it has the caller, the collection and the outcome of each call, and no content.
+//! Tests that the audit log records the caller, collection and outcome of each request, but none of its content.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, unreachable_pub, dead_code)]
 
@@ -24,17 +24,17 @@ use tonic::transport::{Channel, Endpoint};
 use tracing::field::{Field, Visit};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
-/// Number of calls in a burst of one client.
-const RATE: u32 = 25;
-/// Used as picture, image id and attribute.
+/// The number of requests in one burst, which exceeds the audit log's rate limit for failures.
+const BURST_SIZE: u32 = 25;
+/// Used as image content, image ID and attribute. It must never appear in the log.
 const SECRET: &str = "nobody-should-read-this";
 
 type Line = BTreeMap<String, String>;
 
 static LINES: Mutex<Vec<Line>> = Mutex::new(Vec::new());
 
-/// Records the events of the target `audit`, with their level.
-struct Collect;
+/// Records the events with the target `audit` in `LINES`.
+struct AuditRecorder;
 
 struct Fields(Line);
 
@@ -47,7 +47,7 @@ impl Visit for Fields {
     }
 }
 
-impl<S: tracing::Subscriber> Layer<S> for Collect {
+impl<S: tracing::Subscriber> Layer<S> for AuditRecorder {
     fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
         if event.metadata().target() == "audit" {
             let mut fields = Fields([("level".to_owned(), event.metadata().level().to_string())].into());
@@ -57,21 +57,22 @@ impl<S: tracing::Subscriber> Layer<S> for Collect {
     }
 }
 
-/// Takes the recorded lines.
-fn take() -> Vec<Line> {
+fn take_lines() -> Vec<Line> {
     std::mem::take(&mut *LINES.lock().unwrap())
 }
 
-/// Waits for lines and returns them as `level who rpc collection outcome`. A stream's last line comes a little later.
-async fn lines(many: usize) -> Vec<String> {
+/// Waits for `count` lines, and returns them formatted as `level who rpc collection outcome`. Waiting is necessary
+/// because a stream's last line is logged after its response.
+async fn wait_for_lines(count: usize) -> Vec<String> {
     for _ in 0..200 {
-        if LINES.lock().unwrap().len() >= many {
+        if LINES.lock().unwrap().len() >= count {
             break;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let lines = take();
-    let text = |line: Line| {
+
+    let lines = take_lines();
+    let format_line = |line: Line| {
         assert!(line["address"].starts_with("127.0.0.1:"), "{line:?}");
         assert!(
             line.values().all(|value| !value.contains(SECRET) && value.len() < 100),
@@ -82,17 +83,17 @@ async fn lines(many: usize) -> Vec<String> {
             .map(|field| line[field].clone())
             .join(" ")
     };
-    lines.into_iter().map(text).collect()
+    lines.into_iter().map(format_line).collect()
 }
 
-/// As `lines`, for images that are stored in any order.
-async fn sorted_lines(many: usize) -> Vec<String> {
-    let mut lines = lines(many).await;
+/// Waits for `count` lines and sorts them, for requests that may complete in any order.
+async fn wait_for_sorted_lines(count: usize) -> Vec<String> {
+    let mut lines = wait_for_lines(count).await;
     lines.sort();
     lines
 }
 
-fn as_caller<T>(message: T, header: Option<&str>) -> Request<T> {
+fn with_authorization<T>(message: T, header: Option<&str>) -> Request<T> {
     let mut request = Request::new(message);
     if let Some(header) = header {
         request.metadata_mut().insert("authorization", header.parse().unwrap());
@@ -112,16 +113,16 @@ fn image(content: pb::new_image::Data) -> pb::NewImage {
     }
 }
 
-fn put(collection: &str) -> pb::UpsertImagesRequest {
-    let picture = pb::new_image::Data::Content(SECRET.as_bytes().to_vec().into());
+fn upsert_request(collection: &str) -> pb::UpsertImagesRequest {
+    let content = pb::new_image::Data::Content(SECRET.as_bytes().to_vec().into());
     pb::UpsertImagesRequest {
         collection: collection.into(),
-        images: vec![image(picture)],
+        images: vec![image(content)],
         ..Default::default()
     }
 }
 
-/// Runs a stream whose messages are for these collections.
+/// Ingests one image for each entry of `collections`, and returns the reason if the stream fails.
 async fn ingest(channel: &Channel, header: &str, collections: &[&str]) -> Option<Reason> {
     let message = |(sequence, collection): (usize, &&str)| {
         let embedding = pb::new_image::Data::Embedding(pb::Embedding {
@@ -135,14 +136,14 @@ async fn ingest(channel: &Channel, header: &str, collections: &[&str]) -> Option
         }
     };
     let messages: Vec<_> = collections.iter().enumerate().map(message).collect();
-    let request = as_caller(tokio_stream::iter(messages), Some(header));
-    let mut answers = ImageServiceClient::new(channel.clone())
+    let request = with_authorization(tokio_stream::iter(messages), Some(header));
+    let mut responses = ImageServiceClient::new(channel.clone())
         .ingest_images(request)
         .await
         .unwrap()
         .into_inner();
     loop {
-        match answers.message().await {
+        match responses.message().await {
             Ok(Some(_)) => {}
             Ok(None) => return None,
             Err(status) => return reason_of(&status),
@@ -151,16 +152,18 @@ async fn ingest(channel: &Channel, header: &str, collections: &[&str]) -> Option
 }
 
 #[tokio::test]
-async fn each_call_is_logged_once_without_its_content() {
-    let subscriber = tracing_subscriber::registry().with(Collect);
+async fn each_request_is_logged_once_without_its_content() {
+    let subscriber = tracing_subscriber::registry().with(AuditRecorder);
     tracing::subscriber::set_global_default(subscriber).unwrap();
-    let some: Vec<String> = ["here", "there"].map(str::to_owned).into();
-    let key = new_key("ann", &[Role::Read, Role::Write, Role::Admin], &some, None).unwrap();
+
+    let collections: Vec<String> = ["here", "there"].map(str::to_owned).into();
+    let key = new_key("ann", &[Role::Read, Role::Write, Role::Admin], &collections, None).unwrap();
     let file = std::env::temp_dir().join(format!("omma-audit-{}", std::process::id()));
-    let everywhere = new_key("bob", &[Role::Write], &["*".to_owned()], None).unwrap();
-    std::fs::write(&file, format!("{}\n{}\n", key.line, everywhere.line)).unwrap();
-    let free = Some(format!("Bearer {}", everywhere.key));
+    let unrestricted_key = new_key("bob", &[Role::Write], &["*".to_owned()], None).unwrap();
+    std::fs::write(&file, format!("{}\n{}\n", key.line, unrestricted_key.line)).unwrap();
+    let unrestricted_header = Some(format!("Bearer {}", unrestricted_key.key));
     let header = format!("Bearer {}", key.key);
+
     let keys = file.clone();
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(keys)).await;
     let channel = Endpoint::from_shared(cluster.address.clone()).unwrap().connect_lazy();
@@ -172,14 +175,14 @@ async fn each_call_is_logged_once_without_its_content() {
             collection: name.into(),
             ..Default::default()
         };
-        let request = as_caller(request, Some(&header));
+        let request = with_authorization(request, Some(&header));
         CollectionServiceClient::new(channel.clone())
             .create_collection(request)
             .await
             .unwrap();
     }
     images
-        .upsert_images(as_caller(put("here"), Some(&header)))
+        .upsert_images(with_authorization(upsert_request("here"), Some(&header)))
         .await
         .unwrap();
     let query = pb::Query {
@@ -192,9 +195,12 @@ async fn each_call_is_logged_once_without_its_content() {
         query: Some(query),
         ..Default::default()
     };
-    searches.search(as_caller(search, Some(&header))).await.unwrap();
+    searches
+        .search(with_authorization(search, Some(&header)))
+        .await
+        .unwrap();
     assert_eq!(
-        lines(4).await,
+        wait_for_lines(4).await,
         [
             "INFO key:ann CreateCollection here OK",
             "INFO key:ann CreateCollection there OK",
@@ -203,23 +209,29 @@ async fn each_call_is_logged_once_without_its_content() {
         ]
     );
 
-    // Denied calls are logged at `info`, with the collection's name cut to its maximum length.
+    // Denied requests are logged at `info`, with the collection name truncated to its maximum length.
     images
-        .upsert_images(as_caller(put("elsewhere"), Some(&header)))
+        .upsert_images(with_authorization(upsert_request("elsewhere"), Some(&header)))
         .await
         .unwrap_err();
     images
-        .upsert_images(as_caller(put(&"x".repeat(1 << 20)), Some(&header)))
+        .upsert_images(with_authorization(upsert_request(&"x".repeat(1 << 20)), Some(&header)))
         .await
         .unwrap_err();
-    images.upsert_images(as_caller(put("here"), None)).await.unwrap_err();
+    images
+        .upsert_images(with_authorization(upsert_request("here"), None))
+        .await
+        .unwrap_err();
     let search = pb::SearchRequest {
         collection: "elsewhere".into(),
         ..Default::default()
     };
-    searches.search(as_caller(search, Some(&header))).await.unwrap_err();
+    searches
+        .search(with_authorization(search, Some(&header)))
+        .await
+        .unwrap_err();
     assert_eq!(
-        lines(4).await,
+        wait_for_lines(4).await,
         [
             "INFO key:ann UpsertImages elsewhere PERMISSION_DENIED".to_owned(),
             format!("INFO key:ann UpsertImages {} PERMISSION_DENIED", "x".repeat(64)),
@@ -228,134 +240,155 @@ async fn each_call_is_logged_once_without_its_content() {
         ]
     );
 
-    streams_are_logged_by_collection(&channel, &header, free.as_deref().unwrap()).await;
-    cancelled_calls_are_logged(&cluster, &channel, &header).await;
-    failures_are_bounded(&channel, &header).await;
-    rejections_are_told_and_bounded(&mut searches, &header).await;
+    streams_are_logged_by_collection(&channel, &header, unrestricted_header.as_deref().unwrap()).await;
+    cancelled_requests_are_logged(&cluster, &channel, &header).await;
+    failure_logging_is_rate_limited(&channel, &header).await;
+    rejection_logging_is_rate_limited(&mut searches, &header).await;
     let _ = std::fs::remove_file(file);
 }
 
-/// A stream has one line for each collection in which it stored an image, and one for its end if that is none of these.
-/// `unrestricted`: credentials for all collections.
+/// A stream logs one line for each collection that it wrote to, and one more if it fails on another collection.
+/// `unrestricted` is an authorization header with access to all collections.
 async fn streams_are_logged_by_collection(channel: &Channel, header: &str, unrestricted: &str) {
     assert_eq!(ingest(channel, header, &["here", "", "here", "there"]).await, None);
-    let told = ["here", "there"].map(|name| format!("INFO key:ann IngestImages {name} OK"));
-    assert_eq!(sorted_lines(2).await, told);
+    let expected = ["here", "there"].map(|name| format!("INFO key:ann IngestImages {name} OK"));
+    assert_eq!(wait_for_sorted_lines(2).await, expected);
     assert_eq!(
         ingest(channel, header, &["here", "elsewhere"]).await,
         Some(Reason::PermissionDenied)
     );
     assert_eq!(
-        lines(2).await,
+        wait_for_lines(2).await,
         [
             "INFO key:ann IngestImages here OK",
             "INFO key:ann IngestImages elsewhere PERMISSION_DENIED"
         ]
     );
-    let to_and_fro: Vec<_> = ["here", "there"].into_iter().cycle().take(100).collect();
-    assert_eq!(ingest(channel, header, &to_and_fro).await, None);
+
+    let alternating: Vec<_> = ["here", "there"].into_iter().cycle().take(100).collect();
+    assert_eq!(ingest(channel, header, &alternating).await, None);
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(sorted_lines(2).await, told);
+    assert_eq!(wait_for_sorted_lines(2).await, expected);
+
     let names: Vec<String> = (0..30).map(|n| format!("nothing-{n}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     assert_eq!(
         ingest(channel, unrestricted, &names).await,
         Some(Reason::CollectionNotFound)
     );
-    let told = lines(1).await;
+    let lines = wait_for_lines(1).await;
     assert!(
-        matches!(&told[..], [end] if end.ends_with("COLLECTION_NOT_FOUND")),
-        "{told:?}"
+        matches!(&lines[..], [end] if end.ends_with("COLLECTION_NOT_FOUND")),
+        "{lines:?}"
     );
 }
 
-/// Gives up a call when its first image has reached a node, and the coordinator has read what came with it.
-async fn give_up(cluster: &Cluster, call: impl Future) {
-    let puts = || {
+/// Cancels a request once its first image has reached a node, and the coordinator has read the messages sent with it.
+async fn cancel_in_flight(cluster: &Cluster, call: impl Future) {
+    let upserts = || {
         (1..=NODES)
-            .map(|id| cluster.control(id).puts.load(Ordering::SeqCst))
+            .map(|id| cluster.control(id).upserts.load(Ordering::SeqCst))
             .sum::<usize>()
     };
-    let before = puts();
-    let reached = async {
-        while puts() == before {
+    let before = upserts();
+    let arrival = async {
+        while upserts() == before {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        // The coordinator runs on this thread, during each of these pauses.
+        // The coordinator shares this thread, so sleep repeatedly to let it run.
         for _ in 0..20 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let ended = tokio::select! {
+    let has_finished = tokio::select! {
         _ = call => true,
-        () = reached => false,
+        () = arrival => false,
     };
-    assert!(!ended, "the call ended before it was given up");
+    assert!(!has_finished, "the request finished before it was cancelled");
 }
 
-/// Calls whose caller gives up may take effect, so they are logged.
-async fn cancelled_calls_are_logged(cluster: &Cluster, channel: &Channel, header: &str) {
-    let delay = |by| (1..=NODES).for_each(|id| *cluster.control(id).delay.lock() = by);
-    delay(Duration::from_secs(60));
+/// Cancelled requests may still take effect, so they must be logged.
+async fn cancelled_requests_are_logged(cluster: &Cluster, channel: &Channel, header: &str) {
+    let set_delay = |delay| {
+        for id in 1..=NODES {
+            *cluster.control(id).delay.lock() = delay;
+        }
+    };
+    set_delay(Duration::from_secs(60));
+
     let mut images = ImageServiceClient::new(channel.clone());
-    give_up(cluster, images.upsert_images(as_caller(put("here"), Some(header)))).await;
-    assert_eq!(lines(1).await, ["INFO key:ann UpsertImages here CANCELLED"]);
-    give_up(cluster, ingest(channel, header, &["there", "here"])).await;
-    let told = ["here", "there"].map(|name| format!("INFO key:ann IngestImages {name} CANCELLED"));
-    assert_eq!(sorted_lines(2).await, told);
-    give_up(cluster, ingest(channel, header, &["there", "elsewhere"])).await;
-    let told = ["elsewhere PERMISSION_DENIED", "there CANCELLED"].map(|end| format!("INFO key:ann IngestImages {end}"));
-    assert_eq!(sorted_lines(2).await, told);
-    delay(Duration::ZERO);
+    cancel_in_flight(
+        cluster,
+        images.upsert_images(with_authorization(upsert_request("here"), Some(header))),
+    )
+    .await;
+    assert_eq!(wait_for_lines(1).await, ["INFO key:ann UpsertImages here CANCELLED"]);
+    cancel_in_flight(cluster, ingest(channel, header, &["there", "here"])).await;
+    let expected = ["here", "there"].map(|name| format!("INFO key:ann IngestImages {name} CANCELLED"));
+    assert_eq!(wait_for_sorted_lines(2).await, expected);
+    cancel_in_flight(cluster, ingest(channel, header, &["there", "elsewhere"])).await;
+    let expected =
+        ["elsewhere PERMISSION_DENIED", "there CANCELLED"].map(|end| format!("INFO key:ann IngestImages {end}"));
+    assert_eq!(wait_for_sorted_lines(2).await, expected);
+    set_delay(Duration::ZERO);
 }
 
-/// Failed changes are logged up to a limit.
-async fn failures_are_bounded(channel: &Channel, header: &str) {
+/// The logging of failed writes is rate-limited.
+async fn failure_logging_is_rate_limited(channel: &Channel, header: &str) {
     tokio::time::sleep(Duration::from_millis(1100)).await;
-    let begun = Instant::now();
-    for _ in 0..RATE {
+    let start = Instant::now();
+    for _ in 0..BURST_SIZE {
         let request = pb::CreateCollectionRequest {
             collection: "here".into(),
             ..Default::default()
         };
-        let request = as_caller(request, Some(header));
+        let request = with_authorization(request, Some(header));
         CollectionServiceClient::new(channel.clone())
             .create_collection(request)
             .await
             .unwrap_err();
     }
-    let most = 21 + (20.0 * begun.elapsed().as_secs_f64()) as usize;
-    let told = take()
+
+    let max_lines = 21 + (20.0 * start.elapsed().as_secs_f64()) as usize;
+    let line_count = take_lines()
         .iter()
         .filter(|line| line["outcome"] == "COLLECTION_EXISTS")
         .count();
-    assert!((10..=most).contains(&told), "{told} lines where {most} may be");
+    assert!(
+        (10..=max_lines).contains(&line_count),
+        "{line_count} lines, expected 10 to {max_lines}"
+    );
     tokio::time::sleep(Duration::from_millis(1100)).await;
 }
 
-/// Denied calls of a known caller are logged up to a limit.
-async fn rejections_are_told_and_bounded(searches: &mut SearchServiceClient<Channel>, header: &str) {
-    let begun = Instant::now();
-    for _ in 0..RATE * 5 {
+/// The logging of an authenticated caller's denied requests is rate-limited.
+async fn rejection_logging_is_rate_limited(searches: &mut SearchServiceClient<Channel>, header: &str) {
+    let start = Instant::now();
+    for _ in 0..BURST_SIZE * 5 {
         let search = pb::SearchRequest {
             collection: "elsewhere".into(),
             ..Default::default()
         };
-        searches.search(as_caller(search, Some(header))).await.unwrap_err();
+        searches
+            .search(with_authorization(search, Some(header)))
+            .await
+            .unwrap_err();
     }
-    let most = 21 + (20.0 * begun.elapsed().as_secs_f64()) as usize;
-    let lines = take();
-    let rejection = |line: &&Line| {
+
+    let max_lines = 21 + (20.0 * start.elapsed().as_secs_f64()) as usize;
+    let lines = take_lines();
+    let is_rejection = |line: &&Line| {
         line["outcome"] == "PERMISSION_DENIED"
             && (&*line["rpc"], &*line["who"], &*line["level"]) == ("Search", "key:ann", "INFO")
     };
-    let told = lines.iter().filter(rejection).count();
+    let line_count = lines.iter().filter(is_rejection).count();
     assert!(
-        (10..=most).contains(&told),
-        "{told} lines of rejections where {most} may be"
+        (10..=max_lines).contains(&line_count),
+        "{line_count} rejections logged, expected 10 to {max_lines}"
     );
-    // The next line counts the skipped ones before it, so only the last may be missing.
-    let accounted = |lines: &[Line]| -> u64 {
+
+    // Each line reports how many were skipped before it, so only the most recent requests can be unaccounted for.
+    let count_requests = |lines: &[Line]| -> u64 {
         let skipped = |line: &Line| line.get("skipped").and_then(|count| count.parse().ok()).unwrap_or(0);
         lines
             .iter()
@@ -363,19 +396,22 @@ async fn rejections_are_told_and_bounded(searches: &mut SearchServiceClient<Chan
             .map(|line| 1 + skipped(line))
             .sum()
     };
-    let before = accounted(&lines);
+    let before = count_requests(&lines);
     tokio::time::sleep(Duration::from_millis(200)).await;
-    for _ in 0..RATE {
+    for _ in 0..BURST_SIZE {
         let search = pb::SearchRequest {
             collection: "elsewhere".into(),
             ..Default::default()
         };
-        searches.search(as_caller(search, Some(header))).await.unwrap_err();
+        searches
+            .search(with_authorization(search, Some(header)))
+            .await
+            .unwrap_err();
     }
-    let after = accounted(&take());
+    let after = count_requests(&take_lines());
     assert!(
-        before + after >= u64::from(RATE) * 5,
+        before + after >= u64::from(BURST_SIZE) * 5,
         "{before} and {after} of {}",
-        RATE * 6
+        BURST_SIZE * 6
     );
 }

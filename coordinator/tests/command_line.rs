@@ -13,40 +13,43 @@ fn run(arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn help_names_the_flags() {
+fn help_lists_the_flags() {
     let output = run(&["--help"]);
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{said}");
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{stdout}");
     for flag in ["--listen", "--shard-nodes"] {
-        assert!(said.contains(flag), "no {flag}: {said}");
+        assert!(stdout.contains(flag), "no {flag}: {stdout}");
     }
 }
 
 #[test]
-fn an_unknown_flag_is_refused_with_a_hint() {
+fn an_unknown_flag_is_rejected_with_a_hint() {
     let output = run(&["--no-such-flag"]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("--no-such-flag") && said.contains("--help"), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    assert!(
+        stderr.contains("--no-such-flag") && stderr.contains("--help"),
+        "{stderr}"
+    );
 }
 
 #[test]
-fn a_port_for_other_machines_is_not_opened_without_tls() {
-    for (open, local) in [("--listen", "--http"), ("--http", "--listen")] {
+fn a_non_loopback_address_requires_tls() {
+    for (public_flag, loopback_flag) in [("--listen", "--http"), ("--http", "--listen")] {
         let output = run(&[
             "--shard-nodes",
             "127.0.0.1:1",
             "--admin-listen",
             "off",
-            open,
+            public_flag,
             "0.0.0.0:0",
-            local,
+            loopback_flag,
             "127.0.0.1:0",
         ]);
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(1), "{said}");
-        for part in ["0.0.0.0", "-tls-cert", "-tls-key", "--insecure-plaintext"] {
-            assert!(said.contains(part), "no {part}: {said}");
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(1), "{stderr}");
+        for fragment in ["0.0.0.0", "-tls-cert", "-tls-key", "--insecure-plaintext"] {
+            assert!(stderr.contains(fragment), "no {fragment}: {stderr}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Sends random bytes to every method of the public port: each call must get a status, and nothing may panic.
+//! Sends random bytes to every RPC on the public port. Each request must get a status, and nothing may panic.
 
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, unreachable_pub, dead_code)]
 
@@ -15,33 +15,32 @@ use prost::Message;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use random::message;
-use raw::Raw;
+use raw::RawCodec;
 use support::Cluster;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Status};
 
-/// Messages per method.
-const TRIES: usize = 150;
+const MESSAGES_PER_RPC: usize = 150;
 
-/// The paths of all methods, and whether they return streams.
-fn calls() -> Vec<(String, bool)> {
+/// Returns the path of each RPC, and whether it streams its responses.
+fn rpcs() -> Vec<(String, bool)> {
     let sets = [
         omma_proto::DESCRIPTORS,
         tonic_health::pb::FILE_DESCRIPTOR_SET,
         tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
     ];
-    let mut calls = Vec::new();
+    let mut rpcs = Vec::new();
     for set in sets {
         for file in prost_types::FileDescriptorSet::decode(set).unwrap().file {
             for service in file.service.iter().filter(|_| file.package() != "omma.internal.v1") {
                 for method in &service.method {
                     let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
-                    calls.push((path, method.server_streaming()));
+                    rpcs.push((path, method.server_streaming()));
                 }
             }
         }
     }
-    calls
+    rpcs
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,6 +52,7 @@ async fn random_bytes_never_make_the_coordinator_panic() {
         .unwrap_or_else(rand::random);
     println!("OMMA_TEST_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
+
     let cluster = Cluster::start().await;
     let channel = Endpoint::from_shared(cluster.address.clone()).unwrap().connect_lazy();
     let mut grpc = tonic::client::Grpc::new(channel);
@@ -61,37 +61,40 @@ async fn random_bytes_never_make_the_coordinator_panic() {
         PANICS.lock().unwrap().push(panic.to_string());
     }));
 
-    let calls = calls();
-    assert!(calls.len() >= 15, "{calls:?}");
+    let rpcs = rpcs();
+    assert!(rpcs.len() >= 15, "{rpcs:?}");
     let mut codes = std::collections::BTreeMap::<i32, usize>::new();
-    for (path, streams) in &calls {
-        for _ in 0..TRIES {
+    for (path, is_streaming) in &rpcs {
+        for _ in 0..MESSAGES_PER_RPC {
             grpc.ready().await.unwrap();
             let path = tonic::codegen::http::uri::PathAndQuery::try_from(path.as_str()).unwrap();
             let mut request = Request::new(tokio_stream::iter([message(&mut rng)]));
             request.set_timeout(Duration::from_secs(10));
-            let answered = async {
-                let mut answers = grpc.streaming(request, path, Raw).await?.into_inner();
+            let read_responses = async {
+                let mut responses = grpc.streaming(request, path, RawCodec).await?.into_inner();
                 // Some streams never end.
-                let most = if *streams { 1 } else { 2 };
-                for _ in 0..most {
-                    if answers.message().await?.is_none() {
+                let max_reads = if *is_streaming { 1 } else { 2 };
+                for _ in 0..max_reads {
+                    if responses.message().await?.is_none() {
                         break;
                     }
                 }
                 Ok::<_, Status>(())
             };
-            let code = answered.await.map_or_else(|status| status.code(), |()| Code::Ok);
+            let code = read_responses.await.map_or_else(|status| status.code(), |()| Code::Ok);
             *codes.entry(code as i32).or_default() += 1;
         }
     }
+
     let _ = std::panic::take_hook();
     let panics = PANICS.lock().unwrap().clone();
     assert!(panics.is_empty(), "seed {seed}: {panics:#?}");
-    println!("codes and how often: {codes:?}");
-    // The coordinator still serves, and reported invalid requests as such.
+    println!("status code counts: {codes:?}");
+    // The coordinator stayed available, and rejected invalid requests with the right code.
     assert!(
-        codes.get(&(Code::InvalidArgument as i32)).is_some_and(|n| *n > TRIES),
+        codes
+            .get(&(Code::InvalidArgument as i32))
+            .is_some_and(|n| *n > MESSAGES_PER_RPC),
         "{codes:?}"
     );
     assert!(!codes.contains_key(&(Code::Unavailable as i32)), "{codes:?}");

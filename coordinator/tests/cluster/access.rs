@@ -1,4 +1,4 @@
-//! Tests access rights over loopback gRPC with TLS, with fake shard nodes.
+//! Tests authentication, permissions and TLS over loopback gRPC, with fake shard nodes.
 
 mod calls;
 
@@ -26,15 +26,15 @@ use crate::support::Cluster;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-struct Folder(PathBuf);
+struct TempFolder(PathBuf);
 
-impl Drop for Folder {
+impl Drop for TempFolder {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-impl Folder {
+impl TempFolder {
     fn new(name: &str) -> Self {
         let path = std::env::temp_dir().join(format!("omma-access-{}-{name}", std::process::id()));
         std::fs::create_dir_all(&path).unwrap();
@@ -47,12 +47,12 @@ impl Folder {
         path
     }
 
-    fn public(&self, ca: &Authority) -> PublicTlsArgs {
-        let issued = ca
+    fn issue_certificate(&self, ca: &Authority) -> PublicTlsArgs {
+        let certificate = ca
             .issue("public", None, &["127.0.0.1".into()], SystemTime::now(), DAY)
             .unwrap();
-        let cert = self.file("cert", &issued.cert);
-        let key = self.file("key", &issued.key);
+        let cert = self.file("cert", &certificate.cert);
+        let key = self.file("key", &certificate.key);
         PublicTlsArgs {
             tls_cert: Some(cert),
             tls_key: Some(key),
@@ -60,17 +60,17 @@ impl Folder {
     }
 }
 
-type Link = InterceptedService<Channel, Box<dyn FnMut(Request<()>) -> Result<Request<()>, Status> + Send>>;
+type AuthorizedChannel = InterceptedService<Channel, Box<dyn FnMut(Request<()>) -> Result<Request<()>, Status> + Send>>;
 
-/// A caller with `header` as `authorization`.
-struct As<'a> {
+/// A client that sends `header` as its `authorization` header. It uses TLS if `ca` is set.
+struct Caller<'a> {
     cluster: &'a Cluster,
     ca: Option<&'a Path>,
     header: Option<String>,
 }
 
-impl As<'_> {
-    fn link(&self) -> Link {
+impl Caller<'_> {
+    fn channel(&self) -> AuthorizedChannel {
         let dialer = match self.ca {
             Some(ca) => Dialer::client(&ServerTrust {
                 ca: Some(ca.to_owned()),
@@ -80,18 +80,19 @@ impl As<'_> {
         };
         let address = self.cluster.address.strip_prefix("http://").unwrap();
         let channel = dialer.endpoint(address).unwrap().connect_with_connector_lazy(dialer);
+
         let header: Option<MetadataValue<_>> = self.header.as_ref().map(|h| h.parse().unwrap());
-        let add = move |mut request: Request<()>| {
+        let add_header = move |mut request: Request<()>| {
             if let Some(header) = &header {
                 request.metadata_mut().insert("authorization", header.clone());
             }
             Ok(request)
         };
-        InterceptedService::new(channel, Box::new(add))
+        InterceptedService::new(channel, Box::new(add_header))
     }
 }
 
-/// The names of all methods of the public API, from the descriptors.
+/// Returns the names of all RPCs of the public API.
 fn rpcs() -> BTreeSet<String> {
     let set = prost_types::FileDescriptorSet::decode(omma_proto::DESCRIPTORS).unwrap();
     let services = set
@@ -106,24 +107,25 @@ fn reason(outcome: Result<(), Status>) -> Option<Reason> {
     outcome.err().and_then(|status| reason_of(&status))
 }
 
-fn key(roles: &[Role], collections: &[&str]) -> (String, String) {
+/// Creates an API key, and returns its authorization header and its line for the key file.
+fn create_key(roles: &[Role], collections: &[&str]) -> (String, String) {
     let collections: Vec<String> = collections.iter().map(|&c| c.to_owned()).collect();
-    let made = new_key("k", roles, &collections, None).unwrap();
-    (format!("Bearer {}", made.key), made.line)
+    let api_key = new_key("k", roles, &collections, None).unwrap();
+    (format!("Bearer {}", api_key.key), api_key.line)
 }
 
 #[tokio::test]
-async fn every_call_is_denied_without_credentials_role_or_collection() {
-    let folder = Folder::new("denied");
-    let all = [Role::Read, Role::Write, Role::Admin];
-    let (here, here_line) = key(&all, &["here"]);
-    let (read, read_line) = key(&[Role::Read], &["*"]);
-    let (write, write_line) = key(&[Role::Write], &["*"]);
-    let (admin, admin_line) = key(&[Role::Admin], &["*"]);
-    let (stranger, _) = key(&all, &["*"]);
-    let file = folder.file("keys", &[here_line, read_line, write_line, admin_line].join("\n"));
+async fn every_rpc_is_denied_without_credentials_role_or_collection() {
+    let folder = TempFolder::new("denied");
+    let all_roles = [Role::Read, Role::Write, Role::Admin];
+    let (scoped_key, scoped_line) = create_key(&all_roles, &["here"]);
+    let (read, read_line) = create_key(&[Role::Read], &["*"]);
+    let (write, write_line) = create_key(&[Role::Write], &["*"]);
+    let (admin, admin_line) = create_key(&[Role::Admin], &["*"]);
+    let (unknown_key, _) = create_key(&all_roles, &["*"]);
+    let file = folder.file("keys", &[scoped_line, read_line, write_line, admin_line].join("\n"));
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(file)).await;
-    let with = |header: Option<&str>| As {
+    let caller = |header: Option<&str>| Caller {
         cluster: &cluster,
         ca: None,
         header: header.map(str::to_owned),
@@ -132,32 +134,37 @@ async fn every_call_is_denied_without_credentials_role_or_collection() {
     let rpcs = rpcs();
     assert!(rpcs.len() >= 12, "{rpcs:?}");
     for rpc in &rpcs {
-        for bad in [
+        for invalid_header in [
             None,
-            Some(stranger.as_str()),
+            Some(unknown_key.as_str()),
             Some("Bearer x"),
             Some("Basic eDp5"),
             Some("Bearer eyJhbGciOiJub25lIn0.e30."),
         ] {
             assert_eq!(
-                reason(with(bad).call(rpc, "here").await),
+                reason(caller(invalid_header).call(rpc, "here").await),
                 Some(Reason::Unauthenticated),
-                "{rpc} {bad:?}"
+                "{rpc} {invalid_header:?}"
             );
         }
-        // For another collection, or for the whole cluster.
-        let elsewhere = reason(with(Some(&here)).call(rpc, "there").await);
+
+        // A key for one collection must not grant access to another collection, or to the cluster.
+        let other_collection = reason(caller(Some(&scoped_key)).call(rpc, "there").await);
         match rpc.as_str() {
-            "ListCollections" | "ListAliases" => assert_eq!(elsewhere, None, "shows only what the caller may see"),
-            "ListModels" => assert_eq!(elsewhere, None, "all collections may use them"),
-            job if job.ends_with("Job") || job == "ListSkippedImages" => {
-                assert_eq!(elsewhere, Some(Reason::JobNotFound), "{rpc}")
+            "ListCollections" | "ListAliases" => {
+                assert_eq!(other_collection, None, "listings are filtered, not denied")
             }
-            _ => assert_eq!(elsewhere, Some(Reason::PermissionDenied), "{rpc}"),
+            "ListModels" => assert_eq!(other_collection, None, "models are shared by all collections"),
+            job if job.ends_with("Job") || job == "ListSkippedImages" => {
+                assert_eq!(other_collection, Some(Reason::JobNotFound), "{rpc}")
+            }
+            _ => assert_eq!(other_collection, Some(Reason::PermissionDenied), "{rpc}"),
         }
-        let mut allowed = 0;
+
+        let mut allowed_roles = 0;
         for role in [&read, &write, &admin] {
-            allowed += usize::from(reason(with(Some(role)).call(rpc, "here").await) != Some(Reason::PermissionDenied));
+            allowed_roles +=
+                usize::from(reason(caller(Some(role)).call(rpc, "here").await) != Some(Reason::PermissionDenied));
         }
         let expected = match rpc.as_str() {
             "ListJobs" | "GetJob" | "ListSubscriptions" => 3,
@@ -165,14 +172,14 @@ async fn every_call_is_denied_without_credentials_role_or_collection() {
             "PauseJob" | "ResumeJob" | "CancelJob" | "ListModels" | "FindDuplicates" => 2,
             _ => 1,
         };
-        assert_eq!(allowed, expected, "the roles for {rpc}");
+        assert_eq!(allowed_roles, expected, "the roles for {rpc}");
     }
 }
 
 #[tokio::test]
-async fn jobs_are_shown_to_their_collections_and_filled_vectors_are_for_admins() {
-    let folder = Folder::new("jobs");
-    let (writer, line) = key(&[Role::Write], &["here"]);
+async fn jobs_are_scoped_to_collections_and_only_admins_can_cancel_backfills() {
+    let folder = TempFolder::new("jobs");
+    let (writer, line) = create_key(&[Role::Write], &["here"]);
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(folder.file("keys", &line))).await;
     let job = |id, collection: &str| JobEntry {
         id,
@@ -182,81 +189,87 @@ async fn jobs_are_shown_to_their_collections_and_filled_vectors_are_for_admins()
     };
     {
         let metadata = &mut cluster.state.lock().metadata;
-        (metadata.jobs, metadata.version) = (vec![job(1, "here"), job(2, "there")], metadata.version + 1);
+        metadata.jobs = vec![job(1, "here"), job(2, "there")];
+        metadata.version += 1;
     }
+
     let mut jobs = pb::job_service_client::JobServiceClient::new(
-        As {
+        Caller {
             cluster: &cluster,
             ca: None,
             header: Some(writer),
         }
-        .link(),
+        .channel(),
     );
-    let listed = jobs
+    let visible_jobs = jobs
         .list_jobs(pb::ListJobsRequest::default())
         .await
         .unwrap()
         .into_inner()
         .jobs;
-    assert_eq!(listed.iter().map(|job| job.job_id).collect::<Vec<_>>(), [1]);
+    assert_eq!(visible_jobs.iter().map(|job| job.job_id).collect::<Vec<_>>(), [1]);
     assert_eq!(
         reason(jobs.get_job(pb::GetJobRequest { job_id: 2 }).await.map(drop)),
         Some(Reason::JobNotFound)
     );
     for (job_id, expected) in [(1, Reason::PermissionDenied), (2, Reason::JobNotFound)] {
-        let cancelled = jobs
+        let result = jobs
             .cancel_job(pb::CancelJobRequest {
                 job_id,
                 ..Default::default()
             })
             .await;
-        assert_eq!(reason(cancelled.map(drop)), Some(expected));
+        assert_eq!(reason(result.map(drop)), Some(expected));
     }
 }
 
 #[tokio::test]
 async fn a_list_shows_the_callers_collections_only() {
-    let folder = Folder::new("list");
-    let (some, some_line) = key(&[Role::Read], &["b", "zz"]);
-    let (all, all_line) = key(&[Role::Read, Role::Admin], &["*"]);
-    let file = folder.file("keys", &format!("{some_line}\n{all_line}"));
+    let folder = TempFolder::new("list");
+    let (scoped_key, scoped_line) = create_key(&[Role::Read], &["b", "zz"]);
+    let (global_key, global_line) = create_key(&[Role::Read, Role::Admin], &["*"]);
+    let file = folder.file("keys", &format!("{scoped_line}\n{global_line}"));
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(file)).await;
-    let with = |header: &str| As {
+    let caller = |header: &str| Caller {
         cluster: &cluster,
         ca: None,
         header: Some(header.to_owned()),
     };
     for name in ["a", "b", "c"] {
-        with(&all).call("CreateCollection", name).await.unwrap();
+        caller(&global_key).call("CreateCollection", name).await.unwrap();
     }
-    for (header, names) in [(&all, &["a", "b", "c"][..]), (&some, &["b"])] {
-        let mut client = CollectionServiceClient::new(with(header).link());
+
+    for (header, names) in [(&global_key, &["a", "b", "c"][..]), (&scoped_key, &["b"])] {
+        let mut client = CollectionServiceClient::new(caller(header).channel());
         let request = pb::ListCollectionsRequest {
             page_size: 3,
             ..Default::default()
         };
-        let answer = client.list_collections(request).await.unwrap().into_inner();
-        let shown: Vec<_> = answer.collections.iter().map(|c| c.name.as_str()).collect();
-        assert_eq!((shown.as_slice(), answer.next_page_token.as_str()), (names, ""));
+        let response = client.list_collections(request).await.unwrap().into_inner();
+        let visible_names: Vec<_> = response.collections.iter().map(|c| c.name.as_str()).collect();
+        assert_eq!(
+            (visible_names.as_slice(), response.next_page_token.as_str()),
+            (names, "")
+        );
     }
 }
 
-/// The rights to an alias are those to its collection, whatever the alias is called.
+/// Access through an alias requires permission for its target collection, regardless of the alias's name.
 #[tokio::test]
-async fn an_alias_gives_no_rights_and_takes_none() {
-    let folder = Folder::new("alias");
-    let (reader, reader_line) = key(&[Role::Read], &["v1", "other"]);
-    let (owner, owner_line) = key(&[Role::Admin], &["v1", "v2"]);
-    let (all, all_line) = key(&[Role::Read, Role::Admin], &["*"]);
-    let file = folder.file("keys", &[reader_line, owner_line, all_line].join("\n"));
+async fn an_alias_has_the_permissions_of_its_collection() {
+    let folder = TempFolder::new("alias");
+    let (reader, reader_line) = create_key(&[Role::Read], &["v1", "other"]);
+    let (owner, owner_line) = create_key(&[Role::Admin], &["v1", "v2"]);
+    let (global_key, global_line) = create_key(&[Role::Read, Role::Admin], &["*"]);
+    let file = folder.file("keys", &[reader_line, owner_line, global_line].join("\n"));
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(file)).await;
-    let with = |header: &str| As {
+    let caller = |header: &str| Caller {
         cluster: &cluster,
         ca: None,
         header: Some(header.to_owned()),
     };
     for name in ["v1", "v2"] {
-        with(&all).call("CreateCollection", name).await.unwrap();
+        caller(&global_key).call("CreateCollection", name).await.unwrap();
     }
     let set = async |header: &str, name: &str, collection: &str| {
         let request = pb::SetAliasRequest {
@@ -264,29 +277,32 @@ async fn an_alias_gives_no_rights_and_takes_none() {
             collection: collection.into(),
             ..Default::default()
         };
-        CollectionServiceClient::new(with(header).link())
+        CollectionServiceClient::new(caller(header).channel())
             .set_alias(request)
             .await
             .map(drop)
     };
+
     let denied = Some(Reason::PermissionDenied);
     assert_eq!(
         reason(set(&owner, "live", "v1").await),
         denied,
-        "the name itself is not its own"
+        "setting an alias requires permission for its name"
     );
-    set(&all, "live", "v1").await.unwrap();
+
+    set(&global_key, "live", "v1").await.unwrap();
     for rpc in ["GetCollection", "GetImage", "ListImages", "CountImages", "Search"] {
-        assert_ne!(reason(with(&reader).call(rpc, "live").await), denied, "{rpc}");
+        assert_ne!(reason(caller(&reader).call(rpc, "live").await), denied, "{rpc}");
     }
-    set(&all, "live", "v2").await.unwrap();
-    set(&all, "other", "v2").await.unwrap();
+
+    set(&global_key, "live", "v2").await.unwrap();
+    set(&global_key, "other", "v2").await.unwrap();
     for rpc in ["GetCollection", "GetImage", "ListImages", "CountImages", "Search"] {
         for name in ["live", "other"] {
-            assert_eq!(reason(with(&reader).call(rpc, name).await), denied, "{rpc} {name}");
+            assert_eq!(reason(caller(&reader).call(rpc, name).await), denied, "{rpc} {name}");
         }
     }
-    let mut client = CollectionServiceClient::new(with(&reader).link());
+    let mut client = CollectionServiceClient::new(caller(&reader).channel());
     assert!(
         client
             .list_aliases(pb::ListAliasesRequest {})
@@ -299,31 +315,32 @@ async fn an_alias_gives_no_rights_and_takes_none() {
 }
 
 #[tokio::test]
-async fn health_is_open_and_reflection_is_not() {
+async fn health_checks_need_no_credentials_but_reflection_does() {
     use tonic_health::pb::HealthCheckRequest;
     use tonic_health::pb::health_client::HealthClient;
     use tonic_reflection::pb::v1::ServerReflectionRequest;
     use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 
-    let folder = Folder::new("open");
-    let (read, line) = key(&[Role::Read], &["a"]);
+    let folder = TempFolder::new("open");
+    let (read, line) = create_key(&[Role::Read], &["a"]);
     let file = folder.file("keys", &line);
     let cluster = Cluster::start_with(|config| config.access.api_keys = Some(file)).await;
-    let with = |header: Option<&str>| As {
+    let caller = |header: Option<&str>| Caller {
         cluster: &cluster,
         ca: None,
         header: header.map(str::to_owned),
     };
-    HealthClient::new(with(None).link())
+    HealthClient::new(caller(None).channel())
         .check(HealthCheckRequest::default())
         .await
         .unwrap();
-    let watch = HealthClient::new(with(None).link())
+    let watch = HealthClient::new(caller(None).channel())
         .watch(HealthCheckRequest::default())
         .await;
     assert_eq!(watch.unwrap_err().code(), Code::Unauthenticated);
-    let ask = |header| {
-        let mut client = ServerReflectionClient::new(with(header).link());
+
+    let reflect = |header| {
+        let mut client = ServerReflectionClient::new(caller(header).channel());
         async move {
             client
                 .server_reflection_info(tokio_stream::iter([ServerReflectionRequest::default()]))
@@ -331,15 +348,16 @@ async fn health_is_open_and_reflection_is_not() {
                 .map(drop)
         }
     };
-    assert_eq!(ask(None).await.unwrap_err().code(), Code::Unauthenticated);
-    ask(Some(&read)).await.unwrap();
-    // Methods without a row in the table. The error must not grow with the request.
-    let long = format!("/{}", "{".repeat(12 << 10));
+    assert_eq!(reflect(None).await.unwrap_err().code(), Code::Unauthenticated);
+    reflect(Some(&read)).await.unwrap();
+
+    // Unknown methods are denied, and the error does not echo a long path.
+    let long_path = format!("/{}", "{".repeat(12 << 10));
     for (header, path) in [
         (Some(read.as_str()), "/omma.internal.v1.RaftService/Vote"),
-        (None, &long),
+        (None, &long_path),
     ] {
-        let mut grpc = tonic::client::Grpc::new(with(header).link());
+        let mut grpc = tonic::client::Grpc::new(caller(header).channel());
         grpc.ready().await.unwrap();
         let codec = tonic_prost::ProstCodec::<(), ()>::default();
         let rejection = grpc
@@ -354,36 +372,36 @@ async fn health_is_open_and_reflection_is_not() {
     }
 }
 
-/// Retries until `done`, for as long as a changed file may take to load.
-async fn soon(what: &str, mut done: impl AsyncFnMut() -> bool) {
-    let begin = Instant::now();
-    while !done().await {
-        assert!(begin.elapsed() < Duration::from_secs(20), "{what}");
+/// Polls `condition` for long enough that the coordinator can reload a changed file.
+async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let start = Instant::now();
+    while !condition().await {
+        assert!(start.elapsed() < Duration::from_secs(20), "{description}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
 #[tokio::test]
 async fn keys_and_certificates_change_without_a_restart() {
-    let folder = Folder::new("rotate");
+    let folder = TempFolder::new("rotate");
     let ca = Authority::new(DAY).unwrap();
-    let other = Authority::new(DAY).unwrap();
+    let other_ca = Authority::new(DAY).unwrap();
     let ca_file = folder.file("ca", ca.cert());
-    let other_file = folder.file("other", other.cert());
-    let (old, old_line) = key(&[Role::Admin], &["*"]);
-    let (new, new_line) = key(&[Role::Admin], &["*"]);
+    let other_file = folder.file("other", other_ca.cert());
+    let (old_key, old_line) = create_key(&[Role::Admin], &["*"]);
+    let (new, new_line) = create_key(&[Role::Admin], &["*"]);
     let keys = folder.file("keys", &old_line);
-    let public = folder.public(&ca);
+    let tls_args = folder.issue_certificate(&ca);
     let cluster = Cluster::start_with(|config| {
         config.access.api_keys = Some(keys.clone());
-        config.public_tls = public;
+        config.public_tls = tls_args;
     })
     .await;
     let status = |ca: Option<PathBuf>, header: &str| {
         let cluster = &cluster;
         let header = header.to_owned();
         async move {
-            As {
+            Caller {
                 cluster,
                 ca: ca.as_deref(),
                 header: Some(header),
@@ -392,39 +410,42 @@ async fn keys_and_certificates_change_without_a_restart() {
             .await
         }
     };
-    status(Some(ca_file.clone()), &old).await.unwrap();
-    let plain = status(None, &old).await.unwrap_err();
+
+    status(Some(ca_file.clone()), &old_key).await.unwrap();
+    let plaintext_error = status(None, &old_key).await.unwrap_err();
     assert_eq!(
-        reason_of(&plain),
+        reason_of(&plaintext_error),
         None,
-        "plaintext to a TLS port got an answer: {plain:?}"
+        "the TLS port served a plaintext request: {plaintext_error:?}"
     );
-    let stranger = status(Some(other_file.clone()), &old).await.unwrap_err();
+    let tls_error = status(Some(other_file.clone()), &old_key).await.unwrap_err();
     assert_eq!(
-        reason_of(&stranger),
+        reason_of(&tls_error),
         None,
-        "a server that the client does not believe got a request: {stranger:?}"
+        "the client sent a request to an untrusted server: {tls_error:?}"
     );
 
     folder.file("keys", &format!("{old_line}\n{new_line}"));
-    soon("the new key is known", async || {
+    wait_until("the new key is known", async || {
         status(Some(ca_file.clone()), &new).await.is_ok()
     })
     .await;
-    status(Some(ca_file.clone()), &old).await.unwrap();
+    status(Some(ca_file.clone()), &old_key).await.unwrap();
+
     folder.file("keys", "rubbish");
     tokio::time::sleep(Duration::from_secs(3)).await;
-    status(Some(ca_file.clone()), &old)
+    status(Some(ca_file.clone()), &old_key)
         .await
-        .expect("a bad file leaves the keys as they were");
+        .expect("an invalid key file should leave the current keys in place");
+
     folder.file("keys", &new_line);
-    soon("the old key is gone", async || {
-        status(Some(ca_file.clone()), &old).await.is_err()
+    wait_until("the old key is gone", async || {
+        status(Some(ca_file.clone()), &old_key).await.is_err()
     })
     .await;
 
-    folder.public(&other);
-    soon("the new certificate is shown", async || {
+    folder.issue_certificate(&other_ca);
+    wait_until("the new certificate is served", async || {
         status(Some(other_file.clone()), &new).await.is_ok()
     })
     .await;

@@ -23,11 +23,11 @@ pub struct Clients {
 }
 
 impl Clients {
-    pub fn of(cluster: &Cluster) -> Self {
-        Self::over(Endpoint::from_shared(cluster.address.clone()).unwrap().connect_lazy())
+    pub fn connect(cluster: &Cluster) -> Self {
+        Self::from_channel(Endpoint::from_shared(cluster.address.clone()).unwrap().connect_lazy())
     }
 
-    pub fn over(channel: Channel) -> Self {
+    pub fn from_channel(channel: Channel) -> Self {
         Self {
             collections: CollectionServiceClient::new(channel.clone()),
             images: ImageServiceClient::new(channel.clone()).max_encoding_message_size(64 << 20),
@@ -37,7 +37,7 @@ impl Clients {
         }
     }
 
-    pub async fn create(&mut self, name: &str) -> pb::Collection {
+    pub async fn create_collection(&mut self, name: &str) -> pb::Collection {
         let request = pb::CreateCollectionRequest {
             collection: name.into(),
             ..Default::default()
@@ -51,7 +51,7 @@ impl Clients {
             .unwrap()
     }
 
-    pub async fn put(&mut self, images: Vec<pb::NewImage>) -> Result<pb::UpsertImagesResponse, Status> {
+    pub async fn upsert(&mut self, images: Vec<pb::NewImage>) -> Result<pb::UpsertImagesResponse, Status> {
         let request = pb::UpsertImagesRequest {
             collection: "c".into(),
             images,
@@ -60,10 +60,11 @@ impl Clients {
         Ok(self.images.upsert_images(request).await?.into_inner())
     }
 
-    pub async fn find(
+    /// Searches the collection `c` for the top 3 hits. `configure` can adjust the request.
+    pub async fn search(
         &mut self,
         target: Target,
-        change: impl FnOnce(&mut pb::SearchRequest),
+        configure: impl FnOnce(&mut pb::SearchRequest),
     ) -> Result<pb::SearchResponse, Status> {
         let query = pb::Query {
             target: Some(target),
@@ -75,19 +76,20 @@ impl Clients {
             query: Some(query),
             ..Default::default()
         };
-        change(&mut request);
+        configure(&mut request);
         Ok(self.search.search(request).await?.into_inner())
     }
 }
 
-pub async fn ready() -> (Cluster, Clients) {
+/// Starts a cluster, and creates the collection `c` in it.
+pub async fn start_with_collection() -> (Cluster, Clients) {
     let cluster = Cluster::start().await;
-    let mut clients = Clients::of(&cluster);
-    clients.create("c").await;
+    let mut clients = Clients::connect(&cluster);
+    clients.create_collection("c").await;
     (cluster, clients)
 }
 
-pub fn vector(id: &str, values: [f32; 4]) -> pb::NewImage {
+pub fn embedding_image(id: &str, values: [f32; 4]) -> pb::NewImage {
     let content = Some(Data::Embedding(pb::Embedding {
         values: values.to_vec(),
     }));
@@ -98,7 +100,7 @@ pub fn vector(id: &str, values: [f32; 4]) -> pb::NewImage {
     }
 }
 
-pub fn picture(id: &str, bytes: &'static [u8]) -> pb::NewImage {
+pub fn file_image(id: &str, bytes: &'static [u8]) -> pb::NewImage {
     pb::NewImage {
         id: id.into(),
         data: Some(Data::Content(Bytes::from_static(bytes))),
@@ -106,12 +108,12 @@ pub fn picture(id: &str, bytes: &'static [u8]) -> pb::NewImage {
     }
 }
 
-pub fn direction(values: [f32; 4]) -> Target {
+pub fn embedding_target(values: [f32; 4]) -> Target {
     Target::Embedding(pb::Embedding {
         values: values.to_vec(),
     })
 }
 
 pub fn ids(response: &pb::SearchResponse) -> Vec<&str> {
-    response.hits.iter().map(|h| h.id.as_str()).collect()
+    response.hits.iter().map(|hit| hit.id.as_str()).collect()
 }

@@ -6,11 +6,11 @@ use omma_common::error::{Reason, reason_of};
 use omma_proto::v1 as pb;
 use tonic::Code;
 
-use crate::clients::{direction, ids, ready, vector};
+use crate::clients::{embedding_image, embedding_target, ids, start_with_collection};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn collections_come_and_go() {
-    let (cluster, mut clients) = ready().await;
+async fn collections_can_be_created_listed_and_deleted() {
+    let (cluster, mut clients) = start_with_collection().await;
     let create = |name: &str, id: &str| pb::CreateCollectionRequest {
         collection: name.into(),
         request_id: id.into(),
@@ -26,13 +26,13 @@ async fn collections_come_and_go() {
         first.collection.as_ref().unwrap().vector_space.as_ref().unwrap().id,
         "omma-enc-test-whole"
     );
-    let again = clients
+    let retry = clients
         .collections
         .create_collection(create("d", "r1"))
         .await
         .unwrap()
         .into_inner();
-    assert_eq!(first, again);
+    assert_eq!(first, retry);
     let error = clients
         .collections
         .create_collection(create("d", "r2"))
@@ -42,7 +42,7 @@ async fn collections_come_and_go() {
         (error.code(), reason_of(&error)),
         (Code::AlreadyExists, Some(Reason::CollectionExists))
     );
-    clients.create("e").await;
+    clients.create_collection("e").await;
 
     let mut names = vec![];
     let mut page_token = String::new();
@@ -60,23 +60,23 @@ async fn collections_come_and_go() {
     }
     assert_eq!(names, ["c", "d", "e"]);
 
-    clients.put(vec![vector("a", [1.0; 4])]).await.unwrap();
+    clients.upsert(vec![embedding_image("a", [1.0; 4])]).await.unwrap();
     let delete = |name: &str| pb::DeleteCollectionRequest {
         collection: name.into(),
         ..Default::default()
     };
     clients.collections.delete_collection(delete("c")).await.unwrap();
     assert_eq!(cluster.state.lock().dropped.len(), 3);
-    let error = clients.put(vec![vector("a", [1.0; 4])]).await.unwrap_err();
+    let error = clients.upsert(vec![embedding_image("a", [1.0; 4])]).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::CollectionNotFound));
     let error = clients.collections.delete_collection(delete("c")).await.unwrap_err();
     assert_eq!(error.code(), Code::NotFound);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_alias_stands_for_its_collection() {
-    let (_cluster, mut clients) = ready().await;
-    clients.create("d").await;
+async fn an_alias_resolves_to_its_collection() {
+    let (_cluster, mut clients) = start_with_collection().await;
+    clients.create_collection("d").await;
     let mut set = async |collection: &str| {
         let request = pb::SetAliasRequest {
             alias: "live".into(),
@@ -87,25 +87,26 @@ async fn an_alias_stands_for_its_collection() {
             .collections
             .set_alias(request)
             .await
-            .map(|answer| answer.into_inner().previous_collection)
+            .map(|response| response.into_inner().previous_collection)
     };
     assert_eq!(set("c").await.unwrap(), "");
     assert_eq!(
         reason_of(&set("live").await.unwrap_err()),
         Some(Reason::InvalidArgument)
     );
-    let images = vec![vector("a", [1.0; 4])];
-    let put = pb::UpsertImagesRequest {
+
+    let images = vec![embedding_image("a", [1.0; 4])];
+    let request = pb::UpsertImagesRequest {
         collection: "live".into(),
         images,
         ..Default::default()
     };
-    clients.images.upsert_images(put).await.unwrap();
-    let found = clients
-        .find(direction([1.0; 4]), |r| r.collection = "live".into())
+    clients.images.upsert_images(request).await.unwrap();
+    let response = clients
+        .search(embedding_target([1.0; 4]), |request| request.collection = "live".into())
         .await
         .unwrap();
-    assert_eq!(ids(&found), ["a"]);
+    assert_eq!(ids(&response), ["a"]);
     let get = pb::GetCollectionRequest {
         collection: "live".into(),
     };
@@ -129,24 +130,26 @@ async fn an_alias_stands_for_its_collection() {
     let error = clients.collections.delete_collection(delete.clone()).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::CollectionInUse));
     assert!(error.message().contains("\"live\""), "{error:?}");
+
     let switch = pb::SetAliasRequest {
         alias: "live".into(),
         collection: "d".into(),
         ..Default::default()
     };
-    let before = clients
+    let previous_collection = clients
         .collections
         .set_alias(switch)
         .await
         .unwrap()
         .into_inner()
         .previous_collection;
-    assert_eq!(before, "c");
-    let found = clients
-        .find(direction([1.0; 4]), |r| r.collection = "live".into())
+    assert_eq!(previous_collection, "c");
+    let response = clients
+        .search(embedding_target([1.0; 4]), |request| request.collection = "live".into())
         .await
         .unwrap();
-    assert!(found.hits.is_empty());
+    assert!(response.hits.is_empty());
+
     clients.collections.delete_collection(delete).await.unwrap();
     clients
         .collections
@@ -157,15 +160,15 @@ async fn an_alias_stands_for_its_collection() {
         .await
         .unwrap();
     let error = clients
-        .find(direction([1.0; 4]), |r| r.collection = "live".into())
+        .search(embedding_target([1.0; 4]), |request| request.collection = "live".into())
         .await
         .unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::CollectionNotFound));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deletion_that_was_broken_off_is_ended_by_the_next_call() {
-    let (cluster, mut clients) = ready().await;
+async fn retrying_completes_an_interrupted_deletion() {
+    let (cluster, mut clients) = start_with_collection().await;
     {
         let mut state = cluster.state.lock();
         state.metadata.collections[0].deleting = true;
@@ -184,9 +187,9 @@ async fn a_deletion_that_was_broken_off_is_ended_by_the_next_call() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_group_that_comes_while_a_collection_is_deleted_drops_it_too() {
-    let (cluster, mut clients) = ready().await;
-    cluster.state.lock().grows_on_drop = true;
+async fn a_group_added_during_deletion_also_drops_the_collection() {
+    let (cluster, mut clients) = start_with_collection().await;
+    cluster.state.lock().add_group_on_drop = true;
     clients
         .collections
         .delete_collection(pb::DeleteCollectionRequest {
@@ -198,14 +201,18 @@ async fn a_group_that_comes_while_a_collection_is_deleted_drops_it_too() {
     let state = cluster.state.lock();
     let mut dropped: Vec<u32> = state.dropped.iter().map(|(group, _)| *group).collect();
     dropped.sort_unstable();
-    assert_eq!(dropped, [1, 2, 3, 4], "each once");
+    assert_eq!(
+        dropped,
+        [1, 2, 3, 4],
+        "each group should drop the collection exactly once"
+    );
     assert!(state.metadata.collections.is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn collections_of_other_coordinators_are_found_at_once() {
-    let (cluster, mut clients) = ready().await;
-    // Another coordinator deletes the collection and creates it again with the same name and another uid.
+async fn collections_created_by_other_coordinators_are_visible_immediately() {
+    let (cluster, mut clients) = start_with_collection().await;
+    // Simulate another coordinator that deletes the collection and recreates it with a new UID.
     {
         let mut state = cluster.state.lock();
         state.dropped.extend([(1, 1), (2, 1), (3, 1)]);
@@ -216,10 +223,16 @@ async fn collections_of_other_coordinators_are_found_at_once() {
         state.metadata.collections.push(other);
         state.metadata.version += 1;
     }
-    clients.put(vec![vector("a", [1.0; 4])]).await.unwrap();
-    assert_eq!(ids(&clients.find(direction([1.0; 4]), |_| {}).await.unwrap()), ["a"]);
+
+    clients.upsert(vec![embedding_image("a", [1.0; 4])]).await.unwrap();
+    assert_eq!(
+        ids(&clients.search(embedding_target([1.0; 4]), |_| {}).await.unwrap()),
+        ["a"]
+    );
     clients
-        .find(direction([1.0; 4]), |r| r.collection = "other".into())
+        .search(embedding_target([1.0; 4]), |request| {
+            request.collection = "other".into()
+        })
         .await
         .unwrap();
     let uids: BTreeSet<u64> = cluster

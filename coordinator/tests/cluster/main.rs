@@ -3,13 +3,13 @@
 #![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, unreachable_pub)]
 
 mod access;
-mod bounds;
 mod clients;
 mod collections;
 mod connections;
 mod failures;
 mod images;
 mod ingest;
+mod limits;
 #[path = "../support/raw.rs"]
 mod raw;
 mod serving;

@@ -8,12 +8,12 @@ use omma_common::error::{Reason, reason_of};
 use omma_proto::v1 as pb;
 use tonic::Code;
 
-use crate::clients::{Clients, direction, ready, vector};
+use crate::clients::{Clients, embedding_image, embedding_target, start_with_collection};
 use crate::support::Cluster;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_status_lists_all_nodes_and_groups() {
-    let (cluster, mut clients) = ready().await;
+    let (cluster, mut clients) = start_with_collection().await;
     cluster.control(3).down.store(true, Ordering::SeqCst);
     let status = clients
         .cluster
@@ -21,17 +21,23 @@ async fn the_status_lists_all_nodes_and_groups() {
         .await
         .unwrap()
         .into_inner();
+
     assert_eq!(status.cluster_id, "cluster");
     assert_eq!(
-        status.nodes.iter().map(|n| n.reachable).collect::<Vec<_>>(),
+        status.nodes.iter().map(|node| node.reachable).collect::<Vec<_>>(),
         [true, true, false]
     );
-    assert!(status.nodes.iter().all(|n| !n.address.is_empty() && n.zone == "z"));
+    assert!(
+        status
+            .nodes
+            .iter()
+            .all(|node| !node.address.is_empty() && node.zone == "z")
+    );
     assert_eq!(
         status
             .groups
             .iter()
-            .map(|g| (g.group_id, g.leader_node_id))
+            .map(|group| (group.group_id, group.leader_node_id))
             .collect::<Vec<_>>(),
         [(0, 1), (1, 1), (2, 2), (3, 3)]
     );
@@ -39,7 +45,7 @@ async fn the_status_lists_all_nodes_and_groups() {
         status
             .groups
             .iter()
-            .all(|g| g.sync_state == pb::SyncState::InSync as i32)
+            .all(|group| group.sync_state == pb::SyncState::InSync as i32)
     );
     assert_eq!(status.groups[1].replicas.iter().filter(|r| r.reachable).count(), 2);
     assert_eq!(status.vector_space.unwrap().id, "omma-enc-test");
@@ -55,29 +61,31 @@ async fn health_waits_for_the_cluster_and_reflection_names_the_public_services()
     use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 
     let mut cluster = Cluster::start_with(|config| config.poll_interval = Duration::from_millis(50)).await;
-    let clients = Clients::of(&cluster);
+    let clients = Clients::connect(&cluster);
     let mut health = HealthClient::new(clients.channel.clone());
     for service in ["", "omma.v1.SearchService", "omma.v1.ImageService"] {
         let request = HealthCheckRequest {
             service: service.into(),
         };
-        let begun = Instant::now();
+        let start = Instant::now();
         while health.check(request.clone()).await.unwrap().into_inner().status != ServingStatus::Serving as i32 {
-            assert!(begun.elapsed() < Duration::from_secs(60), "{service:?} is not serving");
+            assert!(start.elapsed() < Duration::from_secs(60), "{service:?} is not serving");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
+
     let list = ServerReflectionRequest {
         host: String::new(),
         message_request: Some(MessageRequest::ListServices(String::new())),
     };
     let mut reflection = ServerReflectionClient::new(clients.channel.clone());
-    let mut answers = reflection
+    let mut responses = reflection
         .server_reflection_info(tokio_stream::iter([list]))
         .await
         .unwrap()
         .into_inner();
-    let Some(MessageResponse::ListServicesResponse(list)) = answers.message().await.unwrap().unwrap().message_response
+    let Some(MessageResponse::ListServicesResponse(list)) =
+        responses.message().await.unwrap().unwrap().message_response
     else {
         panic!("no list")
     };
@@ -86,19 +94,19 @@ async fn health_waits_for_the_cluster_and_reflection_names_the_public_services()
         names.contains("omma.v1.SearchService") && names.contains("grpc.health.v1.Health"),
         "{names:?}"
     );
-    assert!(!names.iter().any(|n| n.contains("internal")), "{names:?}");
+    assert!(!names.iter().any(|name| name.contains("internal")), "{names:?}");
 
     cluster.trigger.take().unwrap().fire();
-    drop((health, reflection, answers, clients));
-    let ended = tokio::time::timeout(Duration::from_secs(15), &mut cluster.coordinator).await;
-    ended.unwrap().unwrap().unwrap();
+    drop((health, reflection, responses, clients));
+    let result = tokio::time::timeout(Duration::from_secs(15), &mut cluster.coordinator).await;
+    result.unwrap().unwrap().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_cluster_requests_fail_as_cluster_forming() {
     let cluster = Cluster::start_with(|config| config.shard_nodes = vec!["127.0.0.1:1".into()]).await;
-    let mut clients = Clients::of(&cluster);
-    let error = clients.put(vec![vector("a", [1.0; 4])]).await.unwrap_err();
+    let mut clients = Clients::connect(&cluster);
+    let error = clients.upsert(vec![embedding_image("a", [1.0; 4])]).await.unwrap_err();
     assert_eq!(
         (error.code(), reason_of(&error)),
         (Code::Unavailable, Some(Reason::ClusterForming))
@@ -117,21 +125,22 @@ async fn without_a_cluster_requests_fail_as_cluster_forming() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_many_requests_are_refused_with_a_hint_to_retry() {
+async fn too_many_requests_are_rejected_with_a_hint_to_retry() {
     let cluster = Cluster::start_with(|config| config.limits.max_requests = 1).await;
-    let mut clients = Clients::of(&cluster);
-    clients.create("c").await;
+    let mut clients = Clients::connect(&cluster);
+    clients.create_collection("c").await;
     *cluster.control(1).delay.lock() = Duration::from_secs(1);
-    let id = cluster.id_in(1, 0);
-    let slow = {
-        let mut clients = Clients::of(&cluster);
-        tokio::spawn(async move { clients.put(vec![vector(&id, [1.0; 4])]).await })
+    let id = cluster.id_in_group(1, 0);
+    let slow_request = {
+        let mut clients = Clients::connect(&cluster);
+        tokio::spawn(async move { clients.upsert(vec![embedding_image(&id, [1.0; 4])]).await })
     };
-    while cluster.control(1).puts.load(Ordering::SeqCst) == 0 {
+    while cluster.control(1).upserts.load(Ordering::SeqCst) == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let error = clients.find(direction([1.0; 4]), |_| {}).await.unwrap_err();
+
+    let error = clients.search(embedding_target([1.0; 4]), |_| {}).await.unwrap_err();
     assert_eq!(reason_of(&error), Some(Reason::Overloaded));
     assert!(tonic_types::StatusExt::get_details_retry_info(&error).is_some());
-    slow.await.unwrap().unwrap();
+    slow_request.await.unwrap().unwrap();
 }

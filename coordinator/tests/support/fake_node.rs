@@ -1,4 +1,4 @@
-//! One fake node: its faults, its leadership, and its storage.
+//! A fake shard node, with fault injection, leader checks and in-memory storage.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,14 +21,16 @@ pub struct FakeNode {
     pub control: Arc<NodeControl>,
 }
 
-/// The embedding of a picture: its first four bytes.
-pub fn embed(picture: &[u8]) -> Option<Vec<f32>> {
-    let mut v: Vec<f32> = picture.get(..4)?.iter().map(|b| f32::from(*b) - 100.0).collect();
-    vector::normalise(&mut v, DIMENSION as usize).ok().map(|()| v)
+/// Computes a fake embedding from the first four bytes of an image file.
+pub fn embed(content: &[u8]) -> Option<Vec<f32>> {
+    let mut embedding: Vec<f32> = content.get(..4)?.iter().map(|b| f32::from(*b) - 100.0).collect();
+    vector::normalise(&mut embedding, DIMENSION as usize)
+        .ok()
+        .map(|()| embedding)
 }
 
-pub fn bad_picture() -> ApiError {
-    ApiError::bad_field(Reason::InvalidImage, "picture", "is damaged")
+pub fn invalid_image_error() -> ApiError {
+    ApiError::bad_field(Reason::InvalidImage, "content", "is damaged")
 }
 
 impl FakeNode {
@@ -37,12 +39,12 @@ impl FakeNode {
         let delay = *self.control.delay.lock();
         tokio::time::sleep(delay).await;
         if self.control.down.load(Ordering::SeqCst) {
-            return Err(Status::unavailable("scripted"));
+            return Err(Status::unavailable("injected fault"));
         }
         Ok(())
     }
 
-    pub fn lead(&self, group: u32) -> Result<(), Status> {
+    pub fn check_leader(&self, group: u32) -> Result<(), Status> {
         let state = self.state.lock();
         if state.dead_groups.contains(&group) {
             return Err(ApiError::new(Reason::GroupUnavailable, "no majority").into());
@@ -51,22 +53,24 @@ impl FakeNode {
         if leader == self.id {
             return Ok(());
         }
+
         let address = state.metadata.nodes[leader as usize - 1].address.clone();
-        let error = ApiError::new(Reason::NotLeader, "another leads");
+        let error = ApiError::new(Reason::NotLeader, "not the leader");
         Err(error
             .with("leader_node_id", leader)
             .with("leader_address", address)
             .into())
     }
 
+    /// Checks that this node can serve a request for the header's group and collection, and returns the header.
     pub fn admit(
         &self,
         header: Option<&node::GroupRequestHeader>,
-        lead: bool,
+        requires_leader: bool,
     ) -> Result<node::GroupRequestHeader, Status> {
         let header = header.cloned().ok_or_else(|| Status::invalid_argument("header"))?;
-        if lead {
-            self.lead(header.group_id)?;
+        if requires_leader {
+            self.check_leader(header.group_id)?;
         }
         let state = self.state.lock();
         if state.dead_groups.contains(&header.group_id) {
@@ -78,7 +82,7 @@ impl FakeNode {
         Ok(header)
     }
 
-    pub fn put(
+    pub fn upsert(
         &self,
         header: &node::GroupRequestHeader,
         request: &node::UpsertImagesRequest,
@@ -87,28 +91,29 @@ impl FakeNode {
         let group = header.group_id;
         state.request_ids.push((group, request.request_id.clone()));
         let key = (group, request.request_id.clone());
-        if let Some(results) = state.answers.get(&key) {
+        if let Some(results) = state.saved_responses.get(&key) {
             return node::UpsertImagesResponse {
                 results: results.clone(),
-                applied_index: state.applied[&group],
+                applied_index: state.applied_indexes[&group],
             };
         }
+
         let mut results = vec![];
         for image in &request.images {
             let embedding = match image.data.as_ref().unwrap() {
-                Data::Content(p) => embed(p),
-                Data::Embedding(e) => Some(e.values.clone()),
+                Data::Content(content) => embed(content),
+                Data::Embedding(embedding) => Some(embedding.values.clone()),
             };
             let records = state.records.entry(group).or_default();
             let result = match embedding {
                 None => pb::WriteResult {
-                    error: Some(bad_picture().to_rpc_status()),
+                    error: Some(invalid_image_error().to_rpc_status()),
                     ..Default::default()
                 },
-                Some(v) => {
+                Some(embedding) => {
                     let key = (header.collection_uid, image.id.clone());
-                    let old = records.insert(key, (v, image.attributes.clone()));
-                    let effect = if old.is_some() {
+                    let previous = records.insert(key, (embedding, image.attributes.clone()));
+                    let effect = if previous.is_some() {
                         pb::WriteEffect::Updated
                     } else {
                         pb::WriteEffect::Created
@@ -124,10 +129,11 @@ impl FakeNode {
                 ..result
             });
         }
-        let applied = state.applied.entry(group).or_default();
-        *applied += 1;
-        let applied_index = *applied;
-        state.answers.insert(key, results.clone());
+
+        let last_index = state.applied_indexes.entry(group).or_default();
+        *last_index += 1;
+        let applied_index = *last_index;
+        state.saved_responses.insert(key, results.clone());
         node::UpsertImagesResponse { results, applied_index }
     }
 }

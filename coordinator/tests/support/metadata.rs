@@ -10,7 +10,7 @@ use omma_proto::v1 as pb;
 use tonic::{Request, Response, Status};
 
 use super::fake_node::FakeNode;
-use super::{FIELD, State};
+use super::{FIELD_ID, State};
 
 #[tonic::async_trait]
 impl MetadataService for FakeNode {
@@ -19,12 +19,13 @@ impl MetadataService for FakeNode {
         request: Request<node::GetMetadataRequest>,
     ) -> Result<Response<node::GetMetadataResponse>, Status> {
         if self.control.down.load(Ordering::SeqCst) {
-            return Err(Status::unavailable("scripted"));
+            return Err(Status::unavailable("injected fault"));
         }
         let request = request.into_inner();
         if request.linearizable {
-            self.lead(0)?;
+            self.check_leader(0)?;
         }
+
         let state = self.state.lock();
         let leaders = state
             .leaders
@@ -34,9 +35,10 @@ impl MetadataService for FakeNode {
                 leader_node_id,
                 term,
             });
-        let other = !request.known_cluster_id.is_empty() && request.known_cluster_id != state.metadata.cluster_id;
-        let news = other || state.metadata.version > request.known_version;
-        let metadata = news.then(|| state.metadata.clone());
+        let is_other_cluster =
+            !request.known_cluster_id.is_empty() && request.known_cluster_id != state.metadata.cluster_id;
+        let has_changed = is_other_cluster || state.metadata.version > request.known_version;
+        let metadata = has_changed.then(|| state.metadata.clone());
         Ok(Response::new(node::GetMetadataResponse {
             metadata,
             leaders: leaders.collect(),
@@ -50,20 +52,25 @@ impl MetadataService for FakeNode {
         &self,
         request: Request<node::ProposeMetadataRequest>,
     ) -> Result<Response<node::ProposeMetadataResponse>, Status> {
-        self.lead(0)?;
+        self.check_leader(0)?;
         let mut state = self.state.lock();
-        let State { metadata, done, .. } = &mut *state;
+        let State {
+            metadata,
+            metadata_responses,
+            ..
+        } = &mut *state;
         let node::MetadataCommand { command, request } = request.into_inner().command.unwrap();
         let request = request.map(|request| (request.caller, request.request_id));
-        let earlier = request
+        let saved_outcome = request
             .as_ref()
-            .and_then(|request| done.get(request))
+            .and_then(|request| metadata_responses.get(request))
             .cloned()
             .map(Outcome::Done);
-        let outcome = earlier.unwrap_or_else(|| apply(metadata, command.unwrap()));
+        let outcome = saved_outcome.unwrap_or_else(|| apply(metadata, command.unwrap()));
         if let (Some(request), Outcome::Done(collection)) = (request, &outcome) {
-            done.insert(request, collection.clone());
+            metadata_responses.insert(request, collection.clone());
         }
+
         metadata.version += 1;
         let version = metadata.version;
         let outcome = node::MetadataOutcome {
@@ -76,11 +83,11 @@ impl MetadataService for FakeNode {
     }
 
     async fn discover(&self, _: Request<node::DiscoverRequest>) -> Result<Response<node::DiscoverResponse>, Status> {
-        Err(Status::unimplemented("not asked by coordinators"))
+        Err(Status::unimplemented("not used by coordinators"))
     }
 
     async fn join(&self, _: Request<node::JoinRequest>) -> Result<Response<node::JoinResponse>, Status> {
-        Err(Status::unimplemented("not asked by coordinators"))
+        Err(Status::unimplemented("not used by coordinators"))
     }
 }
 
@@ -88,22 +95,24 @@ fn rejection(reason: node::MetadataRejection) -> Outcome {
     Outcome::Rejection(reason as i32)
 }
 
-/// Position of a collection in the metadata.
+/// Returns the index of a collection in the metadata.
 fn position(metadata: &node::Metadata, name: &str) -> Option<usize> {
     metadata
         .collections
         .iter()
-        .position(|c| c.collection.as_ref().unwrap().name == name)
+        .position(|entry| entry.collection.as_ref().unwrap().name == name)
 }
 
-/// Applies a command like a metadata group, as far as the tests need it.
+/// Applies a command as the metadata group would. Only the commands that the tests use are supported.
 fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
     match command {
-        Command::CreateCollection(c) => create_collection(metadata, c.collection.unwrap()),
-        Command::MarkCollectionDeleting(m) if metadata.aliases.iter().any(|alias| alias.collection == m.name) => {
+        Command::CreateCollection(command) => create_collection(metadata, command.collection.unwrap()),
+        Command::MarkCollectionDeleting(command)
+            if metadata.aliases.iter().any(|alias| alias.collection == command.name) =>
+        {
             rejection(node::MetadataRejection::HasAlias)
         }
-        Command::MarkCollectionDeleting(m) => match position(metadata, &m.name) {
+        Command::MarkCollectionDeleting(command) => match position(metadata, &command.name) {
             None => rejection(node::MetadataRejection::CollectionNotFound),
             Some(i) if metadata.collections[i].deleting => rejection(node::MetadataRejection::CollectionDeleting),
             Some(i) => {
@@ -111,35 +120,40 @@ fn apply(metadata: &mut node::Metadata, command: Command) -> Outcome {
                 Outcome::Done(metadata.collections[i].collection.clone().unwrap())
             }
         },
-        Command::SetAlias(s) => match position(metadata, &s.collection) {
+        Command::SetAlias(command) => match position(metadata, &command.collection) {
             None => rejection(node::MetadataRejection::CollectionNotFound),
             Some(i) => {
-                metadata.aliases.retain(|alias| alias.name != s.name);
+                metadata.aliases.retain(|alias| alias.name != command.name);
                 metadata.aliases.push(pb::Alias {
-                    name: s.name,
-                    collection: s.collection,
+                    name: command.name,
+                    collection: command.collection,
                 });
                 Outcome::Done(metadata.collections[i].collection.clone().unwrap())
             }
         },
-        Command::DeleteAlias(d) => match metadata.aliases.iter().position(|alias| alias.name == d.name) {
+        Command::DeleteAlias(command) => match metadata.aliases.iter().position(|alias| alias.name == command.name) {
             None => rejection(node::MetadataRejection::AliasNotFound),
             Some(i) => {
                 metadata.aliases.remove(i);
                 Outcome::Done(pb::Collection::default())
             }
         },
-        Command::UpdateCollection(u) => match position(metadata, &u.name) {
+        Command::UpdateCollection(command) => match position(metadata, &command.name) {
             None => rejection(node::MetadataRejection::CollectionNotFound),
             Some(i) => Outcome::Done(metadata.collections[i].collection.clone().unwrap()),
         },
-        Command::RemoveCollection(r) if metadata.groups.iter().any(|g| g.group_id > r.last_group_id) => {
+        Command::RemoveCollection(command)
+            if metadata
+                .groups
+                .iter()
+                .any(|group| group.group_id > command.last_group_id) =>
+        {
             rejection(node::MetadataRejection::StaleEpoch)
         }
-        Command::RemoveCollection(r) => {
+        Command::RemoveCollection(command) => {
             metadata
                 .collections
-                .retain(|c| c.collection.as_ref().unwrap().uid != r.collection_uid);
+                .retain(|entry| entry.collection.as_ref().unwrap().uid != command.collection_uid);
             Outcome::Done(pb::Collection::default())
         }
         Command::RememberRequest(_) => Outcome::Done(pb::Collection::default()),
@@ -152,12 +166,13 @@ fn create_collection(metadata: &mut node::Metadata, mut collection: pb::Collecti
         Some(i) if metadata.collections[i].deleting => rejection(node::MetadataRejection::CollectionDeleting),
         Some(_) => rejection(node::MetadataRejection::CollectionExists),
         None => {
-            (collection.uid, collection.fields[0].id) = (metadata.next_collection_uid, FIELD);
+            collection.uid = metadata.next_collection_uid;
+            collection.fields[0].id = FIELD_ID;
             collection.vector_space = collection.fields[0].vector_space.clone();
             metadata.next_collection_uid += 1;
             metadata.collections.push(node::CollectionEntry {
                 collection: Some(collection.clone()),
-                last_field_id: FIELD,
+                last_field_id: FIELD_ID,
                 ..Default::default()
             });
             Outcome::Done(collection)

@@ -1,5 +1,5 @@
-//! A fake cluster of shard nodes: real gRPC servers on loopback with shared in-memory records and brute-force search,
-//! in which faults can be injected.
+//! A fake cluster of shard nodes with fault injection. The nodes are real gRPC servers on loopback, which share
+//! in-memory records and search them by brute force.
 //!
 //! [`Cluster`] starts the nodes and a coordinator. [`fake_node::FakeNode`] is one node; its services are in [`shard`]
 //! and [`metadata`].
@@ -33,42 +33,44 @@ use tower::BoxError;
 pub const NODES: u64 = 3;
 pub const GROUPS: u32 = 3;
 pub const DIMENSION: u32 = 4;
-/// The id of each collection's only added field.
-pub const FIELD: u32 = 16;
+/// The ID of each collection's only vector field.
+pub const FIELD_ID: u32 = 16;
 
-/// The faults and call counts of one node.
+/// The injected faults and request counters of one node.
 #[derive(Debug, Default)]
 pub struct NodeControl {
-    /// Delay before each search, get and put.
+    /// The delay before each search, get and upsert.
     pub delay: Mutex<Duration>,
-    /// Every call fails with an UNAVAILABLE that has no details of Omma.
+    /// If set, every request fails with a bare `UNAVAILABLE` status, like a transport error.
     pub down: AtomicBool,
-    /// The next put takes effect, then fails as if the connection had broken.
-    pub lose_next_answer: AtomicBool,
+    /// If set, the next upsert is applied, but fails as if the connection had broken.
+    pub lose_next_response: AtomicBool,
     pub searches: AtomicUsize,
     pub encodes: AtomicUsize,
-    pub puts: AtomicUsize,
+    pub upserts: AtomicUsize,
     pub in_flight: AtomicUsize,
-    pub most_in_flight: AtomicUsize,
+    pub max_in_flight: AtomicUsize,
 }
 
 type Records = BTreeMap<(u64, String), (Vec<f32>, BTreeMap<String, pb::AttributeValue>)>;
 
-/// The state that all nodes share: replication takes no time.
+/// The state of the cluster. All nodes share it, so replication is instantaneous.
 #[derive(Debug, Default)]
 pub struct State {
     pub metadata: node::Metadata,
-    /// The answers of the metadata group, by caller and request id.
-    pub done: HashMap<(u64, String), pb::Collection>,
+    /// The saved responses of the metadata group, by caller and request ID.
+    pub metadata_responses: HashMap<(u64, String), pb::Collection>,
+    /// The leader's node ID and term, by group.
     pub leaders: HashMap<u32, (u64, u64)>,
     pub records: HashMap<u32, Records>,
-    pub applied: HashMap<u32, u64>,
-    /// Request ids of puts, by group, in the order of the calls.
+    pub applied_indexes: HashMap<u32, u64>,
+    /// The group and request ID of each upsert, in order of arrival.
     pub request_ids: Vec<(u32, String)>,
-    pub answers: HashMap<(u32, String), Vec<pb::WriteResult>>,
+    pub saved_responses: HashMap<(u32, String), Vec<pb::WriteResult>>,
+    /// The group and collection UID of each dropped collection.
     pub dropped: Vec<(u32, u64)>,
-    /// Adds a group when a collection is dropped in one.
-    pub grows_on_drop: bool,
+    /// If set, the next `DropCollection` request adds a group to the cluster.
+    pub add_group_on_drop: bool,
     /// Groups without a working replica.
     pub dead_groups: Vec<u32>,
 }
@@ -93,14 +95,15 @@ pub struct Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.coordinator.abort();
-        std::mem::take(&mut *self.nodes.lock())
-            .into_values()
-            .for_each(Runtime::shutdown_background);
+        let nodes = std::mem::take(&mut *self.nodes.lock());
+        for runtime in nodes.into_values() {
+            runtime.shutdown_background();
+        }
     }
 }
 
 impl Cluster {
-    /// Starts three nodes and three groups. Node g leads group g, node 1 the metadata group.
+    /// Starts three nodes and three groups. Node N leads group N, and node 1 also leads the metadata group.
     pub async fn start() -> Self {
         Self::start_with(|_| {}).await
     }
@@ -128,7 +131,8 @@ impl Cluster {
             runtime.spawn(serve(fake_node, listener));
             nodes.insert(id, runtime);
         }
-        form(&mut state.lock(), &addresses);
+        init_metadata(&mut state.lock(), &addresses);
+
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let (trigger, shutdown): (Trigger, Shutdown) = channel();
@@ -145,7 +149,7 @@ impl Cluster {
         }
     }
 
-    /// The faults of node `id`.
+    /// Returns the fault controls and counters of node `id`.
     pub fn control(&self, id: u64) -> &NodeControl {
         &self.controls[id as usize - 1]
     }
@@ -158,11 +162,11 @@ impl Cluster {
     /// Makes `id` the leader of `group`, in a later term.
     pub fn elect(&self, group: u32, id: u64) {
         let mut state = self.state.lock();
-        let term = state.leaders.get(&group).map_or(0, |l| l.1) + 1;
+        let term = state.leaders.get(&group).map_or(0, |leader| leader.1) + 1;
         state.leaders.insert(group, (id, term));
     }
 
-    /// Moves slots so that group 2 begins with slot `first`. The nodes then refuse requests by the old map.
+    /// Moves slots so that group 2 starts at slot `first`. The nodes then reject requests that use the old cluster map.
     pub fn move_slots(&self, first: u32) {
         let mut state = self.state.lock();
         let metadata = &mut state.metadata;
@@ -172,25 +176,25 @@ impl Cluster {
         metadata.version += 1;
     }
 
-    /// An image id whose slot is in `group`.
-    pub fn id_in(&self, group: u32, n: usize) -> String {
+    /// Returns an image ID whose slot belongs to `group`. Different values of `n` give different IDs.
+    pub fn id_in_group(&self, group: u32, n: usize) -> String {
         (0..)
             .map(|i| format!("image-{n}-{i}"))
-            .find(|id| group_of(id) == group)
+            .find(|id| group_for_id(id) == group)
             .unwrap()
     }
 }
 
-pub fn group_of(id: &str) -> u32 {
+pub fn group_for_id(id: &str) -> u32 {
     (u32::from(slot_of(id)) / 1366) + 1
 }
 
-fn form(state: &mut State, addresses: &[SocketAddr]) {
-    let groups = (0..GROUPS).map(|g| node::Group {
-        group_id: g + 1,
+fn init_metadata(state: &mut State, addresses: &[SocketAddr]) {
+    let groups = (0..GROUPS).map(|group| node::Group {
+        group_id: group + 1,
         slots: vec![node::SlotRange {
-            first: g * 1366,
-            last: ((g + 1) * 1366 - 1).min(4095),
+            first: group * 1366,
+            last: ((group + 1) * 1366 - 1).min(4095),
         }],
         replicas: (1..=NODES).collect(),
         ..Default::default()
@@ -201,9 +205,9 @@ fn form(state: &mut State, addresses: &[SocketAddr]) {
         epoch: 1,
         nodes: (1..)
             .zip(addresses)
-            .map(|(node_id, a)| node::Node {
+            .map(|(node_id, address)| node::Node {
                 node_id,
-                address: a.to_string(),
+                address: address.to_string(),
                 zone: "z".into(),
                 ..Default::default()
             })
@@ -225,16 +229,16 @@ fn form(state: &mut State, addresses: &[SocketAddr]) {
         ..Default::default()
     };
     state.leaders = (1..=GROUPS)
-        .map(|g| (g, (u64::from(g), 1)))
+        .map(|group| (group, (u64::from(group), 1)))
         .chain([(0, (1, 1))])
         .collect();
 }
 
 async fn serve(fake_node: FakeNode, listener: std::net::TcpListener) {
     let listener = TcpListener::from_std(listener).unwrap();
-    let served = tonic::transport::Server::builder()
+    let server = tonic::transport::Server::builder()
         .add_service(ShardServiceServer::new(fake_node.clone()).max_decoding_message_size(64 << 20))
         .add_service(MetadataServiceServer::new(fake_node))
         .serve_with_incoming(TcpIncoming::from(listener));
-    served.await.unwrap();
+    server.await.unwrap();
 }

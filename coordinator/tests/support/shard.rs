@@ -1,4 +1,4 @@
-//! The image service of a fake node, with records in memory.
+//! The `ShardService` of a fake node, backed by in-memory records.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -15,17 +15,20 @@ use omma_proto::internal::v1::shard_service_server::ShardService;
 use omma_proto::v1 as pb;
 use tonic::{Request, Response, Status};
 
-use super::fake_node::{FakeNode, bad_picture, embed};
-use super::{FIELD, GROUPS, NODES};
+use super::fake_node::{FakeNode, embed, invalid_image_error};
+use super::{FIELD_ID, GROUPS, NODES};
 
-/// The values of a record in the `wanted` fields.
-fn values_of(wanted: &[u32], embedding: &[f32], attributes: &Attributes) -> Values {
+/// Returns a record's values for the fields in `field_ids`.
+fn select_values(field_ids: &[u32], embedding: &[f32], attributes: &Attributes) -> Values {
     let attributes = values::of_attributes(attributes.clone(), Default::default());
-    let all = [
-        (FIELD, Embeddings::from(embedding.to_vec()).to_value()),
+    let fields = [
+        (FIELD_ID, Embeddings::from(embedding.to_vec()).to_value()),
         (ATTRIBUTES, attributes),
     ];
-    all.into_iter().filter(|(field, _)| wanted.contains(field)).collect()
+    fields
+        .into_iter()
+        .filter(|(field, _)| field_ids.contains(field))
+        .collect()
 }
 
 #[tonic::async_trait]
@@ -34,19 +37,20 @@ impl ShardService for FakeNode {
         &self,
         request: Request<node::UpsertImagesRequest>,
     ) -> Result<Response<node::UpsertImagesResponse>, Status> {
-        self.control.puts.fetch_add(1, Ordering::SeqCst);
-        let now = self.control.in_flight.fetch_add(1, Ordering::SeqCst) + 1;
-        self.control.most_in_flight.fetch_max(now, Ordering::SeqCst);
-        let misbehaved = self.inject_faults().await;
+        self.control.upserts.fetch_add(1, Ordering::SeqCst);
+        let in_flight = self.control.in_flight.fetch_add(1, Ordering::SeqCst) + 1;
+        self.control.max_in_flight.fetch_max(in_flight, Ordering::SeqCst);
+        let fault = self.inject_faults().await;
         self.control.in_flight.fetch_sub(1, Ordering::SeqCst);
-        misbehaved?;
+        fault?;
+
         let request = request.into_inner();
         let header = self.admit(request.header.as_ref(), true)?;
-        let answer = self.put(&header, &request);
-        if self.control.lose_next_answer.swap(false, Ordering::SeqCst) {
-            return Err(Status::unknown("transport error: scripted"));
+        let response = self.upsert(&header, &request);
+        if self.control.lose_next_response.swap(false, Ordering::SeqCst) {
+            return Err(Status::unknown("transport error: injected fault"));
         }
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn delete_images(
@@ -58,17 +62,20 @@ impl ShardService for FakeNode {
         let header = self.admit(request.header.as_ref(), true)?;
         let mut state = self.state.lock();
         let records = state.records.entry(header.group_id).or_default();
-        let gone = request
-            .ids
-            .iter()
-            .filter(|id| records.remove(&(header.collection_uid, (*id).clone())).is_some());
-        let deleted_count = gone.count() as u32;
-        let applied = state.applied.entry(header.group_id).or_default();
-        *applied += 1;
+
+        let mut deleted_count = 0;
+        for id in request.ids {
+            if records.remove(&(header.collection_uid, id)).is_some() {
+                deleted_count += 1;
+            }
+        }
+
+        let applied_index = state.applied_indexes.entry(header.group_id).or_default();
+        *applied_index += 1;
         let collection_uid = header.collection_uid;
         Ok(Response::new(node::DeleteImagesResponse {
             deleted_count,
-            applied_index: *applied,
+            applied_index: *applied_index,
             collection_uid,
         }))
     }
@@ -79,13 +86,14 @@ impl ShardService for FakeNode {
     ) -> Result<Response<node::GetImagesResponse>, Status> {
         self.inject_faults().await?;
         let request = request.into_inner();
-        let lead = request.consistency == pb::Consistency::Linearizable as i32;
-        let header = self.admit(request.header.as_ref(), lead)?;
+        let requires_leader = request.consistency == pb::Consistency::Linearizable as i32;
+        let header = self.admit(request.header.as_ref(), requires_leader)?;
+
         let mut state = self.state.lock();
         let records = state.records.entry(header.group_id).or_default();
         let images = request.ids.iter().filter_map(|id| {
             let (embedding, attributes) = records.get(&(header.collection_uid, id.clone()))?;
-            let values = values_of(&request.field_ids, embedding, attributes);
+            let values = select_values(&request.field_ids, embedding, attributes);
             Some(node::GroupImage {
                 id: id.clone(),
                 values,
@@ -104,15 +112,21 @@ impl ShardService for FakeNode {
         self.control.searches.fetch_add(1, Ordering::SeqCst);
         self.inject_faults().await?;
         let request = request.into_inner();
-        let lead = request.consistency == pb::Consistency::Linearizable as i32;
-        let header = self.admit(request.header.as_ref(), lead)?;
+        let requires_leader = request.consistency == pb::Consistency::Linearizable as i32;
+        let header = self.admit(request.header.as_ref(), requires_leader)?;
+
         let mut state = self.state.lock();
-        let applied_index = state.applied.get(&header.group_id).copied().unwrap_or(0);
+        let applied_index = state.applied_indexes.get(&header.group_id).copied().unwrap_or(0);
         assert!(applied_index >= request.min_applied_index);
-        let owned = state.metadata.groups.iter().find(|g| g.group_id == header.group_id);
-        if owned.is_none_or(|owned| owned.slots != request.slots) {
-            return Err(ApiError::new(Reason::SlotsMoved, "by a newer map").into());
+        let group = state
+            .metadata
+            .groups
+            .iter()
+            .find(|group| group.group_id == header.group_id);
+        if group.is_none_or(|group| group.slots != request.slots) {
+            return Err(ApiError::new(Reason::SlotsMoved, "the cluster map is outdated").into());
         }
+
         let records = state.records.entry(header.group_id).or_default();
         let search = |node::GroupQuery {
                           retrievers,
@@ -124,14 +138,14 @@ impl ShardService for FakeNode {
                 panic!("{retrievers:?}")
             };
             let query = vector::from_bytes(&knn.embedding).unwrap();
-            let of_collection = records
+            let candidates = records
                 .iter()
                 .filter(|((uid, id), _)| *uid == header.collection_uid && !excluded_ids.contains(id));
-            let mut hits: Vec<_> = of_collection
-                .map(|((_, id), (v, attributes))| node::GroupHit {
+            let mut hits: Vec<_> = candidates
+                .map(|((_, id), (embedding, attributes))| node::GroupHit {
                     id: id.clone(),
-                    score: v.iter().zip(&query).map(|(a, b)| a * b).sum(),
-                    values: values_of(&request.field_ids, v, attributes),
+                    score: embedding.iter().zip(&query).map(|(a, b)| a * b).sum(),
+                    values: select_values(&request.field_ids, embedding, attributes),
                     ..Default::default()
                 })
                 .collect();
@@ -150,7 +164,7 @@ impl ShardService for FakeNode {
         }))
     }
 
-    /// As an older node does, so that the coordinator asks for each group.
+    /// Responds like a node of an older version, so that the coordinator falls back to one request per group.
     async fn search_groups(
         &self,
         _: Request<node::SearchGroupsRequest>,
@@ -162,60 +176,60 @@ impl ShardService for FakeNode {
         &self,
         _: Request<node::EncodeTextRequest>,
     ) -> Result<Response<node::EncodeTextResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn list_group(
         &self,
         _: Request<node::ListGroupRequest>,
     ) -> Result<Response<node::ListGroupResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn count_group(
         &self,
         _: Request<node::CountGroupRequest>,
     ) -> Result<Response<node::CountGroupResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn store_model_file(
         &self,
         _: Request<node::StoreModelFileRequest>,
     ) -> Result<Response<node::StoreModelFileResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn project_embedding(
         &self,
         _: Request<node::ProjectEmbeddingRequest>,
     ) -> Result<Response<node::ProjectEmbeddingResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn read_projection(
         &self,
         _: Request<node::ReadProjectionRequest>,
     ) -> Result<Response<node::ReadProjectionResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn announce(&self, _: Request<node::AnnounceRequest>) -> Result<Response<node::AnnounceResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn list_group_events(
         &self,
         _: Request<node::ListGroupEventsRequest>,
     ) -> Result<Response<node::ListGroupEventsResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn poll_events(
         &self,
         _: Request<node::PollEventsRequest>,
     ) -> Result<Response<node::PollEventsResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn replay_upsert(
@@ -229,7 +243,7 @@ impl ShardService for FakeNode {
         &self,
         _: Request<node::ReadModelFileRequest>,
     ) -> Result<Response<node::ReadModelFileResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn locate_image(
@@ -243,28 +257,28 @@ impl ShardService for FakeNode {
         &self,
         _: Request<node::ChangeDuplicatesRequest>,
     ) -> Result<Response<node::ChangeDuplicatesResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn get_kept_copies(
         &self,
         _: Request<node::GetKeptCopiesRequest>,
     ) -> Result<Response<node::GetKeptCopiesResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn match_images(
         &self,
         _: Request<node::MatchImagesRequest>,
     ) -> Result<Response<node::MatchImagesResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn prepare_model(
         &self,
         _: Request<node::PrepareModelRequest>,
     ) -> Result<Response<node::PrepareModelResponse>, Status> {
-        Err(Status::unimplemented("tried with real shard nodes"))
+        Err(Status::unimplemented("tested with real shard nodes"))
     }
 
     async fn encode_image(
@@ -273,7 +287,7 @@ impl ShardService for FakeNode {
     ) -> Result<Response<node::EncodeImageResponse>, Status> {
         self.control.encodes.fetch_add(1, Ordering::SeqCst);
         self.inject_faults().await?;
-        let embedding = embed(&request.into_inner().content).ok_or_else(bad_picture)?;
+        let embedding = embed(&request.into_inner().content).ok_or_else(invalid_image_error)?;
         Ok(Response::new(node::EncodeImageResponse {
             embeddings: Some(Embeddings::from(embedding).to_message(false)),
             decode_micros: 5,
@@ -290,7 +304,7 @@ impl ShardService for FakeNode {
         let header = self.admit(request.into_inner().header.as_ref(), true)?;
         let mut state = self.state.lock();
         state.dropped.push((header.group_id, header.collection_uid));
-        if std::mem::take(&mut state.grows_on_drop) {
+        if std::mem::take(&mut state.add_group_on_drop) {
             let group_id = GROUPS + 1;
             let replicas = (1..=NODES).collect();
             state.metadata.groups.push(node::Group {
@@ -355,16 +369,17 @@ impl ShardService for FakeNode {
             }),
             slot_move: None,
         });
+
         let mut counts: BTreeMap<(u32, u64), u64> = BTreeMap::new();
         for (group, records) in &state.records {
-            records
-                .keys()
-                .for_each(|(uid, _)| *counts.entry((*group, *uid)).or_default() += 1);
+            for (uid, _) in records.keys() {
+                *counts.entry((*group, *uid)).or_default() += 1;
+            }
         }
         let collections = counts
             .into_iter()
             .map(|((group_id, collection_uid), image_count)| node::CollectionCount {
-                field_counts: [(FIELD, image_count)].into(),
+                field_counts: [(FIELD_ID, image_count)].into(),
                 group_id,
                 collection_uid,
                 image_count,

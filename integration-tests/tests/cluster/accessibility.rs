@@ -1,4 +1,4 @@
-//! Checks the accessibility of the web page with axe-core.
+//! Checks the accessibility of the web UI with axe-core.
 
 use std::path::PathBuf;
 
@@ -9,26 +9,27 @@ use tokio::process::Command;
 
 use crate::browser::Browser;
 
-const VERSION: &str = "4.10.3";
+const AXE_VERSION: &str = "4.10.3";
 
-const RUN: &str = "axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations
+const FIND_VIOLATIONS: &str = "axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations
     .filter(({ impact }) => ['serious', 'critical'].includes(impact))
     .map(({ id, nodes }) => `${id}: ${nodes.map(({ target }) => target).join(', ')}`).join('; '))";
 
-/// Source of axe-core, which npm downloads once; `None` if that fails.
-async fn script() -> Result<Option<String>> {
-    let folder = target_folder()?.join(format!("axe-core-{VERSION}"));
+/// Returns the source of axe-core, downloading it with npm on first use. Returns `None` if the download fails.
+async fn load_axe() -> Result<Option<String>> {
+    let folder = target_folder()?.join(format!("axe-core-{AXE_VERSION}"));
     let file: PathBuf = folder.join("package/axe.min.js");
     if !file.exists() {
         std::fs::create_dir_all(&folder)?;
-        let fetch =
-            format!("npm pack --silent axe-core@{VERSION} && tar -xzf axe-core-{VERSION}.tgz package/axe.min.js");
-        let fetched = Command::new("sh")
-            .args(["-c", &fetch])
+        let command = format!(
+            "npm pack --silent axe-core@{AXE_VERSION} && tar -xzf axe-core-{AXE_VERSION}.tgz package/axe.min.js"
+        );
+        let output = Command::new("sh")
+            .args(["-c", &command])
             .current_dir(&folder)
             .output()
             .await?;
-        if !fetched.status.success() {
+        if !output.status.success() {
             return Ok(None);
         }
     }
@@ -37,17 +38,18 @@ async fn script() -> Result<Option<String>> {
         .with_context(|| file.display().to_string())
 }
 
-/// Fails if axe-core finds a serious problem in the current view of the page, with light or dark colors.
+/// Fails if axe-core finds a serious violation in the current view, in either the light or the dark color scheme.
 pub(crate) async fn check(browser: &mut Browser, view: &str) -> Result<()> {
-    let Some(script) = script().await? else {
+    let Some(script) = load_axe().await? else {
         skip("npm");
         return Ok(());
     };
     browser.evaluate(&format!("{script}; true")).await?;
-    for colors in ["dark", "light"] {
-        browser.prefer(colors).await?;
-        let found = browser.evaluate(RUN).await?;
-        ensure!(found == "", "{view}, {colors}: {found}");
+
+    for scheme in ["dark", "light"] {
+        browser.set_color_scheme(scheme).await?;
+        let violations = browser.evaluate(FIND_VIOLATIONS).await?;
+        ensure!(violations == "", "{view}, {scheme}: {violations}");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Controls Chromium with its DevTools protocol: JSON messages through a pipe, each followed by a zero byte.
+//! Controls Chromium through the DevTools protocol, using NUL-terminated JSON messages over a pipe.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -9,15 +9,16 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts Chromium, which reads from descriptor 3 and writes to 4. Its sandbox works neither for root nor in most containers.
-const START: &str = "exec chromium --headless --no-sandbox --disable-gpu --remote-debugging-pipe --user-data-dir=\"$1\" \
+/// Starts Chromium, which reads from file descriptor 3 and writes to 4. The sandbox is disabled because it does not work
+/// as root or in most containers.
+const LAUNCH_COMMAND: &str = "exec chromium --headless --no-sandbox --disable-gpu --remote-debugging-pipe --user-data-dir=\"$1\" \
                      --no-first-run --disable-background-networking --disable-component-update --disable-sync \
                      3<&0 4>&1 </dev/null >/dev/null 2>&1";
 
-/// The page can only learn by asking that the server has no original of a picture, and Chromium logs the answer.
-fn lacks_original(entry: &Value) -> bool {
+/// Returns whether a log entry is a 404 for an original image. These are expected, since the web UI probes for originals.
+fn is_missing_original(entry: &Value) -> bool {
     let has = |name: &str, part: &str| entry[name].as_str().is_some_and(|text| text.contains(part));
     has("url", "/original?") && has("text", "status of 404")
 }
@@ -26,10 +27,10 @@ fn lacks_original(entry: &Value) -> bool {
 pub(crate) struct Browser {
     input: ChildStdin,
     output: BufReader<ChildStdout>,
-    /// Id of the page's session; empty until the page exists.
+    /// The DevTools session ID. Empty until the page has been created.
     session: String,
     last_id: u64,
-    /// Errors in the page's console, and the page's requests to other servers.
+    /// Console errors, uncaught exceptions and requests to external hosts.
     pub(crate) problems: Vec<String>,
     _process: Child,
     _profile: tempfile::TempDir,
@@ -42,9 +43,13 @@ impl Browser {
             omma_test_support::skip("chromium");
             return Ok(None);
         }
+
         let profile = tempfile::tempdir()?;
         let mut command = Command::new("sh");
-        command.args(["-c", START, "sh"]).arg(profile.path()).kill_on_drop(true);
+        command
+            .args(["-c", LAUNCH_COMMAND, "sh"])
+            .arg(profile.path())
+            .kill_on_drop(true);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut browser = Self {
             input: process.stdin.take().context("no input")?,
@@ -55,12 +60,14 @@ impl Browser {
             _process: process,
             _profile: profile,
         };
+
         let target = browser
             .call("Target.createTarget", json!({ "url": "about:blank" }))
             .await?;
-        let wanted = json!({ "targetId": target["targetId"], "flatten": true });
-        let attached = browser.call("Target.attachToTarget", wanted).await?;
-        browser.session = attached["sessionId"].as_str().context("no session")?.to_owned();
+        let parameters = json!({ "targetId": target["targetId"], "flatten": true });
+        let attachment = browser.call("Target.attachToTarget", parameters).await?;
+        browser.session = attachment["sessionId"].as_str().context("no session")?.to_owned();
+
         for domain in ["Page", "Runtime", "Log", "Network"] {
             browser.call(&format!("{domain}.enable"), json!({})).await?;
         }
@@ -69,7 +76,7 @@ impl Browser {
         Ok(Some(browser))
     }
 
-    /// Calls a method of the protocol.
+    /// Calls a DevTools method, and records any problems that are reported while waiting for its response.
     async fn call(&mut self, method: &str, parameters: Value) -> Result<Value> {
         self.last_id += 1;
         let mut message = json!({ "id": self.last_id, "method": method, "params": parameters });
@@ -77,33 +84,36 @@ impl Browser {
             message["sessionId"] = json!(self.session);
         }
         self.input.write_all(format!("{message}\0").as_bytes()).await?;
+
         loop {
             let mut bytes = Vec::new();
-            timeout(PATIENCE, self.output.read_until(0, &mut bytes))
+            timeout(TIMEOUT, self.output.read_until(0, &mut bytes))
                 .await
-                .context("Chromium is silent")??;
-            let mut answer: Value = serde_json::from_slice(bytes.strip_suffix(&[0]).context("Chromium has ended")?)?;
-            if answer["id"] != self.last_id {
-                self.note(&answer);
+                .context("Chromium did not respond")??;
+            let mut response: Value = serde_json::from_slice(bytes.strip_suffix(&[0]).context("Chromium has exited")?)?;
+            if response["id"] != self.last_id {
+                self.record_event(&response);
                 continue;
             }
-            if !answer["error"].is_null() {
-                bail!("{method}: {}", answer["error"]);
+            if !response["error"].is_null() {
+                bail!("{method}: {}", response["error"]);
             }
-            return Ok(answer["result"].take());
+            return Ok(response["result"].take());
         }
     }
 
-    fn note(&mut self, event: &Value) {
+    fn record_event(&mut self, event: &Value) {
         let parameters = &event["params"];
-        let address = parameters["request"]["url"].as_str().unwrap_or_default();
-        let own = ["http://127.0.0.1:", "data:", "blob:"]
+        let url = parameters["request"]["url"].as_str().unwrap_or_default();
+        let is_local = ["http://127.0.0.1:", "data:", "blob:"]
             .iter()
-            .any(|start| address.starts_with(start));
+            .any(|prefix| url.starts_with(prefix));
         let is_problem = match event["method"].as_str() {
             Some("Runtime.exceptionThrown") => true,
-            Some("Log.entryAdded") => parameters["entry"]["level"] == "error" && !lacks_original(&parameters["entry"]),
-            Some("Network.requestWillBeSent") => !own,
+            Some("Log.entryAdded") => {
+                parameters["entry"]["level"] == "error" && !is_missing_original(&parameters["entry"])
+            }
+            Some("Network.requestWillBeSent") => !is_local,
             _ => false,
         };
         if is_problem {
@@ -112,47 +122,48 @@ impl Browser {
     }
 
     /// Sets the preferred color scheme: "dark" or "light".
-    pub(crate) async fn prefer(&mut self, colors: &str) -> Result<()> {
-        let features = json!([{ "name": "prefers-color-scheme", "value": colors }]);
+    pub(crate) async fn set_color_scheme(&mut self, scheme: &str) -> Result<()> {
+        let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
         self.call("Emulation.setEmulatedMedia", json!({ "features": features }))
             .await?;
         Ok(())
     }
 
-    pub(crate) async fn open(&mut self, address: &str) -> Result<()> {
-        self.call("Page.navigate", json!({ "url": address })).await?;
+    pub(crate) async fn open(&mut self, url: &str) -> Result<()> {
+        self.call("Page.navigate", json!({ "url": url })).await?;
         Ok(())
     }
 
     /// Evaluates a JavaScript expression. If the value is a promise, waits for its result.
     pub(crate) async fn evaluate(&mut self, expression: &str) -> Result<Value> {
         let parameters = json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
-        let mut answer = self.call("Runtime.evaluate", parameters).await?;
-        if !answer["exceptionDetails"].is_null() {
-            bail!("{expression}: {}", answer["exceptionDetails"]);
+        let mut response = self.call("Runtime.evaluate", parameters).await?;
+        if !response["exceptionDetails"].is_null() {
+            bail!("{expression}: {}", response["exceptionDetails"]);
         }
-        Ok(answer["result"]["value"].take())
+        Ok(response["result"]["value"].take())
     }
 
-    /// Waits until an expression is true, and returns its value.
+    /// Waits until an expression is truthy, and returns its value.
     pub(crate) async fn wait(&mut self, expression: &str) -> Result<Value> {
-        let look = format!("(() => {{ try {{ return {expression}; }} catch {{ return null; }} }})()");
-        let waiting = async {
+        let guarded_expression = format!("(() => {{ try {{ return {expression}; }} catch {{ return null; }} }})()");
+        let poll = async {
             loop {
                 // The evaluation fails while the page is loading.
-                let value = self.evaluate(&look).await.unwrap_or_default();
+                let value = self.evaluate(&guarded_expression).await.unwrap_or_default();
                 if !matches!(value, Value::Null | Value::Bool(false)) && value != 0 && value != "" {
                     return value;
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        match timeout(PATIENCE, waiting).await {
+
+        match timeout(TIMEOUT, poll).await {
             Ok(value) => Ok(value),
             Err(_) => {
                 let text = self.evaluate("document.body.innerText").await?;
                 bail!(
-                    "{expression} never became true; problems: {:?}; the page says {text}",
+                    "{expression} never became true; problems: {:?}; page text: {text}",
                     self.problems
                 )
             }
@@ -173,22 +184,27 @@ impl Browser {
         Ok(())
     }
 
-    /// Types a text, key by key.
-    pub(crate) async fn write(&mut self, text: &str) -> Result<()> {
+    /// Types text one key at a time.
+    pub(crate) async fn type_text(&mut self, text: &str) -> Result<()> {
         for letter in text.chars() {
             self.press(&letter.to_string()).await?;
         }
         Ok(())
     }
 
-    /// Drags the mouse over an element, between two points that are given as shares of its width and height.
+    /// Drags the mouse between two points, given as fractions of an element's width and height.
     pub(crate) async fn drag(&mut self, selector: &str, from: [f64; 2], to: [f64; 2]) -> Result<()> {
         let rectangle = format!("document.querySelector('{selector}').getBoundingClientRect().toJSON()");
         let rectangle = self.evaluate(&rectangle).await?;
-        let side = |name: &str| rectangle[name].as_f64().unwrap_or_default();
-        let point = |[x, y]: [f64; 2]| (side("x") + side("width") * x, side("y") + side("height") * y);
-        for (kind, at) in [("mousePressed", from), ("mouseMoved", to), ("mouseReleased", to)] {
-            let (x, y) = point(at);
+        let dimension = |name: &str| rectangle[name].as_f64().unwrap_or_default();
+        let point = |[x, y]: [f64; 2]| {
+            (
+                dimension("x") + dimension("width") * x,
+                dimension("y") + dimension("height") * y,
+            )
+        };
+        for (kind, position) in [("mousePressed", from), ("mouseMoved", to), ("mouseReleased", to)] {
+            let (x, y) = point(position);
             let event = json!({ "type": kind, "x": x, "y": y, "button": "left", "buttons": 1, "clickCount": 1 });
             self.call("Input.dispatchMouseEvent", event).await?;
         }

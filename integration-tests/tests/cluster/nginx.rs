@@ -164,7 +164,7 @@ async fn page(browser: &mut Browser, site: &str) -> Result<()> {
     browser
         .wait("[...document.querySelectorAll('.hit img')].filter((image) => image.naturalWidth).length === 2")
         .await?;
-    let captions = "[...document.querySelectorAll('.under')].map((caption) => caption.textContent).join()";
+    let captions = "[...document.querySelectorAll('.caption')].map((caption) => caption.textContent).join()";
     browser
         .wait(&format!("{captions} === '{},{}'", IMAGES[0].2, IMAGES[1].2))
         .await?;
@@ -179,7 +179,9 @@ async fn page(browser: &mut Browser, site: &str) -> Result<()> {
             "[...document.querySelectorAll('.hit')].map(({{ hit }}) => hit.id).join() === '{id}'"
         ))
         .await?;
-    browser.evaluate("document.querySelector('.show').click()").await?;
+    browser
+        .evaluate("document.querySelector('.tile-button').click()")
+        .await?;
     browser
         .wait(&format!(
             "document.querySelector('#viewer[open] dd').textContent === '{post}'"
@@ -196,7 +198,7 @@ async fn missing_settings(browser: &mut Browser, site: &str) -> Result<()> {
         (site, "shortest", "proxy_set_header Host $http_host;"),
         (&named, "omma", "--http-host pictures.localhost"),
         (site, "without-port", "proxy_set_header Host $http_host;"),
-        (site, "alone", "all paths below it must lead to Omma"),
+        (site, "alone", "all paths below it must be forwarded to Omma"),
     ] {
         browser.open(&format!("{site}/{path}/?collection=posts")).await?;
         browser

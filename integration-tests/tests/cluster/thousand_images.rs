@@ -35,8 +35,7 @@ const SCROLL: &str = "(async () => {
 })()";
 
 /// Milliseconds until 25 pictures are loaded, more than a window shows.
-const FIRST: &str =
-    "[...document.querySelectorAll('.show img')].filter((image) => image.complete).length >= 25 && performance.now()";
+const FIRST: &str = "[...document.querySelectorAll('.tile-button img')].filter((image) => image.complete).length >= 25 && performance.now()";
 
 /// The page's first requests. Each one costs a browser about ten milliseconds.
 const ASKED: &str = "performance.getEntriesByType('resource').map(({ name }) => new URL(name).pathname)

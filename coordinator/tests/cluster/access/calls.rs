@@ -1,4 +1,4 @@
-//! One call of each method of the public API.
+//! Sends a minimal request to each RPC of the public API.
 
 use omma_proto::v1 as pb;
 use omma_proto::v1::backup_service_client::BackupServiceClient;
@@ -12,23 +12,23 @@ use omma_proto::v1::search_service_client::SearchServiceClient;
 use omma_proto::v1::subscription_service_client::SubscriptionServiceClient;
 use tonic::Status;
 
-use super::As;
+use super::Caller;
 
-impl As<'_> {
+impl Caller<'_> {
     /// Calls the method `rpc` of the public API for `collection`.
     pub(super) async fn call(&self, rpc: &str, collection: &str) -> Result<(), Status> {
-        let c = || collection.to_owned();
-        let mut collections = CollectionServiceClient::new(self.link());
+        let name = || collection.to_owned();
+        let mut collections = CollectionServiceClient::new(self.channel());
         match rpc {
             "CreateCollection" => {
                 let request = pb::CreateCollectionRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 collections.create_collection(request).await.map(drop)
             }
             "GetCollection" => collections
-                .get_collection(pb::GetCollectionRequest { collection: c() })
+                .get_collection(pb::GetCollectionRequest { collection: name() })
                 .await
                 .map(drop),
             "ListCollections" => collections
@@ -37,14 +37,14 @@ impl As<'_> {
                 .map(drop),
             "DeleteCollection" => collections
                 .delete_collection(pb::DeleteCollectionRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 })
                 .await
                 .map(drop),
             "UpdateCollection" => {
                 let request = pb::UpdateCollectionRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 collections.update_collection(request).await.map(drop)
@@ -52,19 +52,19 @@ impl As<'_> {
             "SetAlias" => {
                 let request = pb::SetAliasRequest {
                     alias: format!("{collection}-alias"),
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 collections.set_alias(request).await.map(drop)
             }
             "GetAlias" => collections
-                .get_alias(pb::GetAliasRequest { alias: c() })
+                .get_alias(pb::GetAliasRequest { alias: name() })
                 .await
                 .map(drop),
             "ListAliases" => collections.list_aliases(pb::ListAliasesRequest {}).await.map(drop),
             "DeleteAlias" => collections
                 .delete_alias(pb::DeleteAliasRequest {
-                    alias: c(),
+                    alias: name(),
                     ..Default::default()
                 })
                 .await
@@ -74,28 +74,28 @@ impl As<'_> {
     }
 
     async fn call_images(&self, rpc: &str, collection: &str) -> Result<(), Status> {
-        let c = || collection.to_owned();
-        let mut images = ImageServiceClient::new(self.link());
-        let mut search = SearchServiceClient::new(self.link());
+        let name = || collection.to_owned();
+        let mut images = ImageServiceClient::new(self.channel());
+        let mut search = SearchServiceClient::new(self.channel());
         match rpc {
             "UpsertImages" => {
                 let request = pb::UpsertImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 images.upsert_images(request).await.map(drop)
             }
             "IngestImages" => {
                 let message = pb::IngestImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
-                let answers = images.ingest_images(tokio_stream::iter([message])).await?;
-                answers.into_inner().message().await.map(drop)
+                let responses = images.ingest_images(tokio_stream::iter([message])).await?;
+                responses.into_inner().message().await.map(drop)
             }
             "GetImage" => {
                 let request = pb::GetImageRequest {
-                    collection: c(),
+                    collection: name(),
                     id: "a".into(),
                     ..Default::default()
                 };
@@ -103,7 +103,7 @@ impl As<'_> {
             }
             "BatchGetImages" => {
                 let request = pb::BatchGetImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ids: vec!["a".into()],
                     ..Default::default()
                 };
@@ -111,7 +111,7 @@ impl As<'_> {
             }
             "DeleteImages" => {
                 let request = pb::DeleteImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ids: vec!["a".into()],
                     ..Default::default()
                 };
@@ -119,49 +119,49 @@ impl As<'_> {
             }
             "ListImages" => images
                 .list_images(pb::ListImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 })
                 .await
                 .map(drop),
             "CountImages" => images
                 .count_images(pb::CountImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 })
                 .await
                 .map(drop),
             "UpdateAttributes" => {
                 let request = pb::UpdateAttributesRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 images.update_attributes(request).await.map(drop)
             }
             "UpdateMatchingImages" => {
                 let request = pb::UpdateMatchingImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 images.update_matching_images(request).await.map(drop)
             }
             "DeleteMatchingImages" => {
                 let request = pb::DeleteMatchingImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 images.delete_matching_images(request).await.map(drop)
             }
             "Search" => search
                 .search(pb::SearchRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 })
                 .await
                 .map(drop),
             "BatchSearch" => search
                 .batch_search(pb::BatchSearchRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 })
                 .await
@@ -170,17 +170,16 @@ impl As<'_> {
         }
     }
 
-    /// Calls the method `rpc` of the services for the cluster and for backups.
     async fn call_cluster_or_backup(&self, rpc: &str, collection: &str) -> Result<(), Status> {
-        let c = || collection.to_owned();
-        let mut cluster = ClusterServiceClient::new(self.link());
-        let mut backup = BackupServiceClient::new(self.link());
+        let name = || collection.to_owned();
+        let mut cluster = ClusterServiceClient::new(self.channel());
+        let mut backup = BackupServiceClient::new(self.channel());
         match rpc {
             "GetClusterStatus" => cluster
                 .get_cluster_status(pb::GetClusterStatusRequest {})
                 .await
                 .map(drop),
-            // The node does not exist: a denied call must fail before the node is looked up.
+            // The node does not exist, so this also checks that authorization comes before the lookup.
             "DrainNode" => cluster
                 .drain_node(pb::DrainNodeRequest {
                     node: "1:1".into(),
@@ -205,35 +204,35 @@ impl As<'_> {
             "PauseMoves" => cluster.pause_moves(pb::PauseMovesRequest::default()).await.map(drop),
             "ResumeMoves" => cluster.resume_moves(pb::ResumeMovesRequest::default()).await.map(drop),
             "ListMoves" => cluster.list_moves(pb::ListMovesRequest::default()).await.map(drop),
-            // Zero groups are invalid, so that an allowed call fails without an effect.
+            // A group count of zero is invalid, so an authorized request has no effect.
             "SetGroupCount" => cluster
                 .set_group_count(pb::SetGroupCountRequest::default())
                 .await
                 .map(drop),
             "BeginBackup" => {
                 let request = pb::BeginBackupRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 backup.begin_backup(request).await.map(drop)
             }
             "ReadBackup" => {
                 let request = pb::ReadBackupRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 backup.read_backup(request).await.map(drop)
             }
             "RestoreCollection" => {
                 let request = pb::RestoreCollectionRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 backup.restore_collection(request).await.map(drop)
             }
             "RestoreImages" => {
                 let request = pb::RestoreImagesRequest {
-                    collection: c(),
+                    collection: name(),
                     ..Default::default()
                 };
                 backup.restore_images(request).await.map(drop)
@@ -242,12 +241,12 @@ impl As<'_> {
         }
     }
 
-    /// Calls the method `rpc` about fields, models or jobs. No job exists.
+    /// Calls a field, model or job RPC. The requested job does not exist.
     async fn call_fields_or_jobs(&self, rpc: &str, collection: &str) -> Result<(), Status> {
         let collection = collection.to_owned();
-        let mut fields = CollectionServiceClient::new(self.link());
-        let mut models = ModelServiceClient::new(self.link());
-        let mut jobs = JobServiceClient::new(self.link());
+        let mut fields = CollectionServiceClient::new(self.channel());
+        let mut models = ModelServiceClient::new(self.channel());
+        let mut jobs = JobServiceClient::new(self.channel());
         match rpc {
             "AddField" => fields
                 .add_field(pb::AddFieldRequest {
@@ -284,37 +283,37 @@ impl As<'_> {
     }
 
     async fn call_duplicates(&self, rpc: &str, collection: String) -> Result<(), Status> {
-        let mut to = DuplicateServiceClient::new(self.link());
+        let mut client = DuplicateServiceClient::new(self.channel());
         match rpc {
-            "FindDuplicates" => to
+            "FindDuplicates" => client
                 .find_duplicates(pb::FindDuplicatesRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            "ListDuplicates" => to
+            "ListDuplicates" => client
                 .list_duplicates(pb::ListDuplicatesRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            "DecideDuplicates" => to
+            "DecideDuplicates" => client
                 .decide_duplicates(pb::DecideDuplicatesRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            "SearchDuplicates" => to
+            "SearchDuplicates" => client
                 .search_duplicates(pb::SearchDuplicatesRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            "CompareCollections" => to
+            "CompareCollections" => client
                 .compare_collections(pb::CompareCollectionsRequest {
                     collection,
                     ..Default::default()
@@ -326,9 +325,9 @@ impl As<'_> {
     }
 
     async fn call_learning_or_subscriptions(&self, rpc: &str, collection: String) -> Result<(), Status> {
-        let mut fields = CollectionServiceClient::new(self.link());
-        let mut search = SearchServiceClient::new(self.link());
-        let mut to = SubscriptionServiceClient::new(self.link());
+        let mut fields = CollectionServiceClient::new(self.channel());
+        let mut search = SearchServiceClient::new(self.channel());
+        let mut client = SubscriptionServiceClient::new(self.channel());
         match rpc {
             "LearnProjection" => fields
                 .learn_projection(pb::LearnProjectionRequest {
@@ -358,42 +357,42 @@ impl As<'_> {
                 })
                 .await
                 .map(drop),
-            "CreateSubscription" => to
+            "CreateSubscription" => client
                 .create_subscription(pb::CreateSubscriptionRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            "ListSubscriptions" => to
+            "ListSubscriptions" => client
                 .list_subscriptions(pb::ListSubscriptionsRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            "DeleteSubscription" => to
+            "DeleteSubscription" => client
                 .delete_subscription(pb::DeleteSubscriptionRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            "ListEvents" => to
+            "ListEvents" => client
                 .list_events(pb::ListEventsRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            "FollowEvents" => to
+            "FollowEvents" => client
                 .follow_events(pb::FollowEventsRequest {
                     collection,
                     ..Default::default()
                 })
                 .await
                 .map(drop),
-            other => panic!("{other} is new: add a call of it here"),
+            other => panic!("unknown RPC {other}: add a request for it here"),
         }
     }
 }

@@ -1,24 +1,27 @@
-//! Tests the crop of a stored picture, and the outline of a hit's box.
+//! Tests cropping a stored image, and drawing a hit's bounding box.
 
 use super::*;
 
-/// Makes a collection `inside`. `strip` ends with `scene`, and is so long that its tile trims it.
-const STORE: &str = "(async () => {
+/// Creates the collection `inside`. The image `strip` contains `scene` at its right end, and is wide enough that its tile
+/// crops it.
+const CREATE_COLLECTION: &str = "(async () => {
     let seed = 1;
-    const random = (most) => (seed = seed * 16807 % 2147483647) % most;
+    const random = (limit) => (seed = seed * 16807 % 2147483647) % limit;
     const paint = (width) => {
-        const pen = new OffscreenCanvas(width, 360).getContext('2d');
+        const context = new OffscreenCanvas(width, 360).getContext('2d');
         for (let i = 0; i < width; i += 1) {
-            pen.fillStyle = `rgb(${random(256)} ${random(256)} ${random(256)})`;
-            if (i === 0) pen.fillRect(0, 0, width, 360);
-            pen.beginPath();
-            const [x, y] = [random(width) - 60, random(360) - 60];
-            for (let corner = 0; corner < 3; corner += 1) pen.lineTo(x + random(150), y + random(150));
-            pen.fill();
+            context.fillStyle = `rgb(${random(256)} ${random(256)} ${random(256)})`;
+            if (i === 0) context.fillRect(0, 0, width, 360);
+            context.beginPath();
+            const x = random(width) - 60;
+            const y = random(360) - 60;
+            for (let corner = 0; corner < 3; corner += 1) context.lineTo(x + random(150), y + random(150));
+            context.fill();
         }
-        return pen;
+        return context;
     };
-    const [scene, strip] = [paint(480), paint(1600)];
+    const scene = paint(480);
+    const strip = paint(1600);
     strip.drawImage(scene.canvas, 1120, 0);
     await fetch('v1/collections/inside', { method: 'PUT' });
     for (const [id, { canvas }] of Object.entries({ scene, strip })) {
@@ -27,55 +30,69 @@ const STORE: &str = "(async () => {
     }
 })()";
 
-/// Keeps the body of the latest search in `sent`.
-const RECORD: &str = "(() => {
+/// Records the body of the latest search request in `window.lastSearch`.
+const RECORD_SEARCHES: &str = "(() => {
     const { fetch } = window;
-    window.fetch = (...asked) => {
-        if (asked[0].includes('/search')) window.sent = asked[1].body;
-        return fetch(...asked);
+    window.fetch = (...args) => {
+        if (args[0].includes('/search')) window.lastSearch = args[1].body;
+        return fetch(...args);
     };
 })()";
 
-/// Whether the outline in an element is within two pixels of the hit's box, wherever the browser has put the picture.
-const FITS: &str = "((selector) => {
-    const [image, line] = ['img', '.verified i'].map((part) => document.querySelector(`${selector} ${part}`));
-    const [space, drawn, style] = [image.getBoundingClientRect(), line.getBoundingClientRect(), getComputedStyle(image)];
-    const scales = [space.width / image.naturalWidth, space.height / image.naturalHeight];
+/// Checks that the outline in an element is within two pixels of the hit's box, allowing for how the image is scaled.
+const OUTLINE_MATCHES_BOX: &str = "((selector) => {
+    const image = document.querySelector(`${selector} img`);
+    const container = image.getBoundingClientRect();
+    const outline = document.querySelector(`${selector} .verified i`).getBoundingClientRect();
+    const style = getComputedStyle(image);
+    const scales = [container.width / image.naturalWidth, container.height / image.naturalHeight];
     const scale = style.objectFit === 'cover' ? Math.max(...scales) : Math.min(...scales);
-    const [x, y] = style.objectPosition.split(' ').map((share) => parseFloat(share) / 100);
+    const [x, y] = style.objectPosition.split(' ').map((percent) => parseFloat(percent) / 100);
     const { box } = document.querySelector('.hit').hit;
-    return [['left', 'width', image.naturalWidth, x], ['top', 'height', image.naturalHeight, y]].every(([start, side, natural, share]) => {
-        const [size, spare] = [natural * scale, space[side] - natural * scale];
-        const errors = [space[start] + spare * share + box[start] * size - drawn[start], box[side] * size - drawn[side]];
+
+    const matchesAxis = (start, side, naturalSize, position) => {
+        const size = naturalSize * scale;
+        const imageStart = container[start] + (container[side] - size) * position;
+        const errors = [imageStart + box[start] * size - outline[start], box[side] * size - outline[side]];
         return errors.every((error) => Math.abs(error) < 2);
-    });
+    };
+    return matchesAxis('left', 'width', image.naturalWidth, x) && matchesAxis('top', 'height', image.naturalHeight, y);
 })";
 
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
-    browser.evaluate(STORE).await?;
+    browser.evaluate(CREATE_COLLECTION).await?;
     browser
         .open(&format!("http://127.0.0.1:{port}/?collection=inside&like=scene"))
         .await?;
-    browser.wait(&format!("{SHOWN} === 'strip'")).await?;
-    browser.evaluate(RECORD).await?;
-    browser.drag(".picture", [0.15, 0.15], [0.9, 0.9]).await?;
-    let sent = browser.wait("JSON.parse(sent)").await?;
+    browser.wait(&format!("{DISPLAYED_IDS} === 'strip'")).await?;
+
+    browser.evaluate(RECORD_SEARCHES).await?;
+    browser.drag(".query-image", [0.15, 0.15], [0.9, 0.9]).await?;
+    let request = browser.wait("JSON.parse(lastSearch)").await?;
     ensure!(
-        sent["image_id"] == "scene" && sent["box"].is_array() && sent["picture"].is_null(),
-        "{sent}"
+        request["image_id"] == "scene" && request["box"].is_array() && request["image"].is_null(),
+        "{request}"
     );
     browser
-        .wait(&format!("{FITS}('.hit') && location.search.includes('part=')"))
+        .wait(&format!(
+            "{OUTLINE_MATCHES_BOX}('.hit') && location.search.includes('part=')"
+        ))
         .await?;
 
     browser.evaluate("location.reload()").await?;
-    browser.wait(&format!("!window.sent && {FITS}('.hit')")).await?;
-    let name = browser
-        .evaluate("document.querySelector('.show .spot').ariaLabel")
+    browser
+        .wait(&format!("!window.lastSearch && {OUTLINE_MATCHES_BOX}('.hit')"))
         .await?;
-    ensure!(name == "Found at the right", "{name}");
+    let label = browser
+        .evaluate("document.querySelector('.tile-button .box-overlay').ariaLabel")
+        .await?;
+    ensure!(label == "Found at the right", "{label}");
     accessibility::check(browser, "a hit with a box").await?;
-    browser.evaluate("document.querySelector('.show').click()").await?;
-    browser.wait(&format!("{FITS}('#viewer[open] .theirs')")).await?;
+    browser
+        .evaluate("document.querySelector('.tile-button').click()")
+        .await?;
+    browser
+        .wait(&format!("{OUTLINE_MATCHES_BOX}('#viewer[open] .hit-figure')"))
+        .await?;
     Ok(())
 }

@@ -1,13 +1,13 @@
-//! Tests the map.
+//! Tests the embedding map.
 
 use super::*;
 
-/// The number of pictures in view, once all points are loaded.
-const IN_VIEW: &str = "(document.querySelector('#map-stage[aria-busy=false]')
+/// The number of images in view, once all points are loaded.
+const COUNT_IN_VIEW: &str = "(document.querySelector('#map-stage[aria-busy=false]')
     && Number(document.querySelector('#map-count').textContent.replace(/\\D/g, '')))";
 
 /// Draws a lasso around the left half of the view.
-const LASSO: &str = "(() => {
+const DRAW_LASSO: &str = "(() => {
     const canvas = document.querySelector('#map canvas');
     const { left, top, width, bottom } = canvas.getBoundingClientRect();
     const corners = [[left, top], [left + width / 2, top], [left + width / 2, bottom], [left, bottom], [left, top]];
@@ -17,83 +17,92 @@ const LASSO: &str = "(() => {
     });
 })()";
 
-/// Whether the selection has exactly the pictures that the server has in the left half of the map.
-const IS_LEFT_HALF: &str = "(async () => {
-    const { selection } = await import('./page/selection.js');
+/// Checks that exactly the images in the left half of the map are selected.
+const IS_LEFT_HALF_SELECTED: &str = "(async () => {
+    const { selection } = await import('./assets/selection.js');
     const { images } = await (await fetch('v1/collections/thousand/images?page_size=1000')).json();
     const xs = images.map(({ fields }) => fields['map.x']);
     const middle = (Math.min(...xs) + Math.max(...xs)) / 2;
     return images.every(({ id }, i) => Math.abs(xs[i] - middle) < 0.002 || selection.has(id) === xs[i] < middle);
 })()";
 
-/// Makes the collection seem endless: each page of a sample has new ids and a successor. Notes the filters in `asked`.
-const ENDLESS: &str = "(() => {
+/// Simulates an infinite collection, in which every page has new IDs. Records the request filters in `window.filters`.
+const MOCK_INFINITE_COLLECTION: &str = "(() => {
     const { fetch } = window;
-    window.asked = [];
+    window.filters = [];
     window.fetch = async (path, options) => {
         if (!options?.body?.includes?.('shuffled')) return fetch(path, options);
         const { filter } = JSON.parse(options.body);
-        const page = asked.push(filter);
+        const page = filters.push(filter);
         const fields = () => ({ 'map.x': Math.random(), 'map.y': Math.random() });
         const images = Array.from({ length: 1000 }, (_, i) => ({ id: `${page}-${i}`, fields: fields() }));
         return Response.json({ images, next_page_token: 'more' });
     };
 })()";
 
-/// Expects the collection of `thousand_images.rs`.
+/// Expects the collection that `thousand_images.rs` creates.
 pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
-    let page = format!("http://127.0.0.1:{port}/?collection=thousand");
-    browser.open(&format!("{page}#/map")).await?;
+    let url = format!("http://127.0.0.1:{port}/?collection=thousand");
+    browser.open(&format!("{url}#/map")).await?;
     let command = browser
-        .wait("document.querySelector('#map-offer:not([hidden]) code').textContent")
+        .wait("document.querySelector('#map-setup:not([hidden]) code').textContent")
         .await?;
     ensure!(command == "omma collection add-field thousand map", "{command}");
-    browser.evaluate("document.querySelector('#map-make').click()").await?;
+
+    browser
+        .evaluate("document.querySelector('#map-create').click()")
+        .await?;
     browser
         .wait(&format!(
-            "{IN_VIEW} === 1000 && document.querySelector('#map-job').hidden"
+            "{COUNT_IN_VIEW} === 1000 && document.querySelector('#map-job').hidden"
         ))
         .await?;
     browser.wait("document.querySelector('#map-legend button')").await?;
     accessibility::check(browser, "the map").await?;
-    browser.evaluate(LASSO).await?;
+
+    browser.evaluate(DRAW_LASSO).await?;
     browser
-        .wait("document.querySelector('#selected:not([hidden]) b').textContent")
+        .wait("document.querySelector('#selection-bar:not([hidden]) b').textContent")
         .await?;
     ensure!(
-        browser.evaluate(IS_LEFT_HALF).await? == true,
-        "the lasso has selected other pictures"
+        browser.evaluate(IS_LEFT_HALF_SELECTED).await? == true,
+        "the lasso selected the wrong images"
     );
 
     browser
         .evaluate("document.querySelector('#map canvas').focus()")
         .await?;
     browser.press("Enter").await?;
-    browser.wait("document.activeElement.matches('#viewer .main')").await?;
+    browser
+        .wait("document.activeElement.matches('#viewer .primary')")
+        .await?;
     browser.press("Enter").await?;
     browser
-        .wait("document.querySelector('#map-found:not([hidden]) img') && location.hash === '#/map'")
+        .wait("document.querySelector('#map-search:not([hidden]) img') && location.hash === '#/map'")
         .await?;
-    let filter =
-        "document.querySelector('#filter').value = `id in ('1', '2')`; document.querySelector('#only').requestSubmit()";
+
+    let filter = "document.querySelector('#filter').value = `id in ('1', '2')`; document.querySelector('#filter-form').requestSubmit()";
     browser.evaluate(filter).await?;
-    browser.wait(&format!("{IN_VIEW} === 2")).await?;
-    browser.evaluate("document.querySelector('#to-wall').click()").await?;
+    browser.wait(&format!("{COUNT_IN_VIEW} === 2")).await?;
+    browser.evaluate("document.querySelector('#to-grid').click()").await?;
     browser
         .wait(&format!(
-            "document.querySelector('#map').hidden && /^[12](,[12])?$/.test({SHOWN})"
+            "document.querySelector('#map').hidden && /^[12](,[12])?$/.test({DISPLAYED_IDS})"
         ))
         .await?;
-    only_samples(browser, &page).await
+    bounded_sampling(browser, &url).await
 }
 
-/// Checks that the map stops loading, and asks for a smaller area after a zoom.
-async fn only_samples(browser: &mut Browser, page: &str) -> Result<()> {
-    browser.open(page).await?;
+/// Checks that the map loads only a bounded sample, and requests a smaller area after zooming in.
+async fn bounded_sampling(browser: &mut Browser, url: &str) -> Result<()> {
+    browser.open(url).await?;
     browser.wait("document.querySelectorAll('.hit').length > 10").await?;
-    browser.evaluate(ENDLESS).await?;
+    browser.evaluate(MOCK_INFINITE_COLLECTION).await?;
     browser.evaluate("document.querySelector('#to-map').click()").await?;
-    browser.wait(&format!("{IN_VIEW} && asked.length === 12")).await?;
+    browser
+        .wait(&format!("{COUNT_IN_VIEW} && filters.length === 12"))
+        .await?;
+
     browser
         .evaluate("document.querySelector('#map canvas').focus()")
         .await?;
@@ -104,7 +113,7 @@ async fn only_samples(browser: &mut Browser, page: &str) -> Result<()> {
     browser.press("+").await?;
     browser
         .wait(&format!(
-            "{IN_VIEW} !== null && asked.length >= 20 && asked.at(-1) !== asked[0]"
+            "{COUNT_IN_VIEW} !== null && filters.length >= 20 && filters.at(-1) !== filters[0]"
         ))
         .await?;
     Ok(())

@@ -1,32 +1,38 @@
-// Answers the page's counts, lists and gets as if its collection had a million pictures with dates, and 3,000 without.
-// Picture 0 is the newest. The first 300,000 are a second apart, so that one month has them all; the others five minutes.
+// Mocks the count, list and get routes for a collection with a million dated images and 3,000 undated ones. Image 0 is
+// the newest. The first 300,000 are one second apart, so they all fall in one month. The rest are five minutes apart.
 (() => {
-  const [DATED, UNDATED, BURST] = [1e6, 3000, 3e5];
-  const timeOf = (i) => Date.parse('2024-12-20T00:00:00Z') - Math.min(i, BURST) * 1e3 - Math.max(0, i - BURST) * 3e5;
+  const DATED_COUNT = 1e6;
+  const UNDATED_COUNT = 3000;
+  const BURST_COUNT = 3e5;
+
+  const timeTaken = (i) => Date.parse('2024-12-20T00:00:00Z') - Math.min(i, BURST_COUNT) * 1e3 - Math.max(0, i - BURST_COUNT) * 3e5;
   const firstBefore = (time) => {
-    let [low, high] = [0, DATED];
+    let low = 0;
+    let high = DATED_COUNT;
     while (low < high) {
       const middle = (low + high) >> 1;
-      if (timeOf(middle) < time) high = middle;
+      if (timeTaken(middle) < time) high = middle;
       else low = middle + 1;
     }
     return low;
   };
-  const rangeOf = (filter) => {
+
+  const indexRange = (filter) => {
     const text = JSON.stringify(filter ?? '');
     const [before, since] = [/taken < ([\w:.-]+)/, /taken >= ([\w:.-]+)/].map((bound) => bound.exec(text)?.[1]);
-    if (text.includes('not taken')) return [DATED, DATED + UNDATED];
-    return [before ? firstBefore(Date.parse(before)) : 0, since ? firstBefore(Date.parse(since)) : DATED + (before ? 0 : UNDATED)];
+    if (text.includes('not taken')) return [DATED_COUNT, DATED_COUNT + UNDATED_COUNT];
+    return [before ? firstBefore(Date.parse(before)) : 0, since ? firstBefore(Date.parse(since)) : DATED_COUNT + (before ? 0 : UNDATED_COUNT)];
   };
+
   const canvas = Object.assign(document.createElement('canvas'), { width: 8, height: 6 });
   const thumbnail = canvas.toDataURL('image/jpeg').split(',')[1];
   const image = (i) => ({ id: `${i}`, attributes: {}, file_attributes: { width: 8, height: 6 } });
-  const answers = {
+  const handlers = {
     count({ filter, period }) {
-      const [from, to] = rangeOf(filter);
+      const [from, to] = indexRange(filter);
       const values = [];
-      for (let i = from; period && i < Math.min(to, DATED);) {
-        const start = Date.parse(new Date(timeOf(i)).toISOString().slice(0, period === 'day' ? 10 : 7));
+      for (let i = from; period && i < Math.min(to, DATED_COUNT);) {
+        const start = Date.parse(new Date(timeTaken(i)).toISOString().slice(0, period === 'day' ? 10 : 7));
         const next = Math.min(to, firstBefore(start));
         values.push({ value: { time: new Date(start).toISOString() }, image_count: next - i });
         i = next;
@@ -34,25 +40,27 @@
       return { image_count: to - from, attributes: { taken: { values } } };
     },
     list({ filter, page_size: size, page_token: token }) {
-      const [first, end] = rangeOf(filter);
+      const [first, end] = indexRange(filter);
       const from = Number(token ?? first);
       const images = Array.from({ length: Math.min(size, end - from) }, (_, i) => image(from + i));
-      window.listed += images.length;
+      window.listedCount += images.length;
       return { images, next_page_token: from + size < end ? `${from + size}` : '' };
     },
     get: ({ ids }) => ({ images: ids.map((id) => ({ ...image(id), thumbnail })), remaining_ids: [] }),
   };
+
   const { fetch } = window;
-  window.listed = 0;
+  window.listedCount = 0;
   window.fetch = async (path, options) => {
-    const answer = answers[/\/(count|list|get)\b/.exec(path)?.[1]];
-    return answer ? Response.json(answer(JSON.parse(options.body))) : fetch(path, options);
+    const handler = handlers[/\/(count|list|get)\b/.exec(path)?.[1]];
+    return handler ? Response.json(handler(JSON.parse(options.body))) : fetch(path, options);
   };
-  /** The numbers of the pictures in the window, if these have no gap; else null. */
-  window.seen = () => {
+
+  /** Returns the indexes of the images in the viewport, or null unless they are all loaded and consecutive. */
+  window.visibleIndexes = () => {
     const inWindow = (node) => node.getBoundingClientRect().bottom > 60 && node.getBoundingClientRect().top < innerHeight;
     const rows = [...document.querySelectorAll('#timeline .row')].filter(inWindow);
-    const numbers = rows.flatMap((row) => [...row.children].map(({ hit }) => Number(hit.id)));
-    return rows.length && rows.every((row) => row.firstChild) && numbers.every((n, i) => n === numbers[0] + i) ? numbers : null;
+    const indexes = rows.flatMap((row) => [...row.children].map(({ hit }) => Number(hit.id)));
+    return rows.length && rows.every((row) => row.firstChild) && indexes.every((n, i) => n === indexes[0] + i) ? indexes : null;
   };
 })();

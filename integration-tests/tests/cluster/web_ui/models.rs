@@ -1,79 +1,85 @@
-//! Tests the page with a collection that has several models.
+//! Tests the web UI with a collection that has several models.
 
 use super::*;
 
-const MODELS: &str = "new URLSearchParams(location.search).getAll('model').join()";
-const CHOSEN: &str = "document.querySelector('#model').selectedOptions[0].textContent";
-const HITS: &str = "document.querySelectorAll('.hit').length";
+const URL_MODELS: &str = "new URLSearchParams(location.search).getAll('model').join()";
+const SELECTED_MODEL: &str = "document.querySelector('#model').selectedOptions[0].textContent";
+const HIT_COUNT: &str = "document.querySelectorAll('.hit').length";
 
-/// Expects a collection `several` with four images, of which the model `tiny` lacks one; `complete` sends its picture.
-/// That model takes no words.
-pub(crate) async fn check(port: u16, complete: impl AsyncFnOnce() -> Result<()>) -> Result<()> {
+/// Expects a collection `several` with four images, one of which the model `tiny` has not indexed yet. `finish_backfill`
+/// uploads that image again. `tiny` has no text encoder.
+pub(crate) async fn check(port: u16, finish_backfill: impl AsyncFnOnce() -> Result<()>) -> Result<()> {
     let Some(mut browser) = Browser::start(1280, 900).await? else {
-        return complete().await;
+        return finish_backfill().await;
     };
-    let page = format!("http://127.0.0.1:{port}/?collection=several");
-    browser.open(&format!("{page}&like=0")).await?;
-    browser.wait(&format!("{CHOSEN} === 'built-in'")).await?;
-    let line = browser
+    let url = format!("http://127.0.0.1:{port}/?collection=several");
+    browser.open(&format!("{url}&like=0")).await?;
+    browser.wait(&format!("{SELECTED_MODEL} === 'Built-in'")).await?;
+    let banner = browser
         .wait("document.querySelector('#job:not([hidden])').textContent")
         .await?;
     ensure!(
-        line.as_str()
-            .is_some_and(|line| line.starts_with("Adding tiny") && line.contains("1 picture without")),
-        "{line}"
+        banner
+            .as_str()
+            .is_some_and(|banner| banner.starts_with("Adding tiny") && banner.contains("1 image without")),
+        "{banner}"
     );
-    choose(&mut browser, "tiny").await?;
+
+    select_models(&mut browser, "tiny").await?;
     let note = browser
-        .wait("document.querySelector('#left-out:not([hidden])').textContent")
+        .wait("document.querySelector('#coverage-note:not([hidden])').textContent")
         .await?;
-    ensure!(note == "tiny has not seen 1 picture yet.", "{note}");
-    browser.wait(&format!("{HITS} === 2")).await?;
-    let is_of_tiny = "fetch('v1/collections/several/search?image_id=0&field=tiny').then((answer) => answer.json())
+    ensure!(note == "tiny has not indexed 1 image yet.", "{note}");
+    browser.wait(&format!("{HIT_COUNT} === 2")).await?;
+    let has_tiny_relevance =
+        "fetch('v1/collections/several/search?image_id=0&field=tiny').then((response) => response.json())
         .then(({ hits }) => hits[0].relevance === document.querySelector('.hit').hit.relevance)";
     ensure!(
-        browser.evaluate(is_of_tiny).await? == true,
-        "the relevance is that of another model"
+        browser.evaluate(has_tiny_relevance).await? == true,
+        "the displayed relevance comes from the wrong model"
     );
     accessibility::check(&mut browser, "a search while a model is added").await?;
-    steer_job(&mut browser).await?;
+    pause_and_resume_job(&mut browser).await?;
 
-    browser.open(&format!("{page}&like=0&model=tiny")).await?;
+    browser.open(&format!("{url}&like=0&model=tiny")).await?;
     browser.wait("!document.querySelector('#job').hidden").await?;
-    complete().await?;
+    finish_backfill().await?;
     browser
         .wait("document.querySelector('#job').hidden && document.querySelector('#toast').textContent")
         .await?;
-    browser.open(&format!("{page}&like=0")).await?;
+    browser.open(&format!("{url}&like=0")).await?;
     browser
         .wait(&format!(
-            "{CHOSEN} === 'tiny' && {HITS} === 3 && document.querySelector('#left-out').hidden"
+            "{SELECTED_MODEL} === 'tiny' && {HIT_COUNT} === 3 && document.querySelector('#coverage-note').hidden"
         ))
         .await?;
-    choose(&mut browser, "efficientnet-lite0,tiny").await?;
-    ensure!(browser.evaluate(CHOSEN).await? == "all together");
+    select_models(&mut browser, "efficientnet-lite0,tiny").await?;
+    ensure!(browser.evaluate(SELECTED_MODEL).await? == "All models");
     browser.evaluate("history.back()").await?;
-    browser.wait(&format!("{CHOSEN} === 'tiny'")).await?;
+    browser.wait(&format!("{SELECTED_MODEL} === 'tiny'")).await?;
 
-    // The server's choice answers for a model that takes no words, and for one that is gone.
-    for (query, chosen) in [("text=cat&model=tiny", "built-in"), ("like=0&model=gone", "tiny")] {
-        browser.open(&format!("{page}&{query}")).await?;
-        let is_told = "!document.querySelector('#notice').hidden";
+    // The web UI falls back to the default model if the selected one has no text encoder or does not exist.
+    for (query, expected_model) in [("text=cat&model=tiny", "Built-in"), ("like=0&model=gone", "tiny")] {
+        browser.open(&format!("{url}&{query}")).await?;
+        let has_notice = "!document.querySelector('#notice').hidden";
         browser
-            .wait(&format!("{CHOSEN} === '{chosen}' && {MODELS} === '' && {is_told}"))
+            .wait(&format!(
+                "{SELECTED_MODEL} === '{expected_model}' && {URL_MODELS} === '' && {has_notice}"
+            ))
             .await?;
     }
-    // Chromium logs the rejections.
+
+    // Chromium logs these expected rejections as errors.
     browser.problems.retain(|problem| {
         !["status of 404", "status of 412"]
             .iter()
-            .any(|said| problem.contains(said))
+            .any(|status| problem.contains(status))
     });
     ensure!(browser.problems.is_empty(), "{:?}", browser.problems);
     Ok(())
 }
 
-/// Expects a field `mine` with embeddings of the caller, whose hits have no relevance.
+/// Expects a field `mine` with client-supplied embeddings, whose hits have no relevance.
 pub(crate) async fn without_relevance(port: u16) -> Result<()> {
     let Some(mut browser) = Browser::start(390, 800).await? else {
         return Ok(());
@@ -81,15 +87,17 @@ pub(crate) async fn without_relevance(port: u16) -> Result<()> {
     browser
         .open(&format!("http://127.0.0.1:{port}/?collection=several&like=0&alike=1"))
         .await?;
-    browser.wait("document.querySelector('#alike').checked").await?;
-    choose(&mut browser, "mine").await?;
+    browser.wait("document.querySelector('#good-matches').checked").await?;
+    select_models(&mut browser, "mine").await?;
     browser
-        .wait(&format!("{HITS} === 1 && !document.querySelector('#alike, .dim')"))
+        .wait(&format!(
+            "{HIT_COUNT} === 1 && !document.querySelector('#good-matches, .dim')"
+        ))
         .await?;
     Ok(())
 }
 
-async fn choose(browser: &mut Browser, models: &str) -> Result<()> {
+async fn select_models(browser: &mut Browser, models: &str) -> Result<()> {
     let change = format!("list.focus(); list.value = '{models}'; list.dispatchEvent(new Event('change'))");
     browser
         .evaluate(&format!(
@@ -98,32 +106,33 @@ async fn choose(browser: &mut Browser, models: &str) -> Result<()> {
         .await?;
     browser
         .wait(&format!(
-            "{MODELS} === '{models}' && !old.isConnected && document.activeElement.id === 'model'"
+            "{URL_MODELS} === '{models}' && !old.isConnected && document.activeElement.id === 'model'"
         ))
         .await?;
     Ok(())
 }
 
-/// Pauses and resumes the job by keyboard: the button keeps the focus.
-async fn steer_job(browser: &mut Browser) -> Result<()> {
+/// Pauses and resumes the job with the keyboard, and checks that the button keeps the focus.
+async fn pause_and_resume_job(browser: &mut Browser) -> Result<()> {
     browser.evaluate("location.hash = '#/cluster'").await?;
     browser
-        .wait("document.querySelector('.figures').innerText.includes('runs efficientnet-lite0 and tiny')")
+        .wait("document.querySelector('.cluster-details').innerText.includes('models: efficientnet-lite0 and tiny')")
         .await?;
     browser
         .wait("document.querySelector('.jobs li').innerText.includes('Adding tiny')")
         .await?;
     accessibility::check(browser, "the cluster with a job").await?;
+
     browser
         .evaluate("document.querySelector('.jobs button').focus()")
         .await?;
-    for (then, is_paused) in [("Resume", true), ("Pause", false)] {
+    for (next_label, is_paused) in [("Resume", true), ("Pause", false)] {
         browser.press("Enter").await?;
         browser
-            .wait(&format!("document.activeElement.textContent === '{then}'"))
+            .wait(&format!("document.activeElement.textContent === '{next_label}'"))
             .await?;
         let state =
-            "fetch('v1/jobs?collection=several').then((answer) => answer.json()).then(({ jobs }) => jobs[0].state)";
+            "fetch('v1/jobs?collection=several').then((response) => response.json()).then(({ jobs }) => jobs[0].state)";
         ensure!((browser.evaluate(state).await? == "paused") == is_paused);
     }
     Ok(())
