@@ -148,7 +148,8 @@ pub(super) fn serve(name: &str, request_headers: &HeaderMap) -> Response<Body> {
     response
 }
 
-/// Returns the HTML that makes a browser fetch all startup modules in parallel, instead of discovering them import by import.
+/// Returns the HTML that makes a browser fetch all startup modules in parallel, instead of discovering them import by
+/// import.
 pub(super) fn preload_links() -> String {
     let link = |(name, _): &(&str, &str)| format!("<link rel=\"modulepreload\" href=\"assets/{name}\">\n");
     STARTUP_MODULES.iter().map(link).collect()

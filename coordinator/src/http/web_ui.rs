@@ -1,4 +1,5 @@
-//! The HTML page of the web UI, and the security headers of all HTTP responses. [`super::assets`] serves its scripts and styles.
+//! The HTML page of the web UI, and the security headers of all HTTP responses. [`super::assets`] serves its scripts
+//! and styles.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use crate::cluster_map::ClusterMap;
 
 const TEMPLATE: &str = include_str!("web_ui/index.html");
 
-/// The content security policy, which allows only this origin. It ends with `img-src`, so that image hosts can be appended.
+/// The content security policy, which allows only this origin. It ends with `img-src`, so that image hosts can be
+/// appended.
 const POLICY: &str =
     "default-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'; img-src 'self' blob: data:";
 /// The maximum number of image hosts in the policy.
@@ -73,7 +75,8 @@ fn render(endpoint: &str) -> Response<Body> {
     cached_response(html.into(), "text/html; charset=utf-8", None)
 }
 
-/// Returns the origin of a URL template as a source expression of a content security policy. `{id}` in the host becomes `*`.
+/// Returns the origin of a URL template as a source expression of a content security policy. `{id}` in the host becomes
+/// `*`.
 fn policy_source(template: &str) -> Option<String> {
     let url: Uri = template.replace("{id}", "*").parse().ok()?;
     let scheme = url.scheme_str()?;
@@ -83,8 +86,8 @@ fn policy_source(template: &str) -> Option<String> {
     is_safe.then(|| format!("{scheme}://{host}{port}"))
 }
 
-/// Returns the response to a request that was rejected for its `Host` or `Origin`. A browser still gets the files of the web UI,
-/// which are the same on every server, so that the UI can explain which setting is missing.
+/// Returns the response to a request that was rejected for its `Host` or `Origin`. A browser still gets the files of
+/// the web UI, which are the same on every server, so that the UI can explain which setting is missing.
 pub(super) fn for_rejected_origin(rejection: Response<Body>, request: &Request<Body>) -> Response<Body> {
     let accepted_types = request
         .headers()

@@ -11,13 +11,14 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts Chromium, which reads from file descriptor 3 and writes to 4. The sandbox is disabled because it does not work
-/// as root or in most containers.
+/// Starts Chromium, which reads from file descriptor 3 and writes to 4. The sandbox is disabled because it does not
+/// work as root or in most containers.
 const LAUNCH_COMMAND: &str = "exec chromium --headless --no-sandbox --disable-gpu --remote-debugging-pipe --user-data-dir=\"$1\" \
                      --no-first-run --disable-background-networking --disable-component-update --disable-sync \
                      3<&0 4>&1 </dev/null >/dev/null 2>&1";
 
-/// Returns whether a log entry is a 404 for an original image. These are expected, since the web UI probes for originals.
+/// Returns whether a log entry is a 404 for an original image. These are expected, since the web UI probes for
+/// originals.
 fn is_missing_original(entry: &Value) -> bool {
     let has = |name: &str, part: &str| entry[name].as_str().is_some_and(|text| text.contains(part));
     has("url", "/original?") && has("text", "status of 404")

@@ -50,8 +50,8 @@ impl RestClient {
         Ok(Response::from_parts(head, body.collect().await?.to_bytes()))
     }
 
-    /// Sends a JSON request, or one without a body if `body` is null. Fails unless the response has the expected `status`
-    /// and matches its schema.
+    /// Sends a JSON request, or one without a body if `body` is null. Fails unless the response has the expected
+    /// `status` and matches its schema.
     async fn json(&self, status: u16, method: Method, path: &str, body: Value) -> Result<Value> {
         let body = if body.is_null() {
             String::new()

@@ -190,7 +190,8 @@ async fn keyboard_navigation(browser: &mut Browser) -> Result<()> {
     Ok(())
 }
 
-/// Checks that typing goes to the search box regardless of the focus, and that late responses do not overwrite the text.
+/// Checks that typing goes to the search box regardless of the focus, and that late responses do not overwrite the
+/// text.
 async fn type_without_focus(browser: &mut Browser) -> Result<()> {
     let typed_text = "document.activeElement.id === 'text' && document.activeElement.value";
     let is_search_pending = "typeof release === 'function'";

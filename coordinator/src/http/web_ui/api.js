@@ -1,4 +1,4 @@
-// A client of Omma's REST API. URLs are relative, so the page also works behind a proxy with a path prefix.
+// A client of Omma's REST API. URLs are relative, so the web UI also works behind a proxy with a path prefix.
 
 const API_KEY_STORAGE_NAME = 'omma.key';
 

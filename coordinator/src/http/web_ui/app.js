@@ -169,9 +169,11 @@ async function navigate(
     } else {
       showRequestError(
         error,
-        () =>
-          thisNavigationId === navigationId &&
-          navigate(next, { historyMode, animateFrom, retryDelayMs: Math.min(retryDelayMs * 2, 15000) }),
+        () => {
+          if (thisNavigationId === navigationId) {
+            navigate(next, { historyMode, animateFrom, retryDelayMs: Math.min(retryDelayMs * 2, 15000) });
+          }
+        },
         retryDelayMs,
       );
     }
@@ -247,7 +249,8 @@ function showHits(state, scroll = null) {
   if ($('#summary')) showSummary(state, hits.length, matchCount, findCollection());
   if (parseRoute().map) {
     gallery.clear(nonNull(collection));
-    return void updateLazyView('map', parseRoute());
+    updateLazyView('map', parseRoute());
+    return;
   }
 
   const total = results.loadMore
@@ -274,7 +277,11 @@ const searchWithCrop = coalesce(
   },
   (error) => {
     const state = current;
-    showRequestError(error, () => state === current && searchWithCrop());
+    showRequestError(error, () => {
+      if (state === current) {
+        searchWithCrop();
+      }
+    });
   },
 );
 
@@ -335,7 +342,11 @@ function runAction(action, id, animateFrom) {
  * Starts a new search, unless the results for this text are already shown.
  * @param {string} text
  */
-const searchText = (text) => current && (pendingState || text !== current.text) && newSearch({ text });
+const searchText = (text) => {
+  if (current && (pendingState || text !== current.text)) {
+    newSearch({ text });
+  }
+};
 
 /** @param {string} id */
 async function openHit(id, { updateUrl = true } = {}) {

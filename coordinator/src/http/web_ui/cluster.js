@@ -248,7 +248,11 @@ export class ClusterView {
     this.details = el('div');
     this.jobs = new JobList(() => this.#poll());
     root.append(el('div', { role: 'status' }, this.title, this.text), this.jobs.root, this.details);
-    document.addEventListener('visibilitychange', () => !document.hidden && this.#poll());
+    document.addEventListener('visibilitychange', () => {
+      if (!document.hidden) {
+        this.#poll();
+      }
+    });
   }
 
   /** @param {boolean} isVisible */
@@ -269,10 +273,9 @@ export class ClusterView {
     this.controller = controller;
     try {
       const options = { signal: controller.signal, noKeyPrompt: !this.isVisible };
-      const extraRequests = this.isVisible
-        ? /** @type {const} */ ([listMoves(options).catch(() => undefined), listJobs(null, options).catch(() => null)])
-        : [];
-      const [status, moves, jobs] = await Promise.all([getClusterStatus(options), extraRequests[0], extraRequests[1]]);
+      const movesRequest = this.isVisible ? listMoves(options).catch(() => undefined) : undefined;
+      const jobsRequest = this.isVisible ? listJobs(null, options).catch(() => null) : null;
+      const [status, moves, jobs] = await Promise.all([getClusterStatus(options), movesRequest, jobsRequest]);
       this.#render(status, moves, jobs);
     } catch (error) {
       if (controller.signal.aborted) return;

@@ -190,7 +190,10 @@ export class CropFrame {
     const zoom = { '+': 1, '=': 1, '-': -1 }[event.key];
     if (!direction && !zoom && event.key !== 'Escape') return;
     event.preventDefault();
-    if (event.key === 'Escape') return void (this.crop && this.#update({ x: 0, y: 0, w: 1, h: 1 }));
+    if (event.key === 'Escape') {
+      if (this.crop) this.#update({ x: 0, y: 0, w: 1, h: 1 });
+      return;
+    }
 
     const crop = this.crop ?? { x: 0.2, y: 0.2, w: 0.6, h: 0.6 };
     let { x, y, w, h } = crop;

@@ -236,7 +236,10 @@ export async function renderCards(collection, group, kind, onSelect) {
   const keptCopy = findKeptCopy(group);
 
   /** @param {Rest.Duplicate} image */
-  const rank = (image) => (image === keptCopy ? 0 : getRelation(group, image, keptCopy)?.kind === kind ? 1 : 2);
+  const rank = (image) => {
+    if (image === keptCopy) return 0;
+    return getRelation(group, image, keptCopy)?.kind === kind ? 1 : 2;
+  };
   // Preserve the order when a decision changes the kept copy.
   group.order ??= group.images.toSorted((a, b) => rank(a) - rank(b)).map(({ id }) => id);
   const byId = new Map(group.images.map((image) => [image.id, image]));

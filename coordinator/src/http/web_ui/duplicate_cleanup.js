@@ -22,6 +22,7 @@ class FileTotals {
 }
 
 export class CleanupDialog {
+  /** Incremented to invalidate asynchronous work that is still in progress. */
   generation = 0;
   body = el('div', { 'aria-live': 'polite' });
 

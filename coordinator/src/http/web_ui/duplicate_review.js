@@ -23,6 +23,7 @@ export class Review {
   /** @type {Rest.Duplicate | undefined} */
   selected;
   index = 0;
+  /** Incremented to invalidate asynchronous work that is still in progress. */
   generation = 0;
   body = el('div', { className: 'group', tabIndex: -1 });
   positionLabel = el('span', { id: 'group-position' });
@@ -177,7 +178,8 @@ export class Review {
 
     const hideCount = keepDecision(group, selected).hide.length;
     setText(buttons.k.children[1], hideCount ? `Keep this, hide ${formatNumber(hideCount)}` : 'Keep all');
-    setText(buttons.h.children[1], selected.keep ? 'Hide this' : isHidden(selected) ? 'Unhide' : 'Also keep');
+    const keepLabel = isHidden(selected) ? 'Unhide' : 'Also keep';
+    setText(buttons.h.children[1], selected.keep ? 'Hide this' : keepLabel);
     setText(
       buttons.x.children[1],
       notDuplicateIds(group, selected).length < group.images.length ? 'Not a duplicate' : 'Not duplicates',

@@ -30,6 +30,7 @@ class DuplicatesView {
   previousTitle;
   isBusy = false;
   isStopped = false;
+  /** Incremented to invalidate asynchronous work that is still in progress. */
   generation = 0;
   title = el('h1');
   subtitle = el('p');
@@ -197,10 +198,8 @@ class DuplicatesView {
     this.scan.root.hidden = !this.collection;
 
     const needsFirstScan = isEmpty && this.scan.job?.state !== 'done';
-    setText(
-      this.title,
-      needsFirstScan ? 'Review duplicates' : duplicateCount ? plural(duplicateCount, 'duplicate') : 'No duplicates',
-    );
+    const countTitle = duplicateCount ? plural(duplicateCount, 'duplicate') : 'No duplicates';
+    setText(this.title, needsFirstScan ? 'Review duplicates' : countTitle);
 
     setText(
       this.subtitle,

@@ -49,8 +49,11 @@ const removeCondition = (filter, condition) =>
  * @param {string} filter
  * @param {string} condition
  */
-const addCondition = (filter, condition) =>
-  filter ? `${/ or /i.test(filter) ? `(${filter})` : filter} and ${condition}` : condition;
+function addCondition(filter, condition) {
+  if (!filter) return condition;
+  const needsParentheses = / or /i.test(filter);
+  return needsParentheses ? `(${filter}) and ${condition}` : `${filter} and ${condition}`;
+}
 
 /**
  * Removes all conditions on an attribute from a filter. An `and` inside quotes, parentheses or `between` is not a
@@ -99,6 +102,8 @@ async function loadFacets(collection, ids, filter) {
  * @param {string} filter
  */
 function attributesInFilter(filter) {
+  // First replace the multi-word operators, whose words would be mistaken for names. Then match quoted strings, names
+  // in backticks, numbers and bare words.
   const parts = filter
     .replace(/\s+within\s+\S+\s+\w+\s+of\b/gi, '.latitude')
     .replace(/\s+(has\s+words|(begins|starts)\s+with)\b/gi, ' = ')
@@ -124,13 +129,9 @@ async function checkFilterAttributes(collection, filter) {
   if (!unknownNames.length) return '';
 
   const { images } = await listImages(collection, { page_size: 100 });
-  const availableNames = [
-    ...new Set(
-      /** @type {const} */ (['attributes', 'file_attributes']).flatMap((kind) =>
-        images.flatMap((image) => Object.keys(image[kind] ?? {})),
-      ),
-    ),
-  ].slice(0, 12);
+  const customNames = images.flatMap((image) => Object.keys(image.attributes ?? {}));
+  const metadataNames = images.flatMap((image) => Object.keys(image.file_attributes ?? {}));
+  const availableNames = [...new Set([...customNames, ...metadataNames])].slice(0, 12);
 
   const hint = availableNames.length
     ? `Available attributes: ${formatList(availableNames)}.`
@@ -179,11 +180,11 @@ function suggestDates(values, filter, word) {
    * @param {number} count
    */
   const suggestion = (from, unit, count) => ({ text: periodName(from, unit), count, condition: takenIn(from, unit) });
-  const yearSuggestions = years.map(([from, subset]) =>
+  const yearSuggestions = years.map(([from, yearMonths]) =>
     suggestion(
       from,
       'year',
-      subset.reduce((sum, month) => sum + month.count, 0),
+      yearMonths.reduce((sum, month) => sum + month.count, 0),
     ),
   );
 
@@ -236,13 +237,10 @@ function suggestConditions({ name, values = [] }, filter, word) {
   }
 
   const { value: first, image_count: topCount } = values[0] ?? {};
-  if (
-    !values.length ||
-    (values.length < 2 && !filter) ||
-    (topCount === 1 && typeof first === 'string' && !FILE_FACETS.includes(name))
-  ) {
-    return [];
-  }
+  const hasNoAlternatives = values.length < 2 && !filter;
+  const looksLikeIdentifier = topCount === 1 && typeof first === 'string' && !FILE_FACETS.includes(name);
+  if (!values.length || hasNoAlternatives || looksLikeIdentifier) return [];
+
   if (name === 'year' && typeof first === 'number') {
     return values
       .toSorted((a, b) => Number(b.value) - Number(a.value))
@@ -257,11 +255,11 @@ function suggestConditions({ name, values = [] }, filter, word) {
     .map(({ value }) => value)
     .sort((a, b) => ((getTimestamp(a) ?? a) < (getTimestamp(b) ?? b) ? -1 : 1));
   const median = sorted[sorted.length >> 1];
-  const less = getTimestamp(median) ? 'before' : 'less than';
-  const more = getTimestamp(median) ? 'since' : 'at least';
+  const belowLabel = getTimestamp(median) ? 'before' : 'belowLabel than';
+  const aboveLabel = getTimestamp(median) ? 'since' : 'at least';
   return [
-    suggestion(`${less} ${formatValue(median)}`, '<', median),
-    suggestion(`${more} ${formatValue(median)}`, '>=', median),
+    suggestion(`${belowLabel} ${formatValue(median)}`, '<', median),
+    suggestion(`${aboveLabel} ${formatValue(median)}`, '>=', median),
   ];
 }
 

@@ -47,6 +47,7 @@ export class Grid {
   gap = 0;
   rowGap = 0;
   bottom = 0;
+  /** Incremented to invalidate asynchronous work that is still in progress. */
   generation = 0;
   frame = 0;
   hasShownHits = false;

@@ -210,10 +210,11 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
     if (field.value !== field.defaultValue) apply();
   });
 
-  form.addEventListener(
-    'keydown',
-    ({ key }) => key === 'Escape' && /** @type {HTMLElement} */ (document.activeElement).blur(),
-  );
+  form.addEventListener('keydown', ({ key }) => {
+    if (key === 'Escape') {
+      /** @type {HTMLElement} */ (document.activeElement).blur();
+    }
+  });
 }
 
 /** @param {FilterActions & { selectCollection(collection: string): void, searchText(text: string): void }} actions */
@@ -228,7 +229,9 @@ export function initHeader({ selectCollection, searchText, ...filterActions }) {
   });
 
   field.addEventListener('input', () => showFieldError('text'));
-  field.addEventListener('search', () => field.value || searchText(''));
+  field.addEventListener('search', () => {
+    if (!field.value) searchText('');
+  });
   field.addEventListener('keydown', (event) => {
     const hit = event.key === 'ArrowDown' && $('.tile-button[tabindex="0"]');
     if (!hit) return;

@@ -89,7 +89,11 @@ export class MapCanvas {
       this.draw();
     });
 
-    new ResizeObserver(() => this.measure() && this.camera.pan(0, 0)).observe(this.root);
+    new ResizeObserver(() => {
+      if (this.measure()) {
+        this.camera.pan(0, 0);
+      }
+    }).observe(this.root);
     selection.subscribe(() => this.#updateSelection());
   }
 
@@ -219,18 +223,11 @@ export class MapCanvas {
     for (const tile of this.tiles) {
       const image = this.#loadedImage(tile.point);
       if (!image) continue;
-      const selected = selection.has(tile.point.id);
-      drawTile(
-        context,
-        tile,
-        image,
-        selected
-          ? theme.text
-          : highlighted.has(tile.point.id)
-            ? theme.accent
-            : (scene.getColor(tile.point) ?? theme.muted),
-      );
-      if (selected) drawCheckmark(context, tile, theme);
+
+      const isSelected = selection.has(tile.point.id);
+      const pointColor = highlighted.has(tile.point.id) ? theme.accent : (scene.getColor(tile.point) ?? theme.muted);
+      drawTile(context, tile, image, isSelected ? theme.text : pointColor);
+      if (isSelected) drawCheckmark(context, tile, theme);
     }
 
     for (const label of labels) drawLabel(context, label, theme);
@@ -252,7 +249,8 @@ export class MapCanvas {
     const { camera, scene } = this;
     const isZoomedIn =
       camera.zoom >= THUMBNAIL_ZOOM || (!scene.highlighted.length && visiblePoints.length <= MAX_POINTS_AS_THUMBNAILS);
-    const side = (camera.width < 600 ? 0.75 : 1) * (isZoomedIn ? clamp(34 + 9 * Math.log2(camera.zoom), 46, 110) : 54);
+    const desktopSide = isZoomedIn ? clamp(34 + 9 * Math.log2(camera.zoom), 46, 110) : 54;
+    const side = camera.width < 600 ? 0.75 * desktopSide : desktopSide;
     const callouts = isZoomedIn
       ? null
       : new Callouts(camera, [...scene.highlighted, ...visiblePoints], side, this.tiles);
@@ -273,13 +271,13 @@ export class MapCanvas {
       return {
         name: text,
         width,
-        placed: Boolean(tile),
+        isPlaced: Boolean(tile),
         ...(tile ? { x: tile.x, y: tile.y + (side + CAPTION_HEIGHT) / 2 } : camera.toView(point)),
       };
     });
 
     const labels = candidates.filter(
-      (label) => label.placed || labelSpace.reserve(label, label.width + 4, CAPTION_HEIGHT),
+      (label) => label.isPlaced || labelSpace.reserve(label, label.width + 4, CAPTION_HEIGHT),
     );
     // Give priority to thumbnails that are already shown, so that they do not change with every movement.
     const previousPoints = this.wasZoomedIn ? this.tiles.map(({ point }) => point) : [];

@@ -52,12 +52,11 @@ export class Gestures {
 
     // Handle `click` instead of `pointerup`. Otherwise, a tap's click event would land on the viewer that it just
     // opened.
-    surface.addEventListener(
-      'click',
-      (event) =>
-        this.clickPosition &&
-        actions.onClick(this.clickPosition, actions.isLassoMode() || event.shiftKey || event.ctrlKey || event.metaKey),
-    );
+    surface.addEventListener('click', (event) => {
+      if (this.clickPosition) {
+        actions.onClick(this.clickPosition, actions.isLassoMode() || event.shiftKey || event.ctrlKey || event.metaKey);
+      }
+    });
 
     surface.addEventListener('pointerleave', () => actions.onHover(null));
     surface.addEventListener('keydown', (event) => this.#onKeyDown(event));

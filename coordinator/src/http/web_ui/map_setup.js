@@ -37,6 +37,7 @@ export class MapSetup {
     ),
   );
 
+  /** Incremented to invalidate asynchronous work that is still in progress. */
   generation = 0;
 
   /**

@@ -120,8 +120,16 @@ function onLongPress(list, callback) {
   });
 
   for (const type of ['pointerup', 'pointercancel']) list.addEventListener(type, () => clearTimeout(timer));
-  list.addEventListener('contextmenu', (event) => isTouch && event.preventDefault());
-  list.addEventListener('touchend', (event) => hasFired && event.cancelable && event.preventDefault());
+  list.addEventListener('contextmenu', (event) => {
+    if (isTouch) {
+      event.preventDefault();
+    }
+  });
+  list.addEventListener('touchend', (event) => {
+    if (hasFired && event.cancelable) {
+      event.preventDefault();
+    }
+  });
 }
 
 /**
@@ -174,5 +182,9 @@ export function initTileEvents(list, { open, runAction }, { idsBetween, moveFocu
     event.preventDefault();
   });
   // Firefox would fire a click when the space bar is released.
-  list.addEventListener('keyup', (event) => event.key === ' ' && eventTile(event) && event.preventDefault());
+  list.addEventListener('keyup', (event) => {
+    if (event.key === ' ' && eventTile(event)) {
+      event.preventDefault();
+    }
+  });
 }

@@ -66,11 +66,17 @@ export class Timeline {
     });
 
     addEventListener('scroll', () => this.#onScroll(), { passive: true });
-    addEventListener('resize', () => this.#isShown && this.#onResize());
+    addEventListener('resize', () => {
+      if (this.#isShown) {
+        this.#onResize();
+      }
+    });
     // The window may have been resized while another view was shown.
-    new ResizeObserver(() => this.#isShown && this.list.clientWidth !== this.width && this.#onResize()).observe(
-      this.list,
-    );
+    new ResizeObserver(() => {
+      if (this.#isShown && this.list.clientWidth !== this.width) {
+        this.#onResize();
+      }
+    }).observe(this.list);
   }
 
   get source() {

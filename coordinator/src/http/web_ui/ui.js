@@ -189,7 +189,11 @@ export function showToast(text) {
 
   const toast = $('#toast');
   toast.textContent = text;
-  const hide = () => toast.matches(':popover-open') && toast.hidePopover();
+  const hide = () => {
+    if (toast.matches(':popover-open')) {
+      toast.hidePopover();
+    }
+  };
   hide();
   toast.showPopover();
   clearTimeout(toastTimer);

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// Creates the collection `inside`. The image `strip` contains `scene` at its right end, and is wide enough that its tile
-/// crops it.
+/// Creates the collection `inside`. The image `strip` contains `scene` at its right end, and is wide enough that its
+/// tile crops it.
 const CREATE_COLLECTION: &str = "(async () => {
     let seed = 1;
     const random = (limit) => (seed = seed * 16807 % 2147483647) % limit;

@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// Creates the collection `twice`. `a` has an identical copy, `b` a smaller mirrored copy, `c` a crop, and `d` no duplicate.
+/// Creates the collection `twice`. `a` has an identical copy, `b` a smaller mirrored copy, `c` a crop, and `d` no
+/// duplicate.
 const CREATE_COLLECTION: &str = "(async () => {
     let seed = 1;
     const random = (limit) => (seed = seed * 16807 % 2147483647) % limit;

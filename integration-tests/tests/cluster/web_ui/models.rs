@@ -6,8 +6,8 @@ const URL_MODELS: &str = "new URLSearchParams(location.search).getAll('model').j
 const SELECTED_MODEL: &str = "document.querySelector('#model').selectedOptions[0].textContent";
 const HIT_COUNT: &str = "document.querySelectorAll('.hit').length";
 
-/// Expects a collection `several` with four images, one of which the model `tiny` has not indexed yet. `finish_backfill`
-/// uploads that image again. `tiny` has no text encoder.
+/// Expects a collection `several` with four images, one of which the model `tiny` has not indexed yet.
+/// `finish_backfill` uploads that image again. `tiny` has no text encoder.
 pub(crate) async fn check(port: u16, finish_backfill: impl AsyncFnOnce() -> Result<()>) -> Result<()> {
     let Some(mut browser) = Browser::start(1280, 900).await? else {
         return finish_backfill().await;
