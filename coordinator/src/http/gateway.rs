@@ -1,0 +1,355 @@
+//! Translates REST requests into in-process gRPC requests.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::body::{Body, HttpBody};
+use axum::http::HeaderMap;
+use axum::http::header::CONTENT_ENCODING;
+use axum::http::uri::PathAndQuery;
+use bytes::{Bytes, BytesMut};
+use futures::{Stream, StreamExt, stream};
+use http_body_util::BodyExt;
+use omma_common::deadline::TIMEOUT_HEADER;
+use omma_common::error::{ApiError, Reason};
+use omma_common::fair::QuotaGuard;
+use omma_common::serve::{ConnectInfo, hold_until_sent};
+use parking_lot::Mutex;
+use prost::Message;
+use serde::Serialize;
+use tonic::body::Body as GrpcBody;
+use tonic::codegen::http;
+use tonic_prost::ProstCodec;
+use tower::util::BoxCloneSyncService;
+
+use super::error::RestError;
+use super::form::{self, Form};
+use super::originals::Darkroom;
+use super::request::RestRequest;
+use super::response::{RestResult, json_response};
+use crate::access::{Access, Caller, ClientId, ClientLimits, Work, gzip, out_of_memory};
+use crate::router::outcome_unknown;
+
+/// The gRPC services, wrapped in the same middleware as on the gRPC port.
+type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<GrpcBody>, Infallible>;
+
+/// The headers that are copied to the gRPC request: credentials, deadline and trace context.
+const FORWARDED_HEADERS: [&str; 4] = ["authorization", TIMEOUT_HEADER, "traceparent", "tracestate"];
+
+/// Bodies up to this size are parsed or serialized directly on the async worker.
+const MAX_INLINE_BODY_BYTES: usize = 32 << 10;
+/// The approximate ratio of a response's size in memory to its encoded size.
+const DECODED_SIZE_FACTOR: usize = 4;
+
+/// Forwards REST requests to the gRPC services, and applies the per-client memory and CPU limits to their bodies.
+#[derive(Debug, Clone)]
+pub(crate) struct Gateway {
+    services: Services,
+    limits: Arc<ClientLimits>,
+    access: Access,
+    /// The maximum size of a request body, or of one line of an NDJSON body.
+    pub(super) max_bytes: usize,
+    /// Set only by `omma serve --originals`.
+    pub(crate) darkroom: Option<Arc<Darkroom>>,
+}
+
+impl Gateway {
+    /// Creates a gateway. `max_bytes` is the maximum size of a gRPC message.
+    pub(crate) fn new<S>(services: S, max_bytes: usize, limits: Arc<ClientLimits>, access: Access) -> Self
+    where
+        S: tower::Service<http::Request<GrpcBody>, Response = http::Response<GrpcBody>, Error = Infallible>,
+        S: Clone + Send + Sync + 'static,
+        S::Future: Send + 'static,
+    {
+        // Base64 takes four characters for three bytes.
+        let max_bytes = max_bytes / 3 * 4;
+        Self {
+            services: BoxCloneSyncService::new(services),
+            limits,
+            access,
+            max_bytes,
+            darkroom: None,
+        }
+    }
+
+    pub(super) fn too_large(&self, subject: &str) -> ApiError {
+        let message = format!(
+            "{subject} is larger than {} bytes: split it into smaller requests",
+            self.max_bytes
+        );
+        ApiError::new(Reason::MessageTooLarge, message).with_limit("body bytes", self.max_bytes)
+    }
+
+    /// Identifies the client whose limits apply. The address alone is not enough, since tenants may share a proxy.
+    pub(super) fn client_id(&self, headers: &HeaderMap, connection: Option<&ConnectInfo>) -> ClientId {
+        let caller = self
+            .access
+            .caller(headers)
+            .unwrap_or_else(|_| Arc::new(Caller::without_rights()));
+        ClientId::of(&caller, connection.map(|connection| connection.address))
+    }
+
+    /// Reserves `bytes` of the request memory budget for `client`.
+    pub(super) fn reserve(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
+        self.limits
+            .memory
+            .take(client.0, bytes)
+            .ok_or_else(|| out_of_memory(self.limits.memory.total()))
+    }
+
+    /// Counts the response body against the client's memory budget until the body has been sent.
+    pub(super) fn reserve_until_sent(
+        &self,
+        client: ClientId,
+        response: http::Response<Body>,
+    ) -> Result<http::Response<Body>, ApiError> {
+        let body_bytes = response.body().size_hint().lower() as usize;
+        let memory = self.reserve(client, body_bytes.min(self.limits.memory.total() / 4))?;
+        Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
+    }
+
+    /// Runs `parse` on an input of size `bytes`. Large inputs are parsed on another thread, to keep async workers free.
+    pub(super) async fn parse<T: Send + 'static>(
+        &self,
+        client: ClientId,
+        bytes: usize,
+        parse: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        if bytes > MAX_INLINE_BODY_BYTES {
+            return self.limits.compute(client, parse).await;
+        }
+        // Parsing needs a separate permit, because an invalid body never reaches the RPC's concurrency limit.
+        Ok(self
+            .limits
+            .turns
+            .run(client.0, Work::Parsing, || async { parse() })
+            .await)
+    }
+
+    /// Reads and decompresses the entire body. Returns it with a memory reservation of `copies` times its size.
+    async fn read_body(
+        &self,
+        client: ClientId,
+        headers: &HeaderMap,
+        mut body: Body,
+        copies: usize,
+    ) -> Result<(Bytes, QuotaGuard), ApiError> {
+        let mut memory = self.limits.memory.guard(client.0);
+        let mut reserve = |buffered_bytes: usize, new_bytes: usize| {
+            if buffered_bytes + new_bytes > self.max_bytes {
+                return Err(self.too_large("the body"));
+            }
+            if !memory.grow(new_bytes * copies) {
+                return Err(out_of_memory(memory.total()));
+            }
+            Ok(())
+        };
+
+        let mut buffer = BytesMut::new();
+        while let Some(chunk) = next_chunk(&mut body).await? {
+            reserve(buffer.len(), chunk.len())?;
+            buffer.extend_from_slice(&chunk);
+        }
+
+        let mut content = buffer.freeze();
+        if is_gzip(headers)? && !content.is_empty() {
+            reserve(0, gzip::declared_size(&content))?;
+            content = self
+                .limits
+                .compute(client, move || gzip::inflate(&content, Vec::new()))
+                .await??
+                .into();
+        }
+        Ok((content, memory))
+    }
+
+    /// Reads `body` into `request`, and converts that to a gRPC message with `build_message`.
+    async fn read_message<Req: Send + 'static>(
+        &self,
+        mut request: RestRequest,
+        body: Body,
+        connection: Option<&ConnectInfo>,
+        build_message: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+    ) -> Result<Req, ApiError> {
+        let client = self.client_id(&request.headers, connection);
+        let boundary = form::boundary(&request.headers)?;
+        // Parsing a multipart form copies it once.
+        let copies = if boundary.is_some() { 2 } else { 1 };
+        let (content, memory) = self.read_body(client, &request.headers, body, copies).await?;
+
+        let bytes = content.len();
+        let parse = move || {
+            let _memory = memory;
+            match boundary {
+                Some(boundary) => request.form = Some(Form::parse(content, boundary, request.schema.file_part)?),
+                None => request.body = content,
+            }
+            build_message(&request)
+        };
+        self.parse(client, bytes, parse).await?
+    }
+
+    /// Starts a bidirectional streaming RPC. `messages` is polled only after the caller has been authorized.
+    pub(super) async fn stream_rpc<Req, Res>(
+        &self,
+        rpc: &'static str,
+        headers: &HeaderMap,
+        connection: Option<ConnectInfo>,
+        messages: impl Stream<Item = Req> + Send + 'static,
+    ) -> Result<tonic::Streaming<Res>, RestError>
+    where
+        Req: Message + Send + Sync + 'static,
+        Res: Message + Default + Send + Sync + 'static,
+    {
+        if is_gzip(headers)? {
+            return Err(ApiError::field(
+                "Content-Encoding",
+                "is not supported for streams: send the body uncompressed",
+            )
+            .into());
+        }
+
+        let request = grpc_request(messages, headers, connection);
+        let codec = ProstCodec::<Req, Res>::default();
+        let mut client = grpc_client(self.services.clone());
+        Ok(client
+            .streaming(request, PathAndQuery::from_static(rpc), codec)
+            .await?
+            .into_inner())
+    }
+}
+
+fn is_gzip(headers: &HeaderMap) -> Result<bool, ApiError> {
+    match headers
+        .get(CONTENT_ENCODING)
+        .map(|encoding| encoding.as_bytes().to_ascii_lowercase())
+        .as_deref()
+    {
+        None | Some(b"identity") => Ok(false),
+        Some(b"gzip") => Ok(true),
+        Some(_) => Err(ApiError::field("Content-Encoding", "can only be gzip")),
+    }
+}
+
+/// Returns the next chunk of data, or `None` at the end of the body.
+pub(super) async fn next_chunk(body: &mut Body) -> Result<Option<Bytes>, ApiError> {
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|e| ApiError::field("body", format!("could not be read: {e}")))?;
+        if let Ok(data) = frame.into_data() {
+            return Ok(Some(data));
+        }
+    }
+    Ok(None)
+}
+
+/// An incoming REST request, with everything that a handler needs to forward it to its RPC.
+pub(super) struct RestCall {
+    pub(super) gateway: Gateway,
+    /// The RPC's gRPC path.
+    pub(super) rpc: &'static str,
+    pub(super) is_read: bool,
+    pub(super) connection: Option<ConnectInfo>,
+    pub(super) rest_request: RestRequest,
+    pub(super) body: Body,
+}
+
+impl RestCall {
+    /// Calls the RPC and returns its response as JSON. A large response counts against the client's memory budget.
+    pub(super) async fn respond_json<Req, Res>(
+        self,
+        build_message: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+    ) -> RestResult
+    where
+        Req: Message + Send + Sync + 'static,
+        Res: Message + Default + Serialize + Send + Sync + 'static,
+    {
+        let gateway = self.gateway.clone();
+        let is_read = self.is_read;
+        let client = gateway.client_id(&self.rest_request.headers, self.connection.as_ref());
+
+        let response: Res = self.call_rpc(build_message).await?;
+        let bytes = response.encoded_len();
+        if bytes <= MAX_INLINE_BODY_BYTES {
+            return Ok(json_response(&response));
+        }
+
+        // A write has already been applied at this point. The client can retry it to get the saved response.
+        let map_error = |error| if is_read { error } else { outcome_unknown(error) };
+        let reservation = gateway
+            .reserve(
+                client,
+                (DECODED_SIZE_FACTOR * bytes).min(gateway.limits.memory.total() / 4),
+            )
+            .map_err(map_error)?;
+        let response = gateway.limits.compute(client, move || json_response(&response)).await?;
+        drop(reservation);
+        Ok(gateway.reserve_until_sent(client, response).map_err(map_error)?)
+    }
+
+    /// Calls the RPC with the message from `build_message`. The body is read only after the caller has been authorized.
+    pub(super) async fn call_rpc<Req, Res>(
+        self,
+        build_message: impl FnOnce(&RestRequest) -> Result<Req, ApiError> + Send + 'static,
+    ) -> Result<Res, RestError>
+    where
+        Req: Message + Send + Sync + 'static,
+        Res: Message + Default + Send + Sync + 'static,
+    {
+        let Self {
+            gateway,
+            rpc,
+            connection,
+            rest_request,
+            body,
+            ..
+        } = self;
+        let headers = rest_request.headers.clone();
+        let services = gateway.services.clone();
+        let body_connection = connection.clone();
+
+        let body_error = Arc::new(Mutex::new(None));
+        let error_slot = body_error.clone();
+        let message = stream::once(async move {
+            match gateway
+                .read_message(rest_request, body, body_connection.as_ref(), build_message)
+                .await
+            {
+                Ok(message) => Some(message),
+                Err(error) => {
+                    *error_slot.lock() = Some(error);
+                    None
+                }
+            }
+        });
+
+        // Sending the message as a stream of one item delays reading the body until the service polls it.
+        let request = grpc_request(message.filter_map(std::future::ready), &headers, connection);
+        let codec = ProstCodec::<Req, Res>::default();
+        let response = grpc_client(services)
+            .client_streaming(request, PathAndQuery::from_static(rpc), codec)
+            .await;
+
+        // Prefer the body's error: gRPC saw only an empty stream.
+        match body_error.lock().take() {
+            Some(error) => Err(error.into()),
+            None => Ok(response?.into_inner()),
+        }
+    }
+}
+
+fn grpc_client(services: Services) -> tonic::client::Grpc<Services> {
+    tonic::client::Grpc::new(services).max_decoding_message_size(usize::MAX)
+}
+
+fn grpc_request<M>(messages: M, headers: &HeaderMap, connection: Option<ConnectInfo>) -> tonic::Request<M> {
+    let mut request = tonic::Request::new(messages);
+    for name in FORWARDED_HEADERS {
+        if let Some(value) = headers.get(name).and_then(|value| value.as_bytes().try_into().ok()) {
+            request.metadata_mut().insert(name, value);
+        }
+    }
+    if let Some(connection) = connection {
+        request.extensions_mut().insert(connection);
+    }
+    request
+}

@@ -1,0 +1,141 @@
+//! The HTML page of the web UI, and the security headers of all HTTP responses. [`super::assets`] serves its scripts
+//! and styles.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{HeaderName, HeaderValue, Method, Request, Response, Uri, header};
+use tokio::sync::watch;
+
+use super::assets;
+use super::response::cached_response;
+use crate::cluster_map::ClusterMap;
+
+const TEMPLATE: &str = include_str!("web_ui/index.html");
+
+/// The content security policy, which allows only this origin. It ends with `img-src`, so that image hosts can be
+/// appended.
+const POLICY: &str =
+    "default-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'; img-src 'self' blob: data:";
+/// The maximum number of image hosts in the policy.
+const MAX_IMAGE_SOURCES: usize = 100;
+const SECURITY_HEADERS: [(HeaderName, &str); 3] = [
+    (header::CONTENT_SECURITY_POLICY, POLICY),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::REFERRER_POLICY, "no-referrer"),
+];
+
+/// Adds the security headers that `response` does not have yet.
+pub(super) fn add_security_headers(response: &mut Response<Body>) {
+    for (name, value) in SECURITY_HEADERS {
+        response
+            .headers_mut()
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
+    }
+}
+
+/// What the HTML page needs to know about the server.
+#[derive(Debug, Clone)]
+pub(crate) struct PageConfig {
+    /// The URL of the gRPC port, for the commands that the web UI shows.
+    pub(crate) endpoint: String,
+    /// The current cluster map. Its collections may name the hosts of their original images.
+    pub(crate) maps: watch::Receiver<Option<Arc<ClusterMap>>>,
+}
+
+impl PageConfig {
+    /// Returns the HTML page. Its policy allows images from the hosts that collections name, and from no others.
+    pub(super) fn index_page(&self) -> Response<Body> {
+        let map = self.maps.borrow().clone();
+        let image_sources: BTreeSet<String> = map
+            .iter()
+            .flat_map(|map| map.collections.values())
+            .filter_map(|collection| policy_source(&collection.entry.image_url))
+            .collect();
+        let mut policy = POLICY.to_owned();
+        for source in image_sources.iter().take(MAX_IMAGE_SOURCES) {
+            policy.push(' ');
+            policy.push_str(source);
+        }
+
+        let mut response = render(&self.endpoint);
+        if let Ok(policy) = HeaderValue::try_from(policy) {
+            response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
+        }
+        response
+    }
+}
+
+fn render(endpoint: &str) -> Response<Body> {
+    let html = TEMPLATE
+        .replace("<!-- preload links -->\n", &assets::preload_links())
+        .replace("{endpoint}", endpoint);
+    cached_response(html.into(), "text/html; charset=utf-8", None)
+}
+
+/// Returns the origin of a URL template as a source expression of a content security policy. `{id}` in the host becomes
+/// `*`.
+fn policy_source(template: &str) -> Option<String> {
+    let url: Uri = template.replace("{id}", "*").parse().ok()?;
+    let scheme = url.scheme_str()?;
+    let host = url.host()?;
+    let is_safe = host.chars().all(|c| c.is_ascii_alphanumeric() || "*-._:[]".contains(c));
+    let port = url.port_u16().map(|port| format!(":{port}")).unwrap_or_default();
+    is_safe.then(|| format!("{scheme}://{host}{port}"))
+}
+
+/// Returns the response to a request that was rejected for its `Host` or `Origin`. A browser still gets the files of
+/// the web UI, which are the same on every server, so that the UI can explain which setting is missing.
+pub(super) fn for_rejected_origin(rejection: Response<Body>, request: &Request<Body>) -> Response<Body> {
+    let accepted_types = request
+        .headers()
+        .get(header::ACCEPT)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    match (request.method(), request.uri().path()) {
+        (&Method::GET, "/") if accepted_types.contains("text/html") => {
+            let mut page = render("");
+            *page.status_mut() = rejection.status();
+            page
+        }
+        (&Method::GET, path) => path
+            .strip_prefix("/assets/")
+            .map_or(rejection, |name| assets::serve(name, request.headers())),
+        _ => rejection,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn images_may_come_from_the_hosts_that_collections_name() {
+        for (template, allowed) in [
+            ("https://images.example/a/{id}?b=c", Some("https://images.example")),
+            ("http://me:secret@[::1]:8000/{id}", Some("http://[::1]:8000")),
+            ("https://{id}.cdn.example/", Some("https://*.cdn.example")),
+            ("https://a;script-src/{id}", None),
+            ("", None),
+        ] {
+            assert_eq!(policy_source(template).as_deref(), allowed, "{template}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_page_has_the_endpoint_the_preload_links_and_the_policy() {
+        let config = PageConfig {
+            endpoint: "http://127.0.0.1:7".to_owned(),
+            maps: watch::channel(None).1,
+        };
+        let page = config.index_page();
+        assert_eq!(page.headers()[header::CONTENT_SECURITY_POLICY], POLICY);
+
+        let html = axum::body::to_bytes(page.into_body(), usize::MAX).await.unwrap();
+        let html = String::from_utf8_lossy(&html);
+        assert!(html.contains(&config.endpoint));
+        assert!(html.contains(&assets::preload_links()));
+    }
+}

@@ -1,0 +1,610 @@
+// The application controller. It keeps the UI in sync with the URL, and caches earlier states for the Back button.
+import { getCollection, listCollections } from './api.js';
+import { ClusterView } from './cluster.js';
+import { coalesce } from './coalesce.js';
+import { initShortcuts } from './dialogs.js';
+import { showImageError, showRequestError } from './errors.js';
+import { Gallery } from './gallery.js';
+import { preloadThumbnails } from './grid.js';
+import {
+  checkFilterAttributes,
+  initHeader,
+  showCollectionPicker,
+  showFieldError,
+  showHeader,
+  showTextSearchError,
+} from './header.js';
+import { initImageInput, openFilePicker } from './image_input.js';
+import { JobBanner } from './jobs.js';
+import { describeModelFallback } from './models.js';
+import { sortAttribute } from './order.js';
+import { showBrowsing, showDropPrompt, showEmpty, showNotice, showQuery, showSummary } from './panel.js';
+import { MATCH_THRESHOLD, createState, fetchResults, fetchStats, hasQuery, loadQueryImage } from './query.js';
+import { buildUrl, parseRoute } from './route.js';
+import { initSelectionBar } from './selection.js';
+import { registerCollection } from './thumbnails.js';
+import { $, loadView, nonNull, withViewTransition } from './ui.js';
+import { uploadImages } from './upload.js';
+import { Viewer } from './viewer.js';
+
+const panel = $('#panel');
+/** @type {Map<number | undefined, LoadedState>} */
+const states = new Map();
+/** @type {Rest.Collection[]} */
+let collections = [];
+/** @type {LoadedState | null} */
+let current = null;
+/**
+ * The state whose results are being loaded.
+ * @type {State | null}
+ */
+let pendingState = null;
+
+const latestState = () => nonNull(pendingState ?? current);
+
+let navigationId = 0;
+/** @type {AbortController | null} */
+let searchController = null;
+/**
+ * The lazily loaded views, by name. Null until a view is first opened.
+ * @type {Record<string, Promise<View | undefined> | null>}
+ */
+const lazyViews = { duplicates: null, events: null, map: null };
+/**
+ * The images currently drawn on the map.
+ * @type {Hit[]}
+ */
+let mapImages = [];
+
+const findCollection = (name = current?.collection) => collections.find((item) => item.name === name);
+
+const gallery = new Gallery(panel, {
+  open: (hit) => openHit(hit.id),
+  runAction: (action, hit, tile) => runAction(action, hit.id, $('img', tile)),
+});
+
+const viewer = new Viewer($('#viewer'), {
+  close: closeHit,
+  step: stepHit,
+  runAction: (action, id) => runAction(action, id, viewer.image),
+});
+
+const cluster = new ClusterView($('#cluster'), $('#status-link'));
+
+const jobBanner = new JobBanner($('#job'), async (name) => {
+  await refreshCollection(name);
+  if (name === current?.collection) showCollectionPicker(collections, name, current.filteredCount);
+  return findCollection(name);
+});
+
+/**
+ * Starts the search early. Returns null if the query is a file, which must be decoded first.
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ */
+function prefetch(state, signal) {
+  const results = state.collection && !state.query?.file ? fetchResults(state, signal) : null;
+  results?.catch(() => {});
+  return results;
+}
+
+/**
+ * Loads the results for a new state, then updates the URL and renders them. The old results stay visible until then.
+ * @param {Partial<State>} changes
+ * @param {NavigateOptions} options
+ * @returns {Promise<void>}
+ */
+async function navigate(
+  changes,
+  {
+    historyMode = history.state?.opened ? 'replace' : 'push',
+    animateFrom = null,
+    retryDelayMs = 1000,
+    prefetched = null,
+    note = '',
+  } = {},
+) {
+  const next = /** @type {LoadedState} */ (createState(changes));
+  const { collection, filter, query, text } = next;
+  const thisNavigationId = ++navigationId;
+  pendingState = next;
+  searchController?.abort();
+  searchController = new AbortController();
+  document.body.classList.add('busy');
+
+  try {
+    const earlyResults = prefetched ?? prefetch(next, searchController.signal);
+    // Start loading thumbnails without waiting for the other requests.
+    earlyResults?.then(
+      ({ hits }) => preloadThumbnails(hits, nonNull(collection)),
+      () => {},
+    );
+
+    const isFreshFromStartup = current === null && findCollection(collection)?.image_count !== undefined;
+    if (collection !== current?.collection && !isFreshFromStartup) await refreshCollection(collection);
+    // The count is unknown while a shard group has no leader.
+    const total = findCollection(collection)?.image_count ?? (collection ? 1 : 0);
+    next.image ??= await loadQueryImage(nonNull(collection), query);
+    const pendingResults = Number(total) === 0 ? null : (earlyResults ?? fetchResults(next, searchController.signal));
+    const [results, stats] = await Promise.all([
+      pendingResults ?? { hits: [] },
+      pendingResults && fetchStats(next, pendingResults),
+    ]);
+    if (thisNavigationId !== navigationId) return;
+    Object.assign(next, { results }, stats);
+
+    // Update the URL before thumbnails load, because a history update takes 30 ms while they are loading.
+    next.key = Math.random();
+    states.set(next.key, next);
+    if (states.size > 60) states.delete(states.keys().next().value);
+    history[`${historyMode}State`](historyEntry(next), '', buildUrl(next));
+    await gallery.prepare(next);
+  } catch (caught) {
+    const error = /** @type {CaughtError} */ (caught);
+    if (thisNavigationId !== navigationId || error.name === 'AbortError') return;
+    if (!error.isRetryable) pendingState = null;
+    if (error.reason === 'NOT_CALIBRATED' && next.goodMatchesOnly) {
+      return await navigate({ ...next, goodMatchesOnly: false }, { historyMode, animateFrom });
+    }
+    if (error.isModelError && next.models.length) {
+      await refreshCollection(collection);
+      if (thisNavigationId === navigationId) {
+        await navigate({ ...next, models: [] }, { historyMode, animateFrom, note: describeModelFallback(next, error) });
+      }
+      return;
+    }
+    if (error.isImageError && query?.file && !text) {
+      const imageError = `${query.name}: ${error.message}`;
+      if (current && hasQuery(current)) showImageError(imageError);
+      else await navigate({ collection, filter, imageError }, { historyMode: 'replace' });
+      return;
+    }
+    if (collection !== current?.collection && hasQuery(next) && error.isClientError && !error.isFilterError) {
+      await navigate({ collection, filter }, { historyMode });
+    } else if (!current) {
+      render({ ...createState({ collection, filter }), results: { hits: [] } });
+    }
+    if (text && error.isClientError && !error.isFilterError) {
+      showTextSearchError(findCollection(collection), text, error);
+    } else {
+      showRequestError(
+        error,
+        () => {
+          if (thisNavigationId === navigationId) {
+            navigate(next, { historyMode, animateFrom, retryDelayMs: Math.min(retryDelayMs * 2, 15000) });
+          }
+        },
+        retryDelayMs,
+      );
+    }
+    return;
+  } finally {
+    if (thisNavigationId === navigationId) document.body.classList.remove('busy');
+  }
+
+  if (thisNavigationId !== navigationId) return;
+  await withViewTransition(
+    animateFrom?.isConnected ? animateFrom : null,
+    () => render(next),
+    () => $('li:last-child img', panel) ?? $('.query-image img', panel),
+  );
+  if (note) showNotice(note);
+}
+
+/** @param {State | null} state */
+const historyEntry = (state) => ({ key: state?.key, upload: Boolean(state?.query?.file) });
+
+/** @param {Maybe<string>} name */
+async function refreshCollection(name) {
+  const updated = name && (await getCollection(name, { signal: AbortSignal.timeout(3000) }).catch(() => null));
+  if (updated) collections = collections.map((item) => (item.name === name ? { ...item, ...updated } : item));
+}
+
+/** @param {LoadedState} state */
+function render(state) {
+  const { collection, filter, query, text, scroll = 0 } = state;
+  current = state;
+  pendingState = null;
+  viewer.close();
+  const focused = nonNull(document.activeElement);
+
+  showHeader(collections, state);
+  jobBanner.track(collection);
+  const total = findCollection()?.image_count;
+  $('#file').multiple = Number(total ?? (collections.length ? 1 : 0)) === 0;
+  const title = text || (query && `Similar to ${query.imageId ?? query.name}`);
+  document.title = title ? `${title} – Omma` : 'Omma';
+
+  if ($('#file').multiple) {
+    showEmpty(panel, collection);
+  } else if (hasQuery(state)) {
+    showQuery(panel, state, findCollection(), { onCropChange: setCrop, refine, clear: () => newSearch() });
+  } else {
+    showBrowsing(panel, state, findCollection(), refine);
+  }
+
+  showHits(state, scroll);
+  if (collection && filter) {
+    checkFilterAttributes(collection, filter).then(
+      (message) => {
+        if (message && state === current) showFieldError('filter', message);
+      },
+      () => {},
+    );
+  }
+  // Restore the keyboard focus if its element was replaced.
+  if (!focused.isConnected) (document.getElementById(focused.id) ?? $('.tile-button'))?.focus({ preventScroll: true });
+}
+
+/**
+ * @param {LoadedState} state
+ * @param {number | null} scroll
+ */
+function showHits(state, scroll = null) {
+  const { collection, query, results } = state;
+  const hits = query ? results.hits.filter(({ id }) => id !== query.imageId) : results.hits;
+  // Hits have a relevance only if there is a query and the model is calibrated.
+  const matchCount =
+    hits[0]?.relevance == null ? undefined : hits.filter(({ relevance = 0 }) => relevance >= MATCH_THRESHOLD).length;
+  if ($('#summary')) showSummary(state, hits.length, matchCount, findCollection());
+  if (parseRoute().map) {
+    gallery.clear(nonNull(collection));
+    updateLazyView('map', parseRoute());
+    return;
+  }
+
+  const total = results.loadMore
+    ? Number((state.filter ? state.filteredCount : findCollection()?.image_count) ?? 0)
+    : 0;
+  gallery.show(state, hits, {
+    collection: nonNull(collection),
+    captionAttribute: state.captionAttribute || sortAttribute(state),
+    source: results,
+    total,
+    matchCount,
+    scroll,
+  });
+}
+
+const searchWithCrop = coalesce(
+  async () => {
+    const state = nonNull(current);
+    const results = await fetchResults(state);
+    if (!(await gallery.grid.prepare(results.hits, nonNull(state.collection), 60)) || state !== current) return;
+    state.results = results;
+    showNotice();
+    showHits(state);
+  },
+  (error) => {
+    const state = current;
+    showRequestError(error, () => {
+      if (state === current) {
+        searchWithCrop();
+      }
+    });
+  },
+);
+
+let urlUpdateTimer = 0;
+
+/** @param {Maybe<Crop>} crop */
+function setCrop(crop) {
+  const state = nonNull(current);
+  state.crop = crop;
+  searchWithCrop();
+  clearTimeout(urlUpdateTimer);
+  urlUpdateTimer = setTimeout(() => {
+    if (state === current && viewer.id === null && !parseRoute().view) {
+      history.replaceState(history.state, '', buildUrl(state));
+    }
+  }, 300);
+}
+
+/**
+ * Starts another search in the same collection, with the same filter and models.
+ * @param {Partial<State>} [changes]
+ * @param {NavigateOptions} [options]
+ */
+function newSearch(changes, options) {
+  const { collection, filter, captionAttribute, models, goodMatchesOnly, hideDuplicates } = latestState();
+  return navigate(
+    { collection, filter, captionAttribute, models, goodMatchesOnly, hideDuplicates, ...changes },
+    options,
+  );
+}
+
+/**
+ * Repeats the search with some changes.
+ * @param {Partial<State>} change
+ * @param {NavigateOptions} [options]
+ */
+const refine = (change, options) => navigate({ ...latestState(), scroll: 0, ...change }, options);
+
+/**
+ * Searches for images similar to `id`, or adds it to the search as a positive or negative example.
+ * @param {ImageAction} action
+ * @param {string} id
+ * @param {Maybe<HTMLElement>} animateFrom
+ */
+function runAction(action, id, animateFrom) {
+  if (action === 'like') return newSearch({ query: { imageId: id } }, { animateFrom });
+  // The sort order for browsing does not carry over to a search.
+  return refine(
+    {
+      order: hasQuery(latestState()) ? latestState().order : '',
+      feedback: [...latestState().feedback.filter((item) => item.id !== id), { id, direction: action }],
+    },
+    { animateFrom },
+  );
+}
+
+/**
+ * Starts a new search, unless the results for this text are already shown.
+ * @param {string} text
+ */
+const searchText = (text) => {
+  if (current && (pendingState || text !== current.text)) {
+    newSearch({ text });
+  }
+};
+
+/** @param {string} id */
+async function openHit(id, { updateUrl = true } = {}) {
+  const show = () =>
+    viewer.show(id, {
+      collection: nonNull(current?.collection),
+      state: nonNull(current),
+      neighbors: gallery.active.withNeighbors(id),
+    });
+
+  const isViewerOpen = viewer.id !== null;
+  if (updateUrl) {
+    history[isViewerOpen ? 'replaceState' : 'pushState'](
+      { ...historyEntry(current), opened: isViewerOpen ? history.state?.opened : true },
+      '',
+      buildUrl(nonNull(current), id),
+    );
+  }
+  await (isViewerOpen
+    ? show()
+    : withViewTransition(gallery.active.tile(id)?.querySelector('img'), show, () => viewer.image));
+}
+
+function closeHit() {
+  if (history.state?.opened) return history.back();
+  history.replaceState(historyEntry(current), '', buildUrl(nonNull(current)));
+  return restoreFromUrl();
+}
+
+/** @param {number} direction */
+async function stepHit(direction) {
+  const currentId = nonNull(viewer.id);
+  const next = (await gallery.active.withNeighbors(currentId))[1 + direction];
+  if (next && viewer.id === currentId) openHit(next.id);
+}
+
+/**
+ * Searches with a dropped, pasted or chosen file. If the collection is empty, uploads the files instead.
+ * @param {File[]} files
+ */
+async function handleFiles(files) {
+  if (parseRoute().view) await leaveView();
+  if (!current) return;
+  if (!panel.classList.contains('empty')) {
+    await newSearch({ query: { file: files[0], name: files[0].name } });
+    return;
+  }
+
+  const showProgress = (/** @type {number} */ done, /** @type {number} */ total) =>
+    showNotice(`Uploading image ${done} of ${total}.`);
+  const errors = await uploadImages(current.collection ?? 'photos', collections.length > 0, files, showProgress).catch(
+    (error) => [error.message],
+  );
+  if (errors.length < files.length) await start();
+  showNotice(errors.slice(0, 3).join(' '));
+}
+
+function leaveView() {
+  const { collection } = parseRoute().state;
+  // The user may have switched collections in that view.
+  const state = current && (!collection || collection === current.collection) ? current : null;
+  history.pushState(historyEntry(state), '', buildUrl(state ?? createState({ collection })));
+  return restoreFromUrl();
+}
+
+/**
+ * Shows the lazy view `name` if the route selects it, and leaves it otherwise.
+ * @param {string} name
+ * @param {ReturnType<typeof parseRoute>} route
+ */
+async function updateLazyView(name, { view, map, kind, state }) {
+  if ((map ? 'map' : view) !== name) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
+  // Cached results may contain images that are now hidden.
+  const onChange = () =>
+    states.forEach((cachedState) => {
+      cachedState.stale = hasQuery(cachedState);
+    });
+
+  lazyViews[name] ??= /** @type {Promise<ViewModule<View>>} */ (loadView(name))
+    .then(({ open }) =>
+      open($(`#${name}`), onChange, {
+        open: openHit,
+        clear: () => newSearch(),
+        onPointsDrawn: (points) => {
+          mapImages = points;
+        },
+      }),
+    )
+    .catch(() => {
+      $(`#${name}`).textContent = 'This view could not be loaded. Please reload the page.';
+      return undefined;
+    });
+
+  const collection = findCollection(state.collection)?.name ?? (await defaultCollection());
+  await refreshCollection(collection);
+  const lazyView = await lazyViews[name];
+  if ($(`#${name}`).hidden) return;
+  if (!map) showCollectionPicker(collections, collection);
+  lazyView?.show(collection, kind, current?.collection === collection ? current : state);
+}
+
+/** Returns the first non-empty collection among the first ten, or else the first collection. */
+async function defaultCollection() {
+  for (const { name } of collections.slice(0, 10)) {
+    await refreshCollection(name);
+    if (findCollection(name)?.image_count !== 0) return name;
+  }
+  return collections[0]?.name;
+}
+
+/**
+ * Shows the state that the URL describes, from the cache if possible. `prefetched` is its search, if already started.
+ * @param {NavigateOptions['prefetched']} [prefetched]
+ */
+async function restoreFromUrl(prefetched) {
+  const route = parseRoute();
+  const wasMapShown = document.body.classList.contains('map-view');
+  for (const view of ['search', 'cluster', ...Object.keys(lazyViews)]) {
+    const isShown = view === (route.view ?? (route.map ? 'map' : 'search'));
+    $(`#${view}`).hidden = !isShown;
+  }
+
+  document.body.classList.toggle('secondary-view', Boolean(route.view));
+  document.body.classList.toggle('map-view', Boolean(route.map));
+  cluster.show(route.view === 'cluster');
+  for (const name in lazyViews) updateLazyView(name, route);
+  if (route.view) return;
+
+  const state = states.get(history.state?.key);
+  const openImageId = viewer.id;
+  if (!state) {
+    const wasUpload = history.state?.upload;
+    const requestedCollection = route.state.collection;
+    const collection = findCollection(requestedCollection)?.name ?? (await defaultCollection()) ?? null;
+    await navigate(
+      { ...route.state, collection },
+      { historyMode: 'replace', prefetched: collection === requestedCollection ? prefetched : null },
+    );
+    if (requestedCollection && requestedCollection !== collection) {
+      showNotice(`The collection ${requestedCollection} does not exist.`);
+    }
+    if (wasUpload) showNotice('Uploaded images are not saved in the URL. Drop the image again to repeat the search.');
+  } else if (state.stale) {
+    await navigate({ ...state, stale: false }, { historyMode: 'replace' });
+  } else if (state !== current || wasMapShown !== Boolean(route.map)) {
+    // Going back cancels a running search.
+    navigationId += 1;
+    searchController?.abort();
+    document.body.classList.remove('busy');
+    await gallery.prepare(state).catch(() => {});
+    render(state);
+  } else if (route.openImageId === null) {
+    showCollectionPicker(collections, state.collection, state.filteredCount);
+    const close = () => {
+      viewer.close();
+      scrollTo({ top: nonNull(current).scroll ?? 0, behavior: 'instant' });
+      if (openImageId !== null) gallery.active.focus(openImageId);
+    };
+    await withViewTransition(openImageId === null ? null : viewer.image, close, () =>
+      $('img', gallery.active.tile(openImageId) ?? $('#drop')),
+    );
+  }
+  if (route.openImageId !== null && route.openImageId !== viewer.id && current?.collection) {
+    await openHit(route.openImageId, { updateUrl: false });
+  }
+}
+
+async function start() {
+  const slowServerTimer = setInterval(() => {
+    // Waiting for the user to enter an API key does not mean that the server is slow.
+    if (current || $('#key').open) return;
+    clearInterval(slowServerTimer);
+    showDropPrompt(panel, { isLoading: true });
+    showNotice('The server is taking a long time to respond.');
+  }, 1500);
+
+  const route = parseRoute();
+  const prefetched = route.view ? null : prefetch(createState(route.state));
+  try {
+    collections = await listCollections();
+    collections.forEach(registerCollection);
+  } catch (error) {
+    clearInterval(slowServerTimer);
+    if (!current) showDropPrompt(panel, {});
+    showRequestError(/** @type {CaughtError} */ (error), start);
+    return;
+  }
+
+  current = null;
+  history.replaceState({ ...history.state, key: undefined }, '');
+  await restoreFromUrl(prefetched);
+  clearInterval(slowServerTimer);
+}
+
+$('#script-warning').remove();
+history.scrollRestoration = 'manual';
+addEventListener('popstate', () => restoreFromUrl());
+
+addEventListener(
+  'scroll',
+  () => {
+    if (current && viewer.id === null && !parseRoute().view) current.scroll = scrollY;
+  },
+  { passive: true },
+);
+
+for (const link of [$('#home'), $('#back')]) {
+  link.addEventListener('click', (event) => {
+    event.preventDefault();
+    if (parseRoute().view) leaveView();
+    else if (current) navigate({ collection: current.collection });
+  });
+}
+
+for (const link of [$('#to-map'), $('#to-grid')]) {
+  link.addEventListener('click', (event) => {
+    event.preventDefault();
+    // Unlike following the link, this preserves an uploaded query image.
+    history.pushState(
+      historyEntry(current),
+      '',
+      buildUrl(current ?? parseRoute().state, null, link.id === 'to-map' ? '#/map' : ''),
+    );
+    restoreFromUrl();
+  });
+}
+
+$('#choose').addEventListener('click', openFilePicker);
+
+initHeader({
+  selectCollection: (collection) => {
+    if (parseRoute().view) return location.assign(`${buildUrl(createState({ collection }))}#/${parseRoute().view}`);
+    const { query, image, crop, text, goodMatchesOnly, hideDuplicates } = latestState();
+    return navigate({ collection, text, goodMatchesOnly, hideDuplicates, ...(query?.file && { query, image, crop }) });
+  },
+  searchText,
+  setFilter: (filter) => current && (pendingState || filter !== current.filter) && refine({ filter }),
+  setCaption: (captionAttribute) => refine({ captionAttribute }, { historyMode: 'replace' }),
+  getFacetContext: () => ({
+    info: findCollection(),
+    filter: current?.filter ?? '',
+    captionAttribute: current?.captionAttribute,
+    ids: (parseRoute().map ? mapImages : gallery.active.hits).slice(0, 50).map(({ id }) => id),
+  }),
+});
+
+initSelectionBar({
+  search: async (ids) => {
+    if (parseRoute().view) await leaveView();
+    newSearch(ids[1] ? { feedback: ids.map((id) => ({ id, direction: 'more' })) } : { query: { imageId: ids[0] } });
+  },
+  onChange: () => {
+    for (const state of states.values()) state.stale = true;
+    lazyViews.map?.then((map) => map?.invalidate?.());
+    if (current && !parseRoute().view) restoreFromUrl();
+  },
+});
+
+initImageInput(handleFiles);
+initShortcuts();
+start();

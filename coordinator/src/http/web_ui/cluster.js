@@ -1,0 +1,352 @@
+// The cluster status view: a health summary, followed by jobs, nodes and replicas.
+import { getClusterStatus, listJobs, listMoves } from './api.js';
+import { groupName, requestStats, shortNames, summarizeHealth } from './health.js';
+import { JobList } from './jobs.js';
+import { $, compact, el, formatDuration, formatList, formatMegabytes, formatNumber, plural, setText } from './ui.js';
+
+const POLL_INTERVAL_MS = 2000;
+const IDLE_POLL_INTERVAL_MS = 30000;
+/** Delays the first status request, so that it does not compete with the first thumbnails. */
+const INITIAL_DELAY_MS = 1000;
+/** The time window for request rates and latencies. */
+const RATE_WINDOW_MS = 30000;
+
+/** @typedef {Map<string, string>} NodeNames Maps node IDs to short display names. */
+
+/**
+ * @param {string} kind
+ * @param {string} label
+ */
+const statusDot = (kind, label) =>
+  el('span', { className: `dot ${kind}`, role: 'img', 'aria-label': label, title: label });
+
+/**
+ * Describes a node's models: which are loaded, still loading, or failed.
+ * @param {Rest.Node} node
+ */
+function modelLines({ models = [] }) {
+  const loaded = models.filter((model) => model.loaded).map(({ name }) => name);
+  const unloaded = models
+    .filter((model) => !model.loaded)
+    .map(({ name, error }) => (error ? `failed to load ${name}: ${error}` : `loading ${name}`));
+  return compact([loaded.length && `models: ${formatList(loaded)}`, ...unloaded]).map((line) => el('small', {}, line));
+}
+
+/**
+ * @param {Rest.Node} node
+ * @param {string | undefined} name
+ * @param {Rest.Cluster} cluster
+ */
+function nodeRow(node, name, { nodes, groups, version }) {
+  const leaderCount = groups.filter(({ leader_node_id: leader }) => leader === node.node_id).length;
+  const thumbnailBytes = groups
+    .flatMap(({ replicas }) => replicas)
+    .filter(({ node_id: id }) => id === node.node_id)
+    .reduce((sum, { thumbnail_bytes: bytes }) => sum + bytes, 0);
+  const details = node.reachable
+    ? [
+        node.uptime && `up for ${formatDuration(node.uptime)}`,
+        leaderCount && nodes.length > 1 && `leader of ${plural(leaderCount, 'group')}`,
+        node.encoder?.device && `encodes on ${node.encoder.device}`,
+        thumbnailBytes && `${formatMegabytes(thumbnailBytes)} of thumbnails`,
+        node.zone && `zone ${node.zone}`,
+        node.version !== version && `version ${node.version}`,
+      ]
+    : ['offline'];
+
+  if (node.state && !['active', 'unspecified'].includes(node.state)) details.unshift(node.state);
+  return el(
+    'li',
+    { className: node.reachable ? '' : 'offline' },
+    el('b', {}, name),
+    name !== node.address && el('span', {}, node.address),
+    el(
+      'small',
+      {},
+      compact(details)
+        .map((detail) => detail.replaceAll(' ', '\u00a0'))
+        .join(', '),
+    ),
+    ...modelLines(node),
+  );
+}
+
+/** @param {Rest.Replica} replica */
+function describeReplica({ reachable, role }) {
+  if (!reachable) return { className: 'offline', label: 'offline' };
+  if (role === 'leader') return { className: 'leader', label: 'leader' };
+  if (role === 'follower') return { className: '', label: 'follower' };
+  return { className: 'pending', label: role === 'learner' ? 'learner' : 'candidate' };
+}
+
+/**
+ * @param {Rest.Group} group
+ * @param {number} reachableCount
+ */
+function describeSyncState({ sync_state: state, replicas }, reachableCount) {
+  if (state === 'catching_up') return 'catching up';
+  if (state === 'diverged') return 'diverged';
+  if (state !== 'in_sync') return 'unknown';
+  if (reachableCount === 1) return replicas.length === 1 ? 'single replica' : '1 online';
+  return reachableCount < replicas.length ? `${reachableCount} in sync` : 'in sync';
+}
+
+/**
+ * @param {Rest.Group} group
+ * @param {Rest.Node[]} nodes
+ * @param {NodeNames} names
+ */
+function groupRow(group, nodes, names) {
+  const cells = nodes.map((node) => {
+    const replica = group.replicas.find(({ node_id: id }) => id === node.node_id);
+    if (!replica) return el('td');
+    const { className, label } = describeReplica(replica);
+    return el('td', {}, statusDot(className, `${names.get(node.node_id)}: ${label}`));
+  });
+  const reachableReplicas = group.replicas.filter(({ reachable }) => reachable);
+  const imageCount = Math.max(0, ...reachableReplicas.map(({ image_count: n }) => Number(n)));
+  const digests = [...new Set(reachableReplicas.map(({ digest }) => digest.slice(0, 6)))];
+  const syncState = describeSyncState(group, reachableReplicas.length);
+  return el(
+    'tr',
+    {},
+    el('th', { scope: 'row' }, groupName(group)),
+    ...cells,
+    el('td', { className: 'number' }, group.group_id === 0 ? '' : formatNumber(imageCount)),
+    el(
+      'td',
+      { className: syncState === 'diverged' ? 'alarm' : '' },
+      syncState,
+      ' ',
+      el('code', { title: 'Data digest' }, digests.join(' ')),
+    ),
+  );
+}
+
+/**
+ * Formats a latency. It is undefined for streams, which last longer than the largest histogram bucket.
+ * @param {number} [ms]
+ */
+const formatLatency = (ms) => (ms ? `${formatNumber(ms)} ms` : '–');
+
+/** @param {ReturnType<typeof requestStats>[number]} request */
+function requestRow({ name, rate, median, p99 }) {
+  return el(
+    'tr',
+    {},
+    el('th', { scope: 'row' }, name),
+    ...[rate ? rate.toFixed(1) : '–', formatLatency(median), formatLatency(p99)].map((text) =>
+      el('td', { className: 'number' }, text),
+    ),
+  );
+}
+
+/**
+ * @param {Rest.Move | Rest.SlotMove} move
+ * @param {NodeNames} names
+ */
+function moveRow(move, names) {
+  const isReplicaMove = 'to_node_id' in move;
+  const from = isReplicaMove ? names.get(move.from_node_id) : `group ${move.from_group_id}`;
+  const to = isReplicaMove ? names.get(move.to_node_id) : `group ${move.to_group_id}`;
+  const subject = isReplicaMove ? groupName(move) : plural(move.slot_count, 'slot');
+  return el(
+    'li',
+    {},
+    el('b', {}, subject),
+    `${from} → ${to}`,
+    el('small', {}, `${move.phase}, ${formatNumber(move.done)} of ${plural(move.total, 'image')}`),
+    el('progress', { max: move.total || 1, value: move.done, 'aria-label': subject }),
+  );
+}
+
+/**
+ * @param {Rest.Cluster} status
+ * @param {NodeNames} names
+ * @param {Partial<Rest.Moves>} allMoves
+ * @param {ReturnType<typeof requestStats>} requests
+ */
+function renderDetails(status, names, { moves = [], slot_moves: slots = [] }, requests) {
+  const { nodes = [], groups = [] } = status;
+
+  /** @param {string | undefined} text */
+  const headerCell = (text, className = '') => el('th', { scope: 'col', className }, text);
+
+  /**
+   * @param {string} name
+   * @param {Child[]} headers
+   * @param {Child[]} rows
+   */
+  const table = (name, headers, rows) =>
+    el(
+      'div',
+      { className: 'table-scroll', tabIndex: 0, role: 'region', 'aria-label': name },
+      el('table', {}, el('thead', {}, el('tr', {}, el('td'), ...headers)), el('tbody', {}, ...rows)),
+    );
+
+  const activeMoves = [...moves, ...slots];
+  return el(
+    'div',
+    { className: 'cluster-details' },
+    el(
+      'section',
+      {},
+      el('h2', {}, 'Nodes'),
+      el('ul', { className: 'nodes' }, ...nodes.map((node) => nodeRow(node, names.get(node.node_id), status))),
+      activeMoves.length > 0 && el('h2', {}, 'Moves in progress'),
+      el('ul', { className: 'nodes' }, ...activeMoves.map((move) => moveRow(move, names))),
+      status.version && el('p', { className: 'legend' }, `Version ${status.version}`),
+    ),
+    el(
+      'section',
+      {},
+      el('h2', {}, 'Replicas'),
+      table(
+        'Replicas of each group',
+        [
+          ...nodes.map((node) => headerCell(names.get(node.node_id))),
+          headerCell('Images', 'number'),
+          headerCell('State'),
+        ],
+        groups.map((group) => groupRow(group, nodes, names)),
+      ),
+      el(
+        'p',
+        { className: 'legend', 'aria-hidden': 'true' },
+        statusDot('leader', ''),
+        'leader',
+        statusDot('', ''),
+        'follower',
+        statusDot('offline', ''),
+        'offline',
+      ),
+      requests.length > 0 && el('h2', {}, 'Requests'),
+      requests.length > 0 &&
+        table(
+          'Requests',
+          ['Per second', 'Median', '99th percentile'].map((text) => headerCell(text, 'number')),
+          requests.map(requestRow),
+        ),
+    ),
+  );
+}
+
+export class ClusterView {
+  isVisible = false;
+  /** @type {{ status: Rest.Cluster, now: number }[]} */
+  history = [];
+
+  /**
+   * @param {HTMLElement} root
+   * @param {HTMLElement} link
+   */
+  constructor(root, link) {
+    this.root = root;
+    this.link = link;
+    this.title = el('h1');
+    this.text = el('p', { className: 'lead' });
+    this.details = el('div');
+    this.jobs = new JobList(() => this.#poll());
+    root.append(el('div', { role: 'status' }, this.title, this.text), this.jobs.root, this.details);
+    document.addEventListener('visibilitychange', () => {
+      if (!document.hidden) {
+        this.#poll();
+      }
+    });
+  }
+
+  /** @param {boolean} isVisible */
+  show(isVisible) {
+    this.isVisible = isVisible;
+    if (isVisible) {
+      document.title = 'Cluster – Omma';
+      scrollTo({ top: 0, behavior: 'instant' });
+    }
+    if (isVisible || this.history.length) this.#poll();
+    else this.timer ??= setTimeout(() => this.#poll(), INITIAL_DELAY_MS);
+  }
+
+  async #poll() {
+    clearTimeout(this.timer);
+    this.controller?.abort();
+    const controller = new AbortController();
+    this.controller = controller;
+    try {
+      const options = { signal: controller.signal, noKeyPrompt: !this.isVisible };
+      const movesRequest = this.isVisible ? listMoves(options).catch(() => undefined) : undefined;
+      const jobsRequest = this.isVisible ? listJobs(null, options).catch(() => null) : null;
+      const [status, moves, jobs] = await Promise.all([getClusterStatus(options), movesRequest, jobsRequest]);
+      this.#render(status, moves, jobs);
+    } catch (error) {
+      if (controller.signal.aborted) return;
+      this.#showError(/** @type {CaughtError} */ (error));
+    }
+    if (!document.hidden && !this.link.hidden) {
+      this.timer = setTimeout(() => this.#poll(), this.isVisible ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS);
+    }
+  }
+
+  /**
+   * @param {string} title
+   * @param {string} text
+   * @param {boolean} isHealthy
+   */
+  #showSummary(title, text, isHealthy) {
+    setText(this.title, title);
+    setText(this.text, text);
+    this.root.classList.toggle('unhealthy', !isHealthy);
+    this.link.classList.toggle('unhealthy', !isHealthy);
+  }
+
+  /**
+   * @param {Rest.Cluster} status
+   * @param {Partial<Rest.Moves>} moves
+   * @param {Rest.Job[] | null} jobs
+   */
+  #render(status, moves = {}, jobs = null) {
+    if (jobs) this.jobs.show(jobs);
+    const nodes = (status.nodes ?? []).sort((a, b) => a.address.localeCompare(b.address, 'en', { numeric: true }));
+    const labels = shortNames(nodes.map(({ address }) => address));
+    const names = new Map(nodes.map((node, i) => [node.node_id, labels[i]]));
+    const { title, text, isHealthy } = summarizeHealth(status, names, jobs);
+    this.#showSummary(title, text, isHealthy);
+
+    const reachableCount = nodes.filter(({ reachable }) => reachable).length;
+    $('span', this.link).textContent =
+      reachableCount === nodes.length ? 'Status' : `${reachableCount} of ${nodes.length} nodes`;
+    this.link.title = `${title}. View jobs and server status.`;
+
+    const now = performance.now();
+    this.history.push({ status, now });
+    while (this.history.length > 2 && this.history[1].now < now - RATE_WINDOW_MS) this.history.shift();
+    const [oldest] = this.history;
+    const details = renderDetails(
+      status,
+      names,
+      moves,
+      requestStats(status, oldest.status, (now - oldest.now) / 1000 || 1),
+    );
+    if (!this.details.isEqualNode(details)) {
+      this.details.replaceWith(details);
+      this.details = details;
+    }
+    this.root.classList.remove('stale');
+  }
+
+  /** @param {CaughtError} error */
+  #showError(error) {
+    this.root.classList.add('stale');
+    // Hide the link if the API key has no permission to view the cluster.
+    this.link.hidden = error.status === 403;
+    if (error.isRetryable) {
+      this.#showSummary(
+        'The server is not responding',
+        'Retrying every two seconds. The details below may be out of date.',
+        false,
+      );
+    } else {
+      this.#showSummary('Status unavailable', error.message, false);
+    }
+    $('span', this.link).textContent = 'Status';
+  }
+}

@@ -1,0 +1,329 @@
+// The duplicates view: a tab for each kind of duplicate, bulk actions, and the review of individual groups.
+import { CleanupDialog } from './duplicate_cleanup.js';
+import { DuplicateScan } from './duplicate_job.js';
+import { GroupList, describeError, fetchDuplicates } from './duplicate_list.js';
+import { Review } from './duplicate_review.js';
+import { $, announce, el, eventTarget, formatNumber, nonNull, plural, setText, showToast } from './ui.js';
+
+const CATEGORIES = {
+  identical: { title: 'Identical', description: 'The same file, byte for byte.' },
+  same_image: { title: 'Same image', description: 'Resized, recompressed, rotated, grayscale or captioned.' },
+  part_of: { title: 'Cropped', description: 'Cropped from another image, or pasted into one.' },
+  similar_shot: {
+    title: 'Similar shots',
+    description: 'Similar, but not duplicates. Omma never suggests hiding them.',
+  },
+};
+
+const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(CATEGORIES));
+const SAFETY_NOTE = 'Hiding an image only removes it from search results. Your files are not changed.';
+const MAX_UNDO_STEPS = 200;
+
+class DuplicatesView {
+  /** @type {Maybe<string>} */
+  collection = null;
+  /** @type {GroupList | null} */
+  list = null;
+  /** @type {Undo[]} */
+  undoStack = [];
+  /** @type {Maybe<string>} */
+  previousTitle;
+  isBusy = false;
+  isStopped = false;
+  /** Incremented to invalidate asynchronous work that is still in progress. */
+  generation = 0;
+  title = el('h1');
+  subtitle = el('p');
+  categoryDescription = el('p');
+  lastAction = el('span', { id: 'last-action' });
+  cleanupDialog = new CleanupDialog();
+  errorMessage = el('p', { className: 'error-message', role: 'alert', hidden: true });
+
+  /**
+   * `onChange` is called after any change that may affect search results.
+   * @param {HTMLElement} root
+   * @param {() => void} onChange
+   */
+  constructor(root, onChange) {
+    this.root = root;
+    this.onChange = onChange;
+    this.scan = new DuplicateScan({ onEnd: () => this.#onScanEnd(), showError: (message) => this.#showError(message) });
+    this.review = new Review({
+      runAction: (...args) => this.#runAction(...args),
+      recordChange: (...args) => this.#recordChange(...args),
+      undo: () => this.#undo(),
+      rescan: () => this.#rescan(),
+    });
+
+    this.tabs = KINDS.map((kind) =>
+      el('a', { href: `#/duplicates/${kind}` }, el('b'), ' ', el('span', {}, CATEGORIES[kind].title), ' ', el('small')),
+    );
+
+    this.unresolvedCheckbox = el('input', {
+      id: 'undecided',
+      type: 'checkbox',
+      checked: true,
+      onchange: () => this.#load(this.list?.kind),
+    });
+
+    this.bulkButtons = Object.fromEntries(
+      /** @type {const} */ (['hide', 'unhide']).map((action) => [
+        action,
+        el('button', { id: `${action}-all`, className: 'plain', onclick: () => this.#decideAll(action) }),
+      ]),
+    );
+
+    const openCleanup = () =>
+      this.cleanupDialog.show(nonNull(this.collection)).catch((error) => {
+        this.cleanupDialog.root.close();
+        this.#showError(error.message);
+      });
+
+    root.replaceChildren(
+      el(
+        'div',
+        { className: 'top' },
+        el('div', {}, this.title, this.subtitle),
+        el('nav', { 'aria-label': 'Kinds of duplicates' }, ...this.tabs),
+        this.scan.root,
+      ),
+      el(
+        'div',
+        { className: 'category-bar' },
+        this.categoryDescription,
+        el(
+          'p',
+          { className: 'actions' },
+          this.lastAction,
+          this.bulkButtons.hide,
+          this.bulkButtons.unhide,
+          el('button', { id: 'free-space', className: 'plain', onclick: openCleanup }, 'Free up space…'),
+          el('label', {}, this.unresolvedCheckbox, 'Unresolved only'),
+        ),
+      ),
+      this.errorMessage,
+      this.review.root,
+      this.cleanupDialog.root,
+    );
+
+    root.className = 'loading';
+    addEventListener('keydown', (event) => {
+      if (
+        root.hidden ||
+        root.className ||
+        event.ctrlKey ||
+        event.metaKey ||
+        event.altKey ||
+        eventTarget(event).matches('select') ||
+        $('dialog[open]:not(#compare)')
+      ) {
+        return;
+      }
+      if (this.review.handleKey(event)) event.preventDefault();
+    });
+  }
+
+  /**
+   * Shows the view. `kind` defaults to the first kind that has duplicates left to hide.
+   * @param {string | undefined} collection
+   * @param {string} [kind]
+   */
+  async show(collection, kind) {
+    this.previousTitle ??= document.title;
+    document.title = 'Duplicates – Omma';
+    this.#showError('');
+    if (collection !== this.collection) {
+      this.collection = collection;
+      this.undoStack = [];
+      this.root.className = 'loading';
+      this.#recordChange('');
+      await this.scan.track(collection);
+    }
+    if (collection) await this.#load(kind);
+    else this.#render([]);
+  }
+
+  leave() {
+    if (this.previousTitle && document.title.startsWith('Duplicates')) document.title = this.previousTitle;
+    this.collection = null;
+    this.previousTitle = null;
+    this.generation = this.generation + 1;
+    this.isStopped = true;
+    this.scan.track(null);
+    this.review.compareDialog.root.close();
+    this.cleanupDialog.root.close();
+  }
+
+  /** @param {Maybe<string>} requestedKind */
+  async #load(requestedKind) {
+    const { collection } = this;
+    const generation = ++this.generation;
+    if (!collection) return;
+
+    try {
+      const validKind = KINDS.find((kind) => kind === requestedKind);
+      const counts = validKind ? [] : (await fetchDuplicates(collection, { page_size: 1 })).counts;
+
+      /** @param {(kindCount: Rest.KindCount) => unknown} predicate */
+      const findKind = (predicate) =>
+        KINDS.find((kind) => counts.some((kindCount) => kindCount.kind === kind && predicate(kindCount)));
+      const kind =
+        validKind ??
+        findKind((kindCount) => kindCount.image_count > kindCount.hidden_count) ??
+        findKind((kindCount) => kindCount.image_count) ??
+        'identical';
+      if (generation !== this.generation) return;
+
+      if (this.list) this.list.isDiscarded = true;
+      this.list = new GroupList(collection, kind, this.unresolvedCheckbox.checked);
+      await this.review.show(this.list, 0);
+      if (generation === this.generation) this.#render();
+    } catch (error) {
+      if (generation === this.generation) this.#showError(/** @type {Error} */ (error).message);
+    }
+  }
+
+  #render(counts = nonNull(this.list).counts) {
+    /** @param {string} kind */
+    const countFor = (kind) =>
+      counts.find((kindCount) => kindCount.kind === kind) ?? { image_count: 0, hidden_count: 0 };
+    const duplicateCount = ['identical', 'same_image', 'part_of'].reduce(
+      (sum, kind) => sum + countFor(kind).image_count,
+      0,
+    );
+    const isEmpty = !counts.some(({ image_count: total }) => total);
+    // Skip the empty state while there is a decision to undo, even if no duplicates are left.
+    this.root.className = isEmpty && !this.undoStack.length ? 'no-duplicates' : '';
+    this.scan.updateButton(Boolean(this.root.className));
+    this.scan.root.hidden = !this.collection;
+
+    const needsFirstScan = isEmpty && this.scan.job?.state !== 'done';
+    const countTitle = duplicateCount ? plural(duplicateCount, 'duplicate') : 'No duplicates';
+    setText(this.title, needsFirstScan ? 'Review duplicates' : countTitle);
+
+    setText(
+      this.subtitle,
+      needsFirstScan
+        ? `Omma finds duplicates, even if they are resized, rotated or cropped, and suggests which to keep. ${SAFETY_NOTE}`
+        : SAFETY_NOTE,
+    );
+
+    if (!this.collection) return;
+
+    const { kind } = nonNull(this.list);
+    for (const [i, tab] of this.tabs.entries()) {
+      const { image_count: total, hidden_count: hidden } = countFor(KINDS[i]);
+      tab.ariaCurrent = KINDS[i] === kind ? 'page' : null;
+      setText($('b', tab), formatNumber(total));
+      setText($('small', tab), hidden ? `${formatNumber(hidden)} hidden` : '');
+    }
+
+    setText(this.categoryDescription, CATEGORIES[kind].description);
+    const { image_count: total, hidden_count: hidden } = countFor(kind);
+    Object.assign(this.bulkButtons.hide, {
+      textContent: 'Hide all duplicates',
+      hidden: kind === 'similar_shot',
+      ariaDisabled: total === hidden,
+    });
+    Object.assign(this.bulkButtons.unhide, { textContent: 'Unhide all', ariaDisabled: !hidden });
+  }
+
+  async #onScanEnd() {
+    this.onChange();
+    await this.#load(this.root.className ? null : this.list?.kind);
+    announce(`${this.title.textContent}. ${this.scan.status.textContent}`.trim());
+  }
+
+  /** @param {string} message */
+  #showError(message) {
+    this.errorMessage.textContent = message;
+    this.errorMessage.hidden = !message;
+    if (message && this.errorMessage.getBoundingClientRect().top < 60) showToast(message);
+  }
+
+  /**
+   * @param {string} description
+   * @param {() => Promise<void>} work
+   */
+  async #runAction(description, work) {
+    if (this.isBusy) return;
+    this.isBusy = true;
+    this.#showError('');
+    document.body.classList.add('busy');
+    await work().catch((error) => this.#showError(describeError(error, description)));
+    document.body.classList.remove('busy');
+    this.isBusy = false;
+    if (this.collection && !this.root.className) this.#render();
+  }
+
+  /**
+   * Reports a change to the user, and pushes `undo` onto the undo stack.
+   * @param {string} message
+   * @param {Undo} [undo]
+   */
+  #recordChange(message, undo) {
+    if (undo) this.undoStack = [...this.undoStack.slice(1 - MAX_UNDO_STEPS), undo];
+    this.review.buttons.u.ariaDisabled = `${!this.undoStack.length}`;
+    setText(this.lastAction, message);
+    if (!message) return;
+    announce(message);
+    this.onChange();
+  }
+
+  #undo() {
+    if (!this.undoStack.length) return;
+    this.#runAction('undo this', async () => {
+      const undo = nonNull(this.undoStack.at(-1));
+      const isUpToDate = await undo();
+      if (!isUpToDate) await this.#load(this.list?.kind);
+      this.undoStack.pop();
+      this.#recordChange('Undone.');
+    });
+  }
+
+  /** Starts a scan, which is the only way to put images back into groups. */
+  async #rescan() {
+    await this.scan.start();
+    return true;
+  }
+
+  /**
+   * Hides or unhides all duplicates of the current kind. A second click stops the operation.
+   * @param {'hide' | 'unhide'} action
+   */
+  #decideAll(action) {
+    const list = nonNull(this.list);
+    const button = this.bulkButtons[action];
+    this.isStopped = this.isBusy;
+    if (button.ariaDisabled === 'true') return;
+    this.#runAction(action === 'hide' ? 'hide images' : 'unhide images', async () => {
+      /** @type {string[]} */
+      const ids = [];
+      const message = () =>
+        action === 'hide' ? `Hid ${plural(ids.length, 'image')}.` : `${plural(ids.length, 'image')} unhidden.`;
+
+      /** @param {string[]} batch */
+      const onProgress = (batch) => {
+        ids.push(...batch);
+        setText(this.lastAction, message());
+        setText(button, 'Stop');
+      };
+
+      try {
+        await list.decideAll(action, onProgress, () => this.isStopped);
+        if (!ids.length) this.#recordChange('Nothing to change.');
+      } finally {
+        if (ids.length) {
+          this.#recordChange(message(), () => list.decideMany(action === 'hide' ? 'unhide' : 'hide', ids));
+        }
+        if (ids.length) await this.#load(this.list?.kind);
+      }
+    });
+  }
+}
+
+/**
+ * @param {HTMLElement} root
+ * @param {() => void} onChange
+ */
+export const open = (root, onChange) => new DuplicatesView(root, onChange);

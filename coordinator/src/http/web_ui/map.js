@@ -1,0 +1,441 @@
+// The embedding map of a collection. It reflects the same search and filter as the grid.
+import { FULL_MAP, boundingArea, containsArea, containsPoint } from './map_camera.js';
+import { MapCanvas } from './map_canvas.js';
+import { buildColoring, formatCompact, varyingAttributes } from './map_colors.js';
+import { Gestures } from './map_gestures.js';
+import { selectInside } from './map_lasso.js';
+import { findClusters } from './map_layout.js';
+import { Samples } from './map_samples.js';
+import { MapSetup } from './map_setup.js';
+import { Sidebar } from './map_sidebar.js';
+import { MapSource } from './map_source.js';
+import { Preview, createToolbar } from './map_tools.js';
+import { MATCH_THRESHOLD, hasQuery } from './query.js';
+import { selection } from './selection.js';
+import { el, plural, showToast } from './ui.js';
+
+/** @typedef {import('./map_camera.js').Position} Position */
+/** @typedef {import('./map_source.js').Point} Point */
+
+/** The number of hits to highlight if there are no good matches, or if hits have no relevance. */
+const FALLBACK_HIT_COUNT = 30;
+/** Throttles rendering while points are loading. */
+const MIN_RENDER_INTERVAL_MS = 250;
+const darkMode = matchMedia('(prefers-color-scheme: dark)');
+
+/**
+ * Returns the attribute name if it can be used in the URL, and an empty string otherwise.
+ * @param {string} attribute
+ */
+const urlSafeName = (attribute) => (/^[\w.-]+$/.test(attribute) ? attribute : '');
+
+/**
+ * Returns the IDs of the hits to highlight, and a summary for the sidebar.
+ * @param {LoadedState} search
+ */
+function selectHighlights({ results, query, order }) {
+  const hits = results.hits.filter(({ id }) => id !== query?.imageId).slice(0, 1000);
+  if (order) hits.sort((a, b) => (b.score ?? 0) - (a.score ?? 0));
+  if (!hits.length) return { ids: [], summary: 'No results' };
+
+  const matches = hits.filter(({ relevance = 0 }) => relevance >= MATCH_THRESHOLD);
+  if (matches.length) {
+    const prefix = matches.length >= 999 ? 'Top ' : '';
+    return { ids: matches.map(({ id }) => id), summary: prefix + plural(matches.length, 'result') };
+  }
+  const summary = hits[0].relevance == null ? 'Closest results' : 'No good matches. Showing the closest results';
+  return { ids: hits.slice(0, FALLBACK_HIT_COUNT).map(({ id }) => id), summary };
+}
+
+class MapView {
+  /** @type {Maybe<string>} */
+  collection = null;
+  /** @type {Maybe<Rest.Field>} */
+  field;
+  /** @type {Maybe<Samples>} */
+  samples;
+  /** @type {Maybe<State>} */
+  search;
+  /**
+   * The search results that `highlighted` was computed from.
+   * @type {Maybe<Results>}
+   */
+  results;
+  /** @type {Point[]} */
+  highlighted = [];
+  /** The attribute to color the points by. If empty, they are colored by cluster. */
+  attribute = '';
+  /**
+   * If set, only the points of this legend category are shown.
+   * @type {string | null}
+   */
+  isolatedCategory = null;
+  /** The number of images that the map job had placed when the samples were loaded. */
+  placedCount = 0;
+  /** Once set, the camera is no longer adjusted to fit newly loaded points. */
+  hasUserMovedCamera = false;
+  isShown = false;
+  renderTimer = 0;
+  preview = new Preview();
+  /** @type {Record<string, AbortController>} */
+  tasks = {};
+
+  /**
+   * @param {HTMLElement} root
+   * @param {AppActions} app
+   */
+  constructor(root, app) {
+    this.app = app;
+    this.canvas = new MapCanvas({ onMove: () => this.preview.hide(), onIdle: () => this.#loadViewport() });
+    this.setup = new MapSetup({
+      onFieldStatus: (...args) => this.#onFieldStatus(...args),
+      onError: (error) => this.#showError(error),
+    });
+
+    this.sidebar = new Sidebar(this.setup.progress, {
+      colorBy: (attribute) => this.#colorBy(attribute),
+      toggleCategory: (name) => this.#toggleCategory(name),
+      clear: app.clear,
+    });
+
+    this.sidebar.mirrorNotices();
+    const { camera } = this.canvas;
+    const tools = createToolbar(camera);
+    this.stage = el(
+      'div',
+      { id: 'map-stage' },
+      this.canvas.root,
+      el('i', { className: 'crosshair' }),
+      tools.root,
+      this.sidebar.selectingNotice,
+      this.preview.root,
+    );
+
+    this.body = el('div', { id: 'map-body' }, this.sidebar.root, this.stage);
+    root.append(this.body, this.setup.prompt);
+    for (const name of ['pointerdown', 'wheel', 'keydown']) {
+      this.stage.addEventListener(
+        name,
+        () => {
+          this.hasUserMovedCamera = true;
+        },
+        { capture: true, passive: true },
+      );
+    }
+
+    this.gestures = new Gestures(this.canvas.root, camera, {
+      isLassoMode: () => tools.lasso.ariaPressed === 'true',
+      onHover: (position) => this.#onHover(position),
+      onLasso: (path, isClosed) => this.#onLasso(path, isClosed),
+      onClick: (position, toggleSelection, radius) => {
+        const id = (this.canvas.pointAt(position) ?? this.canvas.pointAt(position, radius))?.id;
+        this.preview.hide();
+        if (id === undefined) return;
+        if (!toggleSelection) app.open(id);
+        else if (selection.has(id)) selection.delete([id]);
+        else selection.add([id]);
+      },
+    });
+
+    darkMode.addEventListener('change', () => this.#render());
+    // Clearing the selection also cancels any lasso that is still adding to it.
+    selection.subscribe(() => {
+      if (!selection.size) this.tasks.lasso?.abort();
+    });
+  }
+
+  /**
+   * @param {string | undefined} collection
+   * @param {string | undefined} attribute
+   * @param {State} search
+   */
+  show(collection, attribute, search) {
+    if (collection !== this.collection) this.#reset();
+    if (collection !== this.collection || !this.isShown) this.setup.track(collection);
+    if ((attribute ?? '') !== urlSafeName(this.attribute)) {
+      this.attribute = attribute ?? '';
+      this.isolatedCategory = null;
+    }
+    this.collection = collection;
+    this.search = search;
+    this.isShown = true;
+    this.#applySearch();
+  }
+
+  leave() {
+    this.isShown = false;
+    this.setup.track(null);
+  }
+
+  /** Reloads the points after attributes have changed. */
+  invalidate() {
+    this.isStale = true;
+    if (this.isShown) this.setup.track(this.collection);
+  }
+
+  #reset() {
+    this.samples?.close();
+    for (const controller of Object.values(this.tasks)) controller.abort();
+    this.samples = null;
+    this.field = null;
+    this.results = null;
+    this.highlighted = [];
+    this.attribute = '';
+    this.isolatedCategory = null;
+    this.hasUserMovedCamera = false;
+    this.sidebar.showNotice();
+    this.#render();
+  }
+
+  /**
+   * Aborts the running task with this name, and returns the abort signal for its replacement.
+   * @param {string} task
+   */
+  #startTask(task) {
+    this.tasks[task]?.abort();
+    this.tasks[task] = new AbortController();
+    return this.tasks[task].signal;
+  }
+
+  /**
+   * Shows an error in the sidebar. Filter errors are skipped, because the header shows them.
+   * @param {CaughtError} error
+   */
+  #showError(error) {
+    if (error.name !== 'AbortError' && !error.isFilterError) this.sidebar.showNotice(error.message);
+  }
+
+  /**
+   * @param {Rest.Field | undefined} field
+   * @param {number} placedCount
+   * @param {boolean} isRunning
+   */
+  #onFieldStatus(field, placedCount, isRunning) {
+    this.body.hidden = !field;
+    if (!field || !this.collection) return this.#reset();
+    // After the backfill, images are added a few at a time, which does not justify reloading a large sample.
+    const hasGrown = isRunning
+      ? placedCount > 2 * this.placedCount
+      : placedCount > this.placedCount &&
+        (this.samples?.unfiltered.isComplete || placedCount > 1.02 * this.placedCount);
+    if (this.samples && field.id === this.field?.id && !hasGrown && !this.isStale) return;
+
+    this.samples?.close();
+    if (this.isStale) this.sidebar.showNotice();
+    this.field = field;
+    this.placedCount = placedCount;
+    this.results = null;
+    this.isStale = false;
+    this.samples = new Samples(new MapSource(this.collection, field.name), {
+      onChange: () => {
+        this.renderTimer ||= setTimeout(
+          () => this.#render(),
+          this.canvas.scene.points.length && this.samples?.isLoading ? MIN_RENDER_INTERVAL_MS : 0,
+        );
+      },
+      onError: (error) => {
+        this.isStale ||= !error.isClientError;
+        this.#showError(error);
+      },
+    });
+    this.#applySearch();
+  }
+
+  /** Applies the current filter, and highlights the current search results. */
+  async #applySearch() {
+    const {
+      samples,
+      search,
+      canvas: { camera },
+    } = this;
+    if (!samples || !search) return;
+    samples.setFilter(search.filter);
+    this.#loadViewport();
+
+    const results = hasQuery(search) ? search.results : null;
+    if (results && results === this.results) return this.#render();
+    this.results = results;
+    const { ids, summary } = results ? selectHighlights({ ...search, results }) : { ids: [], summary: '' };
+    try {
+      this.highlighted = await samples.source.find(ids, this.#startTask('hits'));
+    } catch (error) {
+      return this.#showError(/** @type {CaughtError} */ (error));
+    }
+
+    this.sidebar.showSearch(
+      results && search,
+      `${summary}${this.highlighted.length < ids.length ? `; ${ids.length - this.highlighted.length} are not on the map yet` : ''}`,
+    );
+
+    if (this.highlighted.filter((point) => containsPoint(camera.area(), point)).length < this.highlighted.length / 2) {
+      camera.fit();
+    }
+    this.#render();
+  }
+
+  /** Updates the canvas and the legend from the points loaded so far. */
+  #render() {
+    clearTimeout(this.renderTimer);
+    this.renderTimer = 0;
+    const { samples, canvas, isolatedCategory } = this;
+    // Keep the old scene until the new sample has some points.
+    if (samples?.overview.isLoading && !samples.overview.points.length) return;
+
+    const unfiltered = samples?.unfiltered.points ?? [];
+    const clusterAttribute = `${this.field?.name}.cluster`;
+    const attribute = this.attribute || clusterAttribute;
+    const coloring = buildColoring(
+      unfiltered,
+      attribute,
+      darkMode.matches,
+      attribute === clusterAttribute ? this.field?.map?.cluster_names : undefined,
+    );
+
+    /** @param {Point} point */
+    const isVisible = ({ values }) => isolatedCategory === null || `${values[attribute]}` === isolatedCategory;
+    const points = (samples?.points ?? []).filter(isVisible);
+    const isFiltered = isolatedCategory !== null || samples?.overview !== samples?.unfiltered;
+    const clusters = findClusters((samples?.overview.points ?? []).filter(isVisible), clusterAttribute);
+
+    const otherAttributes = new Set(
+      [...varyingAttributes(unfiltered), attribute].filter((name) => name !== clusterAttribute),
+    );
+    this.sidebar.setColorOptions(
+      [['', 'cluster'], ...[...otherAttributes].map((name) => /** @type {[string, string]} */ ([name, name]))],
+      this.attribute,
+    );
+
+    this.sidebar.showLegend(coloring, isolatedCategory);
+    this.app.onPointsDrawn(unfiltered);
+
+    if (unfiltered.length > 1 && !this.hasUserMovedCamera && canvas.measure()) this.#fitCamera(unfiltered);
+    canvas.show({
+      collection: this.collection ?? '',
+      points,
+      dimmed: isFiltered ? unfiltered : [],
+      highlighted: this.highlighted,
+      clusters,
+      getColor: (point) => coloring.colors[coloring.colorIndex(point)],
+    });
+    this.#updateCount();
+  }
+
+  /** @param {Point[]} unfiltered */
+  #fitCamera(unfiltered) {
+    const { camera } = this.canvas;
+    // Fit only the first page of points, so that the map does not shift while more pages load.
+    const home = boundingArea(
+      unfiltered.slice(0, unfiltered.length < 3000 && this.samples?.unfiltered.isComplete ? undefined : 1000),
+    );
+    if (
+      containsArea(home, camera.dataBounds) &&
+      containsArea(camera.dataBounds, home) &&
+      Math.abs(camera.zoom - 1) < 1e-6
+    ) {
+      return;
+    }
+
+    camera.dataBounds = home;
+    camera.fit(home, { animate: false });
+  }
+
+  /** Loads the points and the image count for the visible area. */
+  async #loadViewport() {
+    const {
+      samples,
+      canvas: { camera },
+    } = this;
+    if (!samples || !this.isShown) return;
+    const area = camera.countingArea;
+    const signal = this.#startTask('count');
+    samples.loadViewport(area, camera.area(0.1));
+    this.countInView =
+      samples.allPointsIn(area)?.length ??
+      (await samples.source.count(area, signal).catch((error) => {
+        this.#showError(error);
+      }));
+    if (!signal.aborted) this.#updateCount();
+  }
+
+  #updateCount() {
+    const {
+      samples,
+      canvas: { camera },
+    } = this;
+    const area = camera.countingArea;
+    const total = samples?.allPointsIn(area)?.length ?? this.countInView;
+    this.stage.ariaBusy = `${!samples || samples.isLoading || this.renderTimer > 0}`;
+    if (samples && total !== undefined) {
+      this.sidebar.showCount(
+        samples.points.filter((point) => containsPoint(area, point)).length,
+        total,
+        area === FULL_MAP,
+      );
+    }
+  }
+
+  /** @param {string} attribute */
+  #colorBy(attribute) {
+    this.attribute = attribute;
+    this.isolatedCategory = null;
+    history.replaceState(history.state, '', urlSafeName(attribute) ? `#/map/${attribute}` : '#/map');
+    this.#render();
+  }
+
+  /** @param {string} name */
+  #toggleCategory(name) {
+    this.isolatedCategory = name === this.isolatedCategory ? null : name;
+    this.hasUserMovedCamera = true;
+    this.#render();
+    if (!this.attribute) {
+      this.canvas.camera.fit(
+        this.canvas.scene.clusters.find((cluster) => cluster.name === this.isolatedCategory)?.area,
+      );
+    }
+  }
+
+  /** @param {Position | null} position */
+  #onHover(position) {
+    const { canvas } = this;
+    const point = position && canvas.pointAt(position);
+    canvas.root.classList.toggle('hovering', Boolean(point));
+    if (!position || !point) return this.preview.hide();
+    const caption = [`${this.field?.name}.cluster`, this.attribute]
+      .map((name) => formatCompact(point.values[name]))
+      .filter(Boolean)
+      .join(' · ');
+    this.preview.show(canvas.scene.collection, point.id, caption, position, canvas.camera);
+  }
+
+  /**
+   * @param {Position[]} path
+   * @param {boolean} isClosed
+   */
+  async #onLasso(path, isClosed) {
+    const { canvas, samples } = this;
+    const outline = path.map((position) => canvas.camera.toMap(position));
+    this.preview.hide();
+    canvas.lassoPath = outline;
+    canvas.draw();
+    if (!isClosed) return;
+
+    // Concurrent lassos share one signal, so that a new lasso does not cancel earlier ones.
+    const signal = this.tasks.lasso?.signal.aborted === false ? this.tasks.lasso.signal : this.#startTask('lasso');
+    const note =
+      samples &&
+      outline.length > 2 &&
+      (await this.sidebar.whileSelecting(
+        selectInside(samples, outline, signal).catch((error) => this.#showError(error)),
+      ));
+    if (note) showToast(note);
+    if (canvas.lassoPath === outline) canvas.lassoPath = [];
+    canvas.draw();
+  }
+}
+
+/**
+ * @param {HTMLElement} root
+ * @param {unknown} _
+ * @param {AppActions} app
+ */
+export const open = (root, _, app) => new MapView(root, app);

@@ -1,0 +1,155 @@
+// Translates mouse, touch and keyboard input on the map into camera movements, clicks and lassos.
+import { clamp } from './map_camera.js';
+
+/** @typedef {import('./map_camera.js').Position} Position */
+/**
+ * Gesture callbacks. Positions are in view coordinates. `onLasso` is called while drawing, and with `isClosed` at the
+ * end.
+ * @typedef {{
+ *   onHover(position: Position | null): void,
+ *   onClick(position: Position, toggleSelection: boolean, radius?: number): void,
+ *   onLasso(path: Position[], isClosed: boolean): void,
+ *   isLassoMode(): boolean,
+ * }} Actions
+ */
+
+const CLICK_TOLERANCE_PIXELS = 5;
+const PAN_STEP_PIXELS = 80;
+
+/**
+ * @param {Position} a
+ * @param {Position} b
+ */
+const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
+
+export class Gestures {
+  /** @type {Map<number, Position>} */
+  pointers = new Map();
+  /**
+   * Where the pointer was pressed. Null once the gesture can no longer be a click.
+   * @type {Position | null}
+   */
+  clickPosition = null;
+  /** @type {Position[] | null} */
+  lassoPath = null;
+
+  /**
+   * @param {HTMLElement} surface
+   * @param {import('./map_camera.js').Camera} camera
+   * @param {Actions} actions
+   */
+  constructor(surface, camera, actions) {
+    this.surface = surface;
+    this.camera = camera;
+    this.actions = actions;
+    surface.addEventListener('pointerdown', (event) => this.#onPointerDown(event));
+    surface.addEventListener('pointermove', (event) => this.#onPointerMove(event));
+    surface.addEventListener('pointerup', (event) => this.#onPointerUp(event));
+    surface.addEventListener('pointercancel', (event) => {
+      this.pointers.delete(event.pointerId);
+      this.#cancelGesture();
+    });
+
+    // Handle `click` instead of `pointerup`. Otherwise, a tap's click event would land on the viewer that it just
+    // opened.
+    surface.addEventListener('click', (event) => {
+      if (this.clickPosition) {
+        actions.onClick(this.clickPosition, actions.isLassoMode() || event.shiftKey || event.ctrlKey || event.metaKey);
+      }
+    });
+
+    surface.addEventListener('pointerleave', () => actions.onHover(null));
+    surface.addEventListener('keydown', (event) => this.#onKeyDown(event));
+    surface.addEventListener(
+      'wheel',
+      (event) => {
+        event.preventDefault();
+        // Browsers report a touchpad pinch as small wheel events with Ctrl.
+        const pixels = event.deltaY * (event.deltaMode ? 30 : 1) * (event.ctrlKey ? 4 : 1);
+        camera.zoomBy(2 ** (-clamp(pixels, -150, 150) / 280), this.#pointerPosition(event));
+      },
+      { passive: false },
+    );
+  }
+
+  /** @param {MouseEvent} event */
+  #pointerPosition({ clientX, clientY }) {
+    const { left, top } = this.surface.getBoundingClientRect();
+    return { x: clientX - left, y: clientY - top };
+  }
+
+  #cancelGesture() {
+    this.clickPosition = null;
+    this.lassoPath = null;
+    this.actions.onLasso([], false);
+  }
+
+  /** @param {PointerEvent} event */
+  #onPointerDown(event) {
+    if (event.button) return;
+    const position = this.#pointerPosition(event);
+    this.surface.setPointerCapture(event.pointerId);
+    this.pointers.set(event.pointerId, position);
+    this.clickPosition = position;
+    this.lassoPath = event.shiftKey || this.actions.isLassoMode() ? [position] : null;
+    if (this.pointers.size > 1) this.#cancelGesture();
+  }
+
+  /** @param {PointerEvent} event */
+  #onPointerMove(event) {
+    const position = this.#pointerPosition(event);
+    const previous = this.pointers.get(event.pointerId);
+    if (!previous) return this.actions.onHover(position);
+    if (this.clickPosition && distance(position, this.clickPosition) < CLICK_TOLERANCE_PIXELS) return;
+
+    this.clickPosition = null;
+    this.pointers.set(event.pointerId, position);
+    const otherPointer = [...this.pointers].find(([id]) => id !== event.pointerId)?.[1];
+    if (otherPointer) {
+      this.camera.pan((position.x - previous.x) / 2, (position.y - previous.y) / 2);
+      this.camera.zoomBy((distance(position, otherPointer) || 1) / (distance(previous, otherPointer) || 1), {
+        x: (position.x + otherPointer.x) / 2,
+        y: (position.y + otherPointer.y) / 2,
+      });
+    } else if (this.lassoPath) {
+      if (distance(position, this.lassoPath[this.lassoPath.length - 1]) > 2) this.lassoPath.push(position);
+      this.actions.onLasso(this.lassoPath, false);
+    } else {
+      this.camera.pan(position.x - previous.x, position.y - previous.y);
+    }
+  }
+
+  /** @param {PointerEvent} event */
+  #onPointerUp(event) {
+    this.pointers.delete(event.pointerId);
+    if (this.lassoPath) this.actions.onLasso(this.lassoPath, true);
+    this.lassoPath = null;
+  }
+
+  /** @param {KeyboardEvent} event */
+  #onKeyDown(event) {
+    const { camera, actions } = this;
+    const center = { x: camera.width / 2, y: camera.height / 2 };
+    const step = event.shiftKey ? PAN_STEP_PIXELS / 8 : PAN_STEP_PIXELS;
+    const zoomIn = () => camera.zoomBy(2, center, { animate: true });
+    /** @type {Record<string, () => void>} */
+    const keys = {
+      ArrowLeft: () => camera.pan(step, 0),
+      ArrowRight: () => camera.pan(-step, 0),
+      ArrowUp: () => camera.pan(0, step),
+      ArrowDown: () => camera.pan(0, -step),
+      '+': zoomIn,
+      '=': zoomIn,
+      '-': () => camera.zoomBy(0.5, center, { animate: true }),
+      0: () => camera.fit(),
+      Enter: () => actions.onClick(center, false, Math.hypot(center.x, center.y)),
+      ' ': () => actions.onClick(center, true, Math.hypot(center.x, center.y)),
+      ...(this.lassoPath && { Escape: () => this.#cancelGesture() }),
+    };
+
+    if (!keys[event.key] || event.ctrlKey || event.metaKey || event.altKey) return;
+    event.preventDefault();
+    event.stopPropagation();
+    keys[event.key]();
+  }
+}

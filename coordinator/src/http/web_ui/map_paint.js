@@ -1,0 +1,194 @@
+// Drawing primitives for the map: the heatmap, dots, thumbnails, labels and the lasso.
+import { el, nonNull } from './ui.js';
+
+/** @typedef {CanvasRenderingContext2D} Context */
+/** @typedef {import('./map_camera.js').Camera} Camera */
+/** @typedef {import('./map_source.js').Point} Point */
+/**
+ * Dots of one color.
+ * @typedef {{ color: string, points: Point[] }} Batch
+ */
+/** @typedef {Record<'surface' | 'text' | 'muted' | 'accent' | 'border' | 'font', string>} Theme */
+
+const BATCH_SIZE = 1500;
+const FULL_CIRCLE = 2 * Math.PI;
+/** The width and height of the heatmap. */
+const HEATMAP_PIXELS = 256;
+/** How far the heatmap extends beyond each edge of the map, in map units. */
+const HEATMAP_MARGIN = 0.1;
+
+/**
+ * Groups points into small batches of one color. Switching colors for every dot is slow, but with a single batch per
+ * color, the last color would cover the others.
+ * @param {Point[]} points
+ * @param {(point: Point) => string} getColor
+ * @returns {Batch[]}
+ */
+export function batchByColor(points, getColor) {
+  const batches = [];
+  for (let from = 0; from < points.length; from += BATCH_SIZE) {
+    for (const [color, batch] of Map.groupBy(points.slice(from, from + BATCH_SIZE), getColor)) {
+      batches.push({ color, points: batch });
+    }
+  }
+  return batches;
+}
+
+/**
+ * Renders a blurred image of the point density, which makes clusters look like continuous regions.
+ * @param {Point[]} points
+ * @param {(point: Point) => string} getColor
+ */
+export function createHeatmap(points, getColor) {
+  const [source, blurred] = [0, 1].map(() =>
+    nonNull(el('canvas', { width: HEATMAP_PIXELS, height: HEATMAP_PIXELS }).getContext('2d')),
+  );
+  const scale = HEATMAP_PIXELS / (1 + 2 * HEATMAP_MARGIN);
+  source.globalAlpha = 0.2;
+  for (const { color, points: batch } of batchByColor(points.slice(0, 2 * BATCH_SIZE), getColor)) {
+    source.fillStyle = color;
+    for (const { x, y } of batch) drawCircle(source, (x + HEATMAP_MARGIN) * scale, (y + HEATMAP_MARGIN) * scale, 4);
+  }
+  blurred.filter = 'blur(4px)';
+  blurred.drawImage(source.canvas, 0, 0);
+  return blurred.canvas;
+}
+
+/**
+ * @param {Context} context
+ * @param {Camera} camera
+ * @param {HTMLCanvasElement} heatmap
+ */
+export function drawHeatmap(context, camera, heatmap) {
+  const { x, y } = camera.toView({ x: -HEATMAP_MARGIN, y: -HEATMAP_MARGIN });
+  const side = camera.scale * (1 + 2 * HEATMAP_MARGIN);
+  context.drawImage(heatmap, x, y, side, side);
+}
+
+/**
+ * @param {Context} context
+ * @param {number} x
+ * @param {number} y
+ * @param {number} radius
+ */
+function drawCircle(context, x, y, radius) {
+  context.beginPath();
+  context.arc(x, y, radius, 0, FULL_CIRCLE);
+  context.fill();
+}
+
+/**
+ * Draws batches of dots. Squares are several times faster to draw than circles.
+ * @param {Context} context
+ * @param {Camera} camera
+ * @param {Batch[]} batches
+ * @param {number} radius
+ */
+export function drawDots(context, camera, batches, radius, useSquares = false) {
+  const { scale, width, height } = camera;
+  const origin = camera.toView({ x: 0, y: 0 });
+  const side = radius * Math.sqrt(Math.PI);
+  for (const { color, points } of batches) {
+    context.fillStyle = color;
+    for (const point of points) {
+      const x = origin.x + point.x * scale;
+      const y = origin.y + point.y * scale;
+      if (x < -radius || y < -radius || x > width + radius || y > height + radius) continue;
+      if (useSquares) context.fillRect(x - side / 2, y - side / 2, side, side);
+      else drawCircle(context, x, y, radius);
+    }
+  }
+}
+
+/**
+ * Draws a square, center-cropped thumbnail with a colored border.
+ * @param {Context} context
+ * @param {import('./map_layout.js').Tile} tile
+ * @param {HTMLImageElement} image
+ * @param {string} color
+ */
+export function drawTile(context, { x, y, side }, image, color, borderWidth = 2) {
+  const { naturalWidth: width, naturalHeight: height } = image;
+  const cropSize = Math.min(width, height);
+  const innerSize = side - 2 * borderWidth;
+  context.fillStyle = color;
+  context.beginPath();
+  context.roundRect(x - side / 2, y - side / 2, side, side, 3);
+  context.fill();
+  context.drawImage(
+    image,
+    (width - cropSize) / 2,
+    (height - cropSize) / 2,
+    cropSize,
+    cropSize,
+    x - innerSize / 2,
+    y - innerSize / 2,
+    innerSize,
+    innerSize,
+  );
+}
+
+/**
+ * Draws a line from an offset thumbnail to its point.
+ * @param {Context} context
+ * @param {import('./map_layout.js').Tile} tile
+ * @param {string} color
+ */
+export function drawLeaderLine(context, { x, y, from }, color) {
+  if (!from) return;
+  context.strokeStyle = color;
+  context.lineWidth = 1;
+  context.stroke(new Path2D(`M${from.x} ${from.y}L${x} ${y}`));
+}
+
+/**
+ * Marks a thumbnail as selected.
+ * @param {Context} context
+ * @param {import('./map_layout.js').Tile} tile
+ * @param {Theme} theme
+ */
+export function drawCheckmark(context, { x, y, side }, theme) {
+  const left = x - side / 2 + 11;
+  const top = y - side / 2 + 11;
+  context.fillStyle = theme.text;
+  drawCircle(context, left, top, 8);
+  context.strokeStyle = theme.surface;
+  context.lineWidth = 2;
+  context.stroke(new Path2D(`M${left - 4} ${top}l3 3 5-6`));
+}
+
+/**
+ * @param {Context} context
+ * @param {import('./map_camera.js').Position & { name: string, width: number }} label
+ * @param {Theme} theme
+ */
+export function drawLabel(context, { x, y, name: text, width }, theme) {
+  context.fillStyle = theme.surface;
+  context.globalAlpha = 0.86;
+  context.beginPath();
+  context.roundRect(x - width / 2, y - 10, width, 20, 6);
+  context.fill();
+  context.fillStyle = theme.text;
+  context.globalAlpha = 1;
+  context.fillText(text, x, y + 0.5);
+}
+
+/**
+ * @param {Context} context
+ * @param {import('./map_camera.js').Position[]} outline In view coordinates.
+ * @param {Theme} theme
+ */
+export function drawLasso(context, outline, theme) {
+  context.save();
+  context.beginPath();
+  for (const { x, y } of outline) context.lineTo(x, y);
+  context.closePath();
+  context.strokeStyle = theme.text;
+  context.fillStyle = theme.text;
+  context.lineWidth = 1.5;
+  context.setLineDash([5, 4]);
+  context.stroke();
+  context.globalAlpha = 0.07;
+  context.fill('evenodd');
+  context.restore();
+}

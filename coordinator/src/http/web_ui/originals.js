@@ -1,0 +1,59 @@
+// Fetches original images from the server, scaled to the screen size.
+import { collectionPath, request } from './api.js';
+
+/** The cache holds the current image, its neighbors and a few recently viewed ones. */
+const CACHE_SIZE = 6;
+/** Requested sizes are rounded up to a multiple of this, to improve cache hit rates. */
+const SIZE_STEP = 256;
+const MAX_SIZE = 4096;
+
+/** @type {Map<string, { objectUrl: Promise<string | null>, controller: AbortController }>} */
+const cache = new Map();
+
+/**
+ * Returns the longer side, in device pixels, of an image with this aspect ratio that fills the window.
+ * @param {number} ratio
+ */
+function screenSize(ratio) {
+  const height = Math.min(innerHeight, innerWidth / ratio);
+  return Math.min(
+    MAX_SIZE,
+    Math.ceil((Math.max(height, height * ratio, 1) * devicePixelRatio) / SIZE_STEP) * SIZE_STEP,
+  );
+}
+
+/**
+ * Resolves to an object URL for the original, or to null if the server has none. Uses `fetch`, because an `<img>`
+ * cannot send the API key.
+ * @param {string} collection
+ * @param {string} id
+ * @param {number} ratio
+ */
+export function fetchOriginal(collection, id, ratio) {
+  const path = collectionPath(collection, `/images/${encodeURIComponent(id)}/original?size=${screenSize(ratio)}`);
+  let entry = cache.get(path);
+  if (!entry) {
+    const controller = new AbortController();
+    const objectUrl = request(path, { noKeyPrompt: true, signal: controller.signal })
+      .then((response) => response.blob())
+      .then(URL.createObjectURL, (error) => {
+        if (error.status === 404) return null;
+        cache.delete(path);
+        throw error;
+      });
+    entry = { objectUrl, controller };
+  }
+
+  // Mark the entry as most recently used, and evict the oldest ones.
+  cache.delete(path);
+  cache.set(path, entry);
+  for (const [oldPath, { objectUrl, controller }] of [...cache].slice(0, -CACHE_SIZE)) {
+    cache.delete(oldPath);
+    controller.abort();
+    objectUrl.then(
+      (url) => url && URL.revokeObjectURL(url),
+      () => {},
+    );
+  }
+  return entry.objectUrl;
+}

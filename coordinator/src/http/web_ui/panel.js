@@ -1,0 +1,402 @@
+// The search panel. It shows a drop prompt, the query image with its crop frame, or a summary bar above the results.
+import { CropFrame } from './crop.js';
+import { openFilePicker } from './image_input.js';
+import { describeCoverage, modelSelect } from './models.js';
+import { sortSelect } from './order.js';
+import { getThumbnail } from './thumbnails.js';
+import {
+  $,
+  announce,
+  compact,
+  copyToClipboard,
+  el,
+  formatCommands,
+  formatList,
+  formatNumber,
+  isTouchDevice,
+  nonNull,
+  plural,
+} from './ui.js';
+
+/** The default endpoint of the CLI. */
+const DEFAULT_ENDPOINT = 'http://127.0.0.1:7700';
+
+/** With more feedback images than this, they are collapsed into a single chip. */
+const MAX_CHIPS = 8;
+
+/**
+ * Builds an `omma` command line that targets this server.
+ * @param {...Maybe<string | false>} args
+ */
+export function cliCommand(...args) {
+  const endpoint = $('meta[name=endpoint]').content;
+  return ['omma', ...args, endpoint !== DEFAULT_ENDPOINT && `--endpoint ${endpoint}`].filter(Boolean).join(' ');
+}
+
+/** @param {Partial<Rest.Collection>} collection */
+function suggestTextModel({ name, fields = [] }) {
+  const field = fields.find(({ model }) => model === 'siglip2');
+  const benefit = 'understands full sentences in many languages.';
+  if (field) return `The model ${field.name} ${benefit}`;
+  return `Run \`${cliCommand('collection add-model', name, 'siglip2')}\` to add a model that ${benefit}`;
+}
+
+const corners = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { className: name, 'data-corner': name }));
+
+/**
+ * @param {string} text
+ * @param {() => void} onclick
+ */
+const button = (text, onclick, className = 'plain') => el('button', { className, onclick }, text);
+
+const notice = () => el('p', { id: 'notice', role: 'alert', hidden: true });
+
+export function showNotice(message = '') {
+  const element = $('#notice');
+  if (!element) return;
+  element.hidden = !message;
+  element.replaceChildren(...formatCommands(message));
+}
+
+/**
+ * Prompts the user to drop an image, or shows why the last one could not be read.
+ * @param {HTMLElement} panel
+ * @param {Partial<State> & { total?: number, hasImages?: boolean, isLoading?: boolean }} options
+ */
+export function showDropPrompt(panel, { collection, total, hasImages, filter, imageError, isLoading }) {
+  panel.className = hasImages || isLoading ? 'prompt' : 'prompt centered';
+  const isTouch = isTouchDevice();
+  const scope = total ? ` among ${plural(total, filter ? 'filtered image' : 'image')} in ${collection}` : '';
+  panel.replaceChildren(
+    el(
+      'div',
+      { className: 'placeholder' },
+      ...corners(),
+      ...(imageError
+        ? [el('h2', {}, 'This image cannot be read'), el('p', { className: 'hint', role: 'alert' }, imageError)]
+        : [
+            el('h2', {}, isTouch ? 'Search by image' : 'Drop an image here'),
+            el('p', {}, `Find similar images${scope}.`),
+          ]),
+      button(isTouch ? 'Take or choose a photo' : 'Choose an image', openFilePicker, 'primary'),
+      hasImages &&
+        el('p', { className: 'hint' }, `You can also type a search, or ${isTouch ? 'tap' : 'click'} any image.`),
+    ),
+    notice(),
+  );
+  if (filter && !hasImages) showNotice('No images match the filter.');
+}
+
+/**
+ * Shows a compact bar with a hint and the sort control, above a timeline or a sorted listing.
+ * @param {HTMLElement} panel
+ * @param {Child} sortControl
+ */
+function showBrowseBar(panel, sortControl) {
+  panel.className = 'strip browse';
+  const hint = isTouchDevice()
+    ? 'Touch and hold to select.'
+    : 'Drop an image anywhere to find similar ones, or type a search above.';
+  panel.replaceChildren(
+    el('p', { className: 'summary' }, hint),
+    notice(),
+    el('p', { className: 'actions' }, sortControl),
+  );
+}
+
+/**
+ * Shows the panel for browsing a collection without a query.
+ * @param {HTMLElement} panel
+ * @param {LoadedState} state
+ * @param {Rest.Collection | undefined} info
+ * @param {(change: Partial<State>) => Promise<void>} refine
+ */
+export function showBrowsing(panel, state, info, refine) {
+  const { collection, filter, imageError, results, filteredCount } = state;
+  const hasImages = Boolean(results.dates || results.hits.length);
+  const sortControl = hasImages && sortSelect(info, state, false, (newOrder) => refine({ order: newOrder }));
+  if (hasImages && (results.dates || state.order)) {
+    showBrowseBar(panel, sortControl);
+    if (imageError) showNotice(`This image cannot be read. ${imageError}`);
+  } else {
+    showDropPrompt(panel, { collection, total: filteredCount ?? info?.image_count, hasImages, filter, imageError });
+    if (sortControl) $('.placeholder', panel).append(el('div', { className: 'actions' }, sortControl));
+  }
+  const coverageNote = describeCoverage(state);
+  if (coverageNote && !imageError) showNotice(coverageNote);
+}
+
+/**
+ * Explains how to add images to an empty collection.
+ * @param {HTMLElement} panel
+ * @param {Maybe<string>} name
+ */
+export function showEmpty(panel, name) {
+  const command = cliCommand('index ~/Pictures', (name ?? 'photos') !== 'photos' && `--collection ${name}`);
+  panel.className = 'prompt centered empty';
+  panel.replaceChildren(
+    el('h2', {}, name ? `No images in ${name} yet` : 'No images yet'),
+    el('p', {}, 'To index a folder, run this command on the machine where Omma is running.'),
+    el(
+      'p',
+      { className: 'command' },
+      el('code', {}, command),
+      button('Copy', () => copyToClipboard(command)),
+    ),
+    el(
+      'div',
+      { className: 'placeholder' },
+      ...corners(),
+      el('h2', {}, isTouchDevice() ? 'Or upload a few images' : 'Or drop images here'),
+      el('p', {}, 'Uploaded images are searchable immediately.'),
+      button('Choose images', openFilePicker, 'primary'),
+    ),
+    notice(),
+  );
+}
+
+/**
+ * Returns the elements for the query image with its crop frame, and for the crop hint below it.
+ * @param {HTMLElement} panel
+ * @param {Query} query
+ * @param {State} state
+ * @param {(crop: Maybe<Crop>) => void} onCropChange
+ */
+function renderQueryImage(panel, query, { image, crop }, onCropChange) {
+  const name = query.imageId ?? query.name;
+  const container = el('div', { className: 'query-image' });
+  if (!image) {
+    panel.style.setProperty('--ratio', '1.5');
+    container.classList.add('no-thumbnail');
+    container.append(el('b', {}, name));
+    if (query.file) {
+      container.append(el('p', {}, 'This browser cannot display this file, but Omma can search with it.'));
+    }
+    return [container];
+  }
+
+  const resetButton = button('Reset crop', () => {
+    frame.set(null);
+    onCropChange(null);
+    frame.frame.focus({ preventScroll: true });
+  });
+  resetButton.id = 'reset-crop';
+  resetButton.hidden = !crop;
+  image.alt = query.imageId ?? 'Your image';
+  image.draggable = false;
+  panel.style.setProperty('--ratio', `${Math.min(3, Math.max(0.5, image.naturalWidth / image.naturalHeight))}`);
+  container.append(
+    image,
+    el(
+      'div',
+      {
+        className: 'frame',
+        tabIndex: 0,
+        role: 'application',
+        'aria-label': 'Crop area. Use the arrow keys to move it, and hold Shift to resize it.',
+      },
+      ...corners(),
+    ),
+  );
+
+  const frame = new CropFrame(container, (newCrop) => {
+    resetButton.hidden = !newCrop;
+    onCropChange(newCrop);
+  });
+  frame.set(crop);
+  // The server needs a thumbnail to crop a stored image.
+  if (image.isCrossOrigin) container.classList.add('no-crop');
+  return [
+    container,
+    el(
+      'p',
+      { className: 'actions crop-hint' },
+      !image.isCrossOrigin && el('span', {}, 'Drag the corners to crop'),
+      resetButton,
+    ),
+  ];
+}
+
+/**
+ * @param {string} sign
+ * @param {Child} content
+ * @param {string} name
+ * @param {() => void} onclick
+ */
+function chip(sign, content, name, onclick) {
+  const label = `Remove ${name}`;
+  return el(
+    'li',
+    {},
+    el(
+      'button',
+      { className: 'chip', title: label, 'aria-label': label, onclick },
+      sign && el('b', {}, sign),
+      content,
+      '×',
+    ),
+  );
+}
+
+/**
+ * @param {string} collection
+ * @param {string} id
+ */
+function chipThumbnail(collection, id) {
+  const thumbnail = getThumbnail(collection, id);
+  const element = el('img', { alt: '' });
+  thumbnail.ready.then(() => {
+    if (thumbnail.missing) element.replaceWith(el('span', {}, id));
+    else element.src = thumbnail.image.src;
+  });
+  return element;
+}
+
+/**
+ * Shows the current query and its options. `refine` repeats the search with the given changes.
+ * @param {HTMLElement} panel
+ * @param {LoadedState} state
+ * @param {Rest.Collection | undefined} info
+ * @param {{
+ *   onCropChange(crop: Maybe<Crop>): void,
+ *   refine(change: Partial<State>): Promise<void>,
+ *   clear(): void,
+ * }} actions
+ */
+export function showQuery(panel, state, info, { onCropChange, refine, clear }) {
+  const { collection, query, text, feedback, goodMatchesOnly, hideDuplicates, results } = state;
+  panel.className = query ? 'query' : 'strip';
+  const [queryImage, cropHint] = query ? renderQueryImage(panel, query, state, onCropChange) : [];
+
+  const showEachChip = feedback.length <= MAX_CHIPS;
+  const chips = (showEachChip ? feedback : []).map((example) =>
+    chip(
+      example.direction === 'more' ? '+' : '−',
+      chipThumbnail(nonNull(collection), example.id),
+      `${example.direction} like ${example.id}`,
+      () => refine({ feedback: feedback.filter((item) => item !== example) }),
+    ),
+  );
+
+  if (!showEachChip) {
+    chips.push(
+      chip('', el('span', {}, `Similar to ${plural(feedback.length, 'image')}`), 'the example images', () =>
+        refine({ feedback: [] }),
+      ),
+    );
+  }
+  if (text && (query || feedback.length)) {
+    chips.unshift(chip('', el('span', {}, text), text, () => refine({ text: '' })));
+  }
+
+  const { parsed_query: parsedQuery } = results;
+  if (parsedQuery?.filter) {
+    chips.push(
+      chip('', el('span', {}, `Taken: ${parsedQuery.date}`), 'the date', () => refine({ text: parsedQuery.text })),
+    );
+  }
+
+  panel.replaceChildren(
+    ...compact([
+      queryImage,
+      el('p', { className: 'summary' }, el('strong', { id: 'summary' }), ' ', el('span', { id: 'summary-detail' })),
+      el('p', { id: 'coverage-note', hidden: true }),
+      chips.length && el('ul', { className: 'chips', 'aria-label': 'Search refinements' }, ...chips),
+      notice(),
+      cropHint,
+      el(
+        'p',
+        { className: 'actions' },
+        modelSelect(info, state, (models) => refine({ models })),
+        sortSelect(info, state, true, (order) => refine({ order })),
+        (goodMatchesOnly || results.hits[0]?.relevance != null) &&
+          el(
+            'label',
+            {},
+            el('input', {
+              id: 'good-matches',
+              type: 'checkbox',
+              checked: goodMatchesOnly,
+              onchange: () => refine({ goodMatchesOnly: !goodMatchesOnly }),
+            }),
+            'Good matches only',
+          ),
+        el(
+          'label',
+          { title: 'Show one image from each group of duplicates' },
+          el('input', {
+            id: 'hide-duplicates',
+            type: 'checkbox',
+            checked: hideDuplicates,
+            onchange: () => refine({ hideDuplicates: !hideDuplicates }),
+          }),
+          'Hide duplicates',
+        ),
+        button('Clear search', clear),
+      ),
+    ]),
+  );
+}
+
+/**
+ * Returns the headline of the result summary.
+ * @param {LoadedState} state
+ * @param {number} hitCount
+ * @param {number} resultCount
+ * @param {number} verifiedCount
+ */
+function summaryTitle({ query, goodMatchesOnly }, hitCount, resultCount, verifiedCount) {
+  // Verified hits certainly contain the query, even if they look different overall.
+  if (verifiedCount) return `Found in ${plural(verifiedCount, 'image')}`;
+  if (resultCount) return plural(resultCount, 'result');
+  if (!goodMatchesOnly && !hitCount) return 'No results';
+  return query ? 'No similar images' : 'No good matches';
+}
+
+/**
+ * Shows the summary above the results. `matchCount` is the number of good matches, if known.
+ * @param {LoadedState} state
+ * @param {number} hitCount
+ * @param {number | undefined} matchCount
+ * @param {Partial<Rest.Collection>} info
+ */
+export function showSummary(state, hitCount, matchCount, info = {}) {
+  const { filter, goodMatchesOnly, results, filteredCount } = state;
+  const unindexedCount = results.fields?.length === 1 ? (results.missing_counts?.[results.fields[0]] ?? 0) : 0;
+  const total = filteredCount ?? Number(info.image_count) - unindexedCount;
+  const { coverage, timings, unknown_words: unknownWords } = results;
+  const resultCount = matchCount ?? hitCount;
+  const verifiedCount = results.hits.filter((hit) => hit.verified).length;
+  const title = summaryTitle(state, hitCount, resultCount, verifiedCount);
+
+  const latency = timings?.total ? ` (${Math.max(1, Math.round(timings.total * 1000))} ms)` : '';
+  let detail = '';
+  if (coverage?.total_groups || !unknownWords) {
+    if (!hitCount && goodMatchesOnly) detail = 'Uncheck “Good matches only” to see the closest results.';
+    else if (hitCount && !resultCount && !verifiedCount) detail = 'Showing the closest results.';
+    else if (!hitCount && filter) detail = 'No images match the filter.';
+    else if (total > 0) detail = `out of ${formatNumber(total)}${latency}`;
+  }
+  if (coverage && coverage.successful_groups < coverage.total_groups) {
+    detail += '. Part of the cluster did not respond, so results may be incomplete.';
+  }
+
+  const isDetailSentence = /^[A-Z]/.test(detail);
+  nonNull($('#summary')).textContent = isDetailSentence ? `${title}.` : title;
+  $('#summary-detail').textContent = detail;
+
+  const coverageNote = describeCoverage(state);
+  Object.assign($('#coverage-note'), { textContent: coverageNote, hidden: !coverageNote });
+  const { date, negated } = results.parsed_query ?? {};
+  if (date && !hitCount) {
+    showNotice(`No results for the date ${date}. To search for it as text, put it in quotes: "${date}".`);
+  } else if (negated) {
+    showNotice(`To see less of “${negated}”, click − on an image that shows it.`);
+  } else if (unknownWords?.length) {
+    const words = formatList(unknownWords.map((word) => `“${word}”`));
+    showNotice(
+      `The model does not recognize ${words}${hitCount ? ', so only the other words were used' : ''}. ${suggestTextModel(info)}`,
+    );
+  }
+  announce(`${title}. ${plural(hitCount, 'image')} shown. ${coverageNote}`);
+}

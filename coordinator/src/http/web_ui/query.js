@@ -1,0 +1,285 @@
+// Translates the UI state into search and list requests.
+import { countImages, listImages, quoteAttribute, recommend, search } from './api.js';
+import { cropToJpeg } from './crop.js';
+import { fetchDateHistogram } from './dates.js';
+import { sortAttribute, sortHits } from './order.js';
+import { getThumbnail } from './thumbnails.js';
+import { compact, nonNull } from './ui.js';
+
+/**
+ * Larger files are downscaled before upload. The limit is lower with a crop, because every change uploads the image
+ * again.
+ */
+const MAX_UPLOAD_BYTES = 4e6;
+const MAX_CROPPED_UPLOAD_BYTES = 3e5;
+/** The weights of feedback images, relative to a query weight of 1. */
+const FEEDBACK_WEIGHTS = { more: 1, less: -0.5 };
+/** The number of recommendations to request. The server runs a search of this size for each cluster of liked images. */
+const RECOMMENDATION_COUNT = 200;
+/** The minimum relevance of a good match. The server calibrates models to this threshold. */
+export const MATCH_THRESHOLD = 0.5;
+
+/** The server's limit on the number of targets in a search. */
+const MAX_TARGETS = 16;
+
+const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
+
+/** @param {State} state */
+export const hasQuery = ({ query, text, feedback }) => Boolean(query || text || feedback.length);
+
+/**
+ * Creates a state, with defaults for all missing properties.
+ * @param {Partial<State>} overrides
+ */
+export function createState(overrides) {
+  const state = {
+    filter: '',
+    captionAttribute: '',
+    order: '',
+    query: null,
+    text: '',
+    feedback: [],
+    models: [],
+    goodMatchesOnly: false,
+    hideDuplicates: false,
+    ...overrides,
+  };
+
+  state.goodMatchesOnly &&= hasQuery(state);
+  return state;
+}
+
+/**
+ * Loads and decodes the query image. Returns null if the browser cannot decode it, although the server still might.
+ * @param {string} collection
+ * @param {Query | null} query
+ */
+export async function loadQueryImage(collection, query) {
+  if (!query) return null;
+  /** @type {QueryImage} */
+  const image = new Image();
+  if (query.file) {
+    image.src = URL.createObjectURL(query.file);
+  } else {
+    const thumbnail = getThumbnail(collection, query.imageId);
+    await thumbnail.ready;
+    if (thumbnail.missing || !thumbnail.loaded) return null;
+    image.src = thumbnail.image.src;
+    image.isCrossOrigin = thumbnail.isCrossOrigin;
+  }
+
+  return image.decode().then(
+    () => image,
+    () => null,
+  );
+}
+
+/**
+ * Concatenates several listings into paginated results, and loads the first page.
+ * @param {string} collection
+ * @param {Params[]} listings
+ * @param {AbortSignal} [signal]
+ */
+async function paginate(collection, listings, signal) {
+  /** @type {Results} */
+  const results = { hits: [] };
+  results.loadMore = async (pageSignal) => {
+    // An empty page is not necessarily the last one.
+    for (let images = []; results.loadMore && !images.length; ) {
+      const page = await listImages(collection, listings[0], pageSignal);
+      images = page.images;
+      results.hits.push(...images);
+      results.missing_counts = page.missing_counts;
+      listings[0].page_token = page.next_page_token;
+      if (!page.next_page_token) listings.shift();
+      if (!listings.length) results.loadMore = null;
+    }
+  };
+
+  await results.loadMore(signal);
+  return results;
+}
+
+/**
+ * Extends a filter to exclude hidden duplicates, unless it already mentions them. The server hides a duplicate only if
+ * its kept copy matches the same filter, so pagination conditions must be added outside of the returned expression.
+ * @param {string} filter
+ */
+const excludeHidden = (filter) =>
+  filter.includes(HIDDEN_ATTRIBUTE) ? filter : `not ${HIDDEN_ATTRIBUTE} = true${filter && ` and (${filter})`}`;
+
+/**
+ * Counts images by month, or by year if there are too many months. Omits `dates` if no timeline can be shown.
+ * @param {string} collection
+ * @param {string} filter
+ * @param {AbortSignal} [signal]
+ */
+async function fetchTimelineDates(collection, filter, signal) {
+  const months = await fetchDateHistogram(collection, filter, 'month', { signal });
+  const dates = months.truncated ? await fetchDateHistogram(collection, filter, 'year', { signal }) : months;
+  return dates.truncated || !dates.periods.length ? { count: dates.count } : { count: dates.count, dates };
+}
+
+/**
+ * Returns a filter that matches if the attribute is a number or a timestamp.
+ * @param {string} name
+ */
+const isSortableFilter = (name) => `${name} < 0 or ${name} >= 0 or ${name} >= 0001-01-01T00:00:00Z`;
+
+/**
+ * Lists all images in the state's sort order. Images without a sortable value come last.
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Results>}
+ */
+async function browse(state, signal) {
+  const { filter, order } = state;
+  const collection = nonNull(state.collection);
+  const visibleFilter = excludeHidden(filter);
+  const name = sortAttribute(state);
+  /** @type {Params[]} */
+  const listings = name
+    ? [
+        { filter: visibleFilter, order_by: order },
+        { filter: `(${visibleFilter}) and not (${isSortableFilter(quoteAttribute(name))})` },
+      ]
+    : [{ filter: visibleFilter }];
+  // On failure, retry with only the user's filter, so that the error quotes it as typed.
+  const listing = paginate(collection, listings, signal).catch(async (error) => {
+    if (filter) await listImages(collection, { filter, page_size: 1 }, signal);
+    throw error;
+  });
+  // Run both requests in parallel, so that collections without dates are not slowed down.
+  const [results, timeline] = await Promise.all([
+    listing,
+    ['', '-taken'].includes(order) ? fetchTimelineDates(collection, visibleFilter, signal).catch(() => null) : null,
+  ]);
+  return timeline?.dates
+    ? { hits: [], missing_counts: results.missing_counts, ...timeline }
+    : Object.assign(results, timeline);
+}
+
+/**
+ * Caches whether each collection has any dated images.
+ * @type {Map<string, boolean>}
+ */
+const hasDatesByCollection = new Map();
+
+/**
+ * Fetches the number of images that match the filter, and whether the collection has dates. Both are optional, so their
+ * errors are ignored.
+ * @param {State} state
+ * @param {Promise<Results>} pendingResults
+ * @returns {Promise<Partial<State>>}
+ */
+export async function fetchStats(state, pendingResults) {
+  const collection = nonNull(state.collection);
+  const { filter } = state;
+  const { count, dates } = hasQuery(state) ? { count: undefined, dates: undefined } : await pendingResults;
+  if (dates || (count !== undefined && !filter && !hasDatesByCollection.get(collection))) {
+    hasDatesByCollection.set(collection, Boolean(dates));
+  }
+
+  /** @param {string} filter */
+  const countMatching = (filter) =>
+    countImages(collection, { filter }, { noKeyPrompt: true, signal: AbortSignal.timeout(2000) }).then(
+      (results) => results.image_count,
+      () => undefined,
+    );
+
+  const [filteredCount, datedCount] = await Promise.all([
+    filter ? (count ?? countMatching(excludeHidden(filter))) : undefined,
+    hasDatesByCollection.has(collection) ? undefined : countMatching('exists(taken)'),
+  ]);
+  if (datedCount !== undefined) hasDatesByCollection.set(collection, datedCount > 0);
+  return { filteredCount, hasDates: hasDatesByCollection.get(collection) };
+}
+
+/**
+ * Converts the query image to a search target. Sending a box makes the server verify the hits geometrically.
+ * @param {Query} query
+ * @param {State} state
+ * @returns {Promise<Target>}
+ */
+async function imageTarget({ imageId, file }, { image, crop, text, feedback }) {
+  const box = crop ? { box: [crop.x, crop.y, crop.w, crop.h] } : {};
+  if (!file) return { image_id: imageId, ...box };
+
+  const maxBytes = crop ? MAX_CROPPED_UPLOAD_BYTES : MAX_UPLOAD_BYTES;
+  const shouldDownscale = feedback.length || text || file.size > maxBytes;
+  if (!image || !shouldDownscale) return { image: file, ...box };
+  return { image: await cropToJpeg(image, crop), ...(crop && { box: [0, 0, 1, 1] }) };
+}
+
+/**
+ * Whether a hit is a good match. Hits without a relevance always count as one.
+ * @param {Hit} hit
+ */
+const isGoodMatch = ({ relevance = MATCH_THRESHOLD }) => relevance >= MATCH_THRESHOLD;
+
+/**
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Results>}
+ */
+export async function fetchResults(state, signal) {
+  if (!hasQuery(state)) return browse(state, signal);
+  const results = await fetchHits(state, signal);
+  return { ...results, hits: sortHits(results.hits, state, isGoodMatch) };
+}
+
+/**
+ * @param {State} state
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Results>}
+ */
+async function fetchHits(state, signal) {
+  const { filter, query, text, feedback, models, goodMatchesOnly, hideDuplicates } = state;
+  const collection = nonNull(state.collection);
+  /** @type {{ filter?: string }} */
+  const filterOption = filter ? { filter } : {};
+  const sortBy = sortAttribute(state);
+
+  /** @param {Feedback['direction']} kind */
+  const feedbackIds = (kind) => feedback.filter(({ direction }) => direction === kind).map(({ id }) => id);
+  const dislikes = feedbackIds('less');
+  const likes = [query?.imageId, ...feedbackIds('more')].filter((id) => id && !dislikes.includes(id));
+
+  // Prefer recommendations for several liked images, because the sum of unrelated embeddings resembles none of them.
+  const needsSearch = text || query?.file || state.crop || (models[1] && feedback.length < MAX_TARGETS);
+  if (likes.length > 1 && !needsSearch) {
+    const results = await recommend(
+      collection,
+      {
+        likes,
+        dislikes,
+        k: RECOMMENDATION_COUNT,
+        field: models[0],
+        collapse_duplicates: hideDuplicates,
+        attribute_names: sortBy ? [sortBy] : [],
+        ...filterOption,
+      },
+      signal,
+    );
+
+    const matches = results.hits.filter(isGoodMatch);
+    const others = goodMatchesOnly ? [] : results.hits.filter((hit) => !isGoodMatch(hit));
+    return { ...results, hits: [...matches, ...others] };
+  }
+
+  const targets = [
+    query && (await imageTarget(query, state)),
+    text && { text },
+    ...feedback.map(({ id, direction }) => ({ image_id: id, weight: FEEDBACK_WEIGHTS[direction] })),
+  ];
+  return search(collection, compact(targets), {
+    k: 1000,
+    models,
+    ...filterOption,
+    ...(text && { parse_dates: true }),
+    ...(sortBy && { attribute_names: sortBy }),
+    ...(goodMatchesOnly && { min_relevance: MATCH_THRESHOLD }),
+    ...(hideDuplicates && { collapse_duplicates: true }),
+    signal,
+  });
+}

@@ -1,0 +1,212 @@
+// Loads and caches thumbnails and attributes. Requests are batched, because their overhead exceeds the cost of a
+// thumbnail.
+import { getImages } from './api.js';
+
+const BATCH_SIZE = 30;
+/** Kept low, so that thumbnail requests do not delay searches. */
+const MAX_CONCURRENT_REQUESTS = 2;
+const READY_TIMEOUT_MS = 2500;
+const CACHE_SIZE = 2000;
+/** The aspect ratio to assume until the real one is known. */
+const DEFAULT_RATIO = 4 / 3;
+
+/** @type {Map<string, Thumbnail>} */
+const cache = new Map();
+/** @type {Thumbnail[]} */
+let queue = [];
+let activeRequests = 0;
+
+/** @type {Map<string, Rest.Collection>} */
+const collections = new Map();
+
+/**
+ * Registers a collection, so that `originalUrl` can use its URL template.
+ * @param {Rest.Collection} collection
+ */
+export const registerCollection = (collection) => collections.set(collection.name, collection);
+
+/**
+ * Returns the URL of the original image, or null if the collection has no HTTP(S) URL template.
+ * @param {string} collection
+ * @param {string} id
+ */
+export function originalUrl(collection, id) {
+  const template = collections.get(collection)?.image_url;
+  try {
+    const url = template && new URL(template.replaceAll('{id}', encodeURIComponent(id)), location.href);
+    return url && /^https?:$/.test(url.protocol) ? url.href : null;
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Reads the aspect ratio from a JPEG's frame header, without waiting for the browser to load the image.
+ * @param {string} base64
+ */
+function jpegAspectRatio(base64) {
+  const bytes = atob(base64);
+  /** @param {number} i */
+  const readUint16 = (i) => bytes.charCodeAt(i) * 256 + bytes.charCodeAt(i + 1);
+  let i = 2;
+  while (readUint16(i) > 0xffc2) i += 2 + readUint16(i + 2);
+  return readUint16(i + 7) / readUint16(i + 5);
+}
+
+/**
+ * @param {Thumbnail} entry
+ * @param {string} [base64]
+ */
+async function setImageSource(entry, base64) {
+  const { image } = entry;
+  const src = base64 ? null : originalUrl(entry.collection, entry.id);
+  let ratio = base64 && jpegAspectRatio(base64);
+  if (base64) {
+    image.src = `data:image/jpeg;base64,${base64}`;
+  } else if (src) {
+    entry.isCrossOrigin = true;
+    image.referrerPolicy = 'no-referrer';
+    // A loaded image has a size, so `decode()` is not needed.
+    await new Promise((onload) => {
+      Object.assign(image, { onload, onerror: onload, src });
+    });
+    ratio = image.naturalWidth / image.naturalHeight;
+  }
+
+  entry.missing = !ratio;
+  entry.ratio = Math.min(4, Math.max(0.4, ratio || DEFAULT_RATIO));
+  entry.loaded = true;
+  entry.resolveReady();
+}
+
+/**
+ * Fetches images, and retries after transient errors. Returns an empty list on failure.
+ * @param {string} collection
+ * @param {string[]} ids
+ * @returns {Promise<Rest.Image[]>}
+ */
+async function fetchWithRetry(collection, ids, retriesLeft = 5) {
+  try {
+    return await getImages(collection, ids);
+  } catch (error) {
+    if (!(/** @type {CaughtError} */ (error).isRetryable) || !retriesLeft) return [];
+    await new Promise((resolve) => {
+      setTimeout(resolve, 1000);
+    });
+    return fetchWithRetry(collection, ids, retriesLeft - 1);
+  }
+}
+
+/** @param {Thumbnail[]} entries */
+async function loadBatch(entries) {
+  setTimeout(() => {
+    for (const entry of entries) {
+      entry.ratio ??= DEFAULT_RATIO;
+      entry.resolveReady();
+    }
+  }, READY_TIMEOUT_MS);
+
+  const images = await fetchWithRetry(
+    entries[0].collection,
+    entries.map(({ id }) => id),
+  );
+  const byId = new Map(images.map((image) => [image.id, image]));
+  for (const entry of entries) {
+    const {
+      attributes,
+      file_attributes: fileAttributes,
+      fields,
+      thumbnail: base64,
+      lines = [],
+    } = byId.get(entry.id) ?? {};
+
+    entry.resolveAttributes({
+      custom: attributes ?? {},
+      all: { ...attributes, ...fileAttributes, ...fields, ...attributes },
+      lines,
+    });
+    setImageSource(entry, base64);
+  }
+}
+
+function processQueue() {
+  while (activeRequests < MAX_CONCURRENT_REQUESTS && queue.length) {
+    const batch = queue.filter(({ collection }) => collection === queue[0].collection).slice(0, BATCH_SIZE);
+    queue = queue.filter((entry) => !batch.includes(entry));
+    for (const entry of batch) entry.isRequested = true;
+    activeRequests += 1;
+    loadBatch(batch).finally(() => {
+      activeRequests -= 1;
+      processQueue();
+    });
+  }
+}
+
+function prune() {
+  for (const [key, entry] of cache) {
+    if (cache.size <= CACHE_SIZE) return;
+    // Scrolling past images leaves entries that were never requested.
+    if ((entry.isRequested ? entry.loaded : !queue.includes(entry)) && !entry.image.isConnected) cache.delete(key);
+  }
+}
+
+/**
+ * Returns an image's cache entry, and queues it for loading if necessary.
+ * @param {string} collection
+ * @param {string} id
+ */
+export function getThumbnail(collection, id) {
+  const key = `${collection}/${id}`;
+  let entry = cache.get(key);
+  if (!entry) {
+    const newEntry = /** @type {Thumbnail} */ ({ collection, id, image: new Image() });
+    newEntry.image.alt = id;
+    newEntry.image.draggable = false;
+    newEntry.ready = new Promise((resolve) => {
+      newEntry.resolveReady = resolve;
+    });
+    newEntry.attributes = new Promise((resolve) => {
+      newEntry.resolveAttributes = resolve;
+    });
+    entry = newEntry;
+    if (cache.size > CACHE_SIZE) prune();
+    cache.set(key, entry);
+  }
+  if (!entry.isRequested && !queue.includes(entry)) {
+    // Defer to a microtask, so that thumbnails requested together share a batch.
+    if (!queue.length) queueMicrotask(processQueue);
+    queue.push(entry);
+  }
+  return entry;
+}
+
+/**
+ * Applies an attribute update to the cache.
+ * @param {string} collection
+ * @param {string[]} ids
+ * @param {Rest.Attributes} updates
+ */
+export function updateCachedAttributes(collection, ids, updates) {
+  for (const id of ids) {
+    const entry = cache.get(`${collection}/${id}`);
+    if (entry) {
+      entry.attributes = entry.attributes.then(({ custom, all, lines }) => ({
+        custom: { ...custom, ...updates },
+        all: { ...all, ...updates },
+        lines,
+      }));
+    }
+  }
+}
+
+/** Drops the queued thumbnails that have not been requested yet. */
+export function clearThumbnailQueue() {
+  queue = [];
+}
+
+/**
+ * Resolves to an image's attributes and OCR lines.
+ * @param {string} collection
+ * @param {string} id
+ */
+export const getDetails = (collection, id) => getThumbnail(collection, id).attributes;

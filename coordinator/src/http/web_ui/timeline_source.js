@@ -1,0 +1,188 @@
+// Provides random access to a timeline's images: newest first, then undated ones. Only a few pages are cached. The API
+// can start a listing at a time but not at an index, so image counts per period are used to map indexes to times.
+import { countImages, listImagesByBody } from './api.js';
+import { fetchDateHistogram, takenBefore, toIsoString } from './dates.js';
+import { nonNull } from './ui.js';
+
+const PAGE_SIZE = 200;
+/** The number of images to keep cached on each side of the last requested index. */
+const CACHE_RADIUS = 5 * PAGE_SIZE;
+const DAY_MS = 864e5;
+
+/**
+ * A period, with the index of its newest image.
+ * @typedef {Period & { index: number }} Span
+ */
+/**
+ * A position at which a listing can start. `before` is null for undated images.
+ * @typedef {{ index: number, before: number | null, token?: string }} Cursor
+ */
+
+/**
+ * @param {Period[]} periods
+ * @param {number} first
+ * @returns {Span[]}
+ */
+function toSpans(periods, first) {
+  let next = first;
+  return periods
+    .filter(({ count }) => count > 0)
+    .map((period) => {
+      next += period.count;
+      return { ...period, index: next - period.count };
+    });
+}
+
+/**
+ * Reduces an image to its ID and aspect ratio, to save memory.
+ * @param {Rest.Image} image
+ * @returns {Hit}
+ */
+const toHit = ({ id, file_attributes: { width, height } }) => ({
+  id,
+  ratio: Math.min(4, Math.max(0.4, Number(width) / Number(height) || 4 / 3)),
+});
+
+export class TimelineSource {
+  /**
+   * The cached images by index. Null marks an index that is empty because images were deleted.
+   * @type {Map<number, Hit | null>}
+   */
+  hits = new Map();
+  /**
+   * The page tokens received so far, by the index of the page's first image.
+   * @type {Map<number, Cursor>}
+   */
+  cursors = new Map();
+  /**
+   * Serializes loading, which modifies `spans`.
+   * @type {Promise<unknown>}
+   */
+  queue = Promise.resolve();
+
+  /**
+   * @param {string} collection
+   * @param {DateHistogram} dates
+   */
+  constructor(collection, { filter, periods, count }) {
+    this.collection = collection;
+    this.filter = filter;
+    this.count = count;
+    this.months = toSpans(periods, 0);
+    /** Initially one span per month. Large spans are split on demand. */
+    this.spans = [...this.months];
+    this.datedCount = periods.reduce((sum, period) => sum + period.count, 0);
+    /** The highest index that one request can reach. Undated images can only be listed sequentially. */
+    this.reachableCount = this.datedCount;
+  }
+
+  /**
+   * Makes one request toward loading the image at `index`, unless it is already cached.
+   * @param {number} index
+   */
+  loadToward(index) {
+    const task = this.queue.then(() => (this.hits.has(index) ? undefined : this.#loadToward(index)));
+    this.queue = task.catch(() => {});
+    return task;
+  }
+
+  /** @param {number} index */
+  async at(index) {
+    if (index < 0 || index >= this.count) return null;
+    while (!this.hits.has(index)) await this.loadToward(index);
+    return this.hits.get(index);
+  }
+
+  /**
+   * Returns the index of a cached image, or -1.
+   * @param {string | null} id
+   */
+  indexOf(id) {
+    return [...this.hits].find(([, hit]) => hit?.id === id)?.[0] ?? -1;
+  }
+
+  /** @param {number} index */
+  async #loadToward(index) {
+    const span = index < this.datedCount ? nonNull(this.spans.findLast((item) => item.index <= index)) : null;
+    /** @type {Cursor} */
+    let start = span ? { index: span.index, before: span.to } : { index: this.datedCount, before: null };
+    for (const cursor of this.cursors.values()) {
+      if (cursor.index <= index && cursor.index > start.index) start = cursor;
+    }
+
+    // A span of one second cannot be split further, so it is paged through instead.
+    if (span && index - start.index >= 2 * PAGE_SIZE && span.to - span.from > 1000) return this.#split(span);
+
+    // Start slightly earlier if possible, so that one page covers several small months when scrolling up.
+    const earlier =
+      span &&
+      this.spans.find(
+        (item) => item.index > index - PAGE_SIZE / 2 && item.index < start.index && !this.hits.has(item.index),
+      );
+    return this.#loadPage(earlier ? { index: earlier.index, before: earlier.to } : start, index);
+  }
+
+  /**
+   * @param {number} from
+   * @param {number} to
+   */
+  #rangeFilter(from, to) {
+    return { all_of: [this.filter, `taken >= ${toIsoString(from)} and ${takenBefore(to)}`] };
+  }
+
+  /**
+   * Splits a span into days, or into halves if it is no longer than a day.
+   * @param {Span} span
+   */
+  async #split(span) {
+    const { from, to, count, index } = span;
+    const middle = from + Math.ceil((to - from) / 2000) * 1000;
+    let parts =
+      to - from > DAY_MS ? (await fetchDateHistogram(this.collection, this.#rangeFilter(from, to), 'day')).periods : [];
+    if (to - from <= DAY_MS) {
+      const laterCount = (
+        await countImages(this.collection, { filter: this.#rangeFilter(middle, to) }, { exact: true })
+      ).image_count;
+      parts = [
+        { from: middle, to, count: laterCount },
+        { from, to: middle, count: count - laterCount },
+      ];
+    }
+
+    // The collection may have changed since it was counted. Drop any overflow, so that other spans keep their indexes.
+    const spans = toSpans(parts, index).filter((part) => part.index < index + count);
+    this.spans.splice(this.spans.indexOf(span), 1, ...(spans.length ? spans : [{ ...span, from: to }]));
+  }
+
+  /**
+   * @param {Cursor} start
+   * @param {number} targetIndex
+   */
+  async #loadPage({ index, before, token }, targetIndex) {
+    const dateFilter = before === null ? `not ${takenBefore(this.months[0].to)}` : takenBefore(before);
+    const order = before === null ? {} : { order_by: '-taken' };
+    const page = await listImagesByBody(this.collection, {
+      filter: { all_of: [this.filter, dateFilter] },
+      ...order,
+      page_size: PAGE_SIZE,
+      page_token: token,
+    });
+
+    const end = before === null ? this.count : this.datedCount;
+    const next = Math.min(end, index + page.images.length);
+    for (let i = index; i < next; i += 1) this.hits.set(i, toHit(page.images[i - index]));
+    if (!page.next_page_token) {
+      for (let i = Math.max(next, targetIndex - PAGE_SIZE); i < Math.min(end, targetIndex + PAGE_SIZE); i += 1) {
+        this.hits.set(i, null);
+      }
+    } else if (next === index) {
+      await this.#loadPage({ index, before, token: page.next_page_token }, targetIndex);
+    } else if (next < end) {
+      this.cursors.set(next, { index: next, before, token: page.next_page_token });
+    }
+    if (before === null) this.reachableCount = Math.max(this.reachableCount, next);
+    for (const i of this.hits.keys()) {
+      if (Math.abs(i - targetIndex) > CACHE_RADIUS) this.hits.delete(i);
+    }
+  }
+}

@@ -1,0 +1,227 @@
+// DOM and formatting helpers. Data is always inserted as text, never as markup.
+
+/**
+ * @template {string} Selector
+ * @param {Selector} selector
+ * @param {ParentNode} root
+ */
+export const $ = (selector, root = document) => /** @type {ElementFor<Selector>} */ (root.querySelector(selector));
+
+/**
+ * Tells the type checker that a value is not null or undefined. Has no effect at run time.
+ * @template T
+ * @param {T} value
+ */
+export const nonNull = (value) => /** @type {NonNullable<T>} */ (value);
+
+/** @param {Event} event */
+export const eventTarget = (event) => /** @type {HTMLElement} */ (event.target);
+
+/**
+ * Removes falsy values from an array.
+ * @template T
+ * @param {T[]} values
+ */
+export const compact = (values) => /** @type {Exclude<T, Maybe<false | 0 | ''>>[]} */ (values.filter(Boolean));
+
+/**
+ * Creates an element: `el('a', { href, className }, 'text', child)`. Names with a dash become attributes.
+ * @template {keyof HTMLElementTagNameMap} Name
+ * @param {Name} name
+ * @param {Properties<HTMLElementTagNameMap[Name]>} properties
+ * @param {...Child} children
+ */
+export function el(name, properties = {}, ...children) {
+  const node = document.createElement(name);
+  if (name === 'button') node.setAttribute('type', name);
+  for (const [key, value] of Object.entries(properties)) {
+    if (value === undefined || value === null) continue;
+    if (key.includes('-') || key === 'role') node.setAttribute(key, `${value}`);
+    else Object.assign(node, { [key]: value });
+  }
+  node.append(...compact(children));
+  return node;
+}
+
+/** @param {number} ms */
+export const sleep = (ms) =>
+  new Promise((resolve) => {
+    setTimeout(resolve, ms);
+  });
+
+/**
+ * The views that were requested so far, by name.
+ * @type {Record<string, Promise<unknown>>}
+ */
+const loadedViews = {};
+
+/**
+ * Loads the module and the style sheet of a view on first use. Resolves to the module's exports.
+ * @param {string} name
+ */
+export function loadView(name) {
+  const loadStyleSheet = () =>
+    new Promise((onload, onerror) => {
+      document.head.append(el('link', { rel: 'stylesheet', href: `assets/${name}.css`, onload, onerror }));
+    });
+  loadedViews[name] ??= Promise.all([import(`./${name}.js`), loadStyleSheet()]).then(
+    ([module]) => module,
+    () => {
+      throw new Error('A part of this page could not be loaded. Please reload it.');
+    },
+  );
+  return loadedViews[name];
+}
+
+/**
+ * Splits a message into nodes, and wraps commands such as `omma status` in `<code>`.
+ * @param {string} message
+ */
+export const formatCommands = (message) =>
+  message.split(/`(omma [^`]+)`/).map((part, i) => (i % 2 ? el('code', {}, part) : part));
+
+/**
+ * Adds thousands separators, as in "1,204". Avoids `toLocaleString`, whose first call takes longer than a search.
+ * @param {number | string} n
+ */
+export const formatNumber = (n) => String(n).replace(/\B(?=(\d{3})+(\.|$))/g, ',');
+
+/**
+ * Formats a size, such as "0.4 MB" or "1,204 MB".
+ * @param {number} bytes
+ */
+export const formatMegabytes = (bytes) => `${formatNumber((bytes / 1e6).toFixed(bytes < 1e7 ? 1 : 0))} MB`;
+
+/**
+ * @param {number} n
+ * @param {string} singular
+ */
+export const plural = (n, singular, pluralForm = `${singular}s`) =>
+  `${formatNumber(n)} ${Number(n) === 1 ? singular : pluralForm}`;
+
+/**
+ * Formats a duration in its largest whole unit, such as "3 minutes".
+ * @param {number} seconds
+ */
+export function formatDuration(seconds) {
+  for (const [size, name] of /** @type {const} */ ([
+    [86400, 'day'],
+    [3600, 'hour'],
+    [60, 'minute'],
+  ])) {
+    if (seconds >= size) return plural(Math.floor(seconds / size), name);
+  }
+  return 'less than a minute';
+}
+
+/**
+ * Sets a node's text only if it has changed, which preserves the user's text selection.
+ * @param {Node} node
+ * @param {string} text
+ */
+export function setText(node, text) {
+  if (node.textContent !== text) node.textContent = text;
+}
+
+/**
+ * Joins names, as in "a, b and c".
+ * @param {string[]} names
+ */
+export const formatList = (names) =>
+  names.length < 3 ? names.join(' and ') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
+
+export const isTouchDevice = () => matchMedia('(hover: none) and (pointer: coarse)').matches;
+
+/**
+ * Formats an attribute value for display.
+ * @param {Rest.Value} value
+ * @returns {string}
+ */
+export function formatValue(value) {
+  if (Array.isArray(value)) return value.map(formatValue).join(', ');
+  if (value && typeof value === 'object') {
+    const time = new Date(value.time);
+    if (!value.time || Number.isNaN(time.getTime())) return JSON.stringify(value);
+    const isMidnight = /T00:00:00(\.0+)?Z$/.test(value.time);
+    return time.toLocaleString('en-GB', {
+      dateStyle: 'medium',
+      timeStyle: isMidnight ? undefined : 'short',
+      timeZone: 'UTC',
+    });
+  }
+  if (value === true) return 'yes';
+  if (value === false) return 'no';
+  return typeof value === 'number' ? String(Number(value.toFixed(6))) : String(value);
+}
+
+/**
+ * Copies text to the clipboard, and reports the outcome in a toast.
+ * @param {string} text
+ */
+export async function copyToClipboard(text) {
+  const isCopied = await navigator.clipboard?.writeText(text).then(
+    () => true,
+    () => false,
+  );
+  showToast(isCopied ? 'Copied.' : 'Could not copy. Please copy it manually.');
+}
+
+let announceTimer = 0;
+let toastTimer = 0;
+
+/**
+ * Announces a message to screen readers.
+ * @param {string} text
+ */
+export function announce(text) {
+  clearTimeout(announceTimer);
+  announceTimer = setTimeout(() => {
+    $('#live').textContent = text;
+  }, 400);
+}
+
+/**
+ * Shows a message briefly at the bottom of the window, and announces it to screen readers.
+ * @param {string} text
+ */
+export function showToast(text) {
+  announce(text);
+
+  const toast = $('#toast');
+  toast.textContent = text;
+  const hide = () => {
+    if (toast.matches(':popover-open')) {
+      toast.hidePopover();
+    }
+  };
+  hide();
+  toast.showPopover();
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(hide, 4500);
+}
+
+/**
+ * Runs `update`, and animates an image from the element `from` to the element that `getTarget` returns.
+ * @param {Maybe<HTMLElement>} from
+ * @param {() => unknown} update
+ * @param {() => Maybe<HTMLElement>} getTarget
+ */
+export async function withViewTransition(from, update, getTarget) {
+  const prefersReducedMotion = matchMedia('(prefers-reduced-motion: reduce)').matches;
+  if (prefersReducedMotion || !document.startViewTransition || !from || document.hidden) return update();
+
+  from.style.viewTransitionName = 'image';
+  /** @type {Maybe<HTMLElement>} */
+  let target;
+  const transition = document.startViewTransition(async () => {
+    from.style.viewTransitionName = '';
+    await update();
+    target = getTarget();
+    if (target) target.style.viewTransitionName = 'image';
+  });
+  transition.ready.catch(() => {});
+  await transition.updateCallbackDone;
+  transition.finished.finally(() => {
+    if (target) target.style.viewTransitionName = '';
+  });
+}
