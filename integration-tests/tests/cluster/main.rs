@@ -1,6 +1,7 @@
-//! Tests with clusters of real processes. They are one program, because linking one takes as long as running most tests.
+//! Tests that run clusters of real processes. They share one binary, because linking takes longer than most tests.
 //!
-//! `.ci/run` also runs the ignored tests, except those whose names start with `nightly_`: see *Test tiers* in docs/internals/testing.md.
+//! `.ci/run` also runs the ignored tests, except those whose names start with `nightly_`: see *Test tiers* in
+//! docs/internals/testing.md.
 
 mod accessibility;
 mod acknowledged_writes;
@@ -10,6 +11,7 @@ mod backup;
 mod bad_input;
 mod bench;
 mod browser;
+mod chaos;
 mod clients;
 mod cluster_replacement;
 mod collections;
@@ -36,6 +38,7 @@ mod home;
 mod hostile;
 mod https;
 mod image_upserts;
+mod interactions;
 mod jobs;
 mod learning;
 mod lists;
@@ -62,13 +65,11 @@ mod repeated_writes;
 mod rest;
 mod result_pages;
 mod rolling_restart;
-mod seams;
 mod security;
 mod serve;
 mod settings;
 mod sharpness;
 mod slots;
-mod storms;
 mod subscriptions;
 mod tenants;
 mod texts;

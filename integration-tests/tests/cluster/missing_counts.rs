@@ -1,4 +1,4 @@
-//! A read or a job that depends on a field says how many images still lack it, and never treats "not computed yet" as a fact.
+//! Reads and jobs that depend on a field report how many images still lack a value for it.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::home::Home;
 
 const COLLECTION: &str = "photos";
 
-fn mark(condition: &str) -> Result<UpdateMatchingImagesRequest> {
+fn mark_request(condition: &str) -> Result<UpdateMatchingImagesRequest> {
     Ok(UpdateMatchingImagesRequest {
         collection: COLLECTION.into(),
         filter: Some(filter::parse(condition)?),
@@ -25,6 +25,7 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
     home.says("index pictures", "")?;
     home.says("collection add-field photos sharpness", "")?;
     let omma = home.client().await?;
+
     // Without its file, this image can never get a sharpness.
     let dimension = omma.get_collection(COLLECTION).await?.fields[0]
         .vector_space
@@ -72,6 +73,7 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
         }),
         ..Default::default()
     };
+
     let grouped = query::grouped(query::stored("1.jpg", 3), "sharpness", 1);
     let reported = [
         omma.list_images(COLLECTION, &ordered, "").await?.missing_counts,
@@ -79,7 +81,7 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
             .await?
             .missing_counts,
         omma.search(COLLECTION, grouped, &options).await?.missing_counts,
-        omma.update_matching_images(mark("sharpness >= 0")?)
+        omma.update_matching_images(mark_request("sharpness >= 0")?)
             .await?
             .missing_counts,
         omma.delete_matching_images(COLLECTION, filter::parse("sharpness > 2")?)
@@ -91,9 +93,9 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
     let unrelated = omma.list_images(COLLECTION, &ListOptions::default(), "").await?;
     ensure!(unrelated.missing_counts.is_empty(), "{unrelated:?}");
 
-    let rejected = omma.start_update(mark("not sharpness > 0.1")?).await;
+    let rejected = omma.start_update(mark_request("not sharpness > 0.1")?).await;
     ensure!(rejected.is_err_and(|error| error.to_string().contains("exists(sharpness)")));
-    omma.start_update(mark("not sharpness > 0.1 and exists(sharpness)")?)
+    omma.start_update(mark_request("not sharpness > 0.1 and exists(sharpness)")?)
         .await?;
 
     for command in [

@@ -1,4 +1,4 @@
-//! A collection's fields change while it answers, also through a coordinator that has not heard of the change yet.
+//! Changes a collection's fields under load, including through a coordinator with stale metadata.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -13,10 +13,10 @@ use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 use tonic::Code;
 
-const PATIENCE: Duration = Duration::from_secs(120);
-const NAME: &str = "c";
+const TIMEOUT: Duration = Duration::from_secs(120);
+const COLLECTION: &str = "c";
 
-/// A cluster whose default model is the tiny "clip", and which has the tiny "siglip" and "dinov2".
+/// Starts a cluster with the tiny models "clip" (the default), "siglip" and "dinov2".
 async fn start(options: ClusterOptions) -> Result<Cluster> {
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny("clip").to_string_lossy()])).await?;
     let omma = Omma::connect(cluster.address()?).await?;
@@ -26,15 +26,15 @@ async fn start(options: ClusterOptions) -> Result<Cluster> {
     Ok(cluster)
 }
 
-fn picture(n: u64) -> Result<Bytes> {
+fn image_file(n: u64) -> Result<Bytes> {
     pictures::jpeg(&pictures::draw(n, 64, 48), 80)
 }
 
 async fn store(client: &Client, numbers: std::ops::Range<u64>) -> Result<()> {
     let images = numbers
-        .map(|n| Ok(image_with_content(&n.to_string(), picture(n)?)))
+        .map(|n| Ok(image_with_content(&n.to_string(), image_file(n)?)))
         .collect::<Result<_>>()?;
-    client.store(NAME, images, PATIENCE).await.map(drop)
+    client.store(COLLECTION, images, TIMEOUT).await.map(drop)
 }
 
 async fn search(client: &Client, target: Target, fields: &[&str]) -> Result<SearchResponse, tonic::Status> {
@@ -53,7 +53,7 @@ async fn search(client: &Client, target: Target, fields: &[&str]) -> Result<Sear
     Ok(client
         .searches()
         .search(SearchRequest {
-            collection: NAME.into(),
+            collection: COLLECTION.into(),
             query,
             ..Default::default()
         })
@@ -62,8 +62,8 @@ async fn search(client: &Client, target: Target, fields: &[&str]) -> Result<Sear
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work() -> Result<()> {
-    // One group: its leader must hand pictures to the other nodes.
+async fn no_request_fails_during_a_model_migration() -> Result<()> {
+    // With a single group, the leader must send images to the other nodes for encoding.
     let cluster = start(ClusterOptions {
         coordinators: 2,
         groups: 1,
@@ -73,46 +73,52 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
     let admin = cluster.client_of(0)?;
     let user = cluster.client_of(1)?;
     let is_done = AtomicBool::new(false);
-    admin.create(NAME, None).await?;
+    admin.create(COLLECTION, None).await?;
     for first in [0, 200, 400] {
         store(&admin, first..first + 200).await?;
     }
+
     let change = async {
-        for (old, new) in [("clip", "dinov2"), ("dinov2", "siglip")] {
+        for (previous, new) in [("clip", "dinov2"), ("dinov2", "siglip")] {
             let job = admin
-                .wait_for_job(admin.add_model(NAME, new, false).await?, PATIENCE)
+                .wait_for_job(admin.add_model(COLLECTION, new, false).await?, TIMEOUT)
                 .await?;
             ensure!(job.state() == JobState::Done && job.done_count >= 600, "{job:?}");
-            admin.drop_field(NAME, old).await?;
+            admin.drop_field(COLLECTION, previous).await?;
         }
         is_done.store(true, Ordering::Relaxed);
         anyhow::Ok(())
     };
+
     let load = async {
-        let mut used = Vec::new();
+        let mut searched_fields = Vec::new();
         for n in 1_000.. {
             let was_done = is_done.load(Ordering::Relaxed);
             let id = n.to_string();
-            let put = user.put(NAME, vec![image_with_content(&id, picture(n)?)]).await?;
-            ensure!(put.results[0].error.is_none(), "{put:?}");
+            let upsert_response = user
+                .put(COLLECTION, vec![image_with_content(&id, image_file(n)?)])
+                .await?;
+            ensure!(upsert_response.results[0].error.is_none(), "{upsert_response:?}");
             search(&user, Target::ImageId(id.clone()), &[]).await?;
-            let found = search(&user, Target::Image(picture(n)?), &[]).await?;
+            let response = search(&user, Target::Image(image_file(n)?), &[]).await?;
             ensure!(
-                found.hits[0].id == id && found.missing_counts.is_empty(),
-                "stored means found: {found:?}"
+                response.hits[0].id == id && response.missing_counts.is_empty(),
+                "an acknowledged image was not found: {response:?}"
             );
-            used.extend(found.fields);
-            if was_done && used.last().is_some_and(|last| last == "siglip") {
+            searched_fields.extend(response.fields);
+            if was_done && searched_fields.last().is_some_and(|last| last == "siglip") {
                 break;
             }
         }
-        Ok(used)
+        Ok(searched_fields)
     };
-    let ((), used) = tokio::try_join!(change, load)?;
-    ensure!(used[0] == "clip", "{used:?}");
-    // Whoever is fastest runs the model, so only the sum is certain.
+
+    let ((), searched_fields) = tokio::try_join!(change, load)?;
+    ensure!(searched_fields[0] == "clip", "{searched_fields:?}");
+
+    // The fastest available node encodes each image, so only the total is predictable.
     let mut encoded = 0;
-    for node in cluster.wait_converged(PATIENCE).await?.nodes {
+    for node in cluster.wait_converged(TIMEOUT).await?.nodes {
         let model = node
             .models
             .iter()
@@ -126,13 +132,13 @@ async fn no_request_fails_while_a_model_takes_over_and_all_nodes_share_the_work(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
+async fn a_background_field_reports_missing_values() -> Result<()> {
     let cluster = start(ClusterOptions::single("background_vector")).await?;
     let client = &cluster.client()?;
-    client.create(NAME, None).await?;
+    client.create(COLLECTION, None).await?;
     store(client, 0..10).await?;
-    let job_id = client.add_model(NAME, "dinov2", true).await?;
-    ensure!(client.wait_for_job(job_id, PATIENCE).await?.state() == JobState::Waiting);
+    let job_id = client.add_model(COLLECTION, "dinov2", true).await?;
+    ensure!(client.wait_for_job(job_id, TIMEOUT).await?.state() == JobState::Waiting);
     client
         .jobs()
         .pause_job(PauseJobRequest {
@@ -143,22 +149,30 @@ async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
     cluster.kill(0)?;
     cluster.restart(0)?;
     store(client, 10..13).await?;
-    let unseen = || Target::ImageId("12".into());
-    let found = retrying("Search", PATIENCE, || search(client, unseen(), &[])).await?;
-    ensure!(found.fields == ["dinov2"] && found.hits.len() == 10, "{found:?}");
-    ensure!(found.missing_counts == [("dinov2".to_owned(), 3)].into(), "{found:?}");
-    let found = search(client, Target::Text("a".into()), &[]).await?;
+    let pending_image = || Target::ImageId("12".into());
+    let response = retrying("Search", TIMEOUT, || search(client, pending_image(), &[])).await?;
     ensure!(
-        found.fields == ["clip"] && found.missing_counts.is_empty(),
-        "words go to the model that takes them: {found:?}"
-    );
-    let found = search(client, Target::Image(picture(3)?), &["clip", "dinov2"]).await?;
-    ensure!(
-        found.hits[0].id == "3" && found.hits[0].score > 0.999 && found.fields.len() == 2,
-        "{found:?}"
+        response.fields == ["dinov2"] && response.hits.len() == 10,
+        "{response:?}"
     );
     ensure!(
-        search(client, unseen(), &["siglip"])
+        response.missing_counts == [("dinov2".to_owned(), 3)].into(),
+        "{response:?}"
+    );
+
+    let response = search(client, Target::Text("a".into()), &[]).await?;
+    ensure!(
+        response.fields == ["clip"] && response.missing_counts.is_empty(),
+        "a text query must use the model with a text encoder: {response:?}"
+    );
+
+    let response = search(client, Target::Image(image_file(3)?), &["clip", "dinov2"]).await?;
+    ensure!(
+        response.hits[0].id == "3" && response.hits[0].score > 0.999 && response.fields.len() == 2,
+        "{response:?}"
+    );
+    ensure!(
+        search(client, pending_image(), &["siglip"])
             .await
             .is_err_and(|status| status.code() == Code::NotFound)
     );
@@ -170,21 +184,21 @@ async fn a_vector_in_the_background_says_what_it_has_not_seen() -> Result<()> {
         })
         .await?;
     let has_caught_up = async |_: &Cluster, _| {
-        let job = client.wait_for_job(job_id, PATIENCE).await?;
+        let job = client.wait_for_job(job_id, TIMEOUT).await?;
         ensure!(
-            job.done_count == 13 && search(client, unseen(), &[]).await?.missing_counts.is_empty(),
+            job.done_count == 13 && search(client, pending_image(), &[]).await?.missing_counts.is_empty(),
             "{job:?}"
         );
         Ok(())
     };
-    cluster.wait_until("the job follows", PATIENCE, has_caught_up).await
+    cluster.wait_until("the job follows", TIMEOUT, has_caught_up).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_old_model_answers_until_the_pictures_without_thumbnails_are_back() -> Result<()> {
+async fn the_old_model_stays_the_default_until_images_without_thumbnails_are_uploaded_again() -> Result<()> {
     let cluster = start(ClusterOptions::single("no_thumbnails")).await?;
     let client = &cluster.client()?;
-    let name = NAME.to_owned();
+    let name = COLLECTION.to_owned();
     client
         .collections()
         .create_collection(CreateCollectionRequest {
@@ -194,48 +208,52 @@ async fn the_old_model_answers_until_the_pictures_without_thumbnails_are_back() 
         })
         .await?;
     store(client, 0..5).await?;
-    let job_id = client.add_model(NAME, "siglip", false).await?;
-    let job = client.wait_for_job(job_id, PATIENCE).await?;
+    let job_id = client.add_model(COLLECTION, "siglip", false).await?;
+    let job = client.wait_for_job(job_id, TIMEOUT).await?;
     ensure!(
         (job.state(), job.skipped_count, job.remaining_count) == (JobState::Waiting, 5, 0),
         "{job:?}"
     );
     store(client, 0..4).await?;
-    let needed: Vec<_> = client
-        .all_images(NAME)
+    let ids_to_upload: Vec<_> = client
+        .all_images(COLLECTION)
         .await?
         .into_iter()
         .filter(|i| i.needs_content)
         .map(|i| i.id)
         .collect();
-    let used = async || anyhow::Ok(search(client, Target::ImageId("0".into()), &[]).await?.fields);
-    ensure!(needed == ["4"] && used().await? == ["clip"], "{needed:?}");
+    let searched_fields = async || anyhow::Ok(search(client, Target::ImageId("0".into()), &[]).await?.fields);
+    ensure!(
+        ids_to_upload == ["4"] && searched_fields().await? == ["clip"],
+        "{ids_to_upload:?}"
+    );
     store(client, 4..5).await?;
     let has_switched = async |_: &Cluster, _| {
-        used()
+        searched_fields()
             .await
-            .and_then(|used| (used == ["siglip"]).then_some(()).context("not yet"))
+            .and_then(|searched_fields| (searched_fields == ["siglip"]).then_some(()).context("not yet"))
     };
     cluster
-        .wait_until("the new model is the default", PATIENCE, has_switched)
+        .wait_until("the new model is the default", TIMEOUT, has_switched)
         .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_embedding_without_a_name_never_lands_in_another_space() -> Result<()> {
+async fn an_unnamed_embedding_is_never_used_in_another_vector_space() -> Result<()> {
     let cluster = start(ClusterOptions::single("supplied_vector")).await?;
     let client = &cluster.client()?;
-    client.create(NAME, None).await?;
+    client.create(COLLECTION, None).await?;
     store(client, 0..3).await?;
-    let old = client
-        .get(NAME, "1")
+    let previous = client
+        .get(COLLECTION, "1")
         .await?
         .and_then(|mut image| image.embeddings.remove("clip"))
         .context("no embedding")?;
     let vector_space = Some(VectorSpace {
         id: "mine".into(),
-        dimension: old.values.len() as u32,
+        dimension: previous.values.len() as u32,
     });
+
     let field = Some(Field {
         name: "own".into(),
         vector_space,
@@ -244,18 +262,22 @@ async fn an_embedding_without_a_name_never_lands_in_another_space() -> Result<()
     client
         .collections()
         .add_field(AddFieldRequest {
-            collection: NAME.into(),
+            collection: COLLECTION.into(),
             field,
             ..Default::default()
         })
         .await?;
     let update = |id: &str| NewImage {
         id: id.into(),
-        embeddings: [("own".into(), old.clone())].into(),
+        embeddings: [("own".into(), previous.clone())].into(),
         update_mask: vec!["own".into()],
         ..Default::default()
     };
-    let results = client.put(NAME, vec![update("2"), update("absent")]).await?.results;
+
+    let results = client
+        .put(COLLECTION, vec![update("2"), update("absent")])
+        .await?
+        .results;
     ensure!(
         results[0].error.is_none()
             && results[1]
@@ -265,15 +287,15 @@ async fn an_embedding_without_a_name_never_lands_in_another_space() -> Result<()
         "{results:?}"
     );
     client
-        .wait_for_job(client.add_model(NAME, "siglip", false).await?, PATIENCE)
+        .wait_for_job(client.add_model(COLLECTION, "siglip", false).await?, TIMEOUT)
         .await?;
     let nearest = async |fields: &[&str]| {
-        search(client, Target::Embedding(old.clone()), fields)
+        search(client, Target::Embedding(previous.clone()), fields)
             .await
-            .map(|mut found| found.hits.remove(0).id)
+            .map(|mut response| response.hits.remove(0).id)
     };
     ensure!(nearest(&[]).await? == "1" && nearest(&["own"]).await? == "2");
-    client.drop_field(NAME, "clip").await?;
+    client.drop_field(COLLECTION, "clip").await?;
     ensure!(
         nearest(&[])
             .await

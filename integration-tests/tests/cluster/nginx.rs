@@ -1,4 +1,4 @@
-//! Tests the REST API and the page behind nginx, with the configuration of the documents, and without each of its parts.
+//! Tests the REST API and the web UI behind nginx, with the documented configuration and with incomplete variants.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,9 +18,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::browser::Browser;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const DOCUMENT: &str = include_str!("../../../docs/guides/rest-api.md");
-/// Ids as they are sent and as they are stored, with numbers that JavaScript would round to the same.
+/// The URL-encoded ID, stored ID and integer attribute of each image. JavaScript rounds both integers to the same
+/// value.
 const IMAGES: [(&str, &str, i64); 2] = [
     ("2024%2Fcup.jpg", "2024/cup.jpg", 1_234_567_890_123_456_789),
     (
@@ -30,25 +31,26 @@ const IMAGES: [(&str, &str, i64); 2] = [
     ),
 ];
 
-/// Drops a file of 2 MB on the page.
-const DROP: &str = "const dataTransfer = new DataTransfer();
+/// A script that drops a 2 MB file on the web UI.
+const DROP_FILE_SCRIPT: &str = "const dataTransfer = new DataTransfer();
     dataTransfer.items.add(new File([new Uint8Array(2e6)], 'large.jpg', { type: 'image/jpeg' }));
     document.body.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true, cancelable: true }))";
 
-/// `omma`: the HTTP port of a server. `run`: the test's folder.
-pub(crate) async fn check(omma: u16, run: &Path) -> Result<()> {
-    // The second is not in the path of ordinary users.
-    let is_there = |program: &&str| std::process::Command::new(program).arg("-v").output().is_ok();
-    let Some(program) = ["nginx", "/usr/sbin/nginx"].into_iter().find(is_there) else {
+/// Runs all checks against the server on `omma_port`. nginx keeps its files in `run_folder`.
+pub(crate) async fn check(omma_port: u16, run_folder: &Path) -> Result<()> {
+    // `/usr/sbin` is not in the `PATH` of ordinary users.
+    let is_installed = |program: &&str| std::process::Command::new(program).arg("-v").output().is_ok();
+    let Some(program) = ["nginx", "/usr/sbin/nginx"].into_iter().find(is_installed) else {
         omma_test_support::skip("nginx");
         return Ok(());
     };
+
     let port = free_port()?;
-    let file = run.join("nginx.conf");
-    std::fs::write(&file, configuration(port, omma)?)?;
+    let file = run_folder.join("nginx.conf");
+    std::fs::write(&file, configuration(port, omma_port)?)?;
     let arguments = vec![
         "-p".into(),
-        run.display().to_string(),
+        run_folder.display().to_string(),
         "-c".into(),
         file.display().to_string(),
     ];
@@ -56,44 +58,45 @@ pub(crate) async fn check(omma: u16, run: &Path) -> Result<()> {
         "nginx".to_owned(),
         program.into(),
         arguments,
-        run.join("nginx.log"),
-        run,
+        run_folder.join("nginx.log"),
+        run_folder,
     );
     nginx.start()?;
-    let begin = Instant::now();
+    let started_at = Instant::now();
     while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
         ensure!(
-            nginx.ended().is_none() && begin.elapsed() < PATIENCE,
+            nginx.ended().is_none() && started_at.elapsed() < TIMEOUT,
             "{}",
             nginx.log_tail(2_000)
         );
         sleep(Duration::from_millis(20)).await;
     }
+
     let site = format!("http://127.0.0.1:{port}");
-    api(&site).await.with_context(|| nginx.log_tail(2_000))?;
+    check_api(&site).await.with_context(|| nginx.log_tail(2_000))?;
     if let Some(mut browser) = Browser::start(1280, 900).await? {
-        page(&mut browser, &site).await?;
-        missing_settings(&mut browser, &site).await?;
+        check_web_ui(&mut browser, &site).await?;
+        check_misconfiguration_hints(&mut browser, &site).await?;
     }
-    nginx.terminate(PATIENCE)
+    nginx.terminate(TIMEOUT)
 }
 
-/// The documented location, the same for the root, and some with a mistake, each below a path of its own.
-fn configuration(port: u16, omma: u16) -> Result<String> {
+/// Builds an nginx configuration with the documented location, a root location, and several misconfigured locations.
+fn configuration(port: u16, omma_port: u16) -> Result<String> {
     let documented = DOCUMENT
         .split("```")
         .find_map(|block| block.strip_prefix("nginx\n"))
         .context("no block")?;
-    let at = |path: &str| documented.replace("/omma", path);
+    let location_at = |path: &str| documented.replace("/omma", path);
     let locations = [
-        at("/omma"),
-        at(""),
-        at("/without-port").replace("$http_host", "$host"),
-        at("/small").replace("client_max_body_size", "#"),
+        location_at("/omma"),
+        location_at(""),
+        location_at("/without-port").replace("$http_host", "$host"),
+        location_at("/small").replace("client_max_body_size", "#"),
         "location /shortest/ { proxy_pass http://127.0.0.1:8080/; }".to_owned(),
         "location = /alone/ { proxy_pass http://127.0.0.1:8080/; }".to_owned(),
     ];
-    let locations = locations.join("\n").replace(":8080", &format!(":{omma}"));
+    let locations = locations.join("\n").replace(":8080", &format!(":{omma_port}"));
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|name| format!("{name}_temp_path {name};"));
     Ok(format!(
         "daemon off; master_process off; pid nginx.own-pid; error_log stderr; events {{}}
@@ -102,7 +105,7 @@ fn configuration(port: u16, omma: u16) -> Result<String> {
     ))
 }
 
-async fn ask(method: Method, url: String, body: impl Into<Bytes>) -> Result<Bytes> {
+async fn send(method: Method, url: String, body: impl Into<Bytes>) -> Result<Bytes> {
     let request = Request::builder()
         .method(method)
         .uri(&url)
@@ -117,37 +120,38 @@ async fn ask(method: Method, url: String, body: impl Into<Bytes>) -> Result<Byte
     Ok(body)
 }
 
-async fn api(site: &str) -> Result<()> {
-    ask(Method::PUT, format!("{site}/omma/v1/collections/posts"), "").await?;
-    for (seed, (sent, id, post)) in (1..).zip(IMAGES) {
-        // Decoders ignore what follows the picture.
+async fn check_api(site: &str) -> Result<()> {
+    send(Method::PUT, format!("{site}/omma/v1/collections/posts"), "").await?;
+    for (seed, (encoded_id, id, post)) in (1..).zip(IMAGES) {
+        // Decoders ignore what follows the image.
         let large = [&jpeg(&draw(seed, 300, 200), 90)?[..], &vec![0; 2 << 20]].concat();
-        ask(
+        send(
             Method::PUT,
-            format!("{site}/omma/v1/collections/posts/images/{sent}?post={post}"),
+            format!("{site}/omma/v1/collections/posts/images/{encoded_id}?post={post}"),
             large,
         )
         .await?;
-        // The shortest configuration changes the second id.
+        // The minimal configuration normalizes the path, which breaks the second ID.
         for prefix in ["/omma", "", "/shortest"]
             .into_iter()
             .filter(|prefix| seed == 1 || *prefix != "/shortest")
         {
-            let url = format!("{site}{prefix}/v1/collections/posts/images/{sent}");
-            let image: Value = serde_json::from_slice(&ask(Method::GET, url.clone(), "").await?)?;
+            let url = format!("{site}{prefix}/v1/collections/posts/images/{encoded_id}");
+            let image: Value = serde_json::from_slice(&send(Method::GET, url.clone(), "").await?)?;
             ensure!(
                 image["id"] == id && image["attributes"] == json!({ "post": post }),
                 "{url}: {image}"
             );
             ensure!(
-                ask(Method::GET, format!("{url}/thumbnail"), "")
+                send(Method::GET, format!("{url}/thumbnail"), "")
                     .await?
                     .starts_with(b"\xff\xd8"),
                 "{url}"
             );
         }
     }
-    let stream = ask(Method::POST, format!("{site}/omma/v1/collections/posts/ingest"), "").await;
+
+    let stream = send(Method::POST, format!("{site}/omma/v1/collections/posts/ingest"), "").await;
     ensure!(
         stream.as_ref().is_err_and(|error| error.to_string().contains("501")),
         "{stream:?}"
@@ -155,8 +159,8 @@ async fn api(site: &str) -> Result<()> {
     Ok(())
 }
 
-/// The page shows pictures, and large integers are exact in captions, in the viewer, in suggestions and in filters.
-async fn page(browser: &mut Browser, site: &str) -> Result<()> {
+/// Checks that the web UI shows images, and preserves large integers in captions, the viewer, suggestions and filters.
+async fn check_web_ui(browser: &mut Browser, site: &str) -> Result<()> {
     // Without the slash, nginx redirects.
     browser
         .open(&format!("{site}/omma?collection=posts&under=post"))
@@ -189,25 +193,25 @@ async fn page(browser: &mut Browser, site: &str) -> Result<()> {
     Ok(())
 }
 
-async fn missing_settings(browser: &mut Browser, site: &str) -> Result<()> {
-    // Browsers resolve such names themselves.
-    let named = site.replace("127.0.0.1", "pictures.localhost");
-    for (site, path, said) in [
+async fn check_misconfiguration_hints(browser: &mut Browser, site: &str) -> Result<()> {
+    // Browsers resolve `*.localhost` without DNS.
+    let named_site = site.replace("127.0.0.1", "pictures.localhost");
+    for (site, path, hint) in [
         (site, "shortest", "proxy_set_header Host $http_host;"),
-        (&named, "omma", "--http-host pictures.localhost"),
+        (&named_site, "omma", "--http-host pictures.localhost"),
         (site, "without-port", "proxy_set_header Host $http_host;"),
         (site, "alone", "all paths below it must lead to Omma"),
     ] {
         browser.open(&format!("{site}/{path}/?collection=posts")).await?;
         browser
             .wait(&format!(
-                "location.pathname === '/{path}/' && document.body.innerText.includes('{said}')"
+                "location.pathname === '/{path}/' && document.body.innerText.includes('{hint}')"
             ))
             .await?;
     }
     browser.open(&format!("{site}/small/?collection=posts")).await?;
     browser.wait("document.querySelectorAll('.hit').length === 2").await?;
-    browser.evaluate(DROP).await?;
+    browser.evaluate(DROP_FILE_SCRIPT).await?;
     browser
         .wait("document.body.innerText.includes('client_max_body_size')")
         .await?;

@@ -38,6 +38,7 @@ async fn no_server_connects_to_a_url_in_a_request() -> Result<()> {
     let svg = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 64 64'><image href='{url}' width='64' height='64'/></svg>"
     );
+
     for content in [svg, url.clone()] {
         let image = image_with_content("rejected", content.clone().into());
         let result = client.store(COLLECTION, vec![image], CALL_TIMEOUT).await;

@@ -16,17 +16,19 @@ use omma_proto::v1::query::Target;
 use tokio::time::Instant;
 
 const DIMENSION: usize = 16;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Metrics that are missing until their first event.
-const SOMETIMES: &[&str] = &["omma_checkpoint_age_seconds"];
+const LAZY_METRICS: &[&str] = &["omma_checkpoint_age_seconds"];
 
 /// Waits until `check` succeeds.
-pub(crate) async fn until<T>(what: &str, check: impl AsyncFn() -> Result<T>) -> Result<T> {
-    let begin = Instant::now();
+pub(crate) async fn until<T>(description: &str, check: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let started_at = Instant::now();
     loop {
         match check().await {
             Ok(found) => return Ok(found),
-            Err(why) if begin.elapsed() > PATIENCE => return Err(why.context(format!("not {what} in {PATIENCE:?}"))),
+            Err(reason) if started_at.elapsed() > TIMEOUT => {
+                return Err(reason.context(format!("timed out after {TIMEOUT:?} waiting for: {description}")));
+            }
             Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     }
@@ -40,7 +42,7 @@ pub(crate) async fn all_samples(cluster: &Cluster) -> Result<Vec<Sample>> {
     Ok(all)
 }
 
-/// Writes and searches by picture and by embedding, and makes one invalid request.
+/// Writes and searches by image and by embedding, and makes one invalid request.
 async fn make_requests(cluster: &Cluster, images: usize) -> Result<()> {
     let client = cluster.client()?;
     client.create("vectors", Some(DIMENSION as u32)).await?;
@@ -49,25 +51,23 @@ async fn make_requests(cluster: &Cluster, images: usize) -> Result<()> {
     let vectors: Vec<Vec<f32>> = (0..images).map(|_| unit_vector(&mut rng, DIMENSION)).collect();
     for (i, vector) in vectors.iter().enumerate() {
         client
-            .store(
-                "vectors",
-                vec![vector_image(&format!("v{i}"), vector.clone())],
-                PATIENCE,
-            )
+            .store("vectors", vec![vector_image(&format!("v{i}"), vector.clone())], TIMEOUT)
             .await?;
     }
+
     for vector in vectors.iter().take(20) {
         client.search("vectors", by_vector(vector), 5).await?;
     }
-    let picture = png(&draw(3, 200, 200))?;
+
+    let image_file = png(&draw(3, 200, 200))?;
     client
         .store(
             "pictures",
-            vec![image_with_content("secret-name", picture.clone())],
-            PATIENCE,
+            vec![image_with_content("secret-name", image_file.clone())],
+            TIMEOUT,
         )
         .await?;
-    client.search("pictures", Target::Image(picture), 5).await?;
+    client.search("pictures", Target::Image(image_file), 5).await?;
     ensure!(
         client.search("nowhere", by_vector(&vectors[0]), 5).await.is_err(),
         "there is no such collection"
@@ -75,7 +75,7 @@ async fn make_requests(cluster: &Cluster, images: usize) -> Result<()> {
     Ok(())
 }
 
-fn numbers_make_sense(samples: &[Sample], images: f64) -> Result<()> {
+fn check_metric_values(samples: &[Sample], images: f64) -> Result<()> {
     let get = |name: &str, labels: &[(&str, &str)]| sum(samples, name, labels).with_context(|| format!("no {name}"));
     for group in ["0", "1", "2", "3"] {
         let leaders = get("omma_raft_leader", &[("group", group)])?;
@@ -88,17 +88,19 @@ fn numbers_make_sense(samples: &[Sample], images: f64) -> Result<()> {
         "{:?} images",
         get("omma_images", &[])
     );
+
     let search = ("rpc", "omma.v1.SearchService/Search");
     ensure!(
         get("omma_rpc_requests_total", &[search, ("code", "OK")])? >= 21.0,
         "searches are not counted"
     );
-    let gone = get("omma_rpc_errors_total", &[search, ("reason", "COLLECTION_NOT_FOUND")])?;
-    ensure!(gone == 1.0, "{gone} failed searches");
+
+    let not_found_count = get("omma_rpc_errors_total", &[search, ("reason", "COLLECTION_NOT_FOUND")])?;
+    ensure!(not_found_count == 1.0, "{not_found_count} failed searches");
     ensure!(get("omma_rpc_in_flight", &[search])? == 0.0, "a search never ended");
     ensure!(
         get("omma_encoder_images_total", &[("outcome", "ok")])? == 2.0,
-        "pictures are not counted"
+        "encoded images are not counted"
     );
     ensure!(
         get("omma_log_fsync_seconds_count", &[])? > 0.0,
@@ -108,10 +110,12 @@ fn numbers_make_sense(samples: &[Sample], images: f64) -> Result<()> {
         get("omma_proposals_total", &[("outcome", "OK")])? >= images,
         "proposals are not counted"
     );
+
     // In each of the three groups and the metadata group, two replicas are compared with the leader.
     let compared = samples.iter().filter(|s| s.name == "omma_replica_diverged").count();
     ensure!(compared == 8, "{compared} replicas were compared");
     ensure!(get("omma_replica_diverged", &[])? == 0.0, "replicas differ");
+
     let found = get("omma_recall_found_total", &[])?;
     let expected = get("omma_recall_expected_total", &[])?;
     ensure!(
@@ -128,22 +132,25 @@ fn numbers_make_sense(samples: &[Sample], images: f64) -> Result<()> {
 
 /// Checks that the metrics in the documentation, the dashboard and the alerts exist.
 async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
-    let mut there = BTreeSet::new();
+    let mut exposed_names = BTreeSet::new();
     for port in cluster.admin_ports() {
-        there.extend(exposed(port).await?);
+        exposed_names.extend(exposed(port).await?);
     }
+
     let documented = documented()?;
-    let undocumented: Vec<_> = there.difference(&documented).collect();
+    let undocumented: Vec<_> = exposed_names.difference(&documented).collect();
     ensure!(
         undocumented.is_empty(),
         "not in docs/operations/monitoring.md: {undocumented:?}"
     );
-    let sometimes: BTreeSet<String> = SOMETIMES.iter().map(|&name| name.to_owned()).collect();
+
+    let lazy_metrics: BTreeSet<String> = LAZY_METRICS.iter().map(|&name| name.to_owned()).collect();
     let missing: Vec<_> = documented
-        .difference(&there)
-        .filter(|name| !sometimes.contains(*name))
+        .difference(&exposed_names)
+        .filter(|name| !lazy_metrics.contains(*name))
         .collect();
     ensure!(missing.is_empty(), "documented but not exposed: {missing:?}");
+
     for file in ["deploy/grafana/omma.json", "deploy/prometheus/alerts.yaml"] {
         let used = mentioned_names(&std::fs::read_to_string(repository().join(file))?);
         let unknown: Vec<_> = used.difference(&documented).collect();
@@ -152,13 +159,13 @@ async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
             "{file} uses unknown metrics: {unknown:?}"
         );
     }
-    note!("{} metrics, all documented", there.len());
+    note!("{} metrics, all documented", exposed_names.len());
     Ok(())
 }
 
 /// Checks that logs are JSON, have at most one line per request, and contain no user data.
 fn check_logs(cluster: &Cluster, searches: usize) -> Result<()> {
-    let mut answered = BTreeMap::<String, usize>::new();
+    let mut lines_per_rpc = BTreeMap::<String, usize>::new();
     for node in 0..cluster.nodes() {
         let log = cluster.shard_process(node)?.log()?;
         ensure!(!log.contains("secret-name"), "shard node {node} logs ids");
@@ -168,23 +175,25 @@ fn check_logs(cluster: &Cluster, searches: usize) -> Result<()> {
             "not JSON:\n{log}"
         );
     }
+
     let log = cluster.coordinator_process(0)?.log()?;
     ensure!(!log.contains("secret-name"), "the coordinator logs ids");
+
     for line in log.lines().filter(|line| line.starts_with('{')) {
         let line: serde_json::Value = serde_json::from_str(line)?;
         if let Some(rpc) = line["fields"]["rpc"].as_str() {
-            *answered.entry(rpc.to_owned()).or_default() += 1;
+            *lines_per_rpc.entry(rpc.to_owned()).or_default() += 1;
         }
     }
     ensure!(
-        answered.get("Search") == Some(&searches),
-        "one line for each of {searches} searches: {answered:?}"
+        lines_per_rpc.get("Search") == Some(&searches),
+        "one line for each of {searches} searches: {lines_per_rpc:?}"
     );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_shows_what_it_does() -> Result<()> {
+async fn metrics_and_logs_reflect_requests() -> Result<()> {
     let images = 60;
     let options = ClusterOptions::named("observability").shard_flags(&[
         "--recall-sample",
@@ -199,29 +208,33 @@ async fn a_cluster_shows_what_it_does() -> Result<()> {
             .to_vec(),
         ..options
     };
+
     let cluster = Cluster::start(options).await?;
     make_requests(&cluster, images).await?;
-    until("what the metrics show", async || {
-        numbers_make_sense(&all_samples(&cluster).await?, images as f64 + 1.0)
+    until("the expected metric values", async || {
+        check_metric_values(&all_samples(&cluster).await?, images as f64 + 1.0)
     })
     .await?;
     metric_names_exist(&cluster).await?;
     check_logs(&cluster, 22)
 }
 
-/// Startup, liveness and readiness of one admin port.
+/// Returns the HTTP statuses of the startup, liveness and readiness probes.
 async fn probes(port: &str) -> Result<[u16; 3]> {
-    let mut seen = [0; 3];
-    for (status, path) in seen.iter_mut().zip(["/startupz", "/livez", "/readyz"]) {
+    let mut statuses = [0; 3];
+    for (status, path) in statuses.iter_mut().zip(["/startupz", "/livez", "/readyz"]) {
         *status = admin::get(port, path).await?.0;
     }
-    Ok(seen)
+    Ok(statuses)
 }
 
-async fn all_probes(port: &str, wanted: [u16; 3]) -> Result<()> {
-    until("probed so", async || {
-        let seen = probes(port).await?;
-        ensure!(seen == wanted, "probes answer {seen:?}, not {wanted:?}");
+async fn wait_for_probes(port: &str, expected_statuses: [u16; 3]) -> Result<()> {
+    until("the expected probe statuses", async || {
+        let statuses = probes(port).await?;
+        ensure!(
+            statuses == expected_statuses,
+            "probes returned {statuses:?}, expected {expected_statuses:?}"
+        );
         Ok(())
     })
     .await
@@ -229,26 +242,32 @@ async fn all_probes(port: &str, wanted: [u16; 3]) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: waits until a coordinator gives up on its nodes"]
-async fn probes_tell_a_process_from_its_cluster() -> Result<()> {
+async fn probes_report_process_health_independently_of_cluster_health() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("probes")).await?;
     let ports = cluster.admin_ports();
     let coordinator = ports[cluster.nodes()];
     for port in &ports {
-        all_probes(port, [200, 200, 200]).await?;
+        wait_for_probes(port, [200, 200, 200]).await?;
     }
-    // A single node without a majority: the cluster is unhealthy, but the node is alive and can answer reads at ANY.
+
+    // A single node without a majority: the cluster is unhealthy, but the node is alive and can serve reads at ANY.
     cluster.kill(1)?;
     cluster.kill(2)?;
-    let begin = Instant::now();
-    while begin.elapsed() < Duration::from_secs(4) {
+    let started_at = Instant::now();
+    while started_at.elapsed() < Duration::from_secs(4) {
         ensure!(
             probes(ports[0]).await? == [200, 200, 200],
-            "a node that can serve is not to blame for its cluster"
+            "a node must stay ready without a quorum"
         );
-        ensure!(probes(coordinator).await? == [200, 200, 200], "nor a coordinator");
+        ensure!(
+            probes(coordinator).await? == [200, 200, 200],
+            "a coordinator must stay ready without a quorum"
+        );
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    // A starting node is alive, but neither started nor ready. The probes can miss a quick start, so it may be repeated.
+
+    // A starting node is alive, but neither started nor ready. The probes can miss a quick start, so it may be
+    // repeated.
     until("probed during its start", async || {
         cluster.kill(1)?;
         cluster.restart(1)?;
@@ -257,26 +276,29 @@ async fn probes_tell_a_process_from_its_cluster() -> Result<()> {
         Ok(())
     })
     .await?;
-    all_probes(ports[1], [200, 200, 200]).await?;
+    wait_for_probes(ports[1], [200, 200, 200]).await?;
     cluster.restart(2)?;
-    cluster.wait_converged(PATIENCE).await?;
+    cluster.wait_converged(TIMEOUT).await?;
 
     // A node that shuts down is alive, but not ready. The probes can miss that, too.
     let process = cluster.shard_process(0)?;
     let exit_status = until("probed during its shutdown", async || {
         process.signal("TERM")?;
         let mut last = [0; 3];
-        while let Ok(seen) = probes(ports[0]).await {
-            last = seen;
+        while let Ok(statuses) = probes(ports[0]).await {
+            last = statuses;
         }
-        let exit_status = until("ended", async || process.ended().context("it runs")).await?;
+        let exit_status = until("ended", async || {
+            process.ended().context("the process is still running")
+        })
+        .await?;
         if last == [200, 200, 503] {
             return Ok(exit_status);
         }
 
         process.kill();
         process.start()?;
-        all_probes(ports[0], [200, 200, 200]).await?;
+        wait_for_probes(ports[0], [200, 200, 200]).await?;
         anyhow::bail!("during its shutdown: {last:?}")
     })
     .await?;
@@ -285,9 +307,9 @@ async fn probes_tell_a_process_from_its_cluster() -> Result<()> {
     // A coordinator that reaches no shard node is not ready.
     cluster.kill(1)?;
     cluster.kill(2)?;
-    all_probes(coordinator, [200, 200, 503]).await?;
-    let (_, why) = admin::get(coordinator, "/readyz").await?;
-    ensure!(why.contains("no shard node has answered"), "{why}");
+    wait_for_probes(coordinator, [200, 200, 503]).await?;
+    let (_, reason) = admin::get(coordinator, "/readyz").await?;
+    ensure!(reason.contains("no shard node has answered"), "{reason}");
     cluster.restart(1)?;
-    all_probes(coordinator, [200, 200, 200]).await
+    wait_for_probes(coordinator, [200, 200, 200]).await
 }

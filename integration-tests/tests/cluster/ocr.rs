@@ -1,4 +1,4 @@
-//! The field `ocr`, with real weights: from adding it to a restore.
+//! Tests the `ocr` field with real weights, from adding it to restoring it from a backup.
 
 use std::path::PathBuf;
 
@@ -22,8 +22,8 @@ fn model() -> Result<PathBuf> {
     Ok(fetch::unpacked(&fetch::pypi_wheel(&WEIGHTS)?, |path| path.ends_with(".onnx"))?.join("rapidocr/models"))
 }
 
-/// A picture of words that has them only as pixels.
-fn sign(content: &str) -> Result<bytes::Bytes> {
+/// Renders SVG text elements to a JPEG, so that only OCR can read the text.
+fn render_sign(content: &str) -> Result<bytes::Bytes> {
     let file = svg(&format!(
         "<rect width='200' height='100' fill='#ffe'/><g font-size='16'>{content}</g>"
     ));
@@ -42,31 +42,31 @@ fn lines(home: &Home, collection: &str, id: &str) -> Result<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn old_pictures_are_sent_again_and_their_words_are_found_also_after_a_restore() -> Result<()> {
+async fn ocr_text_is_searchable_after_a_backfill_and_a_restore() -> Result<()> {
     let home = Home::start("ocr").await?;
     let model = tokio::task::block_in_place(model)?;
-    let save = |name: &str, picture: bytes::Bytes| std::fs::write(home.folder.join("signs").join(name), picture);
+    let save = |name: &str, jpeg_bytes: bytes::Bytes| std::fs::write(home.folder.join("signs").join(name), jpeg_bytes);
     std::fs::create_dir(home.folder.join("signs"))?;
     save(
         "a.jpg",
-        sign("<text x='10' y='30'>Zorbix Bakery</text><text x='10' y='80'>Total 47.11</text>")?,
+        render_sign("<text x='10' y='30'>Zorbix Bakery</text><text x='10' y='80'>Total 47.11</text>")?,
     )?;
     save("b.jpg", jpeg(&scene(1), 90)?)?;
     home.says("index signs", "")?;
     home.fails("collection add-field photos ocr", "add-model")?;
     home.says(
-        &format!("collection add-model photos {} --gated", model.display()),
+        &format!("collection add-model photos {} --prefilter", model.display()),
         "2 images need their pictures",
     )?;
     home.says("search --text bakery", "ocr has no value for 2 images")?;
 
     save(
         "c.jpg",
-        sign("<text x='30' y='40' transform='rotate(180 100 50)'>Quuxel Garage</text>")?,
+        render_sign("<text x='30' y='40' transform='rotate(180 100 50)'>Quuxel Garage</text>")?,
     )?;
     save(
         "d.jpg",
-        sign("<text x='60' y='50' transform='rotate(90 100 50)'>Vlorping</text>")?,
+        render_sign("<text x='60' y='50' transform='rotate(90 100 50)'>Vlorping</text>")?,
     )?;
     home.says("index signs", "")?;
     for (words, id) in [
@@ -75,18 +75,19 @@ async fn old_pictures_are_sent_again_and_their_words_are_found_also_after_a_rest
         ("quuxle", "c.jpg"),
         ("vlorping", "d.jpg"),
     ] {
-        let answer = home.json(&format!("search --text {words}"))?;
-        let best = &answer["hits"][0];
+        let response = home.json(&format!("search --text {words}"))?;
+        let best = &response["hits"][0];
         ensure!(
-            best["id"] == id && best["matches"][0]["attribute"] == "ocr" && answer["missing_counts"].is_null(),
-            "{answer}"
+            best["id"] == id && best["matches"][0]["attribute"] == "ocr" && response["missing_counts"].is_null(),
+            "{response}"
         );
     }
-    let read = lines(&home, "photos", "a.jpg")?;
-    let top = |line: usize| read[line]["box"]["top"].as_f64().unwrap_or_default();
+
+    let ocr_lines = lines(&home, "photos", "a.jpg")?;
+    let top = |line: usize| ocr_lines[line]["box"]["top"].as_f64().unwrap_or_default();
     ensure!(
-        read[0]["text"] == "Zorbix Bakery" && (0.1..0.25).contains(&top(0)) && (0.6..0.75).contains(&top(1)),
-        "{read}"
+        ocr_lines[0]["text"] == "Zorbix Bakery" && (0.1..0.25).contains(&top(0)) && (0.6..0.75).contains(&top(1)),
+        "{ocr_lines}"
     );
 
     home.says("backup photos --to saved", "")?;
@@ -100,7 +101,7 @@ async fn old_pictures_are_sent_again_and_their_words_are_found_also_after_a_rest
         "restore --from saved --as again --without-models",
         "the text in further pictures is not read",
     )?;
-    assert_eq!(lines(&home, "again", "a.jpg")?, read);
+    assert_eq!(lines(&home, "again", "a.jpg")?, ocr_lines);
     home.says("search --text zorbix --collection again", "ocr: Zorbix")?;
     home.says("index pictures --collection again", "")?;
     Ok(())

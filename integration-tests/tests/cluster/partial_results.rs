@@ -76,6 +76,7 @@ async fn search(client: &Client, query: &Query, allow_partial: bool) -> Result<O
         include_thumbnail: true,
         ..Default::default()
     };
+
     let response = client.searches().search(request).await?.into_inner();
 
     let description = describe_search(&response);
@@ -93,6 +94,7 @@ async fn batch_search(client: &Client, queries: &[Query]) -> Result<Option<Vec<S
         allow_partial: true,
         ..Default::default()
     };
+
     let results = client.searches().batch_search(request).await?.into_inner().results;
 
     let descriptions: Option<Vec<_>> = results
@@ -109,6 +111,7 @@ async fn recommend(client: &Client) -> Result<Vec<String>, Status> {
         k: 5,
         ..Default::default()
     };
+
     let response = client.searches().recommend(request).await?.into_inner();
     Ok(describe_hits(&response.hits))
 }
@@ -119,6 +122,7 @@ async fn list(client: &Client, filter: &Option<Filter>) -> Result<Vec<String>, S
         filter: filter.clone(),
         ..Default::default()
     };
+
     let response = client.images().list_images(request).await?.into_inner();
     Ok(response.images.into_iter().map(|image| image.id).collect())
 }
@@ -130,11 +134,13 @@ async fn count(client: &Client, filter: &Option<Filter>) -> Result<Vec<String>, 
         attributes: vec!["shelf".into(), HIDDEN.into()],
         ..Default::default()
     };
+
     let response = client.images().count_images(request).await?.into_inner();
     Ok(vec![format!("{response:?}")])
 }
 
-/// Stores images with hidden copies. Some copies are on another shelf than their original, and one has a name of its own.
+/// Stores images with hidden copies. Some copies are on another shelf than their original, and one has a name of its
+/// own.
 async fn populate(omma: &Omma) -> Result<()> {
     omma.create_collection(COLLECTION, None).await?;
     let mut images = Vec::new();
@@ -158,6 +164,7 @@ async fn populate(omma: &Omma) -> Result<()> {
             images.push(image);
         }
     }
+
     for outcome in omma.upsert_images(COLLECTION, images).await? {
         outcome.result.with_context(|| outcome.id.clone())?;
     }
@@ -209,6 +216,7 @@ fn reads() -> Result<Vec<Read>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_is_complete_or_says_so_whichever_internal_request_fails() -> Result<()> {
     let faults = RpcFaults::default();
+
     // One of the two nodes has two groups, which it searches in a single request.
     let cluster = Cluster::start(ClusterOptions {
         shard_nodes: 2,

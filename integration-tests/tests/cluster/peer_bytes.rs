@@ -1,4 +1,4 @@
-//! Sends random bytes to every method of a shard node's port. Each call must get a status, and nothing may panic.
+//! Sends random bytes to every internal RPC of a shard node. Each request must return a status, without a panic.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,22 +18,22 @@ use rand::rngs::StdRng;
 use tonic::{Code, Request, Status};
 
 const COLLECTION: &str = "c";
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Messages per method.
-const TRIES: usize = 100;
+const REQUESTS_PER_RPC: usize = 100;
 
-/// Paths of all methods between nodes, and whether each returns a stream.
-fn calls() -> Result<Vec<(String, bool)>> {
-    let mut calls = Vec::new();
+/// Returns the path of each internal RPC, and whether it is server-streaming.
+fn internal_rpcs() -> Result<Vec<(String, bool)>> {
+    let mut internal_rpcs = Vec::new();
     for file in FileDescriptorSet::decode(omma_proto::DESCRIPTORS)?.file {
         for service in file.service.iter().filter(|_| file.package() == "omma.internal.v1") {
             for method in &service.method {
                 let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
-                calls.push((path, method.server_streaming()));
+                internal_rpcs.push((path, method.server_streaming()));
             }
         }
     }
-    Ok(calls)
+    Ok(internal_rpcs)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -47,40 +47,45 @@ async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("peer-bytes")).await?;
     let client = cluster.client()?;
     client.create(COLLECTION, None).await?;
-    let picture = jpeg(&draw(1, 200, 200), 90)?;
+    let image_file = jpeg(&draw(1, 200, 200), 90)?;
     client
-        .store(COLLECTION, vec![image_with_content("known", picture.clone())], PATIENCE)
+        .store(
+            COLLECTION,
+            vec![image_with_content("known", image_file.clone())],
+            TIMEOUT,
+        )
         .await?;
 
     let mut grpc = tonic::client::Grpc::new(channel(cluster.shard_address(0)?)?);
-    let calls = calls()?;
-    ensure!(calls.len() >= 16, "{calls:?}");
+    let internal_rpcs = internal_rpcs()?;
+    ensure!(internal_rpcs.len() >= 16, "{internal_rpcs:?}");
+
     let mut codes = BTreeMap::<i32, usize>::new();
-    for (path, streams) in &calls {
-        for _ in 0..TRIES {
+    for (path, is_streaming) in &internal_rpcs {
+        for _ in 0..REQUESTS_PER_RPC {
             grpc.ready().await?;
             let mut request = Request::new(tokio_stream::iter([message(&mut rng)]));
             request.set_timeout(Duration::from_secs(10));
-            let answered = async {
-                let mut answers = grpc
-                    .streaming(request, path.parse().map_err(invalid)?, Raw)
+            let exchange = async {
+                let mut responses = grpc
+                    .streaming(request, path.parse().map_err(internal_error)?, Raw)
                     .await?
                     .into_inner();
-                let most = if *streams { 1 } else { 2 };
-                for _ in 0..most {
-                    if answers.message().await?.is_none() {
+                let max_responses = if *is_streaming { 1 } else { 2 };
+                for _ in 0..max_responses {
+                    if responses.message().await?.is_none() {
                         break;
                     }
                 }
                 Ok::<_, Status>(())
             };
-            let code = answered.await.map_or_else(|status| status.code(), |()| Code::Ok);
+            let code = exchange.await.map_or_else(|status| status.code(), |()| Code::Ok);
             *codes.entry(code as i32).or_default() += 1;
         }
     }
     note!(
-        "random bytes to {} calls of a shard node: codes and how often: {codes:?}",
-        calls.len()
+        "status code counts for random requests to {} RPCs: {codes:?}",
+        internal_rpcs.len()
     );
 
     let node = cluster.shard_process(0)?;
@@ -89,18 +94,20 @@ async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
         "seed {seed}: the node ended\n{}",
         node.log_tail(4096)
     );
+
     let log = node.log()?;
     let panics: Vec<_> = log.lines().filter(|line| line.contains("panicked")).collect();
     ensure!(panics.is_empty(), "seed {seed}: {panics:#?}");
+
     // The random messages name no existing group, so the stored image must still be found.
-    let found = client.search(COLLECTION, Target::Image(picture), 1).await?;
+    let response = client.search(COLLECTION, Target::Image(image_file), 1).await?;
     ensure!(
-        found.hits.first().is_some_and(|h| h.id == "known"),
-        "seed {seed}: {found:?}"
+        response.hits.first().is_some_and(|h| h.id == "known"),
+        "seed {seed}: {response:?}"
     );
     Ok(())
 }
 
-fn invalid(error: impl ToString) -> Status {
+fn internal_error(error: impl ToString) -> Status {
     Status::internal(error.to_string())
 }

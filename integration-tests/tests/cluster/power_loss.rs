@@ -1,7 +1,8 @@
 //! Checks that acknowledged writes survive power failures, in which all unsynced data is lost.
 //!
-//! The node's disk is an ext4 file system in a file. EXT4_IOC_SHUTDOWN discards its unsynced data. This needs root; without it the
-//! test is skipped. `nightly/broken.rs` shows that the test can fail. OMMA_POWER_FAILURES sets the number of failures.
+//! The node's disk is an ext4 file system in a file. EXT4_IOC_SHUTDOWN discards its unsynced data. This needs root;
+//! without it the test is skipped. `nightly/broken.rs` shows that the test can fail. OMMA_POWER_FAILURES sets the
+//! number of failures.
 
 use anyhow::Result;
 use omma_integration_tests::cluster::ClusterOptions;
@@ -14,10 +15,11 @@ use omma_integration_tests::vectors::seed;
 const FAILURES: usize = 3;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_acknowledged_survives_power_failures() -> Result<()> {
+async fn acknowledged_writes_survive_power_failures() -> Result<()> {
     if !can_mount() {
         return Ok(());
     }
+
     let failures = std::env::var("OMMA_POWER_FAILURES")
         .ok()
         .and_then(|text| text.parse().ok())

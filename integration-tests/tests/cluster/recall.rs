@@ -1,4 +1,4 @@
-//! A collection knows its recall, and reaches the one that it asks for. A node searches its groups together, with the same hits.
+//! Tests that a collection reports its recall and reaches its target, and that multi-group searches return exact hits.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use omma_integration_tests::folders::binary;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::{Consistency, Query, VectorSpace};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 const DIMENSION: usize = 64;
 
 fn options(target_recall: Option<f64>) -> CollectionOptions {
@@ -38,35 +38,35 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
     .await?;
     let omma = Omma::connect(cluster.address()?).await?;
     let rng = &mut generator(seed("recall"), 0);
-    let refused = omma
+    let error = omma
         .create_collection_with("noise", options(Some(1.0)))
         .await
         .err()
-        .context("no index can promise that")?;
-    ensure!(refused.reason() == Some(Reason::InvalidArgument), "{refused}");
+        .context("a recall target of 1.0 was accepted")?;
+    ensure!(error.reason() == Some(Reason::InvalidArgument), "{error}");
     omma.create_collection_with("noise", options(Some(0.5))).await?;
     for first in (0..7_500).step_by(250) {
         let images = (first..first + 250).map(|n| image_from_embedding(format!("v{n}"), unit_vector(rng, DIMENSION)));
         omma.upsert_images("noise", images.collect()).await?;
     }
-    let reports = async |is_right: fn(f64) -> bool| {
+
+    let wait_for_recall = async |predicate: fn(f64) -> bool| {
         let is_reported = async |_: &Cluster, _| {
             let recalls = omma.get_collection("noise").await?.recalls;
-            ensure!(recalls.values().any(|recall| is_right(*recall)), "{recalls:?}");
+            ensure!(recalls.values().any(|recall| predicate(*recall)), "{recalls:?}");
             Ok(())
         };
-        cluster
-            .wait_until("the recall is reported", PATIENCE, is_reported)
-            .await
+        cluster.wait_until("the recall is reported", TIMEOUT, is_reported).await
     };
-    reports(|recall| recall < 0.95).await?;
-    // An index may tune itself at any time, so new queries are asked before and after the command.
-    let before = found_by_new_queries(&omma, rng).await? as f64 / 1_500.0;
-    let measured = measured_by_command(&cluster)?;
-    let after = found_by_new_queries(&omma, rng).await? as f64 / 1_500.0;
-    let is_alike = (before.min(after) - 0.05..before.max(after) + 0.05).contains(&measured);
+    wait_for_recall(|recall| recall < 0.95).await?;
+
+    // The index may retune itself at any time, so measure recall both before and after the command.
+    let before = count_true_neighbors(&omma, rng).await? as f64 / 1_500.0;
+    let measured = measure_with_cli(&cluster)?;
+    let after = count_true_neighbors(&omma, rng).await? as f64 / 1_500.0;
+    let is_consistent = (before.min(after) - 0.05..before.max(after) + 0.05).contains(&measured);
     ensure!(
-        is_alike,
+        is_consistent,
         "the command measures {measured}, and new queries get {before} and {after}"
     );
     omma.update_collection(
@@ -77,37 +77,38 @@ async fn a_collection_reports_its_recall_and_follows_its_target() -> Result<()> 
         },
     )
     .await?;
-    reports(|recall| recall >= 0.99).await?;
-    let found = found_by_new_queries(&omma, rng).await?;
+    wait_for_recall(|recall| recall >= 0.99).await?;
+    let found = count_true_neighbors(&omma, rng).await?;
     ensure!(found >= 1_460, "new queries have found {found} of 1,500");
-    let shown = run(&cluster, "collection show noise")?;
+
+    let output = run(&cluster, "collection show noise")?;
     ensure!(
-        shown.contains("The measured recall is") && shown.contains("the target is 0.99."),
-        "{shown}"
+        output.contains("The measured recall is") && output.contains("the target is 0.99."),
+        "{output}"
     );
-    ensure!(measured_by_command(&cluster)? > 0.975);
+    ensure!(measure_with_cli(&cluster)? > 0.975);
     Ok(())
 }
 
-/// How many of the ten nearest 150 searches find.
-async fn found_by_new_queries(omma: &Omma, rng: &mut rand::rngs::StdRng) -> Result<usize> {
+/// Runs 150 random queries, and returns how many of their true top 10 neighbors were found in total.
+async fn count_true_neighbors(omma: &Omma, rng: &mut rand::rngs::StdRng) -> Result<usize> {
     let mut found = 0;
     let options = SearchOptions::default();
     for _ in 0..150 {
-        let usual = query::embedding(unit_vector(rng, DIMENSION), 10);
+        let approximate = query::embedding(unit_vector(rng, DIMENSION), 10);
         let exact = omma
             .search(
                 "noise",
                 Query {
                     accuracy: Some(100.0),
-                    ..usual.clone()
+                    ..approximate.clone()
                 },
                 &options,
             )
             .await?
             .hits;
         found += omma
-            .search("noise", usual, &options)
+            .search("noise", approximate, &options)
             .await?
             .hits
             .iter()
@@ -117,19 +118,20 @@ async fn found_by_new_queries(omma: &Omma, rng: &mut rand::rngs::StdRng) -> Resu
     Ok(found)
 }
 
-fn measured_by_command(cluster: &Cluster) -> Result<f64> {
-    let said: serde_json::Value = serde_json::from_str(&run(cluster, "collection recall noise --queries 150 --json")?)?;
-    said["recall"]
+fn measure_with_cli(cluster: &Cluster) -> Result<f64> {
+    let report: serde_json::Value =
+        serde_json::from_str(&run(cluster, "collection recall noise --queries 150 --json")?)?;
+    report["recall"]
         .as_f64()
-        .filter(|_| said["queries"] == 150)
-        .with_context(|| said.to_string())
+        .filter(|_| report["queries"] == 150)
+        .with_context(|| report.to_string())
 }
 
-fn run(cluster: &Cluster, words: &str) -> Result<String> {
+fn run(cluster: &Cluster, arguments: &str) -> Result<String> {
     let mut command = std::process::Command::new(binary("omma")?);
     Ok(String::from_utf8(
         command
-            .args(words.split(' '))
+            .args(arguments.split(' '))
             .args(["--endpoint", cluster.address()?])
             .output()?
             .stdout,
@@ -137,7 +139,7 @@ fn run(cluster: &Cluster, words: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() -> Result<()> {
+async fn a_multi_group_search_returns_the_global_top_hits_in_one_request() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions {
         groups: 6,
         ..ClusterOptions::single("together")
@@ -146,8 +148,9 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
     let omma = Omma::connect(cluster.address()?).await?;
     let rng = &mut generator(seed("together"), 0);
     omma.create_collection_with("few", options(None)).await?;
-    // Each embedding is that of three images, so that ids must decide between groups.
-    let vectors = Vec::from_iter((0..80).map(|_| unit_vector(rng, DIMENSION)));
+
+    // Three images share each embedding, so that ties between groups must be broken by ID.
+    let vectors: Vec<_> = (0..80).map(|_| unit_vector(rng, DIMENSION)).collect();
     let images = (0..240).map(|n| image_from_embedding(format!("v{n:03}"), vectors[n % 80].clone()));
     omma.upsert_images("few", images.collect()).await?;
     for (round, consistency) in [Consistency::Linearizable, Consistency::Session, Consistency::Any]
@@ -155,13 +158,19 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
         .into_iter()
         .enumerate()
     {
-        let asked = unit_vector(rng, DIMENSION);
+        let query_vector = unit_vector(rng, DIMENSION);
         let options = SearchOptions {
             consistency,
             ..SearchOptions::default()
         };
-        let score = |n: &usize| vectors[n % 80].iter().zip(&asked).map(|(a, b)| a * b).sum::<f32>();
-        let mut best = Vec::from_iter(0..240);
+        let score = |n: &usize| {
+            vectors[n % 80]
+                .iter()
+                .zip(&query_vector)
+                .map(|(a, b)| a * b)
+                .sum::<f32>()
+        };
+        let mut best: Vec<_> = (0..240).collect();
         best.sort_by(|a, b| score(b).total_cmp(&score(a)));
         let mut token = String::new();
         let mut found = Vec::new();
@@ -169,7 +178,7 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
             let page = omma
                 .search_page(
                     "few",
-                    query::embedding(asked.clone(), 1 + round as u32),
+                    query::embedding(query_vector.clone(), 1 + round as u32),
                     &options,
                     &token,
                 )
@@ -178,14 +187,19 @@ async fn groups_that_are_searched_together_find_the_best_of_all_in_one_call() ->
             token = page.next_page_token;
         }
         ensure!(
-            found == Vec::from_iter(best[..3 + 3 * round].iter().map(|n| format!("v{n:03}"))),
+            found
+                == best[..3 + 3 * round]
+                    .iter()
+                    .map(|n| format!("v{n:03}"))
+                    .collect::<Vec<_>>(),
             "{round}: {found:?}"
         );
     }
+
     let samples = omma_integration_tests::admin::metrics(cluster.admin_ports()[0]).await?;
     ensure!(
         format!("{samples:?}").contains("SearchGroups"),
-        "each group was asked on its own"
+        "each group was searched with a separate request"
     );
     Ok(())
 }

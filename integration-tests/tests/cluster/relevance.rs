@@ -14,7 +14,7 @@ use omma_proto::v1::{Hit, Query, SearchRequest};
 
 use crate::write_and_search::client;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn search(client: &Client, collection: &str, query: Query) -> Result<Vec<Hit>, tonic::Status> {
     let request = SearchRequest {
@@ -25,7 +25,7 @@ async fn search(client: &Client, collection: &str, query: Query) -> Result<Vec<H
     Ok(client.searches().search(request).await?.into_inner().hits)
 }
 
-/// The logit of each hit's relevance.
+/// Runs a search and returns the logit of each hit's relevance.
 async fn logits(client: &Client, parts: &[&Part]) -> Result<BTreeMap<String, f32>> {
     let query = query::terms(parts.iter().map(|part| ((*part).clone(), 1.0)), 10);
     let logit = |hit: Hit| {
@@ -45,57 +45,60 @@ async fn logits(client: &Client, parts: &[&Part]) -> Result<BTreeMap<String, f32
 async fn every_kind_of_query_has_a_relevance() -> Result<()> {
     let client = client().await?;
     client.create("relevance", None).await?;
-    let pictures = (0..6)
+    let image_files = (0..6)
         .map(|i| jpeg(&draw(i, 320, 240), 92))
         .collect::<Result<Vec<_>>>()?;
-    let images = pictures
+    let images = image_files
         .iter()
         .enumerate()
-        .map(|(i, picture)| image_with_content(&format!("p{i}"), picture.clone()));
-    client.store("relevance", images.collect(), PATIENCE).await?;
+        .map(|(i, query_image)| image_with_content(&format!("p{i}"), query_image.clone()));
+    client.store("relevance", images.collect(), TIMEOUT).await?;
 
-    let picture = Part::Image(pictures[0].clone());
+    let query_image = Part::Image(image_files[0].clone());
     let text = Part::Text("a zebra".to_owned());
-    let by_picture = logits(&client, &[&picture]).await?;
+    let by_picture = logits(&client, &[&query_image]).await?;
     let by_text = logits(&client, &[&text]).await?;
-    let by_both = logits(&client, &[&picture, &text]).await?;
+    let by_both = logits(&client, &[&query_image, &text]).await?;
     let by_id = logits(&client, &[&Part::ImageId("p0".to_owned())]).await?;
     ensure!(by_id.len() == 5 && by_picture["p0"] > 3.0, "{by_id:?} {by_picture:?}");
+
     for (id, logit) in &by_id {
         ensure!(
             (logit - by_picture[id]).abs() < 0.01,
-            "a stored image is rated like its picture: {id}"
+            "queries by ID and by image file must have the same relevance: {id}"
         );
         let mean = f32::midpoint(by_picture[id], by_text[id]);
         ensure!(
             (by_both[id] - mean).abs() < 0.01,
-            "words count as much as a picture: {} and {mean}",
+            "text and image must have equal weight: {} and {mean}",
             by_both[id]
         );
     }
 
-    let alike = |part: &Part| Query {
+    let relevant_only = |part: &Part| Query {
         min_relevance: Some(ALIKE),
         ..query::terms([(part.clone(), 1.0)], 10)
     };
     ensure!(
-        search(&client, "relevance", alike(&text)).await?.is_empty(),
+        search(&client, "relevance", relevant_only(&text)).await?.is_empty(),
         "no drawing shows a zebra: {by_text:?}"
     );
+
     let matching = by_picture.values().filter(|logit| **logit >= 0.0).count();
     ensure!(
-        search(&client, "relevance", alike(&picture)).await?.len() == matching,
+        search(&client, "relevance", relevant_only(&query_image)).await?.len() == matching,
         "{by_picture:?}"
     );
+
     for (min_score, min_relevance) in [(0.99, 0.0), (-1.0, 0.99)] {
         let both = Query {
             min_score: Some(min_score),
             min_relevance: Some(min_relevance),
-            ..alike(&picture)
+            ..relevant_only(&query_image)
         };
         ensure!(
             search(&client, "relevance", both).await?.len() == 1,
-            "the stricter limit counts"
+            "the stricter threshold must apply"
         );
     }
     Ok(())
@@ -106,12 +109,13 @@ async fn embeddings_of_another_model_have_no_relevance() -> Result<()> {
     let client = client().await?;
     client.create("no-relevance", Some(2)).await?;
     client
-        .store("no-relevance", vec![vector_image("a", vec![1.0, 0.0])], PATIENCE)
+        .store("no-relevance", vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
         .await?;
     let query = query::embedding(vec![1.0, 0.0], 1);
     let hits = search(&client, "no-relevance", query.clone()).await?;
     ensure!(matches!(hits[..], [Hit { relevance: None, .. }]), "{hits:?}");
-    let refused = search(
+
+    let result = search(
         &client,
         "no-relevance",
         Query {
@@ -120,5 +124,5 @@ async fn embeddings_of_another_model_have_no_relevance() -> Result<()> {
         },
     )
     .await;
-    Rejection::of_call(refused)?.is(Reason::NotCalibrated, "query.min_relevance")
+    Rejection::of_call(result)?.is(Reason::NotCalibrated, "query.min_relevance")
 }

@@ -1,5 +1,5 @@
-//! A repeated write takes effect once and gets its whole first answer, on every route that writes. The routes come from the
-//! server's OpenAPI document: a new one fails this test until it has a case here, or is listed as a read.
+//! Tests that every write route is idempotent: a retry has no effect and returns the original response. The routes come
+//! from the server's OpenAPI document, so a new route fails this test until it has a case here or is listed as a read.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use omma_integration_tests::ports::free_port;
 use omma_proto::v1::{GetClusterStatusResponse, NodeState};
 use serde_json::{Value, json};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Routes that only read, although their method is not GET.
-const READS: [&str; 9] = [
+const READ_ROUTES: [&str; 9] = [
     "POST /v1/collections/{collection}/backup",
     "POST /v1/collections/{collection}/duplicates/search",
     "POST /v1/collections/{collection}/count",
@@ -30,11 +30,11 @@ const READS: [&str; 9] = [
     "POST /v1/collections/{collection}/search/batch",
 ];
 
-/// Routes that write without a request id: a file's digest and a model's files say what is meant.
-const BY_CONTENT: [&str; 2] = ["POST /v1/model-files", "PUT /v1/models/{model}"];
+/// Write routes that need no request ID, because they are content-addressed.
+const CONTENT_ADDRESSED_ROUTES: [&str; 2] = ["POST /v1/model-files", "PUT /v1/models/{model}"];
 
 /// Routes that need many images; `learning.rs` repeats them.
-const ELSEWHERE: [&str; 1] = ["POST /v1/collections/{collection}/learn"];
+const ROUTES_TESTED_ELSEWHERE: [&str; 1] = ["POST /v1/collections/{collection}/learn"];
 
 /// Requests are written as "METHOD PATH BODY", with `$` for a name that only this case uses.
 struct Case {
@@ -42,7 +42,7 @@ struct Case {
     before: &'static [&'static str],
     /// The write that is sent twice.
     write: &'static str,
-    /// Changes between the two, which a second effect would undo, or which would lead to another answer.
+    /// Requests sent before the retry. Applying the write again would undo them or return a different response.
     between: &'static [&'static str],
 }
 
@@ -56,12 +56,13 @@ const PUT_OTHER: &str = r#"PUT collections/$-2/images/a {"embedding": [0, 1], "a
 const LOAD: &str = "PUT models/efficientnet-lite0-512 {}";
 const ADD: &str = r#"POST collections/$/fields {"field": {"name": "v", "vector_space": {"id": "t", "dimension": 2}}}"#;
 const DROP: &str = "DELETE collections/$/fields/v";
-/// Its job never ends. `JOB` is the collection's newest one.
-const FOLLOW: &str = r#"POST collections/$/fields {"field": {"model": "efficientnet-lite0", "background": true}}"#;
+/// Adds a background field, whose job never ends. In requests, `JOB` stands for the collection's newest job.
+const ADD_BACKGROUND_FIELD: &str =
+    r#"POST collections/$/fields {"field": {"model": "efficientnet-lite0", "background": true}}"#;
 const PAUSE: &str = "POST jobs/JOB/pause";
 const RESUME: &str = "POST jobs/JOB/resume";
-const WATCH: &str = r#"PUT collections/$/subscriptions/s {"embedding": [1, 0], "min_score": 0}"#;
-const UNWATCH: &str = "DELETE collections/$/subscriptions/s";
+const SUBSCRIBE: &str = r#"PUT collections/$/subscriptions/s {"embedding": [1, 0], "min_score": 0}"#;
+const UNSUBSCRIBE: &str = "DELETE collections/$/subscriptions/s";
 const DELETE: &str = "DELETE collections/$";
 const REMOVE: &str = "DELETE collections/$/images/a";
 const PUT_COPY: &str = r#"PUT collections/$/images/b {"embedding": [1, 0]}"#;
@@ -70,8 +71,8 @@ const CREATE_WIDER: &str = r#"PUT collections/$-2 {"vector_space": {"id": "w", "
 const ALIAS: &str = r#"PUT aliases/$-live {"collection": "$"}"#;
 const SWITCH: &str = r#"PUT aliases/$-live {"collection": "$-2"}"#;
 
-/// The cases of images, which run once more through an alias that is switched in between.
-const OF_IMAGES: [(&str, &str); 10] = [
+/// The routes and requests that write images. Each is also tested through an alias that is switched before the retry.
+const IMAGE_WRITES: [(&str, &str); 10] = [
     (
         "POST /v1/collections/{collection}/restore/images",
         r#"POST collections/$/restore/images {"images": [{"id": "a", "values": [{"field": "default", "value": "CggAAIA/AAAAAA=="}]}]}"#,
@@ -116,7 +117,7 @@ const OF_IMAGES: [(&str, &str); 10] = [
 
 /// `NODE` is a node without replicas, `SPARE` a drained one.
 #[rustfmt::skip]
-const OTHERS: &[Case] = &[
+const OTHER_WRITES: &[Case] = &[
     Case { route: "POST /v1/collections/{collection}/duplicates", before: &[CREATE, PUT], write: FIND, between: &[PUT_COPY] },
     Case { route: "POST /v1/collections/{collection}/duplicates/decisions", before: &[CREATE, PUT, PUT_COPY, FIND],
         write: r#"POST collections/$/duplicates/decisions {"hide": ["b"]}"#, between: &[REMOVE] },
@@ -125,13 +126,13 @@ const OTHERS: &[Case] = &[
     Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, PUT],
         write: r#"PUT collections/$/subscriptions/s {"image_id": "a", "min_score": 0}"#, between: &[REMOVE] },
     Case { route: "POST /v1/collections/{collection}/restore", before: &[], write: RESTORE, between: &["DELETE collections/$"] },
-    Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE], write: WATCH, between: &[UNWATCH] },
-    Case { route: "DELETE /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, WATCH], write: UNWATCH, between: &[WATCH] },
+    Case { route: "PUT /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE], write: SUBSCRIBE, between: &[UNSUBSCRIBE] },
+    Case { route: "DELETE /v1/collections/{collection}/subscriptions/{subscription}", before: &[CREATE, SUBSCRIBE], write: UNSUBSCRIBE, between: &[SUBSCRIBE] },
     Case { route: "POST /v1/collections/{collection}/fields", before: &[CREATE], write: ADD, between: &[DROP] },
     Case { route: "DELETE /v1/collections/{collection}/fields/{field}", before: &[CREATE, ADD], write: DROP, between: &[ADD] },
-    Case { route: "POST /v1/jobs/{job_id}/pause", before: &[CREATE, FOLLOW], write: PAUSE, between: &[RESUME] },
-    Case { route: "POST /v1/jobs/{job_id}/resume", before: &[CREATE, FOLLOW, PAUSE], write: RESUME, between: &[PAUSE] },
-    Case { route: "POST /v1/jobs/{job_id}/cancel", before: &[CREATE, FOLLOW], write: "POST jobs/JOB/cancel", between: &[] },
+    Case { route: "POST /v1/jobs/{job_id}/pause", before: &[CREATE, ADD_BACKGROUND_FIELD], write: PAUSE, between: &[RESUME] },
+    Case { route: "POST /v1/jobs/{job_id}/resume", before: &[CREATE, ADD_BACKGROUND_FIELD, PAUSE], write: RESUME, between: &[PAUSE] },
+    Case { route: "POST /v1/jobs/{job_id}/cancel", before: &[CREATE, ADD_BACKGROUND_FIELD], write: "POST jobs/JOB/cancel", between: &[] },
     Case { route: "DELETE /v1/models/{model}", before: &[LOAD], write: "DELETE models/efficientnet-lite0-512", between: &[LOAD] },
     Case { route: "PUT /v1/collections/{collection}", before: &[], write: CREATE, between: &["DELETE collections/$"] },
     Case { route: "PATCH /v1/collections/{collection}", before: &[CREATE], write: r#"PATCH collections/$ {"expiry_attribute": "a"}"#,
@@ -151,8 +152,8 @@ const OTHERS: &[Case] = &[
         between: &["POST cluster/nodes/NODE/drain"] },
 ];
 
-/// The ways to put the image `n`, which has the JSON members `IMAGE`.
-const PUTS: [&str; 3] = [
+/// The ways to upsert the image `n`. `IMAGE` is a placeholder for its JSON members.
+const UPSERT_TEMPLATES: [&str; 3] = [
     "PUT collections/$-live/images/n {IMAGE}",
     r#"POST collections/$-live/images {"images": [{"id": "n", IMAGE}]}"#,
     r#"POST collections/$-live/ingest {"id": "n", IMAGE}"#,
@@ -165,7 +166,7 @@ struct Api {
 }
 
 impl Api {
-    /// Sends a request; returns its status and its answer, without the session token.
+    /// Sends a request; returns its status and its response, without the session token.
     async fn send(&self, request: &str, name: &str, key: &str) -> Result<(u16, Value)> {
         if request.contains("JOB") {
             let (_, jobs) = Box::pin(self.send("GET jobs?collection=$", name, "")).await?;
@@ -189,36 +190,38 @@ impl Api {
             .header("Idempotency-Key", key)
             .body(Full::new(body.to_owned().into()))?;
         let (head, body) = self.http.request(request).await?.into_parts();
-        let mut answer: Value = serde_json::from_slice(&body.collect().await?.to_bytes())?;
-        answer.as_object_mut().and_then(|answer| answer.remove("session_token"));
-        Ok((head.status.as_u16(), answer))
+        let mut response: Value = serde_json::from_slice(&body.collect().await?.to_bytes())?;
+        response
+            .as_object_mut()
+            .and_then(|response| response.remove("session_token"));
+        Ok((head.status.as_u16(), response))
     }
 
-    async fn all(&self, requests: &[&str], name: &str) -> Result<()> {
+    async fn send_all(&self, requests: &[&str], name: &str) -> Result<()> {
         for request in requests {
-            let (mut status, mut answer) = self.send(request, name, "").await?;
-            let deadline = tokio::time::Instant::now() + PATIENCE;
-            while *request == LOAD && status == 200 && answer["model"].is_null() {
-                ensure!(tokio::time::Instant::now() < deadline, "{request}: {answer}");
+            let (mut status, mut response) = self.send(request, name, "").await?;
+            let deadline = tokio::time::Instant::now() + TIMEOUT;
+            while *request == LOAD && status == 200 && response["model"].is_null() {
+                ensure!(tokio::time::Instant::now() < deadline, "{request}: {response}");
                 tokio::time::sleep(Duration::from_millis(50)).await;
-                (status, answer) = self.send(request, name, "").await?;
+                (status, response) = self.send(request, name, "").await?;
             }
-            ensure!(status == 200, "{request}: {answer}");
-            self.finish_job(request, &answer).await?;
+            ensure!(status == 200, "{request}: {response}");
+            self.finish_job(request, &response).await?;
         }
         Ok(())
     }
 
     /// Waits for the job that a request has started, which could still change what comes next.
-    async fn finish_job(&self, request: &str, answer: &Value) -> Result<()> {
-        let job = if request == FIND { answer } else { &answer["job"] };
+    async fn finish_job(&self, request: &str, response: &Value) -> Result<()> {
+        let job = if request == FIND { response } else { &response["job"] };
         if let Some(job_id) = job["job_id"].as_u64() {
-            self.cluster.client()?.wait_for_job(job_id, PATIENCE).await?;
+            self.cluster.client()?.wait_for_job(job_id, TIMEOUT).await?;
         }
         Ok(())
     }
 
-    /// All that the cases can change.
+    /// Returns a snapshot of all state that the cases can change.
     async fn state(&self, name: &str) -> Result<Value> {
         let status = self.cluster.status().await?;
         let active = status
@@ -239,27 +242,27 @@ impl Api {
                 .iter()
                 .map(|job| json!([job["job_id"], job["state"] == "paused"])),
         );
-        let of_case = [
+        let collection_reads = [
             "GET collections/$/images",
             "GET collections/$-2/images",
             "GET collections/$/subscriptions",
         ];
-        for read in ["GET aliases", "GET models"].into_iter().chain(of_case) {
+        for read in ["GET aliases", "GET models"].into_iter().chain(collection_reads) {
             state.push(self.send(read, name, "").await?.1);
         }
-        // Without what a job that follows may change meanwhile.
+        // Omit collections that a background job may still change.
         let (_, mut collections) = self.send("GET collections", name, "").await?;
-        let all = collections["collections"].as_array_mut().context("no collections")?;
-        all.retain(|collection| collection["fields"][1]["background"] != true);
+        let entries = collections["collections"].as_array_mut().context("no collections")?;
+        entries.retain(|collection| collection["fields"][1]["background"] != true);
         state.push(collections);
         Ok(state.into())
     }
 
-    /// What is wrong with a repeated `write`, if anything.
+    /// Sends `write` twice, and returns a description of the problem if it is not idempotent.
     async fn repeat(&self, before: &[&str], write: &str, between: &[&str]) -> Result<Option<String>> {
         let name = &request_id();
         let key = &request_id();
-        self.all(before, name).await?;
+        self.send_all(before, name).await?;
         let first = self.send(write, name, key).await?;
         ensure!(first.0 == 200 && first.1.get("error").is_none(), "{write}: {first:?}");
         ensure!(
@@ -267,13 +270,13 @@ impl Api {
             "{write}: {first:?}"
         );
         self.finish_job(write, &first.1).await?;
-        self.all(between, name).await?;
+        self.send_all(between, name).await?;
         let state = self.state(name).await?;
         let second = self.send(write, name, key).await?;
-        Ok(match self.state(name).await? == state {
-            false => Some(format!("{write}: had a second effect after {between:?}")),
-            true => (second != first).then(|| format!("{write}: answered {first:?}, and then {second:?}")),
-        })
+        if self.state(name).await? != state {
+            return Ok(Some(format!("{write}: had a second effect after {between:?}")));
+        }
+        Ok((second != first).then(|| format!("{write}: returned {first:?}, and then {second:?}")))
     }
 }
 
@@ -284,13 +287,14 @@ async fn start() -> Result<Api> {
         replication: 1,
         ..ClusterOptions::named("repeated_writes")
     };
+
     let cluster = Cluster::start(options.coordinator_flags(&["--http", &address])).await?;
     let api = Api {
         cluster,
         http: Client::builder(TokioExecutor::new()).build_http(),
         address,
     };
-    api.all(&["POST cluster/nodes/SPARE/drain"], "").await?;
+    api.send_all(&["POST cluster/nodes/SPARE/drain"], "").await?;
     let is_drained = async |_: &Cluster, status: GetClusterStatusResponse| {
         ensure!(
             status.nodes.iter().any(|node| node.state() == NodeState::Drained),
@@ -298,7 +302,7 @@ async fn start() -> Result<Api> {
         );
         Ok(())
     };
-    api.cluster.wait_until("a drained node", PATIENCE, is_drained).await?;
+    api.cluster.wait_until("a drained node", TIMEOUT, is_drained).await?;
     Ok(api)
 }
 
@@ -315,24 +319,26 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
             .filter(|method| *method != "get")
         {
             let route = format!("{} {path}", method.to_uppercase());
-            let mut known = OF_IMAGES
+            let mut known = IMAGE_WRITES
                 .iter()
                 .map(|case| case.0)
-                .chain(OTHERS.iter().map(|case| case.route))
-                .chain(READS)
-                .chain(ELSEWHERE)
-                .chain(BY_CONTENT);
+                .chain(OTHER_WRITES.iter().map(|case| case.route))
+                .chain(READ_ROUTES)
+                .chain(ROUTES_TESTED_ELSEWHERE)
+                .chain(CONTENT_ADDRESSED_ROUTES);
             ensure!(known.any(|known| known == route), "{route} has no case");
         }
     }
-    for (_, write) in OF_IMAGES {
+
+    for (_, write) in IMAGE_WRITES {
         problems.extend(api.repeat(&[CREATE, PUT], write, &[PUT_NEWER]).await?);
         let before = [CREATE, CREATE_OTHER, PUT, PUT_OTHER, ALIAS];
         let write = write.replace('$', "$-live");
         problems.extend(api.repeat(&before, &write, &[PUT_NEWER, SWITCH]).await?);
     }
-    for put in PUTS {
-        let write = put.replace(
+
+    for upsert in UPSERT_TEMPLATES {
+        let write = upsert.replace(
             "IMAGE",
             r#""embedding": [1, 0], "embeddings": {"v": [0, 1]}, "find_duplicates": true"#,
         );
@@ -340,9 +346,10 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
             problems.extend(api.repeat(&[CREATE, ADD, PUT, ALIAS], &write, between).await?);
         }
     }
+
     for Case {
         before, write, between, ..
-    } in OTHERS
+    } in OTHER_WRITES
     {
         problems.extend(api.repeat(before, write, between).await?);
         if before.contains(&CREATE) && write.contains("collections/$/") {
@@ -350,26 +357,28 @@ async fn every_route_that_writes_takes_effect_once() -> Result<()> {
         }
     }
     ensure!(problems.is_empty(), "{}", problems.join("\n"));
-    other_uses_of_a_key_are_refused(&api).await
+    check_key_reuse_is_rejected(&api).await
 }
 
-async fn other_uses_of_a_key_are_refused(api: &Api) -> Result<()> {
+async fn check_key_reuse_is_rejected(api: &Api) -> Result<()> {
     let name = &request_id();
     let key = &request_id();
     api.send(CREATE, name, key).await?;
-    let (status, answer) = api.send("DELETE collections/$", name, key).await?;
+    let (status, response) = api.send("DELETE collections/$", name, key).await?;
     ensure!(
-        status == 400 && answer["error"]["fields"][0]["field"] == "Idempotency-Key",
-        "{answer}"
+        status == 400 && response["error"]["fields"][0]["field"] == "Idempotency-Key",
+        "{response}"
     );
-    // The first answer would tell of an image that is not there.
+
+    // Replaying the original response would report an image that the new collection does not have.
     api.send(PUT, name, key).await?;
-    api.all(&["DELETE collections/$", CREATE], name).await?;
+    api.send_all(&["DELETE collections/$", CREATE], name).await?;
     ensure!(
         api.send(PUT, name, key).await?.0 == 400,
         "a retry reached another collection"
     );
-    for (_, write) in OF_IMAGES {
+
+    for (_, write) in IMAGE_WRITES {
         ensure!(
             api.send(write, name, "not a key").await?.0 == 400,
             "{write} ignores an invalid key"

@@ -1,4 +1,4 @@
-//! What a page of results needs: further pages, conditions on ids, and answers that any gRPC client accepts.
+//! Tests pagination, filters on IDs, and response size limits.
 
 mod ids;
 mod sizes;
@@ -14,14 +14,14 @@ use omma_integration_tests::pictures::{png, scene};
 use omma_integration_tests::vectors::{generator, unit_vector};
 use omma_proto::v1::*;
 
-const PATIENCE: Duration = Duration::from_secs(60);
-const IMAGES: usize = 120;
+const TIMEOUT: Duration = Duration::from_secs(60);
+const IMAGE_COUNT: usize = 120;
 
 fn embedding(n: usize) -> Vec<f32> {
     unit_vector(&mut generator(0, n as u64), 8)
 }
 
-/// Always four have the same embedding.
+/// Returns test image `n`. Each embedding is shared by four images.
 fn image(n: usize) -> NewImage {
     let tags = strings([n % 37, n % 41].map(|tag| tag.to_string()));
     let attributes = [
@@ -31,61 +31,61 @@ fn image(n: usize) -> NewImage {
     .into();
     NewImage {
         attributes,
-        ..image_from_embedding(n.to_string(), embedding(n % (IMAGES / 4)))
+        ..image_from_embedding(n.to_string(), embedding(n % (IMAGE_COUNT / 4)))
     }
 }
 
-async fn filled(name: &str, images: impl Iterator<Item = NewImage>) -> Result<Omma> {
+async fn create_collection(name: &str, images: impl Iterator<Item = NewImage>) -> Result<Omma> {
     let cluster = Cluster::shared().await?;
     cluster.client()?.create(name, Some(8)).await?;
-    cluster.client()?.store(name, images.collect(), PATIENCE).await?;
+    cluster.client()?.store(name, images.collect(), TIMEOUT).await?;
     Ok(Omma::connect(cluster.address()?).await?)
 }
 
-fn ids_of(hits: Vec<Hit>) -> Vec<String> {
+fn hit_ids(hits: Vec<Hit>) -> Vec<String> {
     hits.into_iter().map(|hit| hit.id).collect()
 }
 
-/// The hits of all pages from `token` on.
-async fn read_on(omma: &Omma, name: &str, query: &Query, k: u32, token: &str) -> Result<Vec<String>> {
+/// Returns the IDs of the hits on all pages, starting at `token`.
+async fn read_pages(omma: &Omma, name: &str, query: &Query, k: u32, token: &str) -> Result<Vec<String>> {
     let mut all = Vec::new();
     let mut token = token.to_owned();
     loop {
         let page = omma
             .search_page(name, Query { k, ..query.clone() }, &SearchOptions::default(), &token)
             .await?;
-        all.extend(ids_of(page.hits));
+        all.extend(hit_ids(page.hits));
         token = page.next_page_token;
-        if token.is_empty() || all.len() > 2 * IMAGES {
+        if token.is_empty() || all.len() > 2 * IMAGE_COUNT {
             return Ok(all);
         }
     }
 }
 
-async fn recommended(omma: &Omma, mut request: RecommendRequest) -> Result<Vec<String>> {
+async fn read_recommendations(omma: &Omma, mut request: RecommendRequest) -> Result<Vec<String>> {
     let mut all = Vec::new();
     loop {
         let page = omma.recommend(request.clone()).await?;
-        all.extend(ids_of(page.hits));
+        all.extend(hit_ids(page.hits));
         request.page_token = page.next_page_token;
-        if request.page_token.is_empty() || all.len() > 2 * IMAGES {
+        if request.page_token.is_empty() || all.len() > 2 * IMAGE_COUNT {
             return Ok(all);
         }
     }
 }
 
-/// The number of hits, and that of different ones.
+/// Returns the total and the distinct number of IDs.
 fn counts(ids: &[String]) -> [usize; 2] {
-    [ids.len(), BTreeSet::from_iter(ids).len()]
+    [ids.len(), ids.iter().collect::<BTreeSet<_>>().len()]
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn small_pages_have_the_hits_of_one_large_page() -> Result<()> {
-    const NAME: &str = "pages";
-    let omma = filled(NAME, (0..IMAGES).map(image)).await?;
+    const COLLECTION: &str = "pages";
+    let omma = create_collection(COLLECTION, (0..IMAGE_COUNT).map(image)).await?;
     let plain = query::stored("0", 0);
     let grouped = [("product", 1), ("product", 3), ("tags", 1), ("tags", 2)]
-        .map(|(by, most)| query::grouped(plain.clone(), by, most));
+        .map(|(attribute, group_size)| query::grouped(plain.clone(), attribute, group_size));
     for query in grouped.into_iter().chain([
         plain.clone(),
         Query {
@@ -93,15 +93,19 @@ async fn small_pages_have_the_hits_of_one_large_page() -> Result<()> {
             ..plain.clone()
         },
     ]) {
-        let whole = read_on(&omma, NAME, &query, 1000, "").await?;
-        ensure!(whole.len() > 10, "{whole:?}");
-        assert_eq!(read_on(&omma, NAME, &query, 5, "").await?, whole, "{query:?}");
+        let single_page = read_pages(&omma, COLLECTION, &query, 1000, "").await?;
+        ensure!(single_page.len() > 10, "{single_page:?}");
+        assert_eq!(
+            read_pages(&omma, COLLECTION, &query, 5, "").await?,
+            single_page,
+            "{query:?}"
+        );
     }
     assert_eq!(
         counts(
-            &read_on(
+            &read_pages(
                 &omma,
-                NAME,
+                COLLECTION,
                 &Query {
                     diversity: Some(0.7),
                     ..plain
@@ -111,64 +115,72 @@ async fn small_pages_have_the_hits_of_one_large_page() -> Result<()> {
             )
             .await?
         ),
-        [IMAGES - 1; 2]
+        [IMAGE_COUNT - 1; 2]
     );
+
     for diversity in [None, Some(0.5)] {
         let likes = ["1", "2", "3"].map(str::to_owned).into();
         let request = RecommendRequest {
-            collection: NAME.into(),
+            collection: COLLECTION.into(),
             likes,
             k: 17,
             diversity,
             ..Default::default()
         };
-        assert_eq!(counts(&recommended(&omma, request).await?), [IMAGES - 3; 2]);
+        assert_eq!(
+            counts(&read_recommendations(&omma, request).await?),
+            [IMAGE_COUNT - 3; 2]
+        );
     }
     Ok(())
 }
 
-/// Writes between the pages stand for a replica that finds what another one has missed, and misses what that has found.
+/// Writes between pages simulate replicas whose approximate searches return different hits.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_later_page_makes_up_for_what_the_first_one_missed_and_stays_in_its_collection() -> Result<()> {
-    const NAME: &str = "pages-missed";
+async fn later_pages_include_missed_hits_and_ignore_alias_switches() -> Result<()> {
+    const COLLECTION: &str = "pages-missed";
     const ALIAS: &str = "pages-alias";
-    let omma = filled(NAME, (0..IMAGES).map(image)).await?;
+    let omma = create_collection(COLLECTION, (0..IMAGE_COUNT).map(image)).await?;
     let plain = query::embedding(embedding(999), 5);
-    filled("pages-other", (0..1).map(image))
+    create_collection("pages-other", (0..1).map(image))
         .await?
-        .set_alias(ALIAS, NAME)
+        .set_alias(ALIAS, COLLECTION)
         .await?;
     let grouped = query::grouped(plain.clone(), "product", 1);
     let options = SearchOptions::default();
-    let mut firsts = omma
+    let mut first_pages = omma
         .batch_search(ALIAS, vec![plain.clone(), grouped.clone()], &options)
         .await?;
-    let first = firsts.remove(0)?;
-    let of_groups = firsts.remove(0)?;
-    let mut rest = read_on(&omma, ALIAS, &plain, 50, &first.next_page_token).await?;
-    let other_groups = read_on(&omma, ALIAS, &grouped, 3, &of_groups.next_page_token).await?;
-    assert_eq!([rest.len(), other_groups.len()], [IMAGES - 5, 13 - 5]);
+    let first = first_pages.remove(0)?;
+    let first_grouped = first_pages.remove(0)?;
+    let mut rest = read_pages(&omma, ALIAS, &plain, 50, &first.next_page_token).await?;
+    let other_groups = read_pages(&omma, ALIAS, &grouped, 3, &first_grouped.next_page_token).await?;
+    assert_eq!([rest.len(), other_groups.len()], [IMAGE_COUNT - 5, 13 - 5]);
 
-    let shown = ids_of(first.hits);
+    let first_ids = hit_ids(first.hits);
     let best = NewImage {
-        attributes: image(shown[0].parse()?).attributes,
+        attributes: image(first_ids[0].parse()?).attributes,
         ..image_from_embedding("best", embedding(999))
     };
-    omma.upsert_images(NAME, vec![best]).await?;
-    omma.delete_images(NAME, shown[..2].to_vec()).await?;
+    omma.upsert_images(COLLECTION, vec![best]).await?;
+    omma.delete_images(COLLECTION, first_ids[..2].to_vec()).await?;
     omma.set_alias(ALIAS, "pages-other").await?;
     rest.insert(0, "best".to_owned());
-    assert_eq!(read_on(&omma, ALIAS, &plain, 50, &first.next_page_token).await?, rest);
     assert_eq!(
-        read_on(&omma, ALIAS, &grouped, 3, &of_groups.next_page_token).await?,
+        read_pages(&omma, ALIAS, &plain, 50, &first.next_page_token).await?,
+        rest
+    );
+    assert_eq!(
+        read_pages(&omma, ALIAS, &grouped, 3, &first_grouped.next_page_token).await?,
         other_groups
     );
+
     for (name, query, token) in [
         ("pages-other", &plain, &*first.next_page_token),
         (ALIAS, &grouped, &first.next_page_token),
         (ALIAS, &plain, "x"),
     ] {
-        let rejection = read_on(&omma, name, query, 5, token).await.unwrap_err();
+        let rejection = read_pages(&omma, name, query, 5, token).await.unwrap_err();
         ensure!(
             rejection.to_string().contains("not from an earlier page"),
             "{rejection}"
@@ -178,14 +190,16 @@ async fn a_later_page_makes_up_for_what_the_first_one_missed_and_stays_in_its_co
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn verified_hits_and_groups_of_duplicates_come_once_and_bring_their_thumbnails() -> Result<()> {
-    const NAME: &str = "pages-pictures";
+async fn verified_hits_and_duplicate_groups_appear_once_with_thumbnails() -> Result<()> {
+    const COLLECTION: &str = "pages-pictures";
     let cluster = Cluster::shared().await?;
     let client = cluster.client()?;
     let omma = Omma::connect(cluster.address()?).await?;
-    client.create(NAME, None).await?;
-    let pictures = (0..9).map(|n| Ok(image_from_content(n.to_string(), png(&scene(n % 3))?)));
-    client.store(NAME, pictures.collect::<Result<_>>()?, PATIENCE).await?;
+    client.create(COLLECTION, None).await?;
+    let images = (0..9).map(|n| Ok(image_from_content(n.to_string(), png(&scene(n % 3))?)));
+    client
+        .store(COLLECTION, images.collect::<Result<_>>()?, TIMEOUT)
+        .await?;
     let boxed = query::cropped(
         query::stored("0", 1),
         BoundingBox {
@@ -195,9 +209,10 @@ async fn verified_hits_and_groups_of_duplicates_come_once_and_bring_their_thumbn
             height: 0.7,
         },
     );
+
     let first = omma
         .search(
-            NAME,
+            COLLECTION,
             boxed.clone(),
             &SearchOptions {
                 include_thumbnail: true,
@@ -207,7 +222,7 @@ async fn verified_hits_and_groups_of_duplicates_come_once_and_bring_their_thumbn
         .await?;
     let stored = omma
         .get_image(
-            NAME,
+            COLLECTION,
             "3",
             &ReadOptions {
                 include_thumbnail: true,
@@ -216,9 +231,10 @@ async fn verified_hits_and_groups_of_duplicates_come_once_and_bring_their_thumbn
         )
         .await?;
     ensure!(first.hits[0].verified && !stored.thumbnail.is_empty() && first.hits[0].thumbnail == stored.thumbnail);
+
     let all = [
-        ids_of(first.hits),
-        read_on(&omma, NAME, &boxed, 4, &first.next_page_token).await?,
+        hit_ids(first.hits),
+        read_pages(&omma, COLLECTION, &boxed, 4, &first.next_page_token).await?,
     ]
     .concat();
     ensure!(
@@ -227,25 +243,27 @@ async fn verified_hits_and_groups_of_duplicates_come_once_and_bring_their_thumbn
     );
 
     client
-        .wait_for_job(omma.find_duplicates(NAME).await?.job_id, PATIENCE)
+        .wait_for_job(omma.find_duplicates(COLLECTION).await?.job_id, TIMEOUT)
         .await?;
     let likes = vec!["0".into(), "1".into()];
     let request = RecommendRequest {
-        collection: NAME.into(),
+        collection: COLLECTION.into(),
         likes,
         k: 2,
         collapse_duplicates: true,
         ..Default::default()
     };
+
     let collapsed = Query {
         collapse_duplicates: true,
         ..query::stored("0", 1)
     };
+
     for found in [
-        read_on(&omma, NAME, &collapsed, 1, "").await?,
-        recommended(&omma, request).await?,
+        read_pages(&omma, COLLECTION, &collapsed, 1, "").await?,
+        read_recommendations(&omma, request).await?,
     ] {
-        let scenes = BTreeSet::from_iter(found.iter().map(|id| id.as_bytes()[0] % 3));
+        let scenes: BTreeSet<_> = found.iter().map(|id| id.as_bytes()[0] % 3).collect();
         ensure!(found.len() == 3 && scenes.len() == 3, "{found:?}");
     }
     Ok(())

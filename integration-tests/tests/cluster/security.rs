@@ -1,4 +1,4 @@
-//! Tests a cluster with TLS and API keys: it works, and clients without valid credentials are refused.
+//! Tests a cluster with TLS and API keys: it works, and clients without valid credentials are rejected.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +13,10 @@ use omma_proto::internal::v1::{DiscoverRequest, GetMetadataRequest, JoinRequest,
 use tonic::Code;
 use tonic::transport::Channel;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_locked_cluster_serves_its_own_and_nobody_else() -> Result<()> {
+async fn a_secured_cluster_serves_only_authenticated_clients() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("security").secured()).await?;
     let client = cluster.client()?;
     client.create("c", Some(2)).await?;
@@ -24,19 +24,19 @@ async fn a_locked_cluster_serves_its_own_and_nobody_else() -> Result<()> {
         .store(
             "c",
             vec![vector_image("a", vec![1.0, 0.0]), vector_image("b", vec![0.0, 1.0])],
-            PATIENCE,
+            TIMEOUT,
         )
         .await?;
-    let found = client.search("c", by_vector(&[1.0, 0.1]), 1).await?;
-    ensure!(ids(&found) == ["a"], "{found:?}");
+    let response = client.search("c", by_vector(&[1.0, 0.1]), 1).await?;
+    ensure!(ids(&response) == ["a"], "{response:?}");
 
-    strangers_at_the_public_port(&cluster).await?;
-    the_audit_log_says_who_did_what(&cluster)?;
-    strangers_at_the_peer_port(&cluster).await?;
-    a_node_comes_back_under_a_new_certificate(&cluster).await
+    check_public_port_authentication(&cluster).await?;
+    check_audit_log(&cluster)?;
+    check_peer_port_authentication(&cluster).await?;
+    check_restart_with_new_certificate(&cluster).await
 }
 
-async fn strangers_at_the_public_port(cluster: &Cluster) -> Result<()> {
+async fn check_public_port_authentication(cluster: &Cluster) -> Result<()> {
     let secured = cluster.secured()?;
     let address = cluster.address()?;
     let plain = Client::to(address)?
@@ -45,42 +45,46 @@ async fn strangers_at_the_public_port(cluster: &Cluster) -> Result<()> {
         .err()
         .context("plaintext was served")?;
     ensure!(plain.code() != Code::Ok && reason_of(&plain).is_none(), "{plain:?}");
+
     let wrong = Client::with_key(secured.channel(address)?, "omma.test.wrong")?;
-    let refused = wrong.status().await.err().context("a wrong key was taken")?;
-    ensure!(reason_of(&refused) == Some(Reason::Unauthenticated), "{refused:?}");
+    let error = wrong.status().await.err().context("an invalid key was accepted")?;
+    ensure!(reason_of(&error) == Some(Reason::Unauthenticated), "{error:?}");
     Ok(())
 }
 
-fn the_audit_log_says_who_did_what(cluster: &Cluster) -> Result<()> {
+fn check_audit_log(cluster: &Cluster) -> Result<()> {
     let log = cluster.coordinator_process(0)?.log()?;
-    for (rpc, who, outcome) in [
+    for (rpc, principal, outcome) in [
         ("CreateCollection", "key:test", "OK"),
         ("UpsertImages", "key:test", "OK"),
         ("GetClusterStatus", "unknown", "UNAUTHENTICATED"),
     ] {
-        let says = |line: &str| {
-            [rpc, who, outcome, "audit", "127.0.0.1"]
+        let is_match = |line: &str| {
+            [rpc, principal, outcome, "audit", "127.0.0.1"]
                 .iter()
                 .all(|part| line.contains(part))
         };
-        ensure!(log.lines().any(says), "no line about {rpc} of {who}: {log}");
+        ensure!(log.lines().any(is_match), "no line about {rpc} of {principal}: {log}");
     }
     Ok(())
 }
 
-async fn strangers_at_the_peer_port(cluster: &Cluster) -> Result<()> {
+async fn check_peer_port_authentication(cluster: &Cluster) -> Result<()> {
     let secured = cluster.secured()?;
     let shard = cluster.shard_address(0)?;
-    // Plaintext is refused.
+
+    // Plaintext is rejected.
     let plain = MetadataServiceClient::new(channel(shard)?)
         .discover(DiscoverRequest {})
         .await;
     ensure!(plain.is_err(), "plaintext was served");
-    // TLS without a client certificate is refused.
+
+    // TLS without a client certificate is rejected.
     let client = MetadataServiceClient::new(secured.channel(shard)?)
         .discover(DiscoverRequest {})
         .await;
     ensure!(client.is_err(), "a client was served");
+
     // A coordinator may read the metadata, but neither vote nor join.
     let coordinator = secured.peer_channel("coordinator", shard)?;
     let mut metadata = MetadataServiceClient::new(coordinator.clone());
@@ -89,12 +93,17 @@ async fn strangers_at_the_peer_port(cluster: &Cluster) -> Result<()> {
         .vote(VoteRequest::default())
         .await
         .err()
-        .context("it voted")?;
+        .context("a coordinator was allowed to vote")?;
     ensure!(reason_of(&vote) == Some(Reason::PermissionDenied), "{vote:?}");
     rejections_are_logged_up_to_a_limit(cluster, &mut metadata).await?;
-    let join = metadata.join(JoinRequest::default()).await.err().context("it joined")?;
+    let join = metadata
+        .join(JoinRequest::default())
+        .await
+        .err()
+        .context("a coordinator was allowed to join")?;
     ensure!(reason_of(&join) == Some(Reason::PermissionDenied), "{join:?}");
-    // A shard node's certificate is accepted, so another check refuses the empty request.
+
+    // A shard node's certificate is accepted, so another check rejects the empty request.
     let vote = RaftServiceClient::new(secured.peer_channel("shard", shard)?)
         .vote(VoteRequest::default())
         .await;
@@ -105,32 +114,41 @@ async fn strangers_at_the_peer_port(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The number of log lines about refused calls is limited, so that a coordinator's certificate cannot be used to fill the disk.
+/// The number of log lines about rejected requests is limited, so that a coordinator's certificate cannot be used to
+/// fill the disk.
 async fn rejections_are_logged_up_to_a_limit(
     cluster: &Cluster,
     peer: &mut MetadataServiceClient<Channel>,
 ) -> Result<()> {
-    let begin = Instant::now();
+    let started_at = Instant::now();
     for _ in 0..200 {
-        ensure!(peer.join(JoinRequest::default()).await.is_err(), "it joined");
+        ensure!(
+            peer.join(JoinRequest::default()).await.is_err(),
+            "a coordinator was allowed to join"
+        );
     }
+
     let log = cluster.shard_process(0)?.log()?;
     let lines = log
         .lines()
         .filter(|line| line.contains("certificate does not allow"))
         .count();
-    let most = 22 + (20.0 * begin.elapsed().as_secs_f64()) as usize;
-    ensure!((10..=most).contains(&lines), "{lines} lines where {most} may be");
+    let max_lines = 22 + (20.0 * started_at.elapsed().as_secs_f64()) as usize;
+    ensure!(
+        (10..=max_lines).contains(&lines),
+        "{lines} log lines, expected 10 to {max_lines}"
+    );
     Ok(())
 }
 
-async fn a_node_comes_back_under_a_new_certificate(cluster: &Cluster) -> Result<()> {
+async fn check_restart_with_new_certificate(cluster: &Cluster) -> Result<()> {
     cluster.secured()?.issue("shard", Some(PeerKind::Shard))?;
     cluster.kill(1)?;
     cluster.restart(1)?;
     let status = cluster.wait_converged(Duration::from_secs(60)).await?;
     ensure!(status.nodes.iter().all(|n| n.reachable), "{status:?}");
-    let found = cluster.client()?.search("c", by_vector(&[0.1, 1.0]), 1).await?;
-    ensure!(ids(&found) == ["b"], "{found:?}");
+
+    let response = cluster.client()?.search("c", by_vector(&[0.1, 1.0]), 1).await?;
+    ensure!(ids(&response) == ["b"], "{response:?}");
     Ok(())
 }

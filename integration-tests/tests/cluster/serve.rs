@@ -14,7 +14,7 @@ use omma_proto::v1::query::Target;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const DIMENSION: usize = 8;
 
 /// Number of established TCP connections from or to `port`.
@@ -22,24 +22,28 @@ fn connections(port: u16) -> Result<usize> {
     const ESTABLISHED: &str = "01";
     let table = std::fs::read_to_string("/proc/net/tcp")?;
     let port = format!(":{port:04X}");
-    let mut found = 0;
+    let mut count = 0;
     for line in table.lines().skip(1) {
         let fields: Vec<_> = line.split_whitespace().collect();
         let [_, local, remote, state, ..] = fields.as_slice() else {
             continue;
         };
-        found += usize::from(*state == ESTABLISHED && (local.ends_with(&port) || remote.ends_with(&port)));
+        count += usize::from(*state == ESTABLISHED && (local.ends_with(&port) || remote.ends_with(&port)));
     }
-    Ok(found)
+    Ok(count)
 }
 
-async fn said(process: &Process, what: &str, times: usize) -> Result<()> {
-    let begin = Instant::now();
-    while process.log()?.matches(what).count() < times {
-        ensure!(process.ended().is_none(), "it ended: {}", process.log_tail(2_000));
+async fn wait_for_log(process: &Process, message: &str, times: usize) -> Result<()> {
+    let started_at = Instant::now();
+    while process.log()?.matches(message).count() < times {
         ensure!(
-            begin.elapsed() < PATIENCE,
-            "it never said {what:?}: {}",
+            process.ended().is_none(),
+            "the process exited: {}",
+            process.log_tail(2_000)
+        );
+        ensure!(
+            started_at.elapsed() < TIMEOUT,
+            "the process never logged {message:?}: {}",
             process.log_tail(2_000)
         );
         sleep(Duration::from_millis(20)).await;
@@ -49,17 +53,17 @@ async fn said(process: &Process, what: &str, times: usize) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_process_serves_stops_and_serves_again() -> Result<()> {
-    let run = target_folder()?
+    let run_folder = target_folder()?
         .join("cluster-data")
         .join(format!("serve-{}", std::process::id()));
-    std::fs::create_dir_all(&run)?;
-    let _watchdog = Watchdog::over(&run)?;
-    let public = free_port()?;
-    let inner = free_port()?;
+    std::fs::create_dir_all(&run_folder)?;
+    let _watchdog = Watchdog::over(&run_folder)?;
+    let public_port = free_port()?;
+    let shard_port = free_port()?;
     let arguments = [
-        ("--data", run.join("data").display().to_string()),
-        ("--listen", format!("127.0.0.1:{public}")),
-        ("--shard-listen", format!("127.0.0.1:{inner}")),
+        ("--data", run_folder.join("data").display().to_string()),
+        ("--listen", format!("127.0.0.1:{public_port}")),
+        ("--shard-listen", format!("127.0.0.1:{shard_port}")),
         ("--onnxruntime", onnxruntime().await?.display().to_string()),
         ("--shard-flag", "max-image-pixels=70000".to_owned()),
         ("--coordinator-flag", "max-k=5".to_owned()),
@@ -73,56 +77,62 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
         "serve".to_owned(),
         binary("omma")?,
         arguments,
-        run.join("serve.log"),
-        &run,
+        run_folder.join("serve.log"),
+        &run_folder,
     );
 
     process.start()?;
-    said(&process, "Omma answers at", 1).await?;
-    let client = Client::to(&format!("127.0.0.1:{public}"))?;
+    wait_for_log(&process, "Omma answers at", 1).await?;
+    let client = Client::to(&format!("127.0.0.1:{public_port}"))?;
     client.create("pictures", None).await?;
     client.create("vectors", Some(DIMENSION as u32)).await?;
-    let picture = jpeg(&draw(1, 300, 200), 90)?;
+    let image_file = jpeg(&draw(1, 300, 200), 90)?;
     client
-        .store("pictures", vec![image_with_content("p", picture.clone())], PATIENCE)
+        .store("pictures", vec![image_with_content("p", image_file.clone())], TIMEOUT)
         .await?;
     let vector = |i: usize| {
         (0..DIMENSION)
             .map(|d| if d == i { 1.0 } else { 0.01 })
             .collect::<Vec<f32>>()
     };
+
     let images = (0..DIMENSION)
         .map(|i| vector_image(&format!("v{i}"), vector(i)))
         .collect();
-    client.store("vectors", images, PATIENCE).await?;
-    finds(&client, &picture, &vector(3)).await?;
-    ensure!(connections(public)? > 0, "the table of connections cannot be read");
+    client.store("vectors", images, TIMEOUT).await?;
+    check_searches(&client, &image_file, &vector(3)).await?;
+    ensure!(connections(public_port)? > 0, "the table of connections cannot be read");
+
     // The flags of both servers take effect.
     let large = Target::Image(jpeg(&draw(1, 400, 300), 90)?);
     for (collection, target, k) in [("vectors", by_vector(&vector(3)), 6), ("pictures", large, 1)] {
-        let refused = client
+        let outcome = client
             .search(collection, target, k)
             .await
             .map_err(|status| status.code());
-        ensure!(refused == Err(Code::InvalidArgument), "{collection}: {refused:?}");
+        ensure!(outcome == Err(Code::InvalidArgument), "{collection}: {outcome:?}");
     }
-    // The check for the end of the start used a connection, which is closed by now.
+
+    // The startup check used a connection, which is closed by now.
     ensure!(
-        connections(inner)? == 0,
+        connections(shard_port)? == 0,
         "the coordinator is connected to the shard node of its own process"
     );
 
     process.terminate(Duration::from_secs(20))?;
     process.start()?;
-    said(&process, "Omma answers at", 2).await?;
-    finds(&client, &picture, &vector(3)).await.context("after a restart")?;
+    wait_for_log(&process, "Omma answers at", 2).await?;
+    check_searches(&client, &image_file, &vector(3))
+        .await
+        .context("after a restart")?;
     process.terminate(Duration::from_secs(20))
 }
 
-async fn finds(client: &Client, picture: &bytes::Bytes, vector: &[f32]) -> Result<()> {
-    let found = client.search("pictures", Target::Image(picture.clone()), 1).await?;
-    ensure!(ids(&found) == ["p"], "{found:?}");
-    let found = client.search("vectors", by_vector(vector), 1).await?;
-    ensure!(ids(&found) == ["v3"], "{found:?}");
+async fn check_searches(client: &Client, image_file: &bytes::Bytes, vector: &[f32]) -> Result<()> {
+    let result = client.search("pictures", Target::Image(image_file.clone()), 1).await?;
+    ensure!(ids(&result) == ["p"], "{result:?}");
+
+    let result = client.search("vectors", by_vector(vector), 1).await?;
+    ensure!(ids(&result) == ["v3"], "{result:?}");
     Ok(())
 }

@@ -14,10 +14,10 @@ use prost_types::Timestamp;
 use tokio::time::{Instant, sleep};
 
 const DIMENSION: usize = 8;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
+async fn an_alias_switch_takes_effect_immediately() -> Result<()> {
     let client = Cluster::shared().await?.client()?;
     let mut rng = generator(seed("aliases"), 0);
     let target = unit_vector(&mut rng, DIMENSION);
@@ -25,9 +25,10 @@ async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
     for name in versions {
         client.create(name, Some(DIMENSION as u32)).await?;
         client
-            .store(name, vec![vector_image(name, target.clone())], PATIENCE)
+            .store(name, vec![vector_image(name, target.clone())], TIMEOUT)
             .await?;
     }
+
     let set = async |collection: &str| {
         let request = SetAliasRequest {
             alias: "alias-live".into(),
@@ -36,30 +37,33 @@ async fn searches_go_over_to_the_new_collection_at_once() -> Result<()> {
         };
         Ok::<_, anyhow::Error>(client.collections().set_alias(request).await?)
     };
+
     for round in 0..20 {
-        let now = versions[round % 2];
-        set(now).await?;
-        let found = client.search("alias-live", by_vector(&target), 3).await?;
-        ensure!(ids(&found) == [now], "round {round}: {found:?}");
+        let current = versions[round % 2];
+        set(current).await?;
+        let response = client.search("alias-live", by_vector(&target), 3).await?;
+        ensure!(ids(&response) == [current], "round {round}: {response:?}");
     }
+
     let delete = DeleteCollectionRequest {
         collection: versions[1].into(),
         ..Default::default()
     };
-    let refused = client
+
+    let error = client
         .collections()
         .delete_collection(delete.clone())
         .await
         .err()
-        .context("it has an alias")?;
-    ensure!(reason_of(&refused) == Some(Reason::CollectionInUse), "{refused:?}");
+        .context("a collection with an alias was deleted")?;
+    ensure!(reason_of(&error) == Some(Reason::CollectionInUse), "{error:?}");
     set(versions[0]).await?;
     client.collections().delete_collection(delete).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
+async fn expired_images_are_not_returned() -> Result<()> {
     const COLLECTION: &str = "expiry";
     let client = Cluster::shared().await?.client()?;
     client.create(COLLECTION, Some(DIMENSION as u32)).await?;
@@ -85,10 +89,11 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
             ..vector_image(id, target.clone())
         }
     };
+
     let soon = until(2);
     let mut images = vec![vector_image("always", target.clone()), expiring("later", until(3600))];
     images.extend((0..30).map(|i| expiring(&format!("soon{i}"), soon)));
-    client.store(COLLECTION, images, PATIENCE).await?;
+    client.store(COLLECTION, images, TIMEOUT).await?;
     let count = async || {
         let request = CountImagesRequest {
             collection: COLLECTION.into(),
@@ -100,36 +105,38 @@ async fn images_are_not_found_once_their_time_has_passed() -> Result<()> {
         let counted = count().await?;
         ensure!(
             counted == 32 || SystemTime::now() >= soon,
-            "{counted} before their time"
+            "{counted} images before the expiry time"
         );
     }
     sleep(soon.duration_since(SystemTime::now()).unwrap_or_default() + Duration::from_millis(20)).await;
-    ensure!(count().await? == 2, "they are counted");
-    let found = client.search(COLLECTION, by_vector(&target), 50).await?;
-    ensure!(ids(&found) == ["always", "later"], "{found:?}");
+    ensure!(count().await? == 2, "expired images are counted");
+
+    let response = client.search(COLLECTION, by_vector(&target), 50).await?;
+    ensure!(ids(&response) == ["always", "later"], "{response:?}");
     ensure!(
         client.get(COLLECTION, "soon1").await?.is_none(),
-        "it is there by its id"
+        "an expired image can be read by ID"
     );
+
     let list = ListImagesRequest {
         collection: COLLECTION.into(),
         ..Default::default()
     };
     ensure!(
         client.images().list_images(list).await?.into_inner().images.len() == 2,
-        "they are listed"
+        "expired images are listed"
     );
 
     // The collection's count includes expired images until they are deleted.
-    let begun = Instant::now();
+    let started_at = Instant::now();
     while client.count(COLLECTION).await? > 2 {
-        ensure!(begun.elapsed() < PATIENCE, "they are not deleted");
+        ensure!(started_at.elapsed() < TIMEOUT, "expired images were not deleted");
         sleep(Duration::from_millis(200)).await;
     }
     Ok(())
 }
 
-/// Until the window has passed, a retry has no effect. Then its request id is new again.
+/// A retry has no effect within the window. After that, its request ID is treated as new.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
     const WINDOW: Duration = Duration::from_secs(2);
@@ -137,7 +144,7 @@ async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
     let client = cluster.client()?;
     client.create("c", Some(2)).await?;
     client
-        .store("c", vec![vector_image("first", vec![0.0, 1.0])], PATIENCE)
+        .store("c", vec![vector_image("first", vec![0.0, 1.0])], TIMEOUT)
         .await?;
     let images = vec![vector_image("a", vec![1.0, 0.0])];
     let request = UpsertImagesRequest {
@@ -145,7 +152,8 @@ async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
         images,
         request_id: request_id(),
     };
-    let begun = Instant::now();
+
+    let started_at = Instant::now();
     while client
         .images()
         .upsert_images(request.clone())
@@ -155,10 +163,14 @@ async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
         .effect()
         == WriteEffect::Created
     {
-        ensure!(begun.elapsed() < PATIENCE, "the request is never forgotten");
+        ensure!(started_at.elapsed() < TIMEOUT, "the request is never forgotten");
         sleep(Duration::from_millis(50)).await;
     }
-    ensure!(begun.elapsed() >= WINDOW, "forgotten after {:?}", begun.elapsed());
+    ensure!(
+        started_at.elapsed() >= WINDOW,
+        "forgotten after {:?}",
+        started_at.elapsed()
+    );
     Ok(())
 }
 
@@ -166,24 +178,26 @@ async fn a_request_is_remembered_for_the_retry_window() -> Result<()> {
 async fn an_attribute_with_other_values_than_times_cannot_become_the_expiry_attribute() -> Result<()> {
     use omma_client::{CollectionChanges, Omma, attribute_update, attributes, image_from_embedding};
 
-    const NAME: &str = "expiry-types";
+    const COLLECTION: &str = "expiry-types";
     let cluster = Cluster::shared().await?;
-    cluster.client()?.create(NAME, Some(2)).await?;
+    cluster.client()?.create(COLLECTION, Some(2)).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     let image = image_from_embedding("a", vec![1.0, 0.0]);
-    omma.upsert_images(NAME, vec![image]).await?.remove(0).result?;
+    omma.upsert_images(COLLECTION, vec![image]).await?.remove(0).result?;
 
     let set_until = async |value: AttributeValue| {
         let update = attribute_update("a", [("until", value)]);
-        omma.update_attributes(NAME, vec![update]).await?.remove(0).result
+        omma.update_attributes(COLLECTION, vec![update]).await?.remove(0).result
     };
+
     let enable_expiry = async || {
         let changes = CollectionChanges {
             expiry_attribute: Some("until".into()),
             ..CollectionChanges::default()
         };
-        omma.update_collection(NAME, changes).await
+        omma.update_collection(COLLECTION, changes).await
     };
+
     let other_values = [
         attributes::string("2020-01-01T00:00:00Z"),
         attributes::integer(1_577_836_800),

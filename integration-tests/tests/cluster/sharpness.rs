@@ -1,4 +1,4 @@
-//! The field `sharpness`: backfilled and put, in filters and orders, over REST, and after a restore. And the others of its kind.
+//! Tests `sharpness` and the other image quality fields: backfills, upserts, filters, sorting, REST and restores.
 
 use std::time::Duration;
 
@@ -15,23 +15,24 @@ use serde_json::Value;
 
 use crate::backup::Backups;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-async fn put(cluster: &Cluster, collection: &str, id: &str, picture: &RgbImage) -> Result<()> {
+async fn upsert(cluster: &Cluster, collection: &str, id: &str, pixels: &RgbImage) -> Result<()> {
     cluster
         .client()?
-        .store(collection, vec![image_from_content(id, png(picture)?)], PATIENCE)
+        .store(collection, vec![image_from_content(id, png(pixels)?)], TIMEOUT)
         .await?;
     Ok(())
 }
 
-/// The ids of the images that satisfy `condition`, the sharpest first.
-async fn ranked(omma: &Omma, collection: &str, condition: &str) -> Result<Vec<String>> {
+/// The IDs of the images that satisfy `condition`, the sharpest first.
+async fn ids_by_sharpness(omma: &Omma, collection: &str, condition: &str) -> Result<Vec<String>> {
     let order = Some(ImageOrder {
         attribute: "sharpness".into(),
         descending: true,
         ..Default::default()
     });
+
     let options = ListOptions {
         filter: Some(filter::parse(condition)?),
         order,
@@ -47,14 +48,14 @@ async fn ranked(omma: &Omma, collection: &str, condition: &str) -> Result<Vec<St
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<()> {
+async fn sharpness_is_computed_filtered_sorted_and_restored() -> Result<()> {
     let http = format!("127.0.0.1:{}", free_port()?);
     let cluster = Cluster::start(ClusterOptions::single("sharpness").coordinator_flags(&["--http", &http])).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     let sharp = scene(1);
     omma.create_collection("photos", None).await?;
-    put(&cluster, "photos", "sharp", &sharp).await?;
-    put(&cluster, "photos", "blurred", &blur(&sharp, 5.0)).await?;
+    upsert(&cluster, "photos", "sharp", &sharp).await?;
+    upsert(&cluster, "photos", "blurred", &blur(&sharp, 5.0)).await?;
 
     let added = omma
         .add_field(
@@ -65,17 +66,20 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
             },
         )
         .await?;
-    let job = cluster.client()?.wait_for_job(added.job_id, PATIENCE).await?;
+    let job = cluster.client()?.wait_for_job(added.job_id, TIMEOUT).await?;
     ensure!(job.state() == JobState::Done, "{job:?}");
-    put(&cluster, "photos", "soft", &blur(&sharp, 1.0)).await?;
-    put(&cluster, "photos", "dot", &RgbImage::new(1, 1)).await?;
+    upsert(&cluster, "photos", "soft", &blur(&sharp, 1.0)).await?;
+    upsert(&cluster, "photos", "dot", &RgbImage::new(1, 1)).await?;
     assert_eq!(
-        ranked(&omma, "photos", "sharpness >= 0").await?,
+        ids_by_sharpness(&omma, "photos", "sharpness >= 0").await?,
         ["sharp", "soft", "blurred", "dot"]
     );
-    assert_eq!(ranked(&omma, "photos", "sharpness < 0.5").await?, ["blurred", "dot"]);
+    assert_eq!(
+        ids_by_sharpness(&omma, "photos", "sharpness < 0.5").await?,
+        ["blurred", "dot"]
+    );
 
-    let over_rest = async |collection: &str| -> Result<Vec<Option<f64>>> {
+    let read_via_rest = async |collection: &str| -> Result<Vec<Option<f64>>> {
         let path = format!("/v1/collections/{collection}/images?filter=sharpness%3E0&order_by=sharpness");
         let (status, body) = admin::get(&http, &path).await?;
         ensure!(status == 200, "{body}");
@@ -87,7 +91,8 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
             .map(|image| image["fields"]["sharpness"].as_f64())
             .collect())
     };
-    let values = over_rest("photos").await?;
+
+    let values = read_via_rest("photos").await?;
     ensure!(
         matches!(values[..], [Some(a), Some(b), Some(c)] if a < b && b < c && c <= 1.0),
         "{values:?}"
@@ -104,16 +109,16 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
             &["restore", "--from", &backups.place("one")?, "--as", "again"],
         )
         .await?;
-    assert_eq!(over_rest("again").await?, values);
-    put(&cluster, "again", "later", &sharp).await?;
+    assert_eq!(read_via_rest("again").await?, values);
+    upsert(&cluster, "again", "later", &sharp).await?;
     ensure!(
-        over_rest("again").await?[2..] == [values[2]; 2],
-        "a put and the backfill differ"
+        read_via_rest("again").await?[2..] == [values[2]; 2],
+        "an upsert and the backfill computed different values"
     );
 
     omma.drop_field("photos", "sharpness").await?;
     ensure!(
-        ranked(&omma, "photos", "sharpness >= 0").await?.is_empty(),
+        ids_by_sharpness(&omma, "photos", "sharpness >= 0").await?.is_empty(),
         "filters see a dropped field"
     );
     omma.add_field(
@@ -128,23 +133,26 @@ async fn sharpness_is_backfilled_put_filtered_ordered_and_restored() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_way_to_spoil_a_picture_has_a_field_that_finds_it() -> Result<()> {
+async fn each_quality_field_detects_its_defect() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("spoiled")).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     omma.create_collection("photos", None).await?;
-    type Spoil = fn(u8) -> u8;
-    let spoiled: [(_, Spoil); 3] = [
+    type Degrade = fn(u8) -> u8;
+    let defects: [(_, Degrade); 3] = [
         ("darkness", |level| level / 3),
         ("overexposure", |level| level.saturating_mul(3)),
         ("emptiness", |_| 128),
     ];
-    put(&cluster, "photos", "good", &scene(1)).await?;
-    for (source, spoil) in spoiled {
-        let mut picture = scene(1);
-        picture.iter_mut().for_each(|level| *level = spoil(*level));
-        put(&cluster, "photos", source, &picture).await?;
+    upsert(&cluster, "photos", "good", &scene(1)).await?;
+    for (source, degrade) in defects {
+        let mut pixels = scene(1);
+        for level in pixels.iter_mut() {
+            *level = degrade(*level);
+        }
+        upsert(&cluster, "photos", source, &pixels).await?;
     }
-    for (source, _) in spoiled {
+
+    for (source, _) in defects {
         let added = omma
             .add_field(
                 "photos",
@@ -154,7 +162,7 @@ async fn each_way_to_spoil_a_picture_has_a_field_that_finds_it() -> Result<()> {
                 },
             )
             .await?;
-        cluster.client()?.wait_for_job(added.job_id, PATIENCE).await?;
+        cluster.client()?.wait_for_job(added.job_id, TIMEOUT).await?;
         let order = Some(ImageOrder {
             attribute: source.into(),
             descending: true,
@@ -177,32 +185,33 @@ async fn each_way_to_spoil_a_picture_has_a_field_that_finds_it() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_value_that_is_missing_deletes_nothing_and_makes_no_event() -> Result<()> {
+async fn a_missing_value_causes_no_deletion_or_event() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("sharpness_missing")).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     omma.create_collection("photos", None).await?;
-    put(&cluster, "photos", "blurred", &blur(&scene(1), 5.0)).await?;
+    upsert(&cluster, "photos", "blurred", &blur(&scene(1), 5.0)).await?;
     let field = |name: &str, background| Field {
         name: name.into(),
         source: "sharpness".into(),
         background,
         ..Field::default()
     };
+
     let job = omma.add_field("photos", field("now", false)).await?.job_id;
-    cluster.client()?.wait_for_job(job, PATIENCE).await?;
+    cluster.client()?.wait_for_job(job, TIMEOUT).await?;
     omma.pause_job(omma.add_field("photos", field("later", true)).await?.job_id)
         .await?;
-    put(&cluster, "photos", "sharp", &scene(1)).await?;
+    upsert(&cluster, "photos", "sharp", &scene(1)).await?;
 
-    let refused = omma
+    let result = omma
         .delete_matching("photos", filter::parse("not later >= 0.5")?, |_| {})
         .await;
-    ensure!(refused.is_err_and(|error| error.to_string().contains("and exists(later)")));
+    ensure!(result.is_err_and(|error| error.to_string().contains("and exists(later)")));
     omma.delete_matching("photos", filter::parse("not later >= 0.5 and exists(later)")?, |_| {})
         .await?;
     omma.get_image("photos", "sharp", &Default::default()).await?;
 
-    let watch = async |condition: &str| {
+    let subscribe = async |condition: &str| {
         let collection = "photos".into();
         let subscription = "sharp".into();
         let image_id = "sharp".into();
@@ -217,11 +226,11 @@ async fn a_value_that_is_missing_deletes_nothing_and_makes_no_event() -> Result<
         anyhow::Ok(omma.create_subscription(request).await?)
     };
     ensure!(
-        watch("later > 0.5")
+        subscribe("later > 0.5")
             .await
             .is_err_and(|error| error.to_string().contains("after an image is stored"))
     );
-    watch("not now < 0.5").await?;
+    subscribe("not now < 0.5").await?;
     ensure!(
         omma.drop_field("photos", "now")
             .await

@@ -1,5 +1,5 @@
-//! Adds and removes shard groups and nodes while clients write, read and search. No image may be lost or duplicated, no write may
-//! take effect twice, and no read may fail.
+//! Adds and removes shard groups and nodes while clients write, read and search. No image may be lost or duplicated, no
+//! write may take effect twice, and no read may fail.
 //!
 //! ```text
 //! cargo build --workspace --bins
@@ -31,15 +31,16 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 const COLLECTION: &str = "slots";
-/// Longest time until all moves have ended, with a margin for busy machines.
-const REST: Duration = Duration::from_secs(150);
-/// The tolerance for recall after the moves. It applies below the collection's target, because an index may lower `ef` to that.
-const RECALL_LOSS: f64 = 0.005;
-/// Images per request. They are in many slots.
-const BATCH: usize = 20;
+/// The maximum time for all moves to finish, with a margin for busy machines.
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(150);
+/// The tolerance for recall after the moves. It applies below the collection's target, because an index may lower `ef`
+/// to that.
+const MAX_RECALL_LOSS: f64 = 0.005;
+/// The number of images per request, enough to span many slots.
+const BATCH_SIZE: usize = 20;
 
 pub(crate) async fn set_groups(client: &Client, groups: u32) -> Result<()> {
-    retrying("SetGroupCount", REST, || {
+    retrying("SetGroupCount", REBALANCE_TIMEOUT, || {
         let mut client = client.cluster();
         async move {
             client
@@ -56,9 +57,9 @@ pub(crate) async fn set_groups(client: &Client, groups: u32) -> Result<()> {
 
 /// Waits until there are `groups` groups with equal shares of the slots, and no slots move.
 pub(crate) async fn shared(cluster: &Cluster, groups: usize) -> Result<()> {
-    let begin = Instant::now();
+    let started_at = Instant::now();
     cluster
-        .wait_until("shared", REST, async |cluster: &Cluster, status| {
+        .wait_until("shared", REBALANCE_TIMEOUT, async |cluster: &Cluster, status| {
             let moves = cluster
                 .client()?
                 .cluster()
@@ -80,14 +81,14 @@ pub(crate) async fn shared(cluster: &Cluster, groups: usize) -> Result<()> {
             Ok(())
         })
         .await?;
-    note!("{groups} groups after {:.1?}", begin.elapsed());
+    note!("{groups} groups after {:.1?}", started_at.elapsed());
     Ok(())
 }
 
 /// Waits until no replica moves, and each node has replicas.
-async fn settled(cluster: &Cluster) -> Result<()> {
+async fn wait_for_replica_moves(cluster: &Cluster) -> Result<()> {
     cluster
-        .wait_until("settled", REST, async |cluster: &Cluster, status| {
+        .wait_until("settled", REBALANCE_TIMEOUT, async |cluster: &Cluster, status| {
             let moves = cluster
                 .client()?
                 .cluster()
@@ -103,7 +104,7 @@ async fn settled(cluster: &Cluster) -> Result<()> {
         .await
 }
 
-/// Reads without retries. None may fail.
+/// A background task that reads without retries, and fails on the first error.
 struct Reader {
     stop: Arc<AtomicBool>,
     reads: Arc<AtomicU64>,
@@ -111,7 +112,7 @@ struct Reader {
 }
 
 impl Reader {
-    /// Reads the `present` images, by id and by their embeddings, at every level.
+    /// Starts reading the `present` images by ID and by embedding, at every consistency level.
     fn begin(client: &Client, seed: u64, present: Vec<(String, u64)>) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let reads = Arc::new(AtomicU64::new(0));
@@ -125,11 +126,11 @@ impl Reader {
                 if stopped.load(Ordering::Relaxed) {
                     break;
                 }
-                let begin = Instant::now();
+                let started_at = Instant::now();
                 read(&client, seed, (id, *value), level)
                     .await
                     .with_context(|| format!("{id} at {level:?}"))?;
-                longest = longest.max(begin.elapsed());
+                longest = longest.max(started_at.elapsed());
                 count.fetch_add(2, Ordering::Relaxed);
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
@@ -156,12 +157,14 @@ async fn read(client: &Client, seed: u64, (id, value): (&str, u64), level: Consi
         k: 5,
         ..Default::default()
     };
+
     let search = SearchRequest {
         collection: collection.clone(),
         query: Some(query),
         consistency: level.into(),
         ..Default::default()
     };
+
     let hits = client.searches().search(search).await?.into_inner().hits;
     let distinct: BTreeSet<_> = hits.iter().map(|hit| &hit.id).collect();
     ensure!(distinct.len() == hits.len(), "an image is a hit twice: {hits:?}");
@@ -169,6 +172,7 @@ async fn read(client: &Client, seed: u64, (id, value): (&str, u64), level: Consi
         hits.first().is_some_and(|hit| hit.id == id),
         "it is not found: {hits:?}"
     );
+
     let get = GetImageRequest {
         collection,
         id: id.to_owned(),
@@ -180,34 +184,34 @@ async fn read(client: &Client, seed: u64, (id, value): (&str, u64), level: Consi
 }
 
 /// Acknowledged writes that are sent again after slots have moved.
-struct Repeats {
-    puts: Vec<UpsertImagesRequest>,
+struct ReplayedWrites {
+    upserts: Vec<UpsertImagesRequest>,
     deletes: Vec<DeleteImagesRequest>,
     /// Images that remain after all writes, with their values.
-    left: Vec<(String, u64)>,
+    remaining: Vec<(String, u64)>,
 }
 
-impl Repeats {
-    /// Puts batches, then changes half of each and deletes the rest.
+impl ReplayedWrites {
+    /// Upserts batches, then updates half of each batch and deletes the rest.
     async fn begin(client: &Client, seed: u64) -> Result<Self> {
         let collection = COLLECTION.to_owned();
-        let mut puts = Vec::new();
+        let mut upserts = Vec::new();
         let mut deletes = Vec::new();
-        let mut left = Vec::new();
+        let mut remaining = Vec::new();
         for batch in 0..5usize {
             let id = |i: usize| format!("batch-{batch}-{i}");
-            let value = |i: usize, round: usize| (1 << 40) + ((batch * BATCH + i) * 2 + round) as u64;
+            let value = |i: usize, round: usize| (1 << 40) + ((batch * BATCH_SIZE + i) * 2 + round) as u64;
             let images = |round, to| (0..to).map(|i| values::image(seed, &id(i), value(i, round))).collect();
-            let put = |images| UpsertImagesRequest {
+            let upsert = |images| UpsertImagesRequest {
                 collection: collection.clone(),
                 images,
                 request_id: request_id(),
             };
-            let first = put(images(0, BATCH));
-            ensure!(effects(client, &first).await? == [WriteEffect::Created; BATCH]);
-            let second = put(images(1, BATCH / 2));
-            ensure!(effects(client, &second).await? == [WriteEffect::Updated; BATCH / 2]);
-            let ids = (BATCH / 2..BATCH).map(id).collect();
+            let first = upsert(images(0, BATCH_SIZE));
+            ensure!(effects(client, &first).await? == [WriteEffect::Created; BATCH_SIZE]);
+            let second = upsert(images(1, BATCH_SIZE / 2));
+            ensure!(effects(client, &second).await? == [WriteEffect::Updated; BATCH_SIZE / 2]);
+            let ids = (BATCH_SIZE / 2..BATCH_SIZE).map(id).collect();
             let delete = DeleteImagesRequest {
                 collection: collection.clone(),
                 ids,
@@ -221,51 +225,55 @@ impl Repeats {
                     .await?
                     .into_inner()
                     .deleted_count
-                    == BATCH as u32 / 2
+                    == BATCH_SIZE as u32 / 2
             );
-            puts.push(first);
-            puts.push(second);
+            upserts.push(first);
+            upserts.push(second);
             deletes.push(delete);
-            left.extend((0..BATCH / 2).map(|i| (id(i), value(i, 1))));
+            remaining.extend((0..BATCH_SIZE / 2).map(|i| (id(i), value(i, 1))));
         }
-        Ok(Self { puts, deletes, left })
+        Ok(Self {
+            upserts,
+            deletes,
+            remaining,
+        })
     }
 
-    /// Sends all writes again. They must get the same answers and have no effect.
-    async fn again(&self, client: &Client) -> Result<()> {
-        for put in &self.puts {
-            let expected = if put.images.len() == BATCH {
+    /// Sends all writes again. They must get the same responses and have no effect.
+    async fn replay(&self, client: &Client) -> Result<()> {
+        for upsert in &self.upserts {
+            let expected = if upsert.images.len() == BATCH_SIZE {
                 WriteEffect::Created
             } else {
                 WriteEffect::Updated
             };
-            let got = effects(client, put).await?;
+            let actual = effects(client, upsert).await?;
             ensure!(
-                got.iter().all(|effect| *effect == expected),
-                "{got:?} instead of {expected:?}"
+                actual.iter().all(|effect| *effect == expected),
+                "{actual:?} instead of {expected:?}"
             );
         }
         for delete in &self.deletes {
-            let got = client
+            let actual = client
                 .images()
                 .delete_images(delete.clone())
                 .await?
                 .into_inner()
                 .deleted_count;
-            ensure!(got == BATCH as u32 / 2, "{got} deleted");
+            ensure!(actual == BATCH_SIZE as u32 / 2, "{actual} deleted");
         }
-        for (at, put) in self.puts.iter().enumerate() {
-            for (i, image) in put.images.iter().enumerate() {
-                let there = client.get(COLLECTION, &image.id).await?;
+        for (index, upsert) in self.upserts.iter().enumerate() {
+            for (i, image) in upsert.images.iter().enumerate() {
+                let stored_image = client.get(COLLECTION, &image.id).await?;
                 ensure!(
-                    there.is_some() == (i < BATCH / 2),
+                    stored_image.is_some() == (i < BATCH_SIZE / 2),
                     "{} was brought back, or lost",
                     image.id
                 );
-                let same = there.is_none_or(|there| there.attributes == image.attributes);
+                let same = stored_image.is_none_or(|stored_image| stored_image.attributes == image.attributes);
                 ensure!(
-                    same == (at % 2 == 1 || i >= BATCH / 2),
-                    "{} is not what was put last",
+                    same == (index % 2 == 1 || i >= BATCH_SIZE / 2),
+                    "{} does not match the last upsert",
                     image.id
                 );
             }
@@ -274,10 +282,10 @@ impl Repeats {
     }
 }
 
-async fn effects(client: &Client, put: &UpsertImagesRequest) -> Result<Vec<WriteEffect>> {
-    let answer: UpsertImagesResponse = client.images().upsert_images(put.clone()).await?.into_inner();
-    ensure!(answer.results.iter().all(|r| r.error.is_none()), "{answer:?}");
-    Ok(answer.results.iter().map(|r| r.effect()).collect())
+async fn effects(client: &Client, upsert: &UpsertImagesRequest) -> Result<Vec<WriteEffect>> {
+    let response: UpsertImagesResponse = client.images().upsert_images(upsert.clone()).await?.into_inner();
+    ensure!(response.results.iter().all(|r| r.error.is_none()), "{response:?}");
+    Ok(response.results.iter().map(|r| r.effect()).collect())
 }
 
 async fn start(name: &str) -> Result<(Cluster, Vec<Client>, u64)> {
@@ -285,6 +293,7 @@ async fn start(name: &str) -> Result<(Cluster, Vec<Client>, u64)> {
         coordinators: 2,
         ..ClusterOptions::named(name)
     };
+
     // The log is short, so that replicas need snapshots after an absence.
     let cluster = Cluster::start_large(options.shard_flags(&[
         "--snapshot-every",
@@ -302,80 +311,81 @@ async fn start(name: &str) -> Result<(Cluster, Vec<Client>, u64)> {
     Ok((cluster, clients, seed(name)))
 }
 
-/// Data that do not change while slots move, and the recall before.
-struct Before {
+/// Data that stays constant while slots move, and the recall measured before the moves.
+struct Baseline {
     recall: Recall,
     measured: f64,
-    repeats: Repeats,
-    still: Vec<(String, u64)>,
+    repeats: ReplayedWrites,
+    static_images: Vec<(String, u64)>,
 }
 
-impl Before {
+impl Baseline {
     async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
         let client = &cluster.client_of(0)?;
         let recall = Recall::prepare(client, COLLECTION, seed).await?;
         let measured = recall.measure(cluster, &BTreeMap::new()).await?;
-        let still: Vec<_> = (0..300u64).map(|i| (format!("still-{i}"), (1 << 41) + i)).collect();
-        for images in still.chunks(100) {
+        let static_images: Vec<_> = (0..300u64).map(|i| (format!("still-{i}"), (1 << 41) + i)).collect();
+        for images in static_images.chunks(100) {
             let images = images
                 .iter()
                 .map(|(id, value)| values::image(seed, id, *value))
                 .collect();
-            client.store(COLLECTION, images, REST).await?;
+            client.store(COLLECTION, images, REBALANCE_TIMEOUT).await?;
         }
         Ok(Self {
             recall,
             measured,
-            repeats: Repeats::begin(client, seed).await?,
-            still,
+            repeats: ReplayedWrites::begin(client, seed).await?,
+            static_images,
         })
     }
 
-    /// Ends the load. Checks that the replicas are equal, the history is linearizable, and the number of images is right.
+    /// Ends the load. Checks that the replicas are equal, the history is linearizable, and the number of images is
+    /// right.
     async fn check(&self, cluster: &Cluster, clients: &[Client], load: Load, shape: Shape) -> Result<()> {
-        load.wait_for(50, REST).await?;
-        let seen = load.finish().await?;
+        load.wait_for(50, REBALANCE_TIMEOUT).await?;
+        let observations = load.finish().await?;
         let status = cluster
-            .wait_until("equal", REST, async |_: &Cluster, status| {
-                not_converged(&status, shape).map_or(Ok(status), |why| Err(anyhow::anyhow!(why)))
+            .wait_until("equal", REBALANCE_TIMEOUT, async |_: &Cluster, status| {
+                not_converged(&status, shape).map_or(Ok(status), |reason| Err(anyhow::anyhow!(reason)))
             })
             .await?;
-        let present = read_all(&clients[0], COLLECTION, &seen).await?;
-        seen.history.check()?;
-        let violations = seen.violations();
+        let present = read_all(&clients[0], COLLECTION, &observations).await?;
+        observations.history.check()?;
+        let violations = observations.violations();
         ensure!(
             violations.is_empty(),
             "{} violations:\n  {}",
             violations.len(),
             violations.join("\n  ")
         );
-        let expected = present.len() + Recall::IMAGES + self.still.len() + self.repeats.left.len();
+        let expected = present.len() + Recall::IMAGES + self.static_images.len() + self.repeats.remaining.len();
         ensure!(
             image_count(&status) == expected as u64,
             "{} images of {expected}",
             image_count(&status)
         );
-        any_replica_agrees(&clients[0], COLLECTION, &seen, &present).await?;
+        any_replica_agrees(&clients[0], COLLECTION, &observations, &present).await?;
         let mut others = present;
-        others.extend(self.still.iter().cloned());
-        others.extend(self.repeats.left.iter().cloned());
+        others.extend(self.static_images.iter().cloned());
+        others.extend(self.repeats.remaining.iter().cloned());
         let measured = self.recall.measure(cluster, &others).await?;
         ensure!(
-            measured >= self.measured.min(DEFAULT_TARGET_RECALL) - RECALL_LOSS,
+            measured >= self.measured.min(DEFAULT_TARGET_RECALL) - MAX_RECALL_LOSS,
             "recall@10 was {:.4} and is {measured:.4}",
             self.measured
         );
-        note!("{:?}, {:?}", seen.history.tally(), seen.counts());
+        note!("{:?}, {:?}", observations.history.tally(), observations.counts());
         Ok(())
     }
 }
 
 /// Drains nodes and removes them from the cluster.
-async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<()> {
-    let begin = Instant::now();
+async fn remove_nodes(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<()> {
+    let started_at = Instant::now();
     for node in nodes {
         let node = cluster.shard_address(node)?.to_owned();
-        retrying("DrainNode", REST, || {
+        retrying("DrainNode", REBALANCE_TIMEOUT, || {
             let mut client = client.cluster();
             let node = node.clone();
             async move {
@@ -390,7 +400,7 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
         .await?;
     }
     cluster
-        .wait_until("drained", REST, async |cluster: &Cluster, status| {
+        .wait_until("drained", REBALANCE_TIMEOUT, async |cluster: &Cluster, status| {
             for node in nodes {
                 let state = node_status(cluster, &status, node)?.state();
                 ensure!(state == NodeState::Drained, "shard node {node} is {state:?}");
@@ -409,16 +419,16 @@ async fn leave(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> Result<
             })
             .await?;
     }
-    note!("two nodes drained and gone after {:.1?}", begin.elapsed());
+    note!("two nodes drained and gone after {:.1?}", started_at.elapsed());
     Ok(())
 }
 
 /// Changes from 3 nodes and 3 groups to 5 nodes and 6 groups, and back.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: reshards twice under load"]
-async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
+async fn groups_and_nodes_are_added_and_removed_under_load() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots").await?;
-    let before = Before::prepare(&cluster, seed).await?;
+    let baseline = Baseline::prepare(&cluster, seed).await?;
     let load = Load::begin(
         &clients,
         &LoadOptions {
@@ -428,26 +438,28 @@ async fn groups_and_nodes_come_and_go_under_load() -> Result<()> {
             pictures: None,
         },
     );
-    let reader = Reader::begin(&clients[1], seed, before.still.clone());
+
+    let reader = Reader::begin(&clients[1], seed, baseline.static_images.clone());
     let joined = [cluster.add_node()?, cluster.add_node()?];
     set_groups(&clients[0], 6).await?;
     shared(&cluster, 6).await?;
-    settled(&cluster).await?;
-    before.repeats.again(&clients[1]).await.context("after 6 groups")?;
+    wait_for_replica_moves(&cluster).await?;
+    baseline.repeats.replay(&clients[1]).await.context("after 6 groups")?;
     set_groups(&clients[0], 3).await?;
     shared(&cluster, 3).await?;
-    before.repeats.again(&clients[1]).await.context("after 3 groups")?;
-    leave(&cluster, &clients[0], joined).await?;
+    baseline.repeats.replay(&clients[1]).await.context("after 3 groups")?;
+    remove_nodes(&cluster, &clients[0], joined).await?;
     reader.finish().await?;
-    before.check(&cluster, &clients, load, cluster.shape()).await
+    baseline.check(&cluster, &clients, load, cluster.shape()).await
 }
 
-/// Two nodes join while the number of groups changes. The metadata leader, which runs the moves, is killed several times.
+/// Two nodes join while the number of groups changes. The metadata leader, which runs the moves, is killed several
+/// times.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: reshards under load while nodes are killed"]
-async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
+async fn resharding_survives_crashes_of_the_metadata_leader() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots_and_nodes").await?;
-    let before = Before::prepare(&cluster, seed).await?;
+    let baseline = Baseline::prepare(&cluster, seed).await?;
     let load = Load::begin(
         &clients,
         &LoadOptions {
@@ -462,27 +474,29 @@ async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
     set_groups(&clients[0], 6).await?;
     for round in 0..3 {
         cluster
-            .wait_until("moving", REST, async |cluster: &Cluster, _| {
+            .wait_until("moving", REBALANCE_TIMEOUT, async |cluster: &Cluster, _| {
                 let moves = cluster
                     .client()?
                     .cluster()
                     .list_moves(ListMovesRequest::default())
                     .await?
                     .into_inner();
-                ensure!(!moves.slot_moves.is_empty(), "no slots are on their way");
+                ensure!(!moves.slot_moves.is_empty(), "no slots are moving");
                 Ok(())
             })
             .await?;
         let status = cluster.status().await?;
-        let driver = cluster.node_by_id(&status, status.groups[0].leader_node_id)?;
-        cluster.kill(driver)?;
-        load.wait_for(20, REST)
+        let metadata_leader = cluster.node_by_id(&status, status.groups[0].leader_node_id)?;
+        cluster.kill(metadata_leader)?;
+        load.wait_for(20, REBALANCE_TIMEOUT)
             .await
             .with_context(|| format!("round {round}"))?;
-        cluster.restart(driver)?;
+        cluster.restart(metadata_leader)?;
         if round == 0 {
             pause(&clients[0]).await?;
-            load.wait_for(50, REST).await.context("while moves are paused")?;
+            load.wait_for(50, REBALANCE_TIMEOUT)
+                .await
+                .context("while moves are paused")?;
             resume(&clients[0]).await?;
         }
         set_groups(&clients[0], 6 + round).await?;
@@ -490,8 +504,8 @@ async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
     shared(&cluster, 8).await?;
     set_groups(&clients[0], 3).await?;
     shared(&cluster, 3).await?;
-    before.repeats.again(&clients[1]).await?;
-    before
+    baseline.repeats.replay(&clients[1]).await?;
+    baseline
         .check(
             &cluster,
             &clients,
@@ -505,7 +519,7 @@ async fn groups_and_nodes_come_while_the_driver_dies() -> Result<()> {
 }
 
 async fn pause(client: &Client) -> Result<()> {
-    retrying("PauseMoves", REST, || {
+    retrying("PauseMoves", REBALANCE_TIMEOUT, || {
         let mut client = client.cluster();
         async move { client.pause_moves(PauseMovesRequest { ..Default::default() }).await }
     })
@@ -514,7 +528,7 @@ async fn pause(client: &Client) -> Result<()> {
 }
 
 async fn resume(client: &Client) -> Result<()> {
-    retrying("ResumeMoves", REST, || {
+    retrying("ResumeMoves", REBALANCE_TIMEOUT, || {
         let mut client = client.cluster();
         async move { client.resume_moves(ResumeMovesRequest { ..Default::default() }).await }
     })

@@ -1,4 +1,4 @@
-//! Subscriptions from the command line. `storms.rs` has them under faults.
+//! Tests subscriptions through the CLI. `chaos.rs` tests them under faults.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use serde_json::Value;
 
 use crate::home::{Home, PATIENCE, said};
 
-async fn until(is_so: impl Fn() -> Result<bool>) -> Result<()> {
-    let begun = tokio::time::Instant::now();
-    while !is_so()? {
-        ensure!(begun.elapsed() < PATIENCE, "the server has not started or ended");
+async fn wait_until(condition: impl Fn() -> Result<bool>) -> Result<()> {
+    let started_at = tokio::time::Instant::now();
+    while !condition()? {
+        ensure!(started_at.elapsed() < PATIENCE, "the server has not started or ended");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     Ok(())
 }
 
-fn events(home: &Home, rest: &str) -> Result<Vec<Value>> {
-    let printed = home.says(&format!("subscription follow twos --no-wait{rest}"), "")?;
-    Ok(printed.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
+fn events(home: &Home, extra_flags: &str) -> Result<Vec<Value>> {
+    let output = home.says(&format!("subscription follow twos --no-wait{extra_flags}"), "")?;
+    Ok(output.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,7 +43,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     home.fails("subscription create other --id gone.jpg", "gone.jpg")?;
     home.says("subscription create dogs --text dog --where width>9 --retention 1h", "")?;
     home.says("subscription list", "width>9")?;
-    ensure!(events(&home, "")?.is_empty(), "stored images are no events");
+    ensure!(events(&home, "")?.is_empty(), "existing images must not produce events");
 
     let reader = home.spawn("reader", &["subscription", "follow", "twos"])?;
     home.draw(9)?;
@@ -51,7 +51,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     said(&reader, "first.jpg").await?;
     home.server.kill();
     home.server.start()?;
-    until(|| Ok(home.server.log()?.matches("Omma answers at").count() == 2)).await?;
+    wait_until(|| Ok(home.server.log()?.matches("Omma answers at").count() == 2)).await?;
     add("second.jpg")?;
     said(&reader, "second.jpg").await?;
     ensure!(reader.log()?.matches("\"cursor\"").count() == 2, "{}", reader.log()?);
@@ -60,11 +60,11 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     home.says("collection add-model photos tiny/dinov2", "")?;
     home.says("duplicates", "")?;
     home.says("backup photos --to backups", "")?;
-    let all = events(&home, "")?;
-    let cursor = all[0]["cursor"].as_str().context("no cursor")?;
+    let all_events = events(&home, "")?;
+    let cursor = all_events[0]["cursor"].as_str().context("no cursor")?;
     ensure!(
-        all.len() == 2 && events(&home, &format!(" --cursor {cursor}"))? == all[1..],
-        "{all:?}"
+        all_events.len() == 2 && events(&home, &format!(" --cursor {cursor}"))? == all_events[1..],
+        "{all_events:?}"
     );
     ensure!(events(&home, " --only-new")?.is_empty());
     home.fails("collection drop-model photos efficientnet-lite0", "drop that first")?;
@@ -80,10 +80,10 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn regions_that_come_later_count_and_a_reader_does_not_hold_up_a_stop() -> Result<()> {
+async fn subscriptions_use_regions_added_later_and_do_not_delay_shutdown() -> Result<()> {
     let home = Home::start("watched_regions").await?;
-    let mut wall = image::RgbImage::from_fn(1600, 1200, |x, _| [(x / 40 % 2 * 200) as u8; 3].into());
-    image::imageops::replace(&mut wall, &scene(2), 0, 0);
+    let mut canvas = image::RgbImage::from_fn(1600, 1200, |x, _| [(x / 40 % 2 * 200) as u8; 3].into());
+    image::imageops::replace(&mut canvas, &scene(2), 0, 0);
     std::fs::write(home.folder.join("thing.jpg"), jpeg(&scene(2), 90)?)?;
     home.says("collection create photos", "")?;
     home.says("subscription create twos thing.jpg --min-score -1", "")?;
@@ -91,16 +91,19 @@ async fn regions_that_come_later_count_and_a_reader_does_not_hold_up_a_stop() ->
     let boxes = vec![omma_common::boxes::from_array([0.0, 0.0, 0.25, 0.25])];
     let image = NewImage {
         boxes,
-        ..image_from_content("scene", jpeg(&wall, 90)?)
+        ..image_from_content("scene", jpeg(&canvas, 90)?)
     };
     home.client().await?.upsert_images("photos", vec![image]).await?;
-    let all = events(&home, "")?;
-    ensure!(all.len() == 1 && all[0]["box"].is_object(), "{all:?}");
+    let all_events = events(&home, "")?;
+    ensure!(
+        all_events.len() == 1 && all_events[0]["box"].is_object(),
+        "{all_events:?}"
+    );
 
     let reader = home.spawn("reader", &["subscription", "follow", "twos"])?;
     said(&reader, "scene").await?;
     home.server.signal("TERM")?;
-    until(|| Ok(home.server.ended().is_some())).await?;
+    wait_until(|| Ok(home.server.ended().is_some())).await?;
     ensure!(
         !home.server.log()?.contains("still running"),
         "{}",

@@ -1,4 +1,4 @@
-//! Searches find images by their names, keywords and other texts: in one ranking with what they show, however they are stored.
+//! Tests keyword and hybrid search over IDs, keywords and other text attributes.
 
 use std::time::Duration;
 
@@ -21,10 +21,10 @@ use omma_proto::v1::{AttributeValue, Hit, NewImage, Query, TextMatchKind, Vector
 use crate::backup::Backups;
 use crate::home::Home;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const KEYWORDS: [&str; 6] = ["Zorbix", "Zorbixon", "Zorbiz", "Crème brûlée", "東京タワー", "ship"];
 
-/// Each keyword is on five of them.
+/// Returns 30 images, five for each keyword.
 fn images() -> Result<Vec<NewImage>> {
     let image = |n: usize| {
         let mut image = image_from_content(
@@ -46,7 +46,7 @@ async fn hits(omma: &Omma, collection: &str, query: Query) -> Result<Vec<Hit>> {
     Ok(omma.search(collection, query, &SearchOptions::default()).await?.hits)
 }
 
-/// The ids and scores of all hits of some queries, in pages of four.
+/// Runs several queries with a page size of four, and returns the IDs and scores of all hits.
 async fn pages(omma: &Omma, collection: &str) -> Result<Vec<(String, f32)>> {
     let mut all = Vec::new();
     for text in ["zorbix", "Zorbix ship", "a ship", "jpg", "trip 0417"] {
@@ -62,13 +62,13 @@ async fn pages(omma: &Omma, collection: &str) -> Result<Vec<(String, f32)>> {
                 break;
             }
         }
-        let at_once = hits(omma, collection, query::text(text, 99))
+        let unpaginated = hits(omma, collection, query::text(text, 99))
             .await?
             .into_iter()
             .map(|hit| (hit.id, hit.score));
         ensure!(
-            all.len() > first && all[first..].iter().cloned().eq(at_once),
-            "the pages of {text:?} differ from one answer"
+            all.len() > first && all[first..].iter().cloned().eq(unpaginated),
+            "the pages of {text:?} differ from the unpaginated response"
         );
     }
     Ok(all)
@@ -77,68 +77,73 @@ async fn pages(omma: &Omma, collection: &str) -> Result<Vec<(String, f32)>> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: compares two clusters"]
 async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
-    let (three, one) = tokio::try_join!(
+    let (replicated, single_node) = tokio::try_join!(
         Cluster::start(ClusterOptions::named("texts")),
         Cluster::start(ClusterOptions::single("texts_single"))
     )?;
-    let omma = Omma::connect(three.address()?).await?;
-    let other = Omma::connect(one.address()?).await?;
+    let omma = Omma::connect(replicated.address()?).await?;
+    let other = Omma::connect(single_node.address()?).await?;
     omma.create_collection("photos", None).await?;
-    // What is gone must not count, as it would in the statistics of BM25.
-    let gone = images()?.into_iter().map(|image| NewImage {
+
+    // Deleted images must not affect scores, as they would through BM25 statistics.
+    let images_to_delete = images()?.into_iter().map(|image| NewImage {
         id: format!("{}.zorbix", image.id),
         ..image
     });
-    three
+    replicated
         .client()?
-        .store("photos", [images()?, gone.collect()].concat(), PATIENCE)
+        .store("photos", [images()?, images_to_delete.collect()].concat(), TIMEOUT)
         .await?;
-    three.kill(2)?;
+    replicated.kill(2)?;
     omma.delete_matching("photos", filter::parse("id has words 'zorbix'")?, |_| {})
         .await?;
-    three.restart(2)?;
-    three.wait_converged(PATIENCE).await?;
+    replicated.restart(2)?;
+    replicated.wait_converged(TIMEOUT).await?;
 
     let words = vec![Word {
         text: "zorbix".into(),
         ..Word::default()
     }];
-    let asked = plan::single(
+    let search_plan = plan::single(
         plan::words(Words {
             words,
             attributes: words::SEARCHED.map(Into::into).into(),
         }),
         99,
     );
-    let first = replicas::answers(&three, 0, "photos", &asked).await?;
+
+    let first = replicas::answers(&replicated, 0, "photos", &search_plan).await?;
     assert_eq!(first.iter().map(|group| group.hits.len()).sum::<usize>(), 15);
     for node in [1, 2] {
-        assert_eq!(replicas::answers(&three, node, "photos", &asked).await?, first);
+        assert_eq!(
+            replicas::answers(&replicated, node, "photos", &search_plan).await?,
+            first
+        );
     }
 
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     backups
-        .succeed(&three, &["backup", "photos", "--to", &backups.place("one")?])
+        .succeed(&replicated, &["backup", "photos", "--to", &backups.place("one")?])
         .await?;
     backups
-        .succeed(&one, &["restore", "--from", &backups.place("one")?])
+        .succeed(&single_node, &["restore", "--from", &backups.place("one")?])
         .await?;
     assert_eq!(pages(&omma, "photos").await?, pages(&other, "photos").await?);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
+async fn better_matches_rank_first_and_report_the_matched_words() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let omma = Omma::connect(cluster.address()?).await?;
     omma.create_collection("named", None).await?;
-    cluster.client()?.store("named", images()?, PATIENCE).await?;
+    cluster.client()?.store("named", images()?, TIMEOUT).await?;
     let found = async |text: &str| hits(&omma, "named", query::text(text, 99)).await;
 
-    let fits = Vec::from_iter(found("zorbix").await?.iter().map(|hit| hit.matches[0].kind()));
+    let match_kinds: Vec<_> = found("zorbix").await?.iter().map(|hit| hit.matches[0].kind()).collect();
     assert_eq!(
-        fits,
+        match_kinds,
         [
             [TextMatchKind::Exact; 5],
             [TextMatchKind::Prefix; 5],
@@ -147,21 +152,22 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
         .concat()
     );
     assert_eq!(found("\"zorbix\"").await?.len(), 5);
-    for (text, written) in [
+    for (text, matched_word) in [
         ("img 0417", "IMG_0417.jpg"),
         ("CREME brulee", "Crème"),
         ("東京", "東京タワー"),
         ("ships", "ship"),
     ] {
-        let answer = omma
+        let response = omma
             .search("named", query::text(text, 1), &SearchOptions::default())
             .await?;
         ensure!(
-            answer.hits[0].matches[0].words[0] == written && answer.unknown_words.is_empty(),
-            "{text}: {answer:?}"
+            response.hits[0].matches[0].words[0] == matched_word && response.unknown_words.is_empty(),
+            "{text}: {response:?}"
         );
     }
-    let alike = hits(
+
+    let relevant_hits = hits(
         &omma,
         "named",
         Query {
@@ -171,10 +177,11 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
     )
     .await?;
     ensure!(
-        alike.len() == 5 && alike.iter().all(|hit| hit.matches.len() == 1),
-        "{alike:?}"
+        relevant_hits.len() == 5 && relevant_hits.iter().all(|hit| hit.matches.len() == 1),
+        "{relevant_hits:?}"
     );
-    let seen = hits(
+
+    let semantic_hits = hits(
         &omma,
         "named",
         Query {
@@ -184,13 +191,13 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
     )
     .await?;
     ensure!(
-        seen == found("a ship with sails in a storm").await?,
+        semantic_hits == found("a ship with sails in a storm").await?,
         "one word of a sentence has changed the ranking"
     );
 
     ensure!(
         found("Quuxel").await?.is_empty(),
-        "an attribute is searched that nobody has named"
+        "an attribute outside text_attributes was searched"
     );
     omma.update_collection(
         "named",
@@ -225,6 +232,7 @@ async fn better_matches_come_first_and_say_what_has_matched() -> Result<()> {
             "{condition}"
         );
     }
+
     for everything in ["id has words '*'", "id begins with ''", "not brand has words ''"] {
         ensure!(
             omma.delete_matching("named", filter::text(everything, []), |_| {})
@@ -250,12 +258,12 @@ async fn images_without_a_model_are_found_by_their_titles() -> Result<()> {
     .await?;
     let mut image = omma_client::image_from_embedding("a", vec![1.0, 0.0]);
     image.attributes.insert("title".into(), string("A red kettle"));
-    cluster.client()?.store("titled", vec![image], PATIENCE).await?;
+    cluster.client()?.store("titled", vec![image], TIMEOUT).await?;
     assert_eq!(hits(&omma, "titled", query::text("kettle", 9)).await?.len(), 1);
-    let refused = omma
+    let result = omma
         .search("titled", query::text("bicycle", 9), &SearchOptions::default())
         .await;
-    ensure!(refused.is_err_and(|error| error.reason() == Some(Reason::VectorSpaceMismatch)));
+    ensure!(result.is_err_and(|error| error.reason() == Some(Reason::VectorSpaceMismatch)));
     Ok(())
 }
 
@@ -274,6 +282,7 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
         filter: Some(filter::parse("id has words 'zorbix'")?),
         ..query::text("a ship", 1)
     };
+
     let by_words = ["zorbix", "zorb", "zorbiz", "zorbix ship", "zorbix.jpg"].map(|text| query::text(text, 1));
     for query in by_words.into_iter().chain([filtered]) {
         let found = hits(&omma, "photos", query.clone()).await?;
@@ -290,7 +299,7 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> {
+async fn keywords_match_even_if_they_also_parse_as_dates_or_numbers() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let omma = Omma::connect(cluster.address()?).await?;
     let options = CollectionOptions {
@@ -310,12 +319,13 @@ async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> 
     all[3]
         .attributes
         .insert("title".into(), string("Black Friday SUMMERSALE"));
-    cluster.client()?.store("meanings", all.clone(), PATIENCE).await?;
+    cluster.client()?.store("meanings", all.clone(), TIMEOUT).await?;
     let with_dates = |text: &str, k| Query {
         parse_dates: true,
         ..query::text(text, k)
     };
-    for (text, at) in [
+
+    for (text, index) in [
         ("vlorp 2019", 1),
         ("vlorp in 2019", 1),
         ("48213", 2),
@@ -324,7 +334,7 @@ async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> 
     ] {
         let found = hits(&omma, "meanings", with_dates(text, 1)).await?;
         ensure!(
-            found.first().is_some_and(|hit| hit.id == all[at].id),
+            found.first().is_some_and(|hit| hit.id == all[index].id),
             "{text}: {found:?}"
         );
     }
@@ -332,26 +342,27 @@ async fn no_other_meaning_of_a_word_hides_the_image_that_has_it() -> Result<()> 
         hits(&omma, "meanings", with_dates("photos from 2019", 9)).await?.len(),
         2
     );
-    let nothing = omma
+
+    let empty_response = omma
         .search("meanings", with_dates("quuxel 2019", 9), &SearchOptions::default())
         .await?;
     ensure!(
-        nothing.hits.is_empty() && nothing.unknown_attributes.is_empty(),
-        "{nothing:?}"
+        empty_response.hits.is_empty() && empty_response.unknown_attributes.is_empty(),
+        "{empty_response:?}"
     );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn has_words_searches_a_long_attribute_to_its_end() -> Result<()> {
-    const NAME: &str = "long-attributes";
+    const COLLECTION: &str = "long-attributes";
     let cluster = Cluster::shared().await?;
     let omma = Omma::connect(cluster.address()?).await?;
     let space = VectorSpace {
         id: "custom".into(),
         dimension: 2,
     };
-    omma.create_collection(NAME, Some(space)).await?;
+    omma.create_collection(COLLECTION, Some(space)).await?;
 
     let mut images = Vec::new();
     for kibibytes in [0, 9, 60] {
@@ -363,14 +374,17 @@ async fn has_words_searches_a_long_attribute_to_its_end() -> Result<()> {
             });
         }
     }
-    for outcome in omma.upsert_images(NAME, images).await? {
+
+    for outcome in omma.upsert_images(COLLECTION, images).await? {
         outcome.result?;
     }
 
     let has_word = filter::parse("notes has words 'keep'")?;
-    let counted = omma.count_images(NAME, Some(has_word.clone()), Vec::new(), 0).await?;
+    let counted = omma
+        .count_images(COLLECTION, Some(has_word.clone()), Vec::new(), 0)
+        .await?;
     ensure!(counted.image_count == 6, "{counted:?}");
-    ensure!(omma.delete_matching(NAME, filter::not(has_word), |_| {}).await? == 0);
+    ensure!(omma.delete_matching(COLLECTION, filter::not(has_word), |_| {}).await? == 0);
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Tests the web page with a thousand pictures of many shapes.
+//! Tests the web UI with a thousand images of different aspect ratios.
 
 use anyhow::{Result, ensure};
 use omma_client::Omma;
@@ -10,23 +10,24 @@ use omma_integration_tests::vectors::{generator, unit_vector};
 
 use crate::browser::Browser;
 
-const PICTURES: u64 = 1000;
+const IMAGE_COUNT: u64 = 1000;
 /// Number of different shapes.
 const SHAPES: u64 = 40;
 
-/// The sum of layout shifts: how much visible pictures have moved, without scrolling.
-const SHIFT: &str = "new Promise((done) => {
+/// A script that returns the cumulative layout shift.
+const LAYOUT_SHIFT_SCRIPT: &str = "new Promise((done) => {
     const observer = new PerformanceObserver((list) => {
         observer.disconnect();
         done(list.getEntries().reduce((sum, { value }) => sum + value, 0));
     });
     observer.observe({ type: 'layout-shift', buffered: true });
+
     // Without a shift, the observer is never called.
     setTimeout(() => done(0), 300);
 })";
 
-/// Scrolls down until all pictures have their places.
-const SCROLL: &str = "(async () => {
+/// A script that scrolls down until all images are in the grid.
+const SCROLL_SCRIPT: &str = "(async () => {
     while (document.querySelectorAll('.hit').length < 999) {
         scrollTo({ top: document.body.scrollHeight, behavior: 'instant' });
         await new Promise(requestAnimationFrame);
@@ -34,25 +35,31 @@ const SCROLL: &str = "(async () => {
     return true;
 })()";
 
-/// Milliseconds until 25 pictures are loaded, more than a window shows.
-const FIRST: &str =
+/// A script that returns the elapsed milliseconds once 25 images have loaded, which is more than fit in the window.
+const LOAD_TIME_SCRIPT: &str =
     "[...document.querySelectorAll('.show img')].filter((image) => image.complete).length >= 25 && performance.now()";
 
-/// The page's first requests. Each one costs a browser about ten milliseconds.
-const ASKED: &str = "performance.getEntriesByType('resource').map(({ name }) => new URL(name).pathname)
+/// A script that lists the web UI's first API requests. Each takes a browser about ten milliseconds.
+const REQUESTS_SCRIPT: &str = "performance.getEntriesByType('resource').map(({ name }) => new URL(name).pathname)
     .filter((path) => path.startsWith('/v1/')).slice(0, 6).join()";
 
-/// Restores images with thumbnails, as from a backup, so that no picture is encoded.
+/// Restores images with thumbnails, as from a backup, so that no image is encoded.
 async fn store(omma: &Omma) -> Result<()> {
-    let made = omma.create_collection("thousand", None).await?;
-    let dimension = made.vector_space.as_ref().map_or(0, |space| space.dimension as usize);
+    let collection = omma.create_collection("thousand", None).await?;
+    let dimension = collection
+        .vector_space
+        .as_ref()
+        .map_or(0, |space| space.dimension as usize);
     let thumbnails = (0..SHAPES).map(|n| jpeg(&draw(n, 24 + 2 * n as u32, 48), 60));
     let thumbnails = thumbnails.collect::<Result<Vec<_>>>()?;
     let mut rng = generator(1, 1);
     let mut image = |n: u64| {
         let embedding = Embeddings::from(unit_vector(&mut rng, dimension)).to_value();
         let thumbnail = thumbnails[(n * 7 % SHAPES) as usize].clone();
-        let values = [(made.default_field.as_str(), embedding), ("omma.thumbnail", thumbnail)];
+        let values = [
+            (collection.default_field.as_str(), embedding),
+            ("omma.thumbnail", thumbnail),
+        ];
         let values = values
             .map(|(field, value)| BackupValue {
                 field: field.into(),
@@ -65,9 +72,10 @@ async fn store(omma: &Omma) -> Result<()> {
             ..Default::default()
         }
     };
-    let images: Vec<_> = (0..PICTURES).map(&mut image).collect();
-    for some in images.chunks(250) {
-        omma.restore_images(&made, some.to_vec()).await?;
+
+    let images: Vec<_> = (0..IMAGE_COUNT).map(&mut image).collect();
+    for batch in images.chunks(250) {
+        omma.restore_images(&collection, batch.to_vec()).await?;
     }
     Ok(())
 }
@@ -77,22 +85,23 @@ pub(crate) async fn check(browser: &mut Browser, port: u16, omma: &Omma) -> Resu
     browser
         .open(&format!("http://127.0.0.1:{port}/?collection=thousand"))
         .await?;
-    let took = browser.wait(FIRST).await?;
+    let elapsed_ms = browser.wait(LOAD_TIME_SCRIPT).await?;
     note!(
-        "the first 25 pictures of 1,000 are on the page after {} ms",
-        took.as_f64().unwrap_or_default().round()
+        "the first 25 of 1,000 images loaded after {} ms",
+        elapsed_ms.as_f64().unwrap_or_default().round()
     );
-    let asked = browser.evaluate(ASKED).await?;
+
+    let requests = browser.evaluate(REQUESTS_SCRIPT).await?;
     const EXPECTED: &str = "/v1/collections/thousand/images,\
                             /v1/collections/thousand/count,/v1/collections,\
                             /v1/collections/thousand,/v1/collections/thousand/get,/v1/collections/thousand/get";
-    ensure!(asked == EXPECTED, "before the first pictures: {asked}");
+    ensure!(requests == EXPECTED, "unexpected initial requests: {requests}");
     browser
         .open(&format!("http://127.0.0.1:{port}/?collection=thousand&like=0"))
         .await?;
     browser.wait("document.querySelectorAll('.hit').length > 10").await?;
-    browser.evaluate(SCROLL).await?;
-    let shift = browser.evaluate(SHIFT).await?;
-    ensure!(shift == 0, "pictures have moved by {shift}");
+    browser.evaluate(SCROLL_SCRIPT).await?;
+    let shift = browser.evaluate(LAYOUT_SHIFT_SCRIPT).await?;
+    ensure!(shift == 0, "the layout shifted by {shift}");
     Ok(())
 }

@@ -12,11 +12,11 @@ use omma_integration_tests::pictures::{draw, png};
 
 const COLLECTION: &str = "traces";
 /// Time limit for the spans. Servers send them every five seconds.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Tolerance for times of different spans: each is rounded separately.
 const SLACK_NANOS: u64 = 2_000_000;
 
-const PUT: &str = "omma.v1.ImageService/UpsertImages";
+const UPSERT: &str = "omma.v1.ImageService/UpsertImages";
 const SEARCH: &str = "omma.v1.SearchService/Search";
 
 const CLIENT: &str = "client";
@@ -34,7 +34,7 @@ fn only_child<'s>(spans: &'s [Span], parent: &Span, name: &str) -> Result<&'s Sp
     Ok(found[0])
 }
 
-/// The only child of `parent` with this name. It must be of the process `service`, and within its parent's time.
+/// Returns the only child of `parent` named `name`. It must belong to `service` and lie within its parent's time range.
 fn child<'s>(spans: &'s [Span], parent: &Span, service: &str, name: &str) -> Result<&'s Span> {
     within(only_child(spans, parent, name)?, parent, service)
 }
@@ -46,6 +46,7 @@ fn within<'s>(span: &'s Span, parent: &Span, service: &str) -> Result<&'s Span> 
         span.name,
         span.service
     );
+
     let inside = span.start + SLACK_NANOS >= parent.start && span.end <= parent.end + SLACK_NANOS;
     ensure!(
         inside && span.start <= span.end,
@@ -56,8 +57,8 @@ fn within<'s>(span: &'s Span, parent: &Span, service: &str) -> Result<&'s Span> 
     Ok(span)
 }
 
-/// The clients of other tests in this process are traced, too.
-fn is_of_this_cluster(spans: &[Span], span: &Span) -> bool {
+/// Returns whether the span's trace reached this cluster. Clients of other tests in this process are traced too.
+fn belongs_to_cluster(spans: &[Span], span: &Span) -> bool {
     spans
         .iter()
         .any(|other| other.trace == span.trace && other.service != CLIENT)
@@ -67,24 +68,26 @@ fn root<'s>(spans: &'s [Span], name: &str) -> Result<&'s Span> {
     let roots = spans
         .iter()
         .filter(|s| s.service == CLIENT && s.name == name && s.parent.is_empty());
-    let roots = roots.filter(|root| is_of_this_cluster(spans, root));
+    let roots = roots.filter(|root| belongs_to_cluster(spans, root));
     roots
         .max_by_key(|s| s.start)
         .with_context(|| format!("no trace begins with {name:?}"))
 }
 
-fn encoder_works(spans: &[Span], rpc: &Span) -> Result<()> {
+fn check_encoder_spans(spans: &[Span], rpc: &Span) -> Result<()> {
     let encode = child(spans, rpc, SHARD, "encode")?;
     for step in ["decode queue", "decode"] {
         child(spans, encode, SHARD, step)?;
     }
-    // The model runs on the middle of the picture, and on all of it.
+
+    // The model runs twice: on the center crop and on the whole image.
     let count = |step| {
         children(spans, encode, step)
             .into_iter()
             .filter(|run| within(run, encode, SHARD).is_ok())
             .count()
     };
+
     for step in ["inference queue", "inference"] {
         let runs = count(step) + count("inference on another node");
         ensure!(runs == 2, "{runs} children {step:?} of \"encode\"");
@@ -93,21 +96,23 @@ fn encoder_works(spans: &[Span], rpc: &Span) -> Result<()> {
 }
 
 /// Checks the trace of a write: client, coordinator, encoder, leader, log, fsync, apply.
-fn write_is_whole(spans: &[Span]) -> Result<()> {
-    let root = root(spans, PUT)?;
-    let public = child(spans, root, COORDINATOR, PUT)?;
+fn check_write_trace(spans: &[Span]) -> Result<()> {
+    let root = root(spans, UPSERT)?;
+    let public = child(spans, root, COORDINATOR, UPSERT)?;
     let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/UpsertImages")?;
     let leader = child(spans, call, SHARD, "omma.internal.v1.ShardService/UpsertImages")?;
-    encoder_works(spans, leader)?;
+    check_encoder_spans(spans, leader)?;
     let propose = child(spans, leader, SHARD, "propose")?;
     let append = child(spans, propose, SHARD, "raft append")?;
-    // The two followers are a majority, so the write may be answered before the leader's own disk has it.
+
+    // The two followers are a majority, so the write may be acknowledged before the leader's own disk has it.
     let queue = only_child(spans, propose, "log queue")?;
     let fsync = only_child(spans, propose, "log fsync")?;
     ensure!(
         queue.service == SHARD && fsync.service == SHARD,
         "another process wrote the log"
     );
+
     let apply = child(spans, propose, SHARD, "apply")?;
     ensure!(
         append.start <= queue.start && queue.start <= fsync.start && append.start <= apply.start,
@@ -122,11 +127,11 @@ fn write_is_whole(spans: &[Span]) -> Result<()> {
 }
 
 /// Checks the trace of a search: client, coordinator, encoder, and the leader of each group.
-fn search_is_whole(spans: &[Span], groups: usize) -> Result<()> {
+fn check_search_trace(spans: &[Span], groups: usize) -> Result<()> {
     let root = root(spans, SEARCH)?;
     let public = child(spans, root, COORDINATOR, SEARCH)?;
     let call = child(spans, public, COORDINATOR, "omma.internal.v1.ShardService/EncodeImage")?;
-    encoder_works(
+    check_encoder_spans(
         spans,
         child(spans, call, SHARD, "omma.internal.v1.ShardService/EncodeImage")?,
     )?;
@@ -137,22 +142,22 @@ fn search_is_whole(spans: &[Span], groups: usize) -> Result<()> {
     ] {
         for call in children(spans, public, method) {
             let leader = child(spans, within(call, public, COORDINATOR)?, SHARD, method)?;
-            steps = [("read barrier", steps[0]), ("search", steps[1])]
-                .map(|(step, n)| n + children(spans, leader, step).len());
+            steps[0] += children(spans, leader, "read barrier").len();
+            steps[1] += children(spans, leader, "search").len();
         }
     }
     ensure!(
         steps[0] >= groups && steps[1] == groups,
-        "{steps:?} of {groups} groups were asked"
+        "{steps:?} read barriers and searches for {groups} groups"
     );
     Ok(())
 }
 
-/// `refused` is the trace of a search in a collection that does not exist.
-fn calls_follow_the_conventions(spans: &[Span], refused: &str) -> Result<()> {
+/// Checks the OpenTelemetry attributes of RPC spans. `rejected_trace` is a search in a nonexistent collection.
+fn check_rpc_conventions(spans: &[Span], rejected_trace: &str) -> Result<()> {
     for span in spans
         .iter()
-        .filter(|span| span.name.starts_with("omma.") && is_of_this_cluster(spans, span))
+        .filter(|span| span.name.starts_with("omma.") && belongs_to_cluster(spans, span))
     {
         let get = |key: &str| {
             span.attributes
@@ -182,7 +187,7 @@ fn calls_follow_the_conventions(spans: &[Span], refused: &str) -> Result<()> {
             !outcome[0].is_empty() && span.is_error != outcome[2].is_empty(),
             "{span:?}"
         );
-        let expected = match (span.trace == refused, is_client) {
+        let expected = match (span.trace == rejected_trace, is_client) {
             (true, true) => ["NOT_FOUND", "COLLECTION_NOT_FOUND", "NOT_FOUND", ""],
             (true, false) => ["NOT_FOUND", "COLLECTION_NOT_FOUND", "", "nowhere"],
             (false, true) => ["OK", "", "", ""],
@@ -196,27 +201,33 @@ fn calls_follow_the_conventions(spans: &[Span], refused: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
     let collector = Collector::start().await?;
+
     // The servers start no traces, but record those of the client.
     let options =
         ClusterOptions::named("traces").flags(&["--otlp-endpoint", collector.endpoint(), "--trace-sample", "0"]);
     let cluster = Cluster::start(options).await?;
-    let quiet = cluster.client()?;
-    quiet.create(COLLECTION, None).await?;
+    let untraced_client = cluster.client()?;
+    untraced_client.create(COLLECTION, None).await?;
     let flags = TelemetryArgs {
         log: "off".to_owned(),
         log_json: false,
         otlp_endpoint: Some(collector.endpoint().to_owned()),
         trace_sample: 1.0,
     };
+
     let telemetry = flags.init(CLIENT)?;
 
     let omma = Omma::connect(cluster.address()?).await?;
-    let picture = png(&draw(7, 320, 240))?;
+    let image_file = png(&draw(7, 320, 240))?;
     let error = omma
-        .search("nowhere", query::picture(picture.clone(), 3), &SearchOptions::default())
+        .search(
+            "nowhere",
+            query::picture(image_file.clone(), 3),
+            &SearchOptions::default(),
+        )
         .await
         .err();
-    let failed = error.context("there is such a collection")?;
+    let failed = error.context("a search in a nonexistent collection succeeded")?;
     let trace_id = failed
         .metadata("trace_id")
         .map(str::to_owned)
@@ -233,18 +244,19 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
         let found = omma
             .search(
                 COLLECTION,
-                query::picture(picture.clone(), 3),
+                query::picture(image_file.clone(), 3),
                 &SearchOptions::default(),
             )
             .await?;
         ensure!(!found.hits.is_empty(), "nothing was found");
     }
+
     let groups = cluster.shape().groups;
     tokio::task::block_in_place(|| telemetry.flush());
     let spans = collector
-        .wait(PATIENCE, |spans| {
-            write_is_whole(spans)?;
-            search_is_whole(spans, groups)?;
+        .wait(TIMEOUT, |spans| {
+            check_write_trace(spans)?;
+            check_search_trace(spans, groups)?;
             ensure!(
                 spans.iter().any(|s| s.trace == trace_id && s.service == COORDINATOR),
                 "the error's trace is not there"
@@ -252,18 +264,23 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
             Ok(())
         })
         .await?;
-    calls_follow_the_conventions(&spans, &trace_id)?;
+    check_rpc_conventions(&spans, &trace_id)?;
+
     // There were also requests without a trace. They must have no spans.
-    let begun_here = |s: &&Span| s.parent.is_empty() && s.service != CLIENT;
+    let is_server_root = |s: &&Span| s.parent.is_empty() && s.service != CLIENT;
     ensure!(
-        spans.iter().find(begun_here).is_none(),
+        spans.iter().find(is_server_root).is_none(),
         "a server began a trace:\n{}",
         tree(&spans)
     );
-    for name in [PUT, SEARCH] {
+
+    for name in [UPSERT, SEARCH] {
         let trace = &root(&spans, name)?.trace;
-        let own: Vec<Span> = spans.iter().filter(|s| s.trace == *trace).cloned().collect();
-        note!("trace of {name}: start, duration (ms), span (process)\n{}", tree(&own));
+        let trace_spans: Vec<Span> = spans.iter().filter(|s| s.trace == *trace).cloned().collect();
+        note!(
+            "trace of {name}: start, duration (ms), span (process)\n{}",
+            tree(&trace_spans)
+        );
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A node whose disk was wiped joins again with a new id. No acknowledged image may be lost.
+//! A node whose disk was wiped joins again with a new ID. No acknowledged image may be lost.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use tokio::time::Instant;
 
 const COLLECTION: &str = "wiped";
 const DIMENSION: usize = 32;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_node_returns_as_another_and_nothing_is_lost() -> Result<()> {
+async fn a_wiped_node_rejoins_with_a_new_id_without_data_loss() -> Result<()> {
     let seed = seed("wiped_node");
     let cluster = Cluster::start(ClusterOptions::named("wiped_node")).await?;
     let client = cluster.client()?;
@@ -28,55 +28,64 @@ async fn a_wiped_node_returns_as_another_and_nothing_is_lost() -> Result<()> {
         writers: 4,
         seed,
     };
+
     let ingest = Ingest::begin(&client, &options);
-    ingest.wait_for(100, PATIENCE).await?;
+    ingest.wait_for(100, TIMEOUT).await?;
     let victim = usize::try_from(seed % 3)?;
     cluster.kill(victim)?;
     cluster.wipe(victim)?;
     cluster.restart(victim)?;
-    let begin = Instant::now();
-    let newcomer = loop {
-        let now: BTreeSet<u64> = cluster.status().await?.nodes.iter().map(|n| n.node_id).collect();
-        if let Some(newcomer) = now.difference(&before).next() {
-            break *newcomer;
+    let started_at = Instant::now();
+    let new_node_id = loop {
+        let node_ids: BTreeSet<u64> = cluster.status().await?.nodes.iter().map(|n| n.node_id).collect();
+        if let Some(new_node_id) = node_ids.difference(&before).next() {
+            break *new_node_id;
         }
         ensure!(
-            begin.elapsed() < PATIENCE,
-            "the wiped node did not join again: {now:x?}"
+            started_at.elapsed() < TIMEOUT,
+            "the wiped node did not join again: {node_ids:x?}"
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
-    note!("the wiped node joined as {newcomer:x} after {:.1?}", begin.elapsed());
-    ingest.wait_for(200, PATIENCE).await?;
+    note!(
+        "the wiped node joined as {new_node_id:x} after {:.1?}",
+        started_at.elapsed()
+    );
+    ingest.wait_for(200, TIMEOUT).await?;
     let acknowledged = ingest.finish().await?;
-    for a in &acknowledged {
+    for write in &acknowledged {
         ensure!(
-            client.get(COLLECTION, &a.id).await?.is_some(),
-            "{} is acknowledged and gone",
-            a.id
+            client.get(COLLECTION, &write.id).await?.is_some(),
+            "the acknowledged image {} was lost",
+            write.id
         );
     }
-    for a in acknowledged.iter().step_by(acknowledged.len().div_ceil(100)) {
-        let found = client.search(COLLECTION, by_vector(&a.vector), 1).await?;
-        ensure!(ids(&found) == [a.id.as_str()], "{} is not found: {found:?}", a.id);
+
+    for write in acknowledged.iter().step_by(acknowledged.len().div_ceil(100)) {
+        let response = client.search(COLLECTION, by_vector(&write.vector), 1).await?;
+        ensure!(
+            ids(&response) == [write.id.as_str()],
+            "{} is not found: {response:?}",
+            write.id
+        );
     }
-    replicas_that_answer_are_equal(&cluster).await?;
+    wait_for_reachable_replicas_in_sync(&cluster).await?;
     note!("{} acknowledged images, all there", acknowledged.len());
     Ok(())
 }
 
-/// Waits until at least two replicas of each group answer, and all that answer are equal.
-async fn replicas_that_answer_are_equal(cluster: &Cluster) -> Result<()> {
-    let begin = Instant::now();
+/// Waits until at least two replicas of each group are reachable, and all reachable replicas are in sync.
+async fn wait_for_reachable_replicas_in_sync(cluster: &Cluster) -> Result<()> {
+    let started_at = Instant::now();
     loop {
         let status = cluster.status().await?;
         let unequal = status.groups.iter().filter(|g| g.group_id != 0).find(|group| {
-            let mut answering = group.replicas.iter().filter(|r| r.reachable && !r.digest.is_empty());
-            let states: BTreeSet<_> = answering.clone().map(|r| (r.applied_index, &r.digest)).collect();
-            answering.nth(1).is_none() || states.len() != 1
+            let mut reachable = group.replicas.iter().filter(|r| r.reachable && !r.digest.is_empty());
+            let states: BTreeSet<_> = reachable.clone().map(|r| (r.applied_index, &r.digest)).collect();
+            reachable.nth(1).is_none() || states.len() != 1
         });
         let Some(unequal) = unequal else { return Ok(()) };
-        ensure!(begin.elapsed() < PATIENCE, "after {PATIENCE:?}: {unequal:?}");
+        ensure!(started_at.elapsed() < TIMEOUT, "after {TIMEOUT:?}: {unequal:?}");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }

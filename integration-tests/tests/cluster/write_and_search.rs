@@ -15,14 +15,14 @@ use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 use tokio_stream::StreamExt;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn client() -> Result<Client> {
     Cluster::shared().await?.client()
 }
 
-fn effects(answer: &UpsertImagesResponse) -> Vec<WriteEffect> {
-    answer.results.iter().map(WriteResult::effect).collect()
+fn effects(response: &UpsertImagesResponse) -> Vec<WriteEffect> {
+    response.results.iter().map(WriteResult::effect).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -34,12 +34,10 @@ async fn altered_copies_find_their_original() -> Result<()> {
         .iter()
         .enumerate()
         .map(|(i, p)| Ok(image_with_content(&format!("p{i}"), jpeg(p, 92)?)));
-    let answer = client
-        .store("altered", images.collect::<Result<_>>()?, PATIENCE)
-        .await?;
+    let response = client.store("altered", images.collect::<Result<_>>()?, TIMEOUT).await?;
     ensure!(
-        effects(&answer).iter().all(|&e| e == WriteEffect::Created),
-        "{answer:?}"
+        effects(&response).iter().all(|&e| e == WriteEffect::Created),
+        "{response:?}"
     );
     ensure!(client.count("altered").await? == 24);
 
@@ -57,18 +55,24 @@ async fn altered_copies_find_their_original() -> Result<()> {
                 png(&imageops::resize(original, 280, 210, imageops::FilterType::Triangle))?,
             ),
         ];
-        for (how, copy) in copies {
-            let found = client.search("altered", Target::Image(copy), 3).await?;
-            let is_first = ids(&found).first() == Some(&format!("p{i}").as_str());
-            ensure!(is_first || how != "itself", "{how} p{i}: {found:?}");
+        for (alteration, copy) in copies {
+            let search_response = client.search("altered", Target::Image(copy), 3).await?;
+            let is_first = ids(&search_response).first() == Some(&format!("p{i}").as_str());
+            ensure!(
+                is_first || alteration != "itself",
+                "{alteration} p{i}: {search_response:?}"
+            );
             copies_sent += 1;
             first += usize::from(is_first);
             ensure!(
-                found.hits.len() == 3 && found.hits.windows(2).all(|w| w[0].score >= w[1].score),
-                "{found:?}"
+                search_response.hits.len() == 3 && search_response.hits.windows(2).all(|w| w[0].score >= w[1].score),
+                "{search_response:?}"
             );
-            ensure!(how != "itself" || found.hits[0].score > 0.999, "{found:?}");
-            let timings = found.timings.context("timings")?;
+            ensure!(
+                alteration != "itself" || search_response.hits[0].score > 0.999,
+                "{search_response:?}"
+            );
+            let timings = search_response.timings.context("timings")?;
             ensure!(timings.total.is_some() && timings.inference.is_some(), "{timings:?}");
         }
     }
@@ -80,13 +84,13 @@ async fn altered_copies_find_their_original() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_neighbors_of_a_stored_image_leave_itself_out() -> Result<()> {
+async fn a_search_by_id_excludes_the_query_image() -> Result<()> {
     let client = client().await?;
     client.create("by-id", None).await?;
-    let picture = draw(100, 256, 256);
+    let pixels = draw(100, 256, 256);
     let mut images = vec![
-        image_with_content("a", png(&picture)?),
-        image_with_content("copy", jpeg(&picture, 60)?),
+        image_with_content("a", png(&pixels)?),
+        image_with_content("copy", jpeg(&pixels, 60)?),
     ];
     for i in 0..6 {
         images.push(image_with_content(
@@ -94,10 +98,13 @@ async fn the_neighbors_of_a_stored_image_leave_itself_out() -> Result<()> {
             png(&draw(200 + i, 256, 256))?,
         ));
     }
-    client.store("by-id", images, PATIENCE).await?;
-    let found = client.search("by-id", Target::ImageId("a".to_owned()), 10).await?;
-    ensure!(ids(&found)[0] == "copy" && found.hits.len() == 7, "{found:?}");
-    ensure!(!ids(&found).contains(&"a"), "{found:?}");
+    client.store("by-id", images, TIMEOUT).await?;
+    let search_response = client.search("by-id", Target::ImageId("a".to_owned()), 10).await?;
+    ensure!(
+        ids(&search_response)[0] == "copy" && search_response.hits.len() == 7,
+        "{search_response:?}"
+    );
+    ensure!(!ids(&search_response).contains(&"a"), "{search_response:?}");
 
     // The stored embedding finds its image.
     let stored = client.get("by-id", "a").await?.context("a")?;
@@ -106,6 +113,7 @@ async fn the_neighbors_of_a_stored_image_leave_itself_out() -> Result<()> {
     ensure!((length - 1.0).abs() < 1e-4, "of length {length}");
     ensure!(stored.content_digest.len() == 32, "{:?}", stored.content_digest);
     ensure!(ids(&client.search("by-id", by_vector(&values), 1).await?) == ["a"]);
+
     let rejection = Rejection::of_call(client.search("by-id", Target::ImageId("nobody".to_owned()), 1).await)?;
     rejection.is(Reason::ImageNotFound, "")
 }
@@ -145,50 +153,48 @@ async fn attributes_come_back_as_they_were_sent() -> Result<()> {
         .store(
             "attributes",
             vec![image, vector_image("b", vec![0.0, 1.0, 0.0, 0.0])],
-            PATIENCE,
+            TIMEOUT,
         )
         .await?;
 
     ensure!(client.get("attributes", "a").await?.context("a")?.attributes == attributes);
-    let found = client.search("attributes", by_vector(&[1.0, 0.1, 0.0, 0.0]), 2).await?;
-    ensure!(
-        ids(&found) == ["a", "b"] && found.hits[0].attributes == attributes,
-        "{found:?}"
-    );
-    ensure!(found.hits[1].attributes.is_empty(), "{found:?}");
 
-    // A put replaces them.
+    let search_response = client.search("attributes", by_vector(&[1.0, 0.1, 0.0, 0.0]), 2).await?;
+    ensure!(
+        ids(&search_response) == ["a", "b"] && search_response.hits[0].attributes == attributes,
+        "{search_response:?}"
+    );
+    ensure!(search_response.hits[1].attributes.is_empty(), "{search_response:?}");
+
+    // An upsert replaces them.
     client
-        .store(
-            "attributes",
-            vec![vector_image("a", vec![1.0, 0.0, 0.0, 0.0])],
-            PATIENCE,
-        )
+        .store("attributes", vec![vector_image("a", vec![1.0, 0.0, 0.0, 0.0])], TIMEOUT)
         .await?;
     ensure!(client.get("attributes", "a").await?.context("a")?.attributes.is_empty());
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_deleted_or_replaced_is_not_found() -> Result<()> {
+async fn deleted_and_replaced_embeddings_are_not_found() -> Result<()> {
     let client = client().await?;
     client.create("gone", Some(3)).await?;
     let x = vec![1.0, 0.0, 0.0];
     let y = vec![0.0, 1.0, 0.0];
     let z = vec![0.0, 0.0, 1.0];
-    let answer = client
+    let response = client
         .store(
             "gone",
             vec![vector_image("a", x.clone()), vector_image("b", y.clone())],
-            PATIENCE,
+            TIMEOUT,
         )
         .await?;
-    ensure!(effects(&answer) == [WriteEffect::Created; 2]);
+    ensure!(effects(&response) == [WriteEffect::Created; 2]);
 
-    let answer = client
-        .store("gone", vec![vector_image("a", z.clone())], PATIENCE)
+    let response = client
+        .store("gone", vec![vector_image("a", z.clone())], TIMEOUT)
         .await?;
-    ensure!(effects(&answer) == [WriteEffect::Updated]);
+    ensure!(effects(&response) == [WriteEffect::Updated]);
+
     let near_x = client.search("gone", by_vector(&x), 10).await?;
     ensure!(
         near_x.hits.iter().all(|h| h.score < 0.01),
@@ -203,42 +209,45 @@ async fn what_is_deleted_or_replaced_is_not_found() -> Result<()> {
     ensure!(client.delete("gone", &["a"]).await?.deleted_count == 0);
     ensure!(client.count("gone").await? == 1);
 
-    // A deleted id can be used again.
-    let answer = client
-        .store("gone", vec![vector_image("a", x.clone())], PATIENCE)
+    // A deleted ID can be used again.
+    let response = client
+        .store("gone", vec![vector_image("a", x.clone())], TIMEOUT)
         .await?;
-    ensure!(effects(&answer) == [WriteEffect::Created]);
+    ensure!(effects(&response) == [WriteEffect::Created]);
     ensure!(ids(&client.search("gone", by_vector(&x), 1).await?) == ["a"]);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unchanged_picture_is_not_written_again() -> Result<()> {
+async fn an_unchanged_image_is_not_written_again() -> Result<()> {
     let client = client().await?;
     client.create("unchanged", None).await?;
-    let picture = png(&draw(300, 200, 200))?;
-    let put = || vec![image_with_content("a", picture.clone())];
-    ensure!(effects(&client.store("unchanged", put(), PATIENCE).await?) == [WriteEffect::Created]);
-    ensure!(effects(&client.store("unchanged", put(), PATIENCE).await?) == [WriteEffect::Unchanged]);
+    let image_file = png(&draw(300, 200, 200))?;
+    let upsert = || vec![image_with_content("a", image_file.clone())];
+    ensure!(effects(&client.store("unchanged", upsert(), TIMEOUT).await?) == [WriteEffect::Created]);
+    ensure!(effects(&client.store("unchanged", upsert(), TIMEOUT).await?) == [WriteEffect::Unchanged]);
+
     let other = vec![image_with_content("a", png(&draw(301, 200, 200))?)];
-    ensure!(effects(&client.store("unchanged", other, PATIENCE).await?) == [WriteEffect::Updated]);
+    ensure!(effects(&client.store("unchanged", other, TIMEOUT).await?) == [WriteEffect::Updated]);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
+async fn a_retry_returns_the_original_response() -> Result<()> {
     let client = client().await?;
     client.create("retries", Some(2)).await?;
-    let put = |id: &str, request_id: &str| UpsertImagesRequest {
+    let upsert = |id: &str, request_id: &str| UpsertImagesRequest {
         collection: "retries".to_owned(),
         images: vec![vector_image(id, vec![1.0, 0.0]), vector_image("second", vec![0.0, 1.0])],
         request_id: request_id.to_owned(),
     };
-    let request = put("a", &request_id());
+
+    let request = upsert("a", &request_id());
     let first = client.images().upsert_images(request.clone()).await?.into_inner();
     ensure!(effects(&first) == [WriteEffect::Created; 2]);
-    let again = client.images().upsert_images(request.clone()).await?.into_inner();
-    ensure!(again.results == first.results, "{again:?}\n{first:?}");
+
+    let retry = client.images().upsert_images(request.clone()).await?.into_inner();
+    ensure!(retry.results == first.results, "{retry:?}\n{first:?}");
 
     // A late retry must not restore an image that was deleted since.
     client.delete("retries", &["a", "second"]).await?;
@@ -249,19 +258,19 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
         "the retry took effect a second time"
     );
 
-    // Another write with the same request id is refused.
+    // Another write with the same request ID is rejected.
     let other = vec![
         vector_image("a", vec![0.0, -1.0]),
         vector_image("second", vec![-1.0, 0.0]),
     ];
-    let refused = client
+    let result = client
         .images()
         .upsert_images(UpsertImagesRequest {
             images: other,
             ..request
         })
         .await;
-    let rejection = Rejection::of(&refused.err().context("another write under the same request id")?)?;
+    let rejection = Rejection::of(&result.err().context("another write under the same request id")?)?;
     ensure!(
         rejection.reason == Reason::InvalidArgument.name() && rejection.fields == ["request_id"],
         "{rejection:?}"
@@ -275,12 +284,12 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
         ..Default::default()
     };
     client
-        .store("retries", vec![vector_image("b", vec![1.0, 1.0])], PATIENCE)
+        .store("retries", vec![vector_image("b", vec![1.0, 1.0])], TIMEOUT)
         .await?;
     let request = delete(&request_id());
     for _ in 0..2 {
-        let answer = client.images().delete_images(request.clone()).await?.into_inner();
-        ensure!(answer.deleted_count == 1, "{answer:?}");
+        let response = client.images().delete_images(request.clone()).await?.into_inner();
+        ensure!(response.deleted_count == 1, "{response:?}");
     }
 
     let create = CreateCollectionRequest {
@@ -292,23 +301,24 @@ async fn a_retry_answers_as_the_first_call_did() -> Result<()> {
         request_id: request_id(),
         ..CreateCollectionRequest::default()
     };
+
     let first = client
         .collections()
         .create_collection(create.clone())
         .await?
         .into_inner();
-    let again = client.collections().create_collection(create).await?.into_inner();
-    ensure!(first == again, "{first:?} {again:?}");
+    let retry = client.collections().create_collection(create).await?.into_inner();
+    ensure!(first == retry, "{first:?} {retry:?}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
+async fn an_ingest_stream_responds_to_every_image_and_survives_invalid_ones() -> Result<()> {
     let client = client().await?;
     client.create("stream", None).await?;
-    let good: u64 = 30;
+    let valid_count: u64 = 30;
     let mut requests = Vec::new();
-    for i in 0..good {
+    for i in 0..valid_count {
         // Only the first message names the collection.
         let collection = if i == 0 { "stream".to_owned() } else { String::new() };
         let image = Some(image_with_content(
@@ -332,25 +342,26 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
             requests.push(request);
         }
     }
+
     let sent = requests.len();
-    let mut answers = client
+    let mut responses = client
         .images()
         .ingest_images(tokio_stream::iter(requests))
         .await?
         .into_inner();
     let mut sequences = Vec::new();
     let mut tokens = Vec::new();
-    while let Some(answer) = answers.next().await {
-        let answer = answer?;
-        let result = answer.result.context("an answer without a result")?;
-        if answer.sequence >= 1000 {
+    while let Some(response) = responses.next().await {
+        let response = response?;
+        let result = response.result.context("an answer without a result")?;
+        if response.sequence >= 1000 {
             Rejection::of_part(result.error.as_ref())?.is(Reason::InvalidImage, "")?;
         } else {
-            ensure!(result.id == format!("s{}", answer.sequence), "{result:?}");
+            ensure!(result.id == format!("s{}", response.sequence), "{result:?}");
             ensure!(result.error.as_ref().is_none_or(|e| e.code == 0), "{result:?}");
-            tokens.extend(answer.session_token);
+            tokens.extend(response.session_token);
         }
-        sequences.push(answer.sequence);
+        sequences.push(response.sequence);
     }
     sequences.sort_unstable();
     sequences.dedup();
@@ -359,19 +370,26 @@ async fn a_stream_answers_every_image_and_survives_bad_ones() -> Result<()> {
         "{} of {sent} answered: {sequences:?}",
         sequences.len()
     );
-    ensure!(client.count("stream").await? == good);
+    ensure!(client.count("stream").await? == valid_count);
 
     // A read at CONSISTENCY_SESSION sees every write whose token it sends.
     let request = BatchGetImagesRequest {
         collection: "stream".to_owned(),
-        ids: (0..good).map(|i| format!("s{i}")).chain(["bad5".to_owned()]).collect(),
+        ids: (0..valid_count)
+            .map(|i| format!("s{i}"))
+            .chain(["bad5".to_owned()])
+            .collect(),
         consistency: Consistency::Session.into(),
         session_tokens: tokens,
         ..Default::default()
     };
+
     let images = client.images().batch_get_images(request).await?.into_inner().images;
-    let got: Vec<_> = images.iter().map(|i| i.id.clone()).collect();
-    ensure!(got == (0..good).map(|i| format!("s{i}")).collect::<Vec<_>>(), "{got:?}");
+    let returned_ids: Vec<_> = images.iter().map(|i| i.id.clone()).collect();
+    ensure!(
+        returned_ids == (0..valid_count).map(|i| format!("s{i}")).collect::<Vec<_>>(),
+        "{returned_ids:?}"
+    );
     ensure!(images.iter().all(|i| i.embeddings.is_empty()));
     Ok(())
 }
@@ -386,7 +404,7 @@ async fn a_session_reads_its_own_writes_every_time() -> Result<()> {
         let id = format!("i{i}");
         let vector = unit_vector(&mut rng, 16);
         let stored = client
-            .store("session", vec![vector_image(&id, vector.clone())], PATIENCE)
+            .store("session", vec![vector_image(&id, vector.clone())], TIMEOUT)
             .await?;
         let request = SearchRequest {
             collection: "session".to_owned(),
@@ -399,14 +417,14 @@ async fn a_session_reads_its_own_writes_every_time() -> Result<()> {
             session_tokens: stored.session_token.into_iter().collect(),
             ..Default::default()
         };
-        let found = client.searches().search(request).await?.into_inner();
-        ensure!(ids(&found) == [id.as_str()], "image {i}: {found:?}");
+        let search_response = client.searches().search(request).await?.into_inner();
+        ensure!(ids(&search_response) == [id.as_str()], "image {i}: {search_response:?}");
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
+async fn responses_are_exact_ordered_and_cover_all_groups() -> Result<()> {
     let client = client().await?;
     let seed = seed("answers_are_exact_ordered_and_cover_all_groups");
     let mut rng = generator(seed, 0);
@@ -414,33 +432,35 @@ async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
     let stored: Vec<_> = (0..400).map(|i| (format!("v{i}"), unit_vector(&mut rng, 24))).collect();
     for batch in stored.chunks(100) {
         let images = batch.iter().map(|(id, v)| vector_image(id, v.clone())).collect();
-        client.store("exact", images, PATIENCE).await?;
+        client.store("exact", images, TIMEOUT).await?;
     }
+
     let queries: Vec<_> = (0..20).map(|_| unit_vector(&mut rng, 24)).collect();
-    let mut right = 0;
-    let mut wanted = 0;
+    let mut correct_count = 0;
+    let mut expected_count = 0;
     for query in &queries {
-        let found = client.search("exact", by_vector(query), 10).await?;
-        let coverage = found.coverage.clone().context("coverage")?;
+        let search_response = client.search("exact", by_vector(query), 10).await?;
+        let coverage = search_response.coverage.clone().context("coverage")?;
         ensure!(
             (coverage.total_groups, coverage.successful_groups) == (3, 3),
             "{coverage:?}"
         );
         let best = best_by_brute_force(&stored, query, 10);
-        right += ids(&found)
+        correct_count += ids(&search_response)
             .iter()
             .filter(|id| best.iter().any(|(b, _)| b == *id))
             .count();
-        wanted += best.len();
-        for hit in &found.hits {
+        expected_count += best.len();
+        for hit in &search_response.hits {
             let expected = score_of(&stored, query, &hit.id)?;
             ensure!((hit.score - expected).abs() < 2e-3, "{hit:?}: {expected}");
         }
     }
-    let recall = right as f64 / f64::from(wanted as u32);
+
+    let recall = correct_count as f64 / f64::from(expected_count as u32);
     ensure!(recall >= 0.99, "recall@10 is {recall}");
 
-    // The same queries in one call have the same answers, and an invalid one fails alone.
+    // The same queries in one request have the same responses, and an invalid one fails alone.
     let mut batch: Vec<_> = queries
         .iter()
         .map(|q| Query {
@@ -454,21 +474,25 @@ async fn answers_are_exact_ordered_and_cover_all_groups() -> Result<()> {
         k: 10,
         ..Default::default()
     });
+
     let request = BatchSearchRequest {
         collection: "exact".to_owned(),
         queries: batch,
         ..Default::default()
     };
-    let answers = client.searches().batch_search(request).await?.into_inner().results;
-    ensure!(answers.len() == queries.len() + 1);
-    for (query, answer) in queries.iter().zip(&answers) {
-        let alone = client.search("exact", by_vector(query), 10).await?;
+
+    let responses = client.searches().batch_search(request).await?.into_inner().results;
+    ensure!(responses.len() == queries.len() + 1);
+
+    for (query, response) in queries.iter().zip(&responses) {
+        let single_response = client.search("exact", by_vector(query), 10).await?;
         ensure!(
-            ids(&alone) == ids(answer.response.as_ref().context("response")?),
-            "{answer:?}"
+            ids(&single_response) == ids(response.response.as_ref().context("response")?),
+            "{response:?}"
         );
     }
-    let last = answers.last().context("last")?;
+
+    let last = responses.last().context("last")?;
     ensure!(last.response.is_none());
     Rejection::of_part(last.error.as_ref())?.is(Reason::InvalidEmbedding, "embedding")
 }
@@ -492,12 +516,12 @@ fn best_by_brute_force(stored: &[(String, Vec<f32>)], query: &[f32], k: usize) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hits_below_the_least_score_are_left_out() -> Result<()> {
+async fn hits_below_min_score_are_omitted() -> Result<()> {
     let client = client().await?;
     client.create("scores", Some(2)).await?;
     let images = [("near", [1.0, 0.1]), ("far", [0.1, 1.0]), ("opposite", [-1.0, 0.0])];
     let images = images.map(|(id, v)| vector_image(id, v.to_vec())).to_vec();
-    client.store("scores", images, PATIENCE).await?;
+    client.store("scores", images, TIMEOUT).await?;
     for (min_score, expected) in [(Some(0.9), 1), (Some(0.0), 2), (Some(-1.0), 3), (None, 3)] {
         let request = SearchRequest {
             collection: "scores".to_owned(),
@@ -509,9 +533,12 @@ async fn hits_below_the_least_score_are_left_out() -> Result<()> {
             }),
             ..Default::default()
         };
-        let found = client.searches().search(request).await?.into_inner();
-        ensure!(found.hits.len() == expected, "{min_score:?}: {found:?}");
-        ensure!(found.hits.iter().all(|h| h.attributes.is_empty()));
+        let search_response = client.searches().search(request).await?.into_inner();
+        ensure!(
+            search_response.hits.len() == expected,
+            "{min_score:?}: {search_response:?}"
+        );
+        ensure!(search_response.hits.iter().all(|h| h.attributes.is_empty()));
     }
     Ok(())
 }

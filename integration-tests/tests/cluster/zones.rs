@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::v1::{GetClusterStatusResponse, PauseMovesRequest, ReplicaRole};
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The sorted zones of the metadata group's reachable voters.
 fn voter_zones(status: &GetClusterStatusResponse) -> Result<Vec<&str>> {
@@ -27,7 +27,7 @@ async fn wait_for_voters_in(cluster: &Cluster, expected: [&str; 3]) -> Result<()
         ensure!(zones == expected, "the voters are in {zones:?}");
         Ok(())
     };
-    cluster.wait_until("the voters are spread", PATIENCE, check).await
+    cluster.wait_until("the voters are spread", TIMEOUT, check).await
 }
 
 fn restart_in_zone(cluster: &Cluster, node: usize, zone: &str) -> Result<()> {
@@ -42,6 +42,7 @@ async fn the_metadata_survive_the_loss_of_a_zone_after_a_node_joins_in_a_third_z
         environment: vec![("OMMA_ZONE".into(), "a".into())],
         ..ClusterOptions::named("zones")
     };
+
     let mut cluster = Cluster::start(options).await?;
     restart_in_zone(&cluster, 2, "b")?;
     wait_for_voters_in(&cluster, ["a", "a", "b"]).await?;
@@ -58,6 +59,6 @@ async fn the_metadata_survive_the_loss_of_a_zone_after_a_node_joins_in_a_third_z
         Ok(())
     };
     cluster
-        .wait_until("the metadata can change", PATIENCE, change_metadata)
+        .wait_until("the metadata can change", TIMEOUT, change_metadata)
         .await
 }

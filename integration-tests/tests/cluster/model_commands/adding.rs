@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{BUILT_IN, Home, PICTURES, copy_model, said};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
+async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
     let home = Home::start("adding").await?;
     home.fails("collection add-model photos siglip2", "no collection")?;
     home.says("index pictures", "6 new")?;
@@ -16,19 +16,20 @@ async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
         "collection add-model photos tiny/siglip",
         "default now. `omma collection drop-model photos eff",
     )?;
-    let again = home.says("collection add-model photos tiny/siglip", "It is the default now")?;
-    ensure!(!again.contains("Handing"), "{again}");
+    let output = home.says("collection add-model photos tiny/siglip", "It is the default now")?;
+    ensure!(!output.contains("Handing"), "{output}");
 
     for (flags, fields) in [
         ("", json!(["siglip"])),
         (" --model efficientnet-lite0,siglip:2", json!([BUILT_IN, "siglip"])),
     ] {
-        let answer = home.json(&format!("search pictures/3.jpg{flags}"))?;
+        let response = home.json(&format!("search pictures/3.jpg{flags}"))?;
         ensure!(
-            answer["fields"] == fields && answer["hits"][0]["id"] == "3.jpg",
-            "{answer}"
+            response["fields"] == fields && response["hits"][0]["id"] == "3.jpg",
+            "{response}"
         );
     }
+
     let labels: String = (0..PICTURES).map(|n| format!("{n}.jpg,class{}\n", n % 2)).collect();
     std::fs::write(home.folder.join("labels.csv"), format!("file,label\n{labels}"))?;
     let report = home.json("eval labels.csv --worst 0 --model siglip,efficientnet-lite0")?;
@@ -53,13 +54,13 @@ async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
     )?;
     home.draw(PICTURES)?;
     home.says("index pictures --prune", "2 new, 5 unchanged")?;
-    let answer = home.json("search pictures/moved.jpg -k 100")?;
+    let response = home.json("search pictures/moved.jpg -k 100")?;
     ensure!(
-        answer["hits"][0]["id"] == "moved.jpg" && answer["hits"].as_array().map(Vec::len) == Some(7),
-        "{answer}"
+        response["hits"][0]["id"] == "moved.jpg" && response["hits"].as_array().map(Vec::len) == Some(7),
+        "{response}"
     );
 
-    // Other weights in a folder of the same name are never taken for the cluster's.
+    // A folder with the same name but different weights is not mistaken for the cluster's model.
     copy_model("dinov2", &home.folder.join("siglip"))?;
     home.fails("collection add-model photos ./siglip", "--as")?;
     home.says("model add ./siglip --as other", "has the model other")?;
@@ -70,7 +71,7 @@ async fn a_model_is_added_compared_and_takes_over() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn index_sends_just_the_pictures_that_have_no_thumbnail() -> Result<()> {
+async fn index_uploads_only_the_images_without_a_thumbnail() -> Result<()> {
     let home = Home::start("thumbnails").await?;
     home.says("collection create photos --without-thumbnails", "photos")?;
     home.says("index pictures", "6 new")?;
@@ -79,9 +80,9 @@ async fn index_sends_just_the_pictures_that_have_no_thumbnail() -> Result<()> {
         "collection add-model photos tiny/dinov2 --background",
         "needs thumbnails",
     )?;
-    let added = home.says("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
+    let output = home.says("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
     ensure!(home.says("jobs skipped 1", "REASON")?.matches("no thumbnail").count() == 6);
-    ensure!(added.contains("efficientnet-lite0 stays the default"), "{added}");
+    ensure!(output.contains("efficientnet-lite0 stays the default"), "{output}");
     home.says(
         "search pictures/1.jpg --model dinov2",
         "dinov2 has no value for 6 images",
@@ -94,17 +95,17 @@ async fn index_sends_just_the_pictures_that_have_no_thumbnail() -> Result<()> {
     )?;
     ensure!(home.json("index pictures")?["bytes_sent"] == 0);
 
-    // A run that watches the folder notices the next model by itself.
-    let pictures = home.folder.join("pictures").display().to_string();
-    let watching = home.spawn("watch", &["index", &pictures, "--watch=100ms"])?;
-    said(&watching, "Watching").await?;
+    // `omma index --watch` detects a newly added model.
+    let image_folder = home.folder.join("pictures").display().to_string();
+    let watcher = home.spawn("watch", &["index", &image_folder, "--watch=100ms"])?;
+    said(&watcher, "Watching").await?;
     home.says("collection add-model photos tiny/clip --no-wait", "omma jobs wait 2")?;
-    said(&watching, "with new embeddings").await?;
+    said(&watcher, "with new embeddings").await?;
     home.says("jobs wait 2", "It is the default now").map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_are_paused_left_resumed_and_cancelled() -> Result<()> {
+async fn jobs_can_be_paused_detached_resumed_and_cancelled() -> Result<()> {
     let home = Home::start("jobs").await?;
     home.says("jobs", "There are no jobs")?;
     home.says("collection create photos", "photos")?;
@@ -114,10 +115,10 @@ async fn jobs_are_paused_left_resumed_and_cancelled() -> Result<()> {
     )?;
     home.says("jobs pause 1", "paused")?;
     home.says("index pictures", "6 new")?;
-    let waiting = home.spawn("wait", &["jobs", "wait", "1"])?;
-    said(&waiting, "Job 1 is paused").await?;
-    waiting.signal("INT")?;
-    said(&waiting, "Job 1 goes on").await?;
+    let waiter = home.spawn("wait", &["jobs", "wait", "1"])?;
+    said(&waiter, "Job 1 is paused").await?;
+    waiter.signal("INT")?;
+    said(&waiter, "Job 1 goes on").await?;
     let jobs = home.json("jobs")?;
     ensure!(
         jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["field"] == "slow",

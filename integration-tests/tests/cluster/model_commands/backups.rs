@@ -11,7 +11,14 @@ fn fields(collection: &Collection) -> Vec<(&str, &str, bool, u64)> {
     collection
         .fields
         .iter()
-        .map(|v| (v.name.as_str(), v.model.as_str(), v.background, v.image_count()))
+        .map(|field| {
+            (
+                field.name.as_str(),
+                field.model.as_str(),
+                field.background,
+                field.image_count(),
+            )
+        })
         .collect()
 }
 
@@ -32,19 +39,19 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     )?;
     let backup = home.json("backup photos --to first")?;
     home.says("collection delete photos", "Deleted")?;
-    let begun = tokio::time::Instant::now();
+    let started_at = tokio::time::Instant::now();
     while home.models().await? != [BUILT_IN] {
         ensure!(
-            begun.elapsed() < super::PATIENCE,
-            "the model stays without a collection"
+            started_at.elapsed() < super::PATIENCE,
+            "the unused model was not removed"
         );
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
 
-    // This machine first has no such model, then another one of that name, and at last the right one.
+    // The local model cache is first empty, then has a different model of the same name, and finally the correct one.
     home.fails("restore --from first", "omma model add")?;
-    let fetched = home.folder.join("cache/models/someone/siglip");
-    copy_model("dinov2", &fetched)?;
+    let cached_model = home.folder.join("cache/models/someone/siglip");
+    copy_model("dinov2", &cached_model)?;
     home.fails("restore --from first", "on this machine is another")?;
     ensure!(omma.list_collections().await?.is_empty() && home.models().await? == [BUILT_IN]);
     home.says(
@@ -52,8 +59,8 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
         "no model for the field words",
     )?;
     home.says("collection add-model bare efficientnet-lite0", "It is the default now")?;
-    std::fs::remove_dir_all(&fetched)?;
-    copy_model("siglip", &fetched)?;
+    std::fs::remove_dir_all(&cached_model)?;
+    copy_model("siglip", &cached_model)?;
     home.says("restore --from first --as again", "6 images restored")?;
 
     let restored = omma.get_collection("again").await?;
@@ -64,11 +71,12 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     ensure!(restored.default_field == "words");
     ensure!(home.json("backup again --to second")?["digest"] == backup["digest"]);
     ensure!(home.json("search pictures/2.jpg -c again")?["hits"][0]["id"] == "2.jpg");
+
     let unnamed = omma
         .upsert_images("again", vec![image_from_embedding("x", vec![1.0, 0.0])])
         .await;
     ensure!(
-        !unnamed.is_ok_and(|put| put[0].result.is_ok()),
+        !unnamed.is_ok_and(|outcomes| outcomes[0].result.is_ok()),
         "an embedding of the dropped field went to another one"
     );
     home.says("restore --from first --as again --resume", "6 images restored")
@@ -76,7 +84,7 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_goes_on_with_a_model_that_had_not_seen_all_images() -> Result<()> {
+async fn a_restore_resumes_an_unfinished_backfill() -> Result<()> {
     let home = Home::start("filling").await?;
     home.says("collection create photos --without-thumbnails", "photos")?;
     home.says("index pictures", "6 new")?;
@@ -85,20 +93,20 @@ async fn a_restore_goes_on_with_a_model_that_had_not_seen_all_images() -> Result
     home.says("restore --from backup --as again", "job 2 backfills it")?;
     home.says("jobs wait 2", "6 images have no thumbnail")?;
     home.says("index pictures -c again", "6 with new embeddings")?;
-    let done = home.says("jobs wait 2", "dinov2 has seen every image in again")?;
-    ensure!(done.contains("The default is efficientnet-lite0"), "{done}");
+    let output = home.says("jobs wait 2", "dinov2 has seen every image in again")?;
+    ensure!(output.contains("The default is efficientnet-lite0"), "{output}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_of_an_older_format_is_refused() -> Result<()> {
+async fn a_backup_of_an_older_format_is_rejected() -> Result<()> {
     let home = Home::start("old-format").await?;
     std::fs::create_dir(home.folder.join("backup"))?;
     let json = json!({ "format": 2, "collection": "photos", "images": 0, "groups": [] }).to_string();
     let manifest = format!("blake3 {}\n{json}", blake3::hash(json.as_bytes()));
     std::fs::write(home.folder.join("backup/manifest.json"), manifest)?;
-    let said = home.fails("restore --from backup", "has format 2")?;
-    ensure!(said.contains("use the version of Omma that made it"), "{said}");
+    let output = home.fails("restore --from backup", "has format 2")?;
+    ensure!(output.contains("use the version of Omma that made it"), "{output}");
     ensure!(home.client().await?.list_collections().await?.is_empty());
     Ok(())
 }

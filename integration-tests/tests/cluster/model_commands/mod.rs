@@ -1,8 +1,8 @@
-//! Types the commands for models and jobs as a user does, against `omma serve` with tiny models.
+//! Tests the CLI commands for models and jobs against `omma serve`, with tiny models.
 
 mod adding;
 mod backups;
-mod nothing_lost;
+mod data_retention;
 
 use crate::home::{Home, PATIENCE, PICTURES, copy_model, said};
 

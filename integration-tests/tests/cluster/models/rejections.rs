@@ -1,4 +1,4 @@
-//! Models and callers that a cluster refuses.
+//! Tests that a cluster rejects invalid models and unauthorized model changes.
 
 use std::fmt::Debug;
 
@@ -11,21 +11,26 @@ use omma_proto::v1::{DeleteModelRequest, ListModelsRequest, LoadModelRequest, Mo
 use super::*;
 
 /// Checks the reason of a failure, and a part of its message.
-fn refused<T: Debug, E: Into<anyhow::Error>>(outcome: Result<T, E>, reason: Reason, words: &str) -> Result<()> {
+fn expect_rejection<T: Debug, E: Into<anyhow::Error>>(
+    outcome: Result<T, E>,
+    reason: Reason,
+    fragment: &str,
+) -> Result<()> {
     let error: anyhow::Error = match outcome {
-        Ok(answer) => anyhow::bail!("{words:?} expected, and not {answer:?}"),
+        Ok(response) => anyhow::bail!("expected an error containing {fragment:?}, got {response:?}"),
         Err(error) => error.into(),
     };
+
     let error: ClientError = error.downcast()?;
     ensure!(
-        error.reason() == Some(reason) && error.to_string().contains(words),
-        "{words:?} expected: {error:?}"
+        error.reason() == Some(reason) && error.to_string().contains(fragment),
+        "{fragment:?} expected: {error:?}"
     );
     Ok(())
 }
 
-/// Writes a file in the format safetensors whose one tensor has 100 MB as floats.
-fn huge_weights(file: &Path) -> Result<()> {
+/// Writes a safetensors file with one tensor that takes 100 MB when loaded as `f32`.
+fn write_huge_weights(file: &Path) -> Result<()> {
     let header = r#"{"w": {"dtype": "F16", "shape": [25000000], "data_offsets": [0, 50000000]}}"#;
     let content = [
         &(header.len() as u64).to_le_bytes()[..],
@@ -37,7 +42,7 @@ fn huge_weights(file: &Path) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unusable_and_hostile_models_are_refused() -> Result<()> {
+async fn unusable_and_hostile_models_are_rejected() -> Result<()> {
     let flags = [
         "--memory-limit-mib",
         "512",
@@ -49,34 +54,35 @@ async fn unusable_and_hostile_models_are_refused() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("models_refused").shard_flags(&flags)).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     let client = cluster.client()?;
-    let lie = UploadModelFileRequest {
+    let wrong_digest = UploadModelFileRequest {
         digest: vec![1; 32],
         size_bytes: 3,
         offset: 0,
         data: "abc".into(),
     };
-    Rejection::of_call(client.models().upload_model_file(lie).await)?.is(Reason::InvalidArgument, "digest")?;
-    let named = |path: &str| {
+    Rejection::of_call(client.models().upload_model_file(wrong_digest).await)?.is(Reason::InvalidArgument, "digest")?;
+    let manifest_with = |path: &str| {
         [ModelFile {
             path: path.to_owned(),
             size_bytes: 3,
             digest: vec![1; 32],
         }]
     };
-    refused(
-        omma.load_model("m", &named("config.json"), |_| {}).await,
+    expect_rejection(
+        omma.load_model("m", &manifest_with("config.json"), |_| {}).await,
         Reason::InvalidArgument,
         "upload it again",
     )?;
     for path in ["../../identity.json", "/etc/passwd"] {
-        refused(
-            omma.load_model("m", &named(path), |_| {}).await,
+        expect_rejection(
+            omma.load_model("m", &manifest_with(path), |_| {}).await,
             Reason::InvalidArgument,
             "within the model's folder",
         )?;
     }
-    // Neither the name of a folder nor that of a fetched model reaches the node's own disk.
-    refused(
+
+    // A model name in a request is never resolved against the node's local disk.
+    expect_rejection(
         omma.load_model("siglip2", &[], |_| {}).await,
         Reason::InvalidArgument,
         "no built-in model",
@@ -89,24 +95,26 @@ async fn unusable_and_hostile_models_are_refused() -> Result<()> {
         "unlisted.safetensors",
     ] {
         let index = format!(r#"{{"weight_map": {{"w": "{name}"}}}}"#);
-        let folder = copy_of("clip", &[("model.safetensors.index.json", index.as_bytes())])?;
-        refused(
+        let folder = copy_tiny_model("clip", &[("model.safetensors.index.json", index.as_bytes())])?;
+        expect_rejection(
             models::load(&omma, "m", folder.path()).await,
             Reason::UnusableModel,
             "no file in its folder",
         )?;
     }
+
     let graph = std::fs::read(models::tiny("../external.onnx"))?;
-    for tower in ["model.onnx", "text_model.onnx"] {
-        let folder = copy_of("dinov2", &[(tower, &graph)])?;
-        refused(
+    for graph_file in ["model.onnx", "text_model.onnx"] {
+        let folder = copy_tiny_model("dinov2", &[(graph_file, &graph)])?;
+        expect_rejection(
             models::load(&omma, "m", folder.path()).await,
             Reason::UnusableModel,
             "it keeps weights in",
         )?;
     }
+
     let tiny = br#"{"do_resize": false, "crop_size": 8, "do_normalize": false}"#;
-    let zeros = copy_of(
+    let zeros = copy_tiny_model(
         "dinov2",
         &[
             ("model.onnx", &graph),
@@ -114,39 +122,40 @@ async fn unusable_and_hostile_models_are_refused() -> Result<()> {
             ("preprocessor_config.json", tiny),
         ],
     )?;
-    refused(
+    expect_rejection(
         models::load(&omma, "m", zeros.path()).await,
         Reason::UnusableModel,
         "tell different pictures apart",
     )?;
+
     // Loading these weights would fail with another message.
-    let folder = copy_of("dinov2", &[])?;
-    huge_weights(&folder.path().join("model.safetensors"))?;
-    refused(
+    let folder = copy_tiny_model("dinov2", &[])?;
+    write_huge_weights(&folder.path().join("model.safetensors"))?;
+    expect_rejection(
         models::load(&omma, "m", folder.path()).await,
         Reason::UnusableModel,
         "--memory-limit-mib leaves",
     )?;
 
     let model = models::load(&omma, "m", &models::tiny("dinov2")).await?;
-    let same = copy_of("dinov2", &[("README.md", b"another file")])?;
+    let same = copy_tiny_model("dinov2", &[("README.md", b"another file")])?;
     ensure!(models::load(&omma, "m", same.path()).await? == model);
-    refused(
+    expect_rejection(
         models::load(&omma, "n", same.path()).await,
         Reason::ModelExists,
         "as \"m\"",
     )?;
-    refused(
+    expect_rejection(
         models::load(&omma, "m", &models::tiny("clip")).await,
         Reason::ModelExists,
         "another name",
     )?;
-    refused(
+    expect_rejection(
         omma.delete_model("efficientnet-lite0").await,
         Reason::ModelInUse,
         "started with",
     )?;
-    refused(omma.delete_model("n").await, Reason::ModelNotFound, "no model")?;
+    expect_rejection(omma.delete_model("n").await, Reason::ModelNotFound, "no model")?;
     ensure!(omma.list_models().await?.models.len() == 2);
     Ok(())
 }
@@ -156,14 +165,14 @@ async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("models_rights").secured()).await?;
     let secured = cluster.secured()?;
     let all_roles = [Role::Read, Role::Write, Role::Admin];
-    let others = [
+    let restricted_keys = [
         new_key("owner", &all_roles, &["photos".into()], None)?,
         new_key("writer", &all_roles[..2], &["*".into()], None)?,
     ];
     let lines = std::fs::read_to_string(secured.file("keys"))?;
     std::fs::write(
         secured.file("keys"),
-        format!("{lines}{}\n{}\n", others[0].line, others[1].line),
+        format!("{lines}{}\n{}\n", restricted_keys[0].line, restricted_keys[1].line),
     )?;
     let folder = models::tiny("dinov2");
     let mut admin = cluster.client()?.models();
@@ -171,7 +180,8 @@ async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
         model: "m".to_owned(),
         files: models::files(&folder)?.files().to_vec(),
     };
-    let part = |file: &ModelFile| -> Result<_> {
+
+    let upload_request = |file: &ModelFile| -> Result<_> {
         let data = std::fs::read(folder.join(&file.path))?;
         Ok(UploadModelFileRequest {
             digest: file.digest.clone(),
@@ -180,27 +190,30 @@ async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
             data,
         })
     };
-    for other in &others {
-        let client = Client::with_key(secured.channel(cluster.address()?)?, &other.key)?;
+
+    for restricted_key in &restricted_keys {
+        let client = Client::with_key(secured.channel(cluster.address()?)?, &restricted_key.key)?;
         let may_list = async |_: &Cluster, _| Ok(client.models().list_models(ListModelsRequest {}).await?);
-        cluster.wait_until("the key is valid", PATIENCE, may_list).await?;
+        cluster.wait_until("the key is valid", TIMEOUT, may_list).await?;
         let delete = DeleteModelRequest {
             model: "m".to_owned(),
             ..Default::default()
         };
-        Rejection::of_call(client.models().upload_model_file(part(&load.files[0])?).await)?
+        Rejection::of_call(client.models().upload_model_file(upload_request(&load.files[0])?).await)?
             .is(Reason::PermissionDenied, "")?;
         Rejection::of_call(client.models().load_model(load.clone()).await)?.is(Reason::PermissionDenied, "")?;
         Rejection::of_call(client.models().delete_model(delete).await)?.is(Reason::PermissionDenied, "")?;
     }
+
     for file in &load.files {
-        admin.upload_model_file(part(file)?).await?;
+        admin.upload_model_file(upload_request(file)?).await?;
     }
-    // The nodes show one another their certificates for the files.
+
+    // The nodes use mutual TLS to exchange the files.
     let is_loaded = async |_: &Cluster, _| {
-        let answer = admin.clone().load_model(load.clone()).await?.into_inner();
-        ensure!(answer.model.is_some() && answer.loaded_count == 3, "{answer:?}");
+        let response = admin.clone().load_model(load.clone()).await?.into_inner();
+        ensure!(response.model.is_some() && response.loaded_count == 3, "{response:?}");
         Ok(())
     };
-    cluster.wait_until("the model is loaded", PATIENCE, is_loaded).await
+    cluster.wait_until("the model is loaded", TIMEOUT, is_loaded).await
 }

@@ -1,5 +1,5 @@
-//! Fetches real models from the hub, and compares a server's embeddings with those of `transformers`, which `make.py` has
-//! stored. The tests only run on request, because they download.
+//! Fetches real models from the hub, and compares a server's embeddings with those of `transformers`, which `make.py`
+//! has stored. The tests only run on request, because they download.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,9 +11,9 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::{binary, repository};
 use omma_integration_tests::note;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Asks with curl, so that a fault of `omma model get` does not look like one of the hub.
+/// Checks with curl whether the hub has `model`, so that a bug in `omma model get` is not mistaken for an outage.
 async fn hub_serves(model: &str) -> Result<bool> {
     let model = omma_common::models::recommended(model).context("no recommended model")?;
     let hub = std::env::var("HF_ENDPOINT").unwrap_or_else(|_| "https://huggingface.co".to_owned());
@@ -25,33 +25,36 @@ async fn hub_serves(model: &str) -> Result<bool> {
     Ok(curl.status.success())
 }
 
-/// A server with the model and the photos, whose embeddings are checked; `None` if the hub does not serve it.
-async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option<(Cluster, Omma)>> {
+/// Starts a server with `model`, stores the photos and checks their embeddings. Returns `None` if the hub lacks the
+/// model.
+async fn serve(model: &str, precision: &str, min_cosine: f32) -> Result<Option<(Cluster, Omma)>> {
     let fetch = tokio::process::Command::new(binary("omma")?)
         .args(["model", "get", model])
         .output()
         .await?;
     if !fetch.status.success() {
-        let said = String::from_utf8_lossy(&fetch.stderr);
-        ensure!(!hub_serves(model).await?, "{said}");
+        let stderr = String::from_utf8_lossy(&fetch.stderr);
+        ensure!(!hub_serves(model).await?, "{stderr}");
         omma_test_support::skip("hub");
         return Ok(None);
     }
+
     let options = ClusterOptions::single(&format!("real_{model}_{precision}"));
     let cluster = Cluster::start(options.shard_flags(&["--model", model, "--model-precision", precision])).await?;
     let client = cluster.client()?;
     let omma = Omma::connect(cluster.address()?).await?;
-    // In the model's own vector space, pictures are cropped as in `transformers`.
+
+    // In the model's own vector space, images are cropped as in `transformers`.
     omma.create_collection("photos", omma.list_models().await?.models.remove(0).vector_space)
         .await?;
     let folder = repository().join("integration-tests/tests/cluster/real_models");
     let expected: BTreeMap<String, BTreeMap<String, Vec<f32>>> = serde_json::from_str(include_str!("expected.json"))?;
-    for (photo, theirs) in &expected[model] {
+    for (photo, reference) in &expected[model] {
         client
             .store(
                 "photos",
                 vec![image_with_content(photo, std::fs::read(folder.join(photo))?.into())],
-                PATIENCE,
+                TIMEOUT,
             )
             .await?;
         let stored = omma
@@ -64,10 +67,10 @@ async fn serve(model: &str, precision: &str, least_cosine: f32) -> Result<Option
                 },
             )
             .await?;
-        let ours = stored.embeddings.into_values().next().context("no embedding")?;
-        let cosine: f32 = ours.values.iter().zip(theirs).map(|(a, b)| a * b).sum();
+        let actual = stored.embeddings.into_values().next().context("no embedding")?;
+        let cosine: f32 = actual.values.iter().zip(reference).map(|(a, b)| a * b).sum();
         note!("{model} in {precision}, {photo}: cosine {cosine:.4} to transformers");
-        ensure!(cosine >= least_cosine, "{model} in {precision}, {photo}: {cosine}");
+        ensure!(cosine >= min_cosine, "{model} in {precision}, {photo}: {cosine}");
     }
     Ok(Some((cluster, omma)))
 }
@@ -88,19 +91,20 @@ async fn nightly_siglip2_agrees_with_transformers_and_understands_sentences() ->
     let Some((_cluster, omma)) = serve("siglip2", "int8", 0.995).await? else {
         return Ok(());
     };
+
     for (text, photo) in [
         ("a striped animal with green eyes looks at the camera", "cat.jpg"),
         ("eine Tasse Kaffee mit einem Löffel", "cup.jpg"),
         ("un cohete espera su lanzamiento", "rocket.jpg"),
         ("一只猫", "cat.jpg"),
     ] {
-        let found = omma
+        let response = omma
             .search("photos", query::text(text, 1), &SearchOptions::default())
             .await?;
         ensure!(
-            found.hits.first().is_some_and(|hit| hit.id == photo),
+            response.hits.first().is_some_and(|hit| hit.id == photo),
             "{text}: {:?}",
-            found.hits
+            response.hits
         );
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Conditions on ids, and parameters, wherever a filter works.
+//! Tests ID conditions and filter parameters in every request that accepts a filter.
 
 use omma_client::attributes::string;
 use omma_client::{ListOptions, filter};
@@ -7,25 +7,27 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<()> {
-    const NAME: &str = "by-ids";
-    let omma = filled(NAME, (0..20).map(image)).await?;
+    const COLLECTION: &str = "by-ids";
+    let omma = create_collection(COLLECTION, (0..20).map(image)).await?;
     let client = Cluster::shared().await?.client()?;
     let count = async |filter| {
         let request = CountImagesRequest {
-            collection: NAME.into(),
+            collection: COLLECTION.into(),
             filter: Some(filter),
             ..Default::default()
         };
         anyhow::Ok(client.images().count_images(request).await?.into_inner())
     };
+
     let seen = strings((4..10_000).map(|n| n.to_string()));
-    let wanted = filter::all_of([
+    let id_filter = filter::all_of([
         filter::text("id not in $seen", [("seen", seen)]),
         filter::text("product > 1 or id = '1'", []),
     ]);
-    // Another embedding gives an image another document.
+
+    // Changing an image's embedding gives it a new internal document ID.
     omma.upsert_images(
-        NAME,
+        COLLECTION,
         ["2", "5"]
             .map(|id| NewImage {
                 id: id.into(),
@@ -34,16 +36,16 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
             .into(),
     )
     .await?;
-    let mut found = read_on(
+    let mut found_ids = read_pages(
         &omma,
-        NAME,
-        &query::filtered(query::stored("0", 0), wanted.clone()),
+        COLLECTION,
+        &query::filtered(query::stored("0", 0), id_filter.clone()),
         2,
         "",
     )
     .await?;
-    found.sort();
-    assert_eq!(found, ["1", "2", "3"]);
+    found_ids.sort();
+    assert_eq!(found_ids, ["1", "2", "3"]);
     for order in [
         None,
         Some(ImageOrder {
@@ -53,46 +55,55 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
     ] {
         let listed = omma
             .list_images(
-                NAME,
+                COLLECTION,
                 &ListOptions {
-                    filter: Some(wanted.clone()),
+                    filter: Some(id_filter.clone()),
                     order,
                     ..Default::default()
                 },
                 "",
             )
             .await?;
-        assert_eq!(Vec::from_iter(listed.images.into_iter().map(|image| image.id)), found);
+        assert_eq!(
+            listed.images.into_iter().map(|image| image.id).collect::<Vec<_>>(),
+            found_ids
+        );
     }
-    assert_eq!(count(wanted).await?.image_count, 3);
+    assert_eq!(count(id_filter).await?.image_count, 3);
     assert_eq!(
         count(filter::is_in("product", (12..10_012).map(integer)))
             .await?
             .image_count,
         1
     );
+
     // A hint is left out if the machine is too busy.
     let hinted = async {
         while count(filter::parse("product = '8'")?).await?.mistyped_attributes != ["product"] {}
         anyhow::Ok(())
     };
-    tokio::time::timeout(PATIENCE, hinted).await??;
+    tokio::time::timeout(TIMEOUT, hinted).await??;
 
-    let watch = |name: &str, filter| CreateSubscriptionRequest {
-        collection: NAME.into(),
+    let subscription_request = |name: &str, filter| CreateSubscriptionRequest {
+        collection: COLLECTION.into(),
         subscription: name.into(),
         image_id: "0".into(),
         min_score: Some(-1.0),
         filter: Some(filter),
         ..Default::default()
     };
-    let amplified = filter::text(["a = $p"; 60].join(" or "), [("p", string("x".repeat(2000)))]);
+
+    let oversized_filter = filter::text(["a = $p"; 60].join(" or "), [("p", string("x".repeat(2000)))]);
     let rejections = [
-        omma.create_subscription(watch("a", amplified.clone())).await.map(drop),
-        omma.start_deletion(NAME, amplified.clone()).await.map(drop),
+        omma.create_subscription(subscription_request("a", oversized_filter.clone()))
+            .await
+            .map(drop),
+        omma.start_deletion(COLLECTION, oversized_filter.clone())
+            .await
+            .map(drop),
         omma.batch_search(
-            NAME,
-            vec![query::filtered(query::stored("0", 1), amplified); 64],
+            COLLECTION,
+            vec![query::filtered(query::stored("0", 1), oversized_filter); 64],
             &SearchOptions::default(),
         )
         .await
@@ -101,15 +112,18 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
     ensure!(
         rejections
             .iter()
-            .all(|one| one.as_ref().is_err_and(|error| error.to_string().contains(" bytes"))),
+            .all(|result| result.as_ref().is_err_and(|error| error.to_string().contains(" bytes"))),
         "{rejections:?}"
     );
-    omma.create_subscription(watch("s", filter::text("id = $id", [("id", string("21"))])))
-        .await?;
-    omma.upsert_images(NAME, (20..23).map(image).collect()).await?;
+    omma.create_subscription(subscription_request(
+        "s",
+        filter::text("id = $id", [("id", string("21"))]),
+    ))
+    .await?;
+    omma.upsert_images(COLLECTION, (20..23).map(image).collect()).await?;
     let events = omma
         .list_events(ListEventsRequest {
-            collection: NAME.into(),
+            collection: COLLECTION.into(),
             subscription: "s".into(),
             ..Default::default()
         })
@@ -124,14 +138,18 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         "product != true and product != 1",
         "not (product < 2024-05-01)",
     ] {
-        let rejection = omma.start_deletion(NAME, filter::parse(mistyped)?).await.unwrap_err();
+        let rejection = omma
+            .start_deletion(COLLECTION, filter::parse(mistyped)?)
+            .await
+            .unwrap_err();
         ensure!(rejection.to_string().contains("another type"), "{rejection}");
     }
+
     let kept = filter::ids(["2", "7"]);
     client
         .wait_for_job(
-            omma.start_deletion(NAME, filter::not(kept.clone())).await?.job_id,
-            PATIENCE,
+            omma.start_deletion(COLLECTION, filter::not(kept.clone())).await?.job_id,
+            TIMEOUT,
         )
         .await?;
     assert_eq!(
@@ -142,7 +160,7 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         [2, 2]
     );
     omma.upsert_images(
-        NAME,
+        COLLECTION,
         vec![NewImage {
             attributes: [("id".to_owned(), string("a"))].into(),
             ..image(1)
@@ -150,7 +168,7 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
     )
     .await?;
     let rejection = omma
-        .start_deletion(NAME, filter::parse("id != 'a'")?)
+        .start_deletion(COLLECTION, filter::parse("id != 'a'")?)
         .await
         .unwrap_err();
     ensure!(rejection.to_string().contains("back-quotes"), "{rejection}");

@@ -1,4 +1,4 @@
-//! The calls with which a tenant uses up something. Each gets a number, and spreads over the tenant's keys and collections by it.
+//! Requests that consume shared resources. A sequence number spreads them over a tenant's keys and collections.
 
 use std::any::Any;
 
@@ -14,44 +14,44 @@ use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 
-use super::{PATIENCE, Tenant};
+use super::{TIMEOUT, Tenant};
 
-/// That of the built-in model.
+/// The dimension of the built-in model.
 const DIMENSION: usize = 1280;
-/// The collections that each tenant begins with.
+/// The number of collections that each tenant starts with.
 pub(super) const COLLECTIONS: usize = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Call {
     CreateCollection,
     SetAlias,
-    /// It waits for good, because no image has a thumbnail.
+    /// Adds a field whose backfill never finishes, because no image has a thumbnail.
     AddField,
     AddBackgroundField,
-    /// With so many rows.
+    /// Adds a projection with this number of rows.
     AddProjection(usize),
     DeleteMatching,
     FindDuplicates,
-    /// With a filter of so many bytes.
+    /// Creates a subscription with a filter of this size in bytes.
     Subscribe(usize),
     Follow,
     BeginBackup,
     Learn,
-    /// So many embeddings, each with an attribute of so many bytes.
-    Put(usize, usize),
-    /// The same image again and again.
+    /// Upserts embeddings. The values are their number, and the size of each one's attribute in bytes.
+    Upsert(usize, usize),
+    /// Upserts the same ID each time.
     Overwrite,
-    /// An attribute of that image.
+    /// Updates an attribute of the image that `Overwrite` stores.
     Update,
-    PutPicture,
+    UpsertImageFile,
     Search,
-    /// With a text of 2,000 values.
+    /// Searches with a filter that lists 2,000 values.
     SearchWithLongFilter,
     Describe,
-    SearchByPicture,
-    SearchByWords,
-    /// A picture that is padded to 15 MiB.
-    SendMuch,
+    SearchByImage,
+    SearchByText,
+    /// Searches with an image file that is padded to 15 MiB.
+    SendLargeRequest,
 }
 
 fn embedding(n: usize) -> Vec<f32> {
@@ -59,11 +59,11 @@ fn embedding(n: usize) -> Vec<f32> {
 }
 
 impl Tenant {
-    /// Returns what must be kept for the call to go on.
+    /// Sends request number `n`. For a streaming RPC, returns the stream, which stays open until it is dropped.
     pub(super) async fn call(&self, call: Call, n: usize) -> Result<Option<Box<dyn Any>>> {
         let client = self.client(n);
         let collection = self.collection(n % COLLECTIONS);
-        let picture = || jpeg(&draw(n as u64, 64, 64), 80);
+        let image_file = || jpeg(&draw(n as u64, 64, 64), 80);
         let sharpness = Field {
             source: "sharpness".into(),
             ..Field::default()
@@ -97,7 +97,7 @@ impl Tenant {
                     ..Default::default()
                 };
                 let job = client.images().delete_matching_images(request).await?.into_inner().job;
-                client.wait_for_job(job.unwrap_or_default().job_id, PATIENCE).await?;
+                client.wait_for_job(job.unwrap_or_default().job_id, TIMEOUT).await?;
             }
             Call::FindDuplicates => {
                 let request = FindDuplicatesRequest {
@@ -109,7 +109,7 @@ impl Tenant {
                     .await?
                     .into_inner()
                     .job;
-                client.wait_for_job(job.unwrap_or_default().job_id, PATIENCE).await?;
+                client.wait_for_job(job.unwrap_or_default().job_id, TIMEOUT).await?;
             }
             Call::Subscribe(bytes) => self.subscribe(n, bytes).await?,
             Call::Follow => {
@@ -138,20 +138,20 @@ impl Tenant {
                 };
                 client.collections().learn_projection(request).await?;
             }
-            Call::Put(count, bytes) => {
+            Call::Upsert(count, bytes) => {
                 self.put(n, (0..count).map(|i| labeled(n * count + i, bytes)).collect())
                     .await?
             }
             Call::Overwrite => self.put(n, vec![vector_image("same", embedding(n))]).await?,
             Call::Update => self.update(n).await?,
-            Call::PutPicture => self.put(n, vec![image_with_content("picture", picture()?)]).await?,
+            Call::UpsertImageFile => self.put(n, vec![image_with_content("picture", image_file()?)]).await?,
             Call::Search => _ = client.search(&collection, by_vector(&embedding(n)), 100).await?,
             Call::SearchWithLongFilter => self.search_where(n, format!("n in ({}1)", "1,".repeat(1999))).await?,
             Call::Describe => _ = client.count(&collection).await?,
-            Call::SearchByPicture => _ = client.search(&collection, Target::Image(picture()?), 1).await?,
-            Call::SearchByWords => _ = client.search(&collection, Target::Text("dog".into()), 1).await?,
-            Call::SendMuch => {
-                let padded = [&picture()?[..], &vec![0; 15 << 20]].concat();
+            Call::SearchByImage => _ = client.search(&collection, Target::Image(image_file()?), 1).await?,
+            Call::SearchByText => _ = client.search(&collection, Target::Text("dog".into()), 1).await?,
+            Call::SendLargeRequest => {
+                let padded = [&image_file()?[..], &vec![0; 15 << 20]].concat();
                 client.search(&collection, Target::Image(padded.into()), 1).await?;
             }
         }
@@ -208,7 +208,7 @@ impl Tenant {
         result.error.map_or(Ok(()), |error| Err(anyhow::anyhow!(error.message)))
     }
 
-    /// The subscription matches every image with a label.
+    /// Creates a subscription that matches every labeled image.
     async fn subscribe(&self, n: usize, bytes: usize) -> Result<()> {
         let request = CreateSubscriptionRequest {
             collection: self.collection(n % COLLECTIONS),
@@ -241,7 +241,7 @@ impl Tenant {
     }
 }
 
-/// An image of one of four classes, whose names have about so many bytes.
+/// Returns an image with one of four labels, each about `bytes` long.
 pub(super) fn labeled(n: usize, bytes: usize) -> NewImage {
     let attributes = [("label".to_owned(), string(format!("{}{}", n % 4, "x".repeat(bytes))))].into();
     NewImage {
@@ -251,7 +251,7 @@ pub(super) fn labeled(n: usize, bytes: usize) -> NewImage {
 }
 
 pub(super) fn projection(n: usize, rows: usize) -> Field {
-    let weights = to_bytes(&Vec::from_iter((0..=rows).flat_map(|row| embedding(1000 + n + row))));
+    let weights = to_bytes(&(0..=rows).flat_map(|row| embedding(1000 + n + row)).collect::<Vec<_>>());
     let projection = Some(Projection {
         weights,
         ..Projection::default()

@@ -1,4 +1,4 @@
-//! Tenants cannot harm each other.
+//! Tests the isolation between tenants.
 
 mod calls;
 mod limits;
@@ -14,14 +14,14 @@ use omma_integration_tests::client::Client;
 use omma_integration_tests::cluster::Cluster;
 use omma_proto::v1::ListModelsRequest;
 
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Names that the keys of a tenant have the right to.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The number of collection names that a tenant's keys may access.
 const NAMES: usize = 16;
 
-/// The holder of several keys with all roles.
+/// A tenant with several API keys, each of which has all roles.
 struct Tenant {
     name: &'static str,
-    /// One for each key, each with its own connection.
+    /// One client per key, each with a separate connection.
     clients: Vec<Client>,
 }
 
@@ -35,7 +35,7 @@ impl Tenant {
         });
         let mut lines = String::new();
         for tenant in &mut tenants {
-            let names = Vec::from_iter((0..NAMES).map(|n| tenant.collection(n)));
+            let names: Vec<_> = (0..NAMES).map(|n| tenant.collection(n)).collect();
             for id in &names[..8] {
                 let key = new_key(id, &[Role::Read, Role::Write, Role::Admin], &names, None)?.of_tenant(tenant.name)?;
                 tenant
@@ -50,7 +50,7 @@ impl Tenant {
             .write_all(lines.as_bytes())?;
         let may_call =
             async |_: &Cluster, _| Ok(tenants[1].client(7).models().list_models(ListModelsRequest {}).await?);
-        cluster.wait_until("the keys are valid", PATIENCE, may_call).await?;
+        cluster.wait_until("the keys are valid", TIMEOUT, may_call).await?;
         Ok(tenants)
     }
 

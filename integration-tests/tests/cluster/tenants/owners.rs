@@ -1,4 +1,4 @@
-//! Who is charged with a thing, and who may free it.
+//! Tests which tenant a resource is charged to, and who may release it.
 
 use anyhow::{Result, ensure};
 use omma_common::error::Reason;
@@ -8,12 +8,12 @@ use omma_proto::v1::backup_service_client::BackupServiceClient;
 use omma_proto::v1::*;
 
 use super::calls::{Call, projection};
-use super::{PATIENCE, Tenant};
+use super::{TIMEOUT, Tenant};
 
 const MODEL: &str = "efficientnet-lite0-512";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tenant_neither_charges_nor_frees_what_is_not_its_own() -> Result<()> {
+async fn a_tenant_cannot_charge_or_release_resources_of_others() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single("tenant_owners").secured()).await?;
     let [one, two] = Tenant::two(&cluster).await?;
     let admin = cluster.client()?;
@@ -27,16 +27,17 @@ async fn a_tenant_neither_charges_nor_frees_what_is_not_its_own() -> Result<()> 
     };
     Rejection::of_call(client.collections().create_collection(create).await)?.is(Reason::PermissionDenied, "")?;
     ensure!(client.create(&name, None).await?.tenant == "one" && admin.create("own", None).await?.tenant == "own");
-    let hand_over = UpdateCollectionRequest {
+
+    let transfer = UpdateCollectionRequest {
         collection: name.clone(),
         tenant: Some("three".into()),
         ..Default::default()
     };
-    Rejection::of_call(client.collections().update_collection(hand_over.clone()).await)?
+    Rejection::of_call(client.collections().update_collection(transfer.clone()).await)?
         .is(Reason::PermissionDenied, "")?;
     let collection = admin
         .collections()
-        .update_collection(hand_over)
+        .update_collection(transfer)
         .await?
         .into_inner()
         .collection;
@@ -44,39 +45,40 @@ async fn a_tenant_neither_charges_nor_frees_what_is_not_its_own() -> Result<()> 
         collection,
         ..Default::default()
     });
-    for (n, (who, owner)) in [(&admin, "three"), (two.client(0), "two")].into_iter().enumerate() {
+
+    for (n, (caller, owner)) in [(&admin, "three"), (two.client(0), "two")].into_iter().enumerate() {
         let restore = RestoreCollectionRequest {
             collection: two.collection(n),
             metadata: metadata.clone(),
             ..Default::default()
         };
-        let restored = BackupServiceClient::new(who.link())
+        let restored = BackupServiceClient::new(caller.link())
             .restore_collection(restore)
             .await?
             .into_inner();
         ensure!(restored.collection.unwrap_or_default().tenant == owner);
     }
 
-    // They all want the same name.
-    let answers = futures::future::join_all((0..8).map(|n| one.add_field(0, projection(n, 2)))).await;
+    // All requests use the same field name, so only one can succeed.
+    let responses = futures::future::join_all((0..8).map(|n| one.add_field(0, projection(n, 2)))).await;
     let files = std::fs::read_dir(cluster.data_folder(0)?.join("models/files"))?.count();
     ensure!(
-        answers.iter().flatten().count() == 1 && files == 1,
-        "{files} files after {answers:?}"
+        responses.iter().flatten().count() == 1 && files == 1,
+        "{files} files after {responses:?}"
     );
 
     let is_loaded = async |_: &Cluster, _| {
-        let answer = admin
+        let response = admin
             .models()
             .load_model(LoadModelRequest {
                 model: MODEL.into(),
                 files: Vec::new(),
             })
             .await?;
-        ensure!(answer.into_inner().model.is_some());
+        ensure!(response.into_inner().model.is_some());
         Ok(())
     };
-    cluster.wait_until("the model is loaded", PATIENCE, is_loaded).await?;
+    cluster.wait_until("the model is loaded", TIMEOUT, is_loaded).await?;
     client.add_model(&name, MODEL, false).await?;
     client.drop_field(&name, MODEL).await?;
     client.add_model(&name, MODEL, false).await?;
@@ -103,7 +105,7 @@ async fn a_tenant_neither_charges_nor_frees_what_is_not_its_own() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_account_on_one_replica_stops_only_its_tenant_until_that_deletes() -> Result<()> {
+async fn an_exceeded_quota_on_one_replica_blocks_only_that_tenant() -> Result<()> {
     let cluster = Cluster::start(
         ClusterOptions {
             groups: 1,
@@ -112,7 +114,7 @@ async fn a_full_account_on_one_replica_stops_only_its_tenant_until_that_deletes(
         .secured(),
     )
     .await?;
-    let status = cluster.wait_converged(PATIENCE).await?;
+    let status = cluster.wait_converged(TIMEOUT).await?;
     let leader = status
         .groups
         .iter()
@@ -127,7 +129,7 @@ async fn a_full_account_on_one_replica_stops_only_its_tenant_until_that_deletes(
     for tenant in [&one, &two] {
         tenant.client(0).create(&tenant.collection(0), None).await?;
     }
-    one.call(Call::Put(18, 60_000), 0).await?;
+    one.call(Call::Upsert(18, 60_000), 0).await?;
     let is_refused = async |_: &Cluster, _| {
         let error = one.call(Call::Overwrite, 0).await.err();
         ensure!(
@@ -138,13 +140,13 @@ async fn a_full_account_on_one_replica_stops_only_its_tenant_until_that_deletes(
         );
         Ok(())
     };
-    cluster.wait_until("the leader knows", PATIENCE, is_refused).await?;
+    cluster.wait_until("the leader knows", TIMEOUT, is_refused).await?;
     two.call(Call::Overwrite, 0).await?;
     one.client(0)
         .delete(&one.collection(0), &["i0", "i1", "i2", "i3", "i4"])
         .await?;
     cluster
-        .wait_until("there is room", PATIENCE, async |_: &Cluster, _| {
+        .wait_until("there is room", TIMEOUT, async |_: &Cluster, _| {
             one.call(Call::Overwrite, 0).await.map(drop)
         })
         .await

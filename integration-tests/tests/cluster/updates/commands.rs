@@ -1,4 +1,4 @@
-//! Images with pictures, mostly from the command line.
+//! Tests attribute updates of images that have files, mostly through the CLI.
 
 use omma_client::{ReadOptions, embedding_update};
 use omma_integration_tests::pictures::{jpeg, scene};
@@ -8,31 +8,33 @@ use super::*;
 use crate::home::Home;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()> {
+async fn an_update_changes_only_attributes_and_dropped_fields_are_reported() -> Result<()> {
     let home = Home::start("updates").await?;
     home.says("index pictures", "")?;
     home.says("collection add-field photos own --dimension 2", "")?;
     let omma = home.client().await?;
-    let put = async |image| anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0));
-    put(embedding_update("1.jpg", "own", vec![1.0, 0.0])).await?.result?;
-    let whole = ReadOptions {
+    let upsert = async |image| anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0));
+    upsert(embedding_update("1.jpg", "own", vec![1.0, 0.0])).await?.result?;
+    let read_options = ReadOptions {
         include_embeddings: true,
         include_thumbnail: true,
         ..Default::default()
     };
-    let before = omma.get_image("photos", "1.jpg", &whole).await?;
+
+    let before = omma.get_image("photos", "1.jpg", &read_options).await?;
 
     home.says("subscription create cheap --where price<5", "satisfy the filter")?;
     home.says("subscription create alike --id 1.jpg --min-score 0.999", "")?;
     home.says("update --all --set price=9 --set kind=hat", "Updated")?;
     home.fails("update 1.jpg gone.jpg --set price=4.5 --remove kind", "Updated 1 image")?;
     home.fails("update 1.jpg --set price=1 --if price>5", "condition")?;
-    let (_, _, notes) = home.run("update 1.jpg --remove width")?;
-    ensure!(notes.contains("the image's file stays"), "{notes}");
+    let (_, _, stderr) = home.run("update 1.jpg --remove width")?;
+    ensure!(stderr.contains("the image's file stays"), "{stderr}");
+
     let event = |name: &str| {
-        let printed = home.says(&format!("subscription follow {name} --no-wait --attributes"), "")?;
+        let output = home.says(&format!("subscription follow {name} --no-wait --attributes"), "")?;
         anyhow::Ok(serde_json::from_str::<Value>(
-            printed.lines().next().unwrap_or_default(),
+            output.lines().next().unwrap_or_default(),
         )?)
     };
     ensure!(
@@ -45,12 +47,13 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
 
     let embedding = |id| image_from_embedding(id, before.embeddings["efficientnet-lite0"].values.clone());
     ensure!(
-        put(embedding("1.jpg"))
+        upsert(embedding("1.jpg"))
             .await?
             .result
             .is_err_and(|error| error.reason() == Some(Reason::ImageHasContent))
     );
-    let after = omma.get_image("photos", "1.jpg", &whole).await?;
+
+    let after = omma.get_image("photos", "1.jpg", &read_options).await?;
     ensure!(
         after.etag != before.etag
             && Image {
@@ -61,7 +64,7 @@ async fn a_price_changes_alone_and_nothing_is_dropped_in_silence() -> Result<()>
     );
     std::fs::write(home.folder.join("pictures/1.jpg"), jpeg(&scene(77), 80)?)?;
     home.says("index pictures", "lost the field own")?;
-    let dropped = put(NewImage {
+    let dropped = upsert(NewImage {
         drop_content: true,
         ..embedding("2.jpg")
     })

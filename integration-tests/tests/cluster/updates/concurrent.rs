@@ -1,4 +1,4 @@
-//! Updates beside each other, and beside faults.
+//! Tests concurrent updates, and updates during faults.
 
 use futures::future::try_join_all;
 
@@ -8,7 +8,10 @@ use super::*;
 async fn updates_of_one_image_all_survive_and_see_each_other() -> Result<()> {
     const WRITERS: i64 = 24;
     let (cluster, omma) = &start(ClusterOptions::single("concurrent_updates"), 2).await?;
-    let has_all = Vec::from_iter((0..WRITERS).map(|n| format!("a{n} = {n}"))).join(" and ");
+    let has_all = (0..WRITERS)
+        .map(|n| format!("a{n} = {n}"))
+        .collect::<Vec<_>>()
+        .join(" and ");
     let write_all = |id| {
         try_join_all((0..WRITERS).map(move |n| update(omma, attribute_update(id, [(format!("a{n}"), integer(n))]))))
     };
@@ -30,6 +33,7 @@ async fn updates_of_one_image_all_survive_and_see_each_other() -> Result<()> {
             },
         )
     };
+
     let mut outcomes = try_join_all((0..WRITERS).map(buy)).await?;
     outcomes.retain(|outcome| *outcome != Err(Some(Reason::ConditionNotMet)));
     ensure!(outcomes == [Ok(WriteEffect::Updated)], "{outcomes:?}");

@@ -1,4 +1,5 @@
-//! A write of images with large attributes is applied in parts, so that the writes of others can pass. Its caller sees one write.
+//! A write to images with large attributes is split into several log entries, so that it does not block other writes.
+//! The client still gets a single response.
 
 use anyhow::Result;
 use omma_client::attributes::{integer, string};
@@ -6,25 +7,27 @@ use omma_client::{attribute_update, image_from_embedding};
 use omma_integration_tests::cluster::ClusterOptions;
 use omma_proto::v1::*;
 
-use super::{NAME, count, start};
+use super::{COLLECTION, count, start};
 
-const IMAGES: usize = 120;
+const IMAGE_COUNT: usize = 120;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has_one_answer() -> Result<()> {
+async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has_one_response() -> Result<()> {
     // The small images keep the mean size low.
     let (cluster, omma) = start(ClusterOptions::single("large_updates"), 2000).await?;
     let client = cluster.client()?;
-    let ids = Vec::from_iter((0..IMAGES).map(|n| format!("large-{n}")));
+    let ids: Vec<_> = (0..IMAGE_COUNT).map(|n| format!("large-{n}")).collect();
     let image = |id: &String| NewImage {
         attributes: [("text".into(), string("x".repeat(60_000)))].into(),
         ..image_from_embedding(id.clone(), vec![1.0, 0.0])
     };
+
     for ids in ids.chunks(20) {
         client
-            .store(NAME, ids.iter().map(image).collect(), crate::home::PATIENCE)
+            .store(COLLECTION, ids.iter().map(image).collect(), crate::home::PATIENCE)
             .await?;
     }
+
     let log_index = async || {
         let groups = omma.status().await?.groups;
         anyhow::Ok(
@@ -35,8 +38,9 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
                 .sum::<u64>(),
         )
     };
+
     let updates = ids.iter().map(|id| attribute_update(id, [("m", integer(1))]));
-    let collection = NAME.to_owned();
+    let collection = COLLECTION.to_owned();
     let request_id = "update".to_owned();
     let update = UpdateAttributesRequest {
         collection,
@@ -44,6 +48,7 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
         updates: updates.collect(),
         ..Default::default()
     };
+
     let before = log_index().await?;
     for _ in 0..2 {
         let results = client
@@ -52,19 +57,21 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
             .await?
             .into_inner()
             .results;
-        assert_eq!(Vec::from_iter(results.iter().map(|result| result.id.clone())), ids);
+        assert_eq!(results.iter().map(|result| result.id.clone()).collect::<Vec<_>>(), ids);
         assert!(results.iter().all(|result| result.effect() == WriteEffect::Updated));
     }
+
     let between = log_index().await?;
     assert!(between - before >= 4, "{before} {between}");
-    assert_eq!(count(&cluster, "m = 1").await?, IMAGES as u64);
+    assert_eq!(count(&cluster, "m = 1").await?, IMAGE_COUNT as u64);
 
     let delete = DeleteImagesRequest {
-        collection: NAME.into(),
+        collection: COLLECTION.into(),
         request_id: "delete".into(),
         ids,
         ..Default::default()
     };
+
     for _ in 0..2 {
         assert_eq!(
             client
@@ -73,7 +80,7 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
                 .await?
                 .get_ref()
                 .deleted_count as usize,
-            IMAGES
+            IMAGE_COUNT
         );
     }
     assert!(log_index().await? - between >= 5);

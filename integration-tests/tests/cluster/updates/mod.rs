@@ -1,4 +1,4 @@
-//! Updates of attributes: what they change and keep, from the `commands`, and when they are `concurrent`. The storms have them, too.
+//! Tests attribute updates. `chaos.rs` also covers them under random faults.
 
 mod commands;
 mod concurrent;
@@ -11,40 +11,41 @@ use omma_common::error::Reason;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::v1::*;
 
-const NAME: &str = "shop";
+const COLLECTION: &str = "shop";
 
-/// A cluster with so many images. Their ids and their attribute `n` count from 0.
+/// Starts a cluster with `count` images. Their IDs and their attribute `n` count up from 0.
 async fn start(options: ClusterOptions, count: i64) -> Result<(Cluster, Omma)> {
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
     let omma = Omma::connect(cluster.address()?).await?;
-    client.create(NAME, Some(2)).await?;
+    client.create(COLLECTION, Some(2)).await?;
     let image = |n: i64| NewImage {
         attributes: [("n".into(), integer(n))].into(),
         ..image_from_embedding(n.to_string(), vec![1.0, n as f32])
     };
-    for images in Vec::from_iter((0..count).map(image)).chunks(250) {
-        client.store(NAME, images.to_vec(), crate::home::PATIENCE).await?;
+
+    for images in (0..count).map(image).collect::<Vec<_>>().chunks(250) {
+        client.store(COLLECTION, images.to_vec(), crate::home::PATIENCE).await?;
     }
     Ok((cluster, omma))
 }
 
 async fn update(omma: &Omma, update: AttributeUpdate) -> Result<Result<WriteEffect, Option<Reason>>> {
     Ok(omma
-        .update_attributes(NAME, vec![update])
+        .update_attributes(COLLECTION, vec![update])
         .await?
         .remove(0)
         .result
         .map_err(|error| error.reason()))
 }
 
-/// Gives the images that satisfy a filter one attribute, and waits for that.
+/// Sets an attribute on all images that match a filter, and waits for the job to finish.
 async fn update_matching(omma: &Omma, text: &str, name: &str, value: AttributeValue) -> Result<Job> {
     let filter = Some(filter::parse(text)?);
     let set = [(name.into(), value)].into();
     let job = omma
         .start_update(UpdateMatchingImagesRequest {
-            collection: NAME.into(),
+            collection: COLLECTION.into(),
             filter,
             set,
             ..Default::default()
@@ -60,7 +61,7 @@ async fn update_matching(omma: &Omma, text: &str, name: &str, value: AttributeVa
 
 async fn count(cluster: &Cluster, text: &str) -> Result<u64> {
     let request = CountImagesRequest {
-        collection: NAME.into(),
+        collection: COLLECTION.into(),
         filter: Some(filter::parse(text)?),
         ..Default::default()
     };
@@ -74,7 +75,7 @@ async fn count(cluster: &Cluster, text: &str) -> Result<u64> {
 }
 
 async fn subscribe(omma: &Omma, text: &str) -> Result<()> {
-    let collection = NAME.into();
+    let collection = COLLECTION.into();
     let filter = Some(filter::parse(text)?);
     let request = CreateSubscriptionRequest {
         collection,
@@ -85,9 +86,9 @@ async fn subscribe(omma: &Omma, text: &str) -> Result<()> {
     Ok(omma.create_subscription(request).await.map(drop)?)
 }
 
-/// All events, with their attributes.
+/// Returns all events, with their attributes.
 async fn events(omma: &Omma) -> Result<Vec<Event>> {
-    let collection = NAME.into();
+    let collection = COLLECTION.into();
     let subscription = "s".into();
     let mut all = Vec::new();
     let mut request = ListEventsRequest {
@@ -112,18 +113,19 @@ async fn events(omma: &Omma) -> Result<Vec<Event>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn conditions_limits_and_expiry_are_about_the_stored_image() -> Result<()> {
+async fn conditions_limits_and_expiry_apply_to_the_stored_image() -> Result<()> {
     let (cluster, omma) = &start(
         ClusterOptions::single("updates").coordinator_flags(&["--max-attributes=2"]),
         3,
     )
     .await?;
     let set = |name: &str, n| attribute_update("1", [(name, integer(n))]);
-    let if_match = omma.get_image(NAME, "1", &Default::default()).await?.etag;
+    let if_match = omma.get_image(COLLECTION, "1", &Default::default()).await?.etag;
     let tagged = AttributeUpdate {
         if_match,
         ..set("price", 5)
     };
+
     let cheap = Some(filter::parse("price < 6")?);
     let steps = [
         (tagged.clone(), Ok(WriteEffect::Updated)),
@@ -174,7 +176,7 @@ async fn conditions_limits_and_expiry_are_about_the_stored_image() -> Result<()>
     ensure!(update(omma, set("omma.hidden", 1)).await.is_err());
 
     omma.update_collection(
-        NAME,
+        COLLECTION,
         CollectionChanges {
             expiry_attribute: Some("until".into()),
             ..Default::default()
@@ -186,11 +188,13 @@ async fn conditions_limits_and_expiry_are_about_the_stored_image() -> Result<()>
             .await
             .is_err()
     );
+
     let job = update_matching(omma, "not exists(until)", "until", timestamp(Default::default())).await?;
     ensure!(
         (job.done_count, job.skipped_count, count(cluster, "exists(n)").await?) == (2, 1, 0),
         "{job:?}"
     );
+
     let revival = AttributeUpdate {
         id: "0".into(),
         remove_others: true,
@@ -212,9 +216,10 @@ async fn each_change_is_one_event_however_many_and_large_they_are() -> Result<()
                 == changed
         );
     }
-    omma.delete_images(NAME, vec!["7".into()]).await?;
+    omma.delete_images(COLLECTION, vec!["7".into()]).await?;
     let all = events(omma).await?;
     ensure!(all.len() == 100, "{} events", all.len());
+
     for Event {
         image_id,
         attributes,
@@ -223,9 +228,9 @@ async fn each_change_is_one_event_however_many_and_large_they_are() -> Result<()
         ..
     } in all
     {
-        let own = (image_id != "7").then_some(integer(image_id.parse()?));
+        let expected_n = (image_id != "7").then_some(integer(image_id.parse()?));
         ensure!(
-            attributes.get("n") == own.as_ref() && image_deleted == own.is_none() && relevance.is_none(),
+            attributes.get("n") == expected_n.as_ref() && image_deleted == expected_n.is_none() && relevance.is_none(),
             "{image_id}"
         );
     }

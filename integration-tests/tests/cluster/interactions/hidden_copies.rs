@@ -1,4 +1,5 @@
-//! A hidden image is left out of a read only if that read can return its kept copy. These tests compare reads with that rule.
+//! A hidden image is left out of a read only if that read can return its kept copy. These tests compare reads with that
+//! rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use omma_proto::v1::{DecideDuplicatesRequest, Field, Filter, Query, RecommendReq
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-use super::{about, found_ids, group_duplicates, search, start, store};
+use super::{empty_decisions, found_ids, group_duplicates, search, start, store};
 use crate::home::Home;
 
 const COLLECTION: &str = "shop";
@@ -25,7 +26,7 @@ const COPY_COUNTS: [usize; 10] = [0, 0, 1, 1, 1, 2, 3, 5, 30, 40];
 /// The expected state of one image.
 struct ModelImage {
     shelf: i64,
-    /// The id of the kept copy, if the image is hidden.
+    /// The ID of the kept copy, if the image is hidden.
     kept_id: Option<String>,
 }
 
@@ -51,7 +52,8 @@ impl Model {
     }
 }
 
-/// Stores originals and hides their copies, which come first among equal scores. Then moves each image to a random shelf.
+/// Stores originals and hides their copies, which come first among equal scores. Then moves each image to a random
+/// shelf.
 async fn populate(omma: &Omma, rng: &mut StdRng) -> Result<Model> {
     let mut model = BTreeMap::new();
     let mut images = Vec::new();
@@ -71,7 +73,7 @@ async fn populate(omma: &Omma, rng: &mut StdRng) -> Result<Model> {
     let copies = model.iter().filter(|(_, image)| image.kept_id.is_some());
     omma.decide_duplicates(DecideDuplicatesRequest {
         hide: copies.map(|(id, _)| id.clone()).collect(),
-        ..about(COLLECTION)
+        ..empty_decisions(COLLECTION)
     })
     .await?;
 
@@ -110,6 +112,7 @@ async fn check_searches(omma: &Omma, model: &Model, query: Query, visible: &BTre
         k: 1000,
         ..query.clone()
     };
+
     let ranked = search(omma, COLLECTION, with_hidden).await?.hits;
     let expected: Vec<String> = ranked
         .into_iter()
@@ -137,6 +140,7 @@ async fn check_other_reads(omma: &Omma, condition: Option<Filter>, visible: &BTr
         page_size: 1000,
         ..Default::default()
     };
+
     let page = omma.list_images(COLLECTION, &options, "").await?;
     let listed: BTreeSet<String> = page.images.into_iter().map(|image| image.id).collect();
     ensure!(listed == *visible, "list by {condition:?}: {listed:?}");
@@ -154,6 +158,7 @@ async fn check_other_reads(omma: &Omma, condition: Option<Filter>, visible: &BTr
         k: 1000,
         ..Default::default()
     };
+
     let recommended: BTreeSet<String> = omma
         .recommend(request)
         .await?
@@ -213,6 +218,7 @@ async fn a_kept_copy_without_its_file_or_the_compared_embedding_hides_nothing() 
     let not_hidden = filter::not(filter::exists(HIDDEN));
     ensure!(!finds_copy(query::filtered(query::stored("2.jpg", 100), not_hidden.clone())).await?);
     ensure!(finds_copy(query::filtered(query::text("copy", 100), not_hidden.clone())).await?);
+
     let by_prefix = ListOptions {
         filter: Some(not_hidden),
         id_prefix: "copy".into(),

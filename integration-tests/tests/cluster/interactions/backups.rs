@@ -1,4 +1,4 @@
-//! A backup is one snapshot of a collection and all its metadata, whatever changes while it is read.
+//! A backup is a consistent snapshot of a collection and its metadata, even under concurrent changes.
 
 use anyhow::{Context, Result, ensure};
 use omma_client::attributes::string;
@@ -7,21 +7,22 @@ use omma_proto::v1::{CreateSubscriptionRequest, DecideDuplicatesRequest, ImageId
 
 use super::content::Content;
 use super::sample::{self, REGIONS};
-use super::{about, backfilled, events, group_duplicates, store};
+use super::{empty_decisions, events, group_duplicates, store, wait_for_backfills};
 use crate::backup::Backups;
 use crate::backup::identity::{during, printed};
 
-const NAME: &str = "changing";
+const COLLECTION: &str = "changing";
 /// Each subscription is named after its field.
-const WATCHED: [&str; 2] = ["learned", "own"];
+const SUBSCRIBED_FIELDS: [&str; 2] = ["learned", "own"];
 
-/// Gives the collection what each feature keeps.
+/// Creates a collection with state from every feature.
 async fn prepare(omma: &Omma) -> Result<()> {
-    sample::create(omma, NAME).await?;
-    // A restored collection has no such gap among the ids of its fields.
-    omma.drop_field(NAME, "published").await?;
-    store(omma, NAME, vec![sample::image("apart")?]).await?;
-    group_duplicates(omma, NAME).await?;
+    sample::create(omma, COLLECTION).await?;
+
+    // Leave a gap in the field IDs, which the restored collection will not have.
+    omma.drop_field(COLLECTION, "published").await?;
+    store(omma, COLLECTION, vec![sample::image("apart")?]).await?;
+    group_duplicates(omma, COLLECTION).await?;
     let not_duplicates = vec![ImageIds {
         ids: vec!["long".into(), "other".into()],
     }];
@@ -31,12 +32,12 @@ async fn prepare(omma: &Omma) -> Result<()> {
         keep,
         hide,
         not_duplicates,
-        ..about(NAME)
+        ..empty_decisions(COLLECTION)
     })
     .await?;
-    for field in WATCHED {
+    for field in SUBSCRIBED_FIELDS {
         let request = CreateSubscriptionRequest {
-            collection: NAME.into(),
+            collection: COLLECTION.into(),
             subscription: field.into(),
             field: field.into(),
             image_id: "scene".into(),
@@ -46,35 +47,38 @@ async fn prepare(omma: &Omma) -> Result<()> {
         };
         omma.create_subscription(request).await?;
     }
-    sample::set_default(omma, NAME, "learned").await
+    sample::set_default(omma, COLLECTION, "learned").await
 }
 
-/// Leaves nothing of that as it was. The name `own` then means another field.
+/// Changes everything that `prepare` set up, and replaces the supplied field with a new one of the same name.
 async fn change(omma: &Omma) -> Result<()> {
-    for name in WATCHED {
-        omma.delete_subscription(NAME, name).await?;
+    for name in SUBSCRIBED_FIELDS {
+        omma.delete_subscription(COLLECTION, name).await?;
     }
-    sample::set_default(omma, NAME, "background").await?;
+    sample::set_default(omma, COLLECTION, "background").await?;
     for field in ["own-learned", "own", "learned", REGIONS, "whole"] {
-        omma.drop_field(NAME, field).await?;
+        omma.drop_field(COLLECTION, field).await?;
     }
-    omma.add_field(NAME, sample::supplied(2)).await?;
+    omma.add_field(COLLECTION, sample::supplied(2)).await?;
     let reset = ["apart", "twin", "long", "other"].map(str::to_owned).into();
-    omma.decide_duplicates(DecideDuplicatesRequest { reset, ..about(NAME) })
-        .await?;
-    omma.delete_images(NAME, vec!["scene".into()]).await?;
-    let images =
-        [("long", "other"), ("new", "long")].map(|(id, shows)| Ok(image_from_content(id, sample::picture(shows)?)));
-    store(omma, NAME, images.into_iter().collect::<Result<_>>()?).await
+    omma.decide_duplicates(DecideDuplicatesRequest {
+        reset,
+        ..empty_decisions(COLLECTION)
+    })
+    .await?;
+    omma.delete_images(COLLECTION, vec!["scene".into()]).await?;
+    let images = [("long", "other"), ("new", "long")]
+        .map(|(id, source_id)| Ok(image_from_content(id, sample::image_file(source_id)?)));
+    store(omma, COLLECTION, images.into_iter().collect::<Result<_>>()?).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_under_change_is_restored_exactly_also_in_another_cluster() -> Result<()> {
+async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Result<()> {
     let (first, second) = tokio::try_join!(sample::start("seams_backup", 2), sample::start("seams_restore", 3))?;
     let (cluster, omma) = &first;
     let folder = tempfile::tempdir()?;
     prepare(omma).await?;
-    let before = Content::of(omma, NAME).await?;
+    let before = Content::read(omma, COLLECTION).await?;
     ensure!(
         before.found.iter().eq(["apart", "long", "scene"]),
         "the twin is not hidden: {:?}",
@@ -83,25 +87,25 @@ async fn a_backup_under_change_is_restored_exactly_also_in_another_cluster() -> 
 
     let backups = Backups::in_folder(folder.path());
     let place = backups.place("one")?;
-    let backup = backups.omma(cluster, &["backup", NAME, "--to", &place])?;
-    let taken = printed(&during(backup, &backups.folder("one"), async || change(omma).await).await?)?;
+    let backup = backups.omma(cluster, &["backup", COLLECTION, "--to", &place])?;
+    let report = printed(&during(backup, &backups.folder("one"), async || change(omma).await).await?)?;
     ensure!(
-        taken["images"] == 5 && omma.get_collection(NAME).await?.fields.len() == 2,
-        "{taken}"
+        report["images"] == 5 && omma.get_collection(COLLECTION).await?.fields.len() == 2,
+        "{report}"
     );
 
     for (cluster, omma) in [&first, &second] {
         backups
             .succeed(cluster, &["restore", "--from", &place, "--as", "again"])
             .await?;
-        before.is_in(omma, "again").await?;
+        before.check_matches(omma, "again").await?;
         store(
             omma,
             "again",
             vec![sample::image("unwanted")?, sample::image("wanted")?],
         )
         .await?;
-        for name in WATCHED {
+        for name in SUBSCRIBED_FIELDS {
             let ids = events(omma, "again", name, &mut String::new()).await?;
             ensure!(
                 ids == ["wanted"],
@@ -132,34 +136,36 @@ async fn a_backup_under_change_is_restored_exactly_also_in_another_cluster() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_job_that_completes_a_restore_leaves_the_default_alone() -> Result<()> {
+async fn the_backfill_after_a_restore_keeps_the_default_field() -> Result<()> {
     let (cluster, omma) = sample::start("seams_default", 1).await?;
     let folder = tempfile::tempdir()?;
-    sample::create(&omma, NAME).await?;
-    let jobs = omma.list_jobs(Some(NAME)).await?;
+    sample::create(&omma, COLLECTION).await?;
+    let jobs = omma.list_jobs(Some(COLLECTION)).await?;
     omma.pause_job(
         jobs.iter()
             .find(|job| job.field == "background")
-            .context("no job follows")?
+            .context("no background job")?
             .job_id,
     )
     .await?;
-    // The step that was running may still see the first of these.
-    let mut late = 0;
+
+    // A job step that was already running may still process the first of these images.
+    let mut added_count = 0;
     while omma
-        .get_collection(NAME)
+        .get_collection(COLLECTION)
         .await?
         .fields
         .iter()
-        .all(|field| field.image_count() + 2 > 4 + late)
+        .all(|field| field.image_count() + 2 > 4 + added_count)
     {
-        ensure!(late < 1_000, "the paused job goes on");
-        store(&omma, NAME, vec![sample::image(&format!("late-{late}"))?]).await?;
-        late += 1;
+        ensure!(added_count < 1_000, "the paused job is still running");
+        store(&omma, COLLECTION, vec![sample::image(&format!("late-{added_count}"))?]).await?;
+        added_count += 1;
     }
+
     let backups = Backups::in_folder(folder.path());
     backups
-        .succeed(&cluster, &["backup", NAME, "--to", &backups.place("one")?])
+        .succeed(&cluster, &["backup", COLLECTION, "--to", &backups.place("one")?])
         .await?;
     backups
         .succeed(
@@ -167,13 +173,14 @@ async fn the_job_that_completes_a_restore_leaves_the_default_alone() -> Result<(
             &["restore", "--from", &backups.place("one")?, "--as", "again"],
         )
         .await?;
-    backfilled(&omma, "again").await?;
+    wait_for_backfills(&omma, "again").await?;
     for job in omma.list_jobs(Some("again")).await? {
         omma.wait_for_job(job.job_id, |_| {}).await?;
     }
+
     let restored = omma.get_collection("again").await?;
     ensure!(
-        restored.default_field == "whole" && restored.image_count() == 4 + late,
+        restored.default_field == "whole" && restored.image_count() == 4 + added_count,
         "{restored:?}"
     );
     Ok(())

@@ -1,4 +1,4 @@
-//! What no model can compute again outlasts the commands, and a lost model can be handed over again.
+//! CLI commands preserve user-supplied embeddings, and a lost model can be uploaded again.
 
 use anyhow::{Context, Result, ensure};
 use omma_client::proto::NewImage;
@@ -6,12 +6,13 @@ use omma_client::{ReadOptions, with_embedding};
 
 use super::{Home, said};
 
-/// The embedding of the supplied field `own` that an image has.
-async fn own(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
+/// Returns an image's embedding in the user-supplied field.
+async fn supplied_embedding(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
     let options = ReadOptions {
         include_embeddings: true,
         ..ReadOptions::default()
     };
+
     let mut images = home
         .client()
         .await?
@@ -26,7 +27,7 @@ async fn own(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn supplied_embeddings_follow_their_pictures() -> Result<()> {
+async fn supplied_embeddings_follow_their_images() -> Result<()> {
     let home = Home::start("supplied").await?;
     home.says("collection create photos", "photos")?;
     home.says("collection add-field photos own --dimension 2", "(supplied)")?;
@@ -49,7 +50,7 @@ async fn supplied_embeddings_follow_their_pictures() -> Result<()> {
     home.client().await?.upsert_images("photos", images.into()).await?;
     home.says("index pictures", "2 new")?;
 
-    // One file is renamed, two change places, and one gets another picture.
+    // Rename one file, swap two, and replace the content of another.
     let rename = |from, to| {
         std::fs::rename(
             home.folder.join("pictures").join(from),
@@ -67,19 +68,20 @@ async fn supplied_embeddings_follow_their_pictures() -> Result<()> {
         rename(from, to)?;
     }
     home.says("index pictures --prune", "1 new")?;
-    for (id, before) in [
+    for (id, original_index) in [
         ("new.jpg", Some(0)),
         ("2.jpg", Some(1)),
         ("1.jpg", Some(2)),
         ("3.jpg", None),
     ] {
-        let found = own(&home, id).await?;
+        let embedding = supplied_embedding(&home, id).await?;
         ensure!(
-            found == before.map(|n: usize| supplied[n].1.into()),
-            "{id} has {found:?}"
+            embedding == original_index.map(|n: usize| supplied[n].1.into()),
+            "{id} has {embedding:?}"
         );
     }
-    // Some images lack it, so it cannot be compared.
+
+    // Some images lack the supplied field, so it cannot be evaluated.
     std::fs::write(
         home.folder.join("labels.csv"),
         "file,label\n1.jpg,a\n2.jpg,a\n4.jpg,b\n5.jpg,b\n",
@@ -92,7 +94,7 @@ async fn supplied_embeddings_follow_their_pictures() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_model_that_all_nodes_have_lost_is_handed_over_again() -> Result<()> {
+async fn a_model_lost_on_all_nodes_can_be_uploaded_again() -> Result<()> {
     let home = Home::start("lost").await?;
     home.says("index pictures", "6 new")?;
     home.says("collection add-model photos tiny/dinov2", "default now")?;
@@ -102,9 +104,9 @@ async fn a_model_that_all_nodes_have_lost_is_handed_over_again() -> Result<()> {
     said(&home.server, "a model is not loaded").await?;
     home.says("status", "`omma model add` hands it over again")?;
     home.says("model add tiny/dinov2", "dinov2")?;
-    let begun = tokio::time::Instant::now();
+    let started_at = tokio::time::Instant::now();
     while !home.run("search pictures/1.jpg")?.0 {
-        ensure!(begun.elapsed() < super::PATIENCE, "the model stays lost");
+        ensure!(started_at.elapsed() < super::PATIENCE, "the model was not reloaded");
     }
     Ok(())
 }

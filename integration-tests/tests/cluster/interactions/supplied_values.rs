@@ -1,4 +1,4 @@
-//! What a caller has supplied for an image survives re-encoding and renaming. What `omma index` has read does not.
+//! User-supplied file metadata survives re-encoding and renaming. Metadata extracted by `omma index` is read again.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +33,7 @@ async fn supplied_file_attributes_survive_reencoding_and_renaming() -> Result<()
         seconds: 1_000_000_000,
         nanos: 0,
     };
+
     let mut supplied = BTreeMap::from([
         ("keywords".to_owned(), strings(["cat"])),
         ("taken".to_owned(), timestamp(taken)),

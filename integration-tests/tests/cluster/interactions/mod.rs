@@ -1,13 +1,12 @@
-//! Features together: all calls with `every_sort` of field, `backups` under change, what images pass on in their `succession`,
-//! and what `hiding` costs.
+//! Tests of interactions between features, such as field kinds, backups, duplicates and subscriptions.
 
 mod backups;
 mod content;
-mod every_sort;
+mod field_kinds;
 mod hidden_copies;
 mod hiding;
+mod image_lifecycle;
 mod sample;
-mod succession;
 mod supplied_values;
 
 use std::collections::BTreeSet;
@@ -20,14 +19,15 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::models;
 use omma_proto::v1::{DecideDuplicatesRequest, JobState, ListEventsRequest, NewImage, Query, SearchResponse};
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// One node with so many `groups`, whose default model is the tiny "clip".
+/// Starts a single node with `groups` shard groups and the tiny "clip" as its default model.
 async fn start(name: &str, groups: usize) -> Result<(Cluster, Omma)> {
     let options = ClusterOptions {
         groups,
         ..ClusterOptions::single(name)
     };
+
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny("clip").to_string_lossy()])).await?;
     let omma = Omma::connect(cluster.address()?).await?;
     Ok((cluster, omma))
@@ -55,15 +55,18 @@ async fn found_ids(omma: &Omma, collection: &str, query: Query) -> Result<BTreeS
 }
 
 /// Waits until each computed field is ready, and all images have it.
-async fn backfilled(omma: &Omma, name: &str) -> Result<()> {
-    let begun = tokio::time::Instant::now();
+async fn wait_for_backfills(omma: &Omma, name: &str) -> Result<()> {
+    let started_at = tokio::time::Instant::now();
     loop {
         let collection = omma.get_collection(name).await?;
         let mut computed = Schema::from(&collection).added().filter(|field| field.is_computed());
         if computed.all(|field| field.is_ready() && field.image_count == collection.image_count) {
             return Ok(());
         }
-        ensure!(begun.elapsed() < PATIENCE, "a field is not backfilled: {collection:?}");
+        ensure!(
+            started_at.elapsed() < TIMEOUT,
+            "a field is not backfilled: {collection:?}"
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -71,20 +74,20 @@ async fn backfilled(omma: &Omma, name: &str) -> Result<()> {
 /// Runs the job that forms the groups of duplicates.
 async fn group_duplicates(omma: &Omma, collection: &str) -> Result<()> {
     let job_id = omma.find_duplicates(collection).await?.job_id;
-    let job = tokio::time::timeout(PATIENCE, omma.wait_for_job(job_id, |_| {})).await??;
+    let job = tokio::time::timeout(TIMEOUT, omma.wait_for_job(job_id, |_| {})).await??;
     ensure!(job.state() == JobState::Done, "{job:?}");
     Ok(())
 }
 
-/// A request without decisions.
-fn about(collection: &str) -> DecideDuplicatesRequest {
+/// Returns a request for `collection` that contains no decisions yet.
+fn empty_decisions(collection: &str) -> DecideDuplicatesRequest {
     DecideDuplicatesRequest {
         collection: collection.into(),
         ..Default::default()
     }
 }
 
-/// The ids in the events after `cursor`, which then moves on.
+/// Returns the image IDs of the events after `cursor`, and advances the cursor.
 async fn events(omma: &Omma, collection: &str, subscription: &str, cursor: &mut String) -> Result<Vec<String>> {
     let collection = collection.to_owned();
     let subscription = subscription.to_owned();
@@ -94,6 +97,7 @@ async fn events(omma: &Omma, collection: &str, subscription: &str, cursor: &mut 
         cursor: cursor.clone(),
         ..Default::default()
     };
+
     let page = omma.list_events(request).await?;
     *cursor = page.cursor;
     Ok(page.events.into_iter().map(|event| event.image_id).collect())

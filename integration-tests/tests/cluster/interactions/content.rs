@@ -1,4 +1,4 @@
-//! All that calls can read of a collection, to compare it with a restored one.
+//! A snapshot of everything that the API exposes about a collection, for comparison with a restored copy.
 
 use std::collections::BTreeSet;
 
@@ -6,24 +6,25 @@ use anyhow::{Result, ensure};
 use omma_client::{ListOptions, Omma, query};
 use omma_proto::v1::{BackupImage, Collection, DuplicateGroup, DuplicateKind, Image, Projection, Subscription};
 
-use super::{backfilled, found_ids};
+use super::{found_ids, wait_for_backfills};
 
 pub(super) struct Content {
     settings: Collection,
     projections: Vec<Projection>,
     subscriptions: Vec<Subscription>,
     groups: Vec<DuplicateGroup>,
-    /// What a search finds from the image `other`.
+    /// The IDs returned by a search for the image `other`.
     pub(super) found: BTreeSet<String>,
     images: Vec<Image>,
-    /// Only these have regions, the views of long pictures, and all decisions.
+    /// The backup records. Unlike `images`, they include regions, the crops of wide images, and all duplicate
+    /// decisions.
     pub(super) stored: Vec<BackupImage>,
 }
 
 impl Content {
-    /// Reads it once the collection's jobs have caught up.
-    pub(super) async fn of(omma: &Omma, name: &str) -> Result<Self> {
-        backfilled(omma, name).await?;
+    /// Waits for the collection's backfills, and then reads its content.
+    pub(super) async fn read(omma: &Omma, name: &str) -> Result<Self> {
+        wait_for_backfills(omma, name).await?;
         let mut settings = omma.get_collection(name).await?;
         let mut projections = Vec::new();
         (
@@ -59,7 +60,7 @@ impl Content {
     }
 
     /// Checks that the collection `name` has exactly this content.
-    pub(super) async fn is_in(&self, omma: &Omma, name: &str) -> Result<()> {
+    pub(super) async fn check_matches(&self, omma: &Omma, name: &str) -> Result<()> {
         let Self {
             settings,
             projections,
@@ -68,7 +69,7 @@ impl Content {
             found,
             images,
             stored,
-        } = Self::of(omma, name).await?;
+        } = Self::read(omma, name).await?;
         ensure!(settings == self.settings, "{settings:?} was {:?}", self.settings);
         ensure!(projections == self.projections, "the projections have changed");
         ensure!(

@@ -1,5 +1,6 @@
-//! Compares a collection with a model of it after each put, update, rename, deletion and expiry: each picture is found, nothing that was
-//! said about it is lost, and each change of a matching image makes one event.
+//! Compares a collection with a reference model after each upsert, update, rename, deletion and expiry. Each distinct
+//! image file stays searchable, supplied values and decisions are kept, and each change to a matching image emits one
+//! event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,50 +18,51 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 
-use super::{about, events, found_ids, group_duplicates, sample, start, store};
+use super::{empty_decisions, events, found_ids, group_duplicates, sample, start, store};
 use crate::home::Home;
 
-const NAME: &str = "succession";
+const COLLECTION: &str = "succession";
 const IDS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
-const PICTURES: u64 = 2;
+const DISTINCT_FILES: u64 = 2;
 const RANDOM_STEPS: usize = 60;
 
 type Id = &'static str;
 
-/// What the model knows of an image.
+/// The expected state of an image.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-struct Known {
-    picture: u64,
+struct ImageState {
+    content_seed: u64,
     is_public: bool,
-    /// Whether its supplied embedding, if it has one, is that of the subscription.
+    /// Whether the supplied embedding, if any, matches the subscription.
     is_near: Option<bool>,
     is_grouped: bool,
-    /// Somebody has hidden it. That counts while another image stands in for it.
+    /// Whether the image is marked as hidden. The mark only takes effect while the image has a kept copy.
     is_marked: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
-    /// With [`Known::picture`], [`Known::is_public`] and [`Known::is_near`].
-    Put(Id, u64, bool, Option<bool>),
+    /// Upserts an image with the given `content_seed`, `is_public` and `is_near` (see [`ImageState`]).
+    Upsert(Id, u64, bool, Option<bool>),
     Supply(Id, bool),
     Publish(Id, bool),
     Rename(Id, Id),
     Delete(Id),
     Expire(Id),
-    /// Forms the groups, and hides the image if another one can stand in for it.
+    /// Groups the duplicates, and hides the image if it has a kept copy.
     Hide(Id),
 }
 
-/// The stand-in is renamed, deleted, replaced, and expires. Then a put only inherits the embedding by which it matches.
+/// Steps that exposed past bugs: the kept copy is renamed, deleted, replaced and expired. Then an upsert matches the
+/// subscription only through an embedding that it inherits.
 #[rustfmt::skip]
-const KNOWN_FAULTS: [Step; 17] = {
+const REGRESSION_STEPS: [Step; 17] = {
     use Step::*;
     [
-        Put("a", 0, false, None), Put("b", 0, true, Some(true)), Hide("b"), Rename("a", "c"), Rename("b", "d"), Delete("c"),
-        Put("a", 0, false, None), Hide("a"), Put("a", 1, true, None),
-        Put("e", 1, false, None), Hide("e"), Expire("a"),
-        Supply("e", true), Put("e", 1, true, None), Put("e", 1, true, None), Put("a", 1, true, None), Hide("e"),
+        Upsert("a", 0, false, None), Upsert("b", 0, true, Some(true)), Hide("b"), Rename("a", "c"), Rename("b", "d"), Delete("c"),
+        Upsert("a", 0, false, None), Hide("a"), Upsert("a", 1, true, None),
+        Upsert("e", 1, false, None), Hide("e"), Expire("a"),
+        Supply("e", true), Upsert("e", 1, true, None), Upsert("e", 1, true, None), Upsert("a", 1, true, None), Hide("e"),
     ]
 };
 
@@ -68,18 +70,25 @@ fn embedding(is_near: bool) -> Vec<f32> {
     vec![f32::from(is_near), f32::from(!is_near)]
 }
 
-/// A put of an image, without its embedding.
-fn image(id: &str, Known { picture, is_public, .. }: Known) -> Result<NewImage> {
+/// Builds the image to upsert, without its supplied embedding.
+fn image(
+    id: &str,
+    ImageState {
+        content_seed,
+        is_public,
+        ..
+    }: ImageState,
+) -> Result<NewImage> {
     let attributes = [("public".to_owned(), boolean(is_public))].into();
     Ok(NewImage {
         attributes,
-        ..image_from_content(id, png(&draw(picture, 64, 48))?)
+        ..image_from_content(id, png(&draw(content_seed, 64, 48))?)
     })
 }
 
 struct Model {
     omma: Omma,
-    images: BTreeMap<Id, Known>,
+    images: BTreeMap<Id, ImageState>,
     cursor: String,
 }
 
@@ -98,27 +107,27 @@ impl Model {
             (4, Some(id), _) => Step::Expire(id),
             (6 | 7, Some(id), _) => Step::Publish(id, rng.random()),
             (5, Some(id), _) => Step::Hide(id),
-            _ => Step::Put(
+            _ => Step::Upsert(
                 any,
-                rng.random_range(0..PICTURES),
+                rng.random_range(0..DISTINCT_FILES),
                 rng.random(),
                 rng.random::<bool>().then(|| rng.random()),
             ),
         }
     }
 
-    /// Takes a step in the collection and in the model. Returns the image that it has created or changed.
-    async fn take(&mut self, step: Step) -> Result<Option<Id>> {
+    /// Applies a step to the collection and the model. Returns the ID of the image that it created or changed.
+    async fn apply(&mut self, step: Step) -> Result<Option<Id>> {
         let (id, next, write) = match step {
-            Step::Put(id, picture, is_public, is_near) => {
+            Step::Upsert(id, content_seed, is_public, is_near) => {
                 let old = self
                     .images
                     .get(id)
                     .copied()
-                    .filter(|old| old.picture == picture)
+                    .filter(|old| old.content_seed == content_seed)
                     .unwrap_or_default();
-                let next = Known {
-                    picture,
+                let next = ImageState {
+                    content_seed,
                     is_public,
                     is_near: is_near.or(old.is_near),
                     ..old
@@ -128,7 +137,7 @@ impl Model {
             }
             Step::Supply(id, is_near) => (
                 id,
-                Known {
+                ImageState {
                     is_near: Some(is_near),
                     ..self.images[id]
                 },
@@ -141,7 +150,7 @@ impl Model {
                 };
                 let rename_token = self
                     .omma
-                    .batch_get_images(NAME, vec![from.into()], &options)
+                    .batch_get_images(COLLECTION, vec![from.into()], &options)
                     .await?
                     .remove(0)
                     .rename_token;
@@ -157,7 +166,7 @@ impl Model {
             Step::Publish(id, is_public) => {
                 self.update(attribute_update(id, [("public", boolean(is_public))]))
                     .await?;
-                let next = Known {
+                let next = ImageState {
                     is_public,
                     ..self.images[id]
                 };
@@ -167,7 +176,7 @@ impl Model {
             Step::Expire(id) => return self.expire(id).await.map(|()| None),
             Step::Hide(id) => return self.hide(id).await.map(|()| None),
         };
-        store(&self.omma, NAME, vec![write]).await?;
+        store(&self.omma, COLLECTION, vec![write]).await?;
         if let Step::Rename(from, _) = step {
             self.delete(from).await?;
         }
@@ -176,7 +185,7 @@ impl Model {
 
     async fn delete(&mut self, id: Id) -> Result<()> {
         self.images.remove(id);
-        ensure!(self.omma.delete_images(NAME, vec![id.into()]).await? == 1);
+        ensure!(self.omma.delete_images(COLLECTION, vec![id.into()]).await? == 1);
         Ok(())
     }
 
@@ -196,7 +205,7 @@ impl Model {
     async fn update(&self, update: AttributeUpdate) -> Result<()> {
         Ok(self
             .omma
-            .update_attributes(NAME, vec![update])
+            .update_attributes(COLLECTION, vec![update])
             .await?
             .remove(0)
             .result
@@ -204,23 +213,32 @@ impl Model {
     }
 
     async fn hide(&mut self, id: Id) -> Result<()> {
-        group_duplicates(&self.omma, NAME).await?;
-        let found = self.found().await?;
-        for picture in 0..PICTURES {
-            let mut copies = Vec::from_iter(self.images.iter_mut().filter(|(_, known)| known.picture == picture));
+        group_duplicates(&self.omma, COLLECTION).await?;
+        let searchable_ids = self.searchable_ids().await?;
+        for content_seed in 0..DISTINCT_FILES {
+            let mut copies: Vec<_> = self
+                .images
+                .iter_mut()
+                .filter(|(_, state)| state.content_seed == content_seed)
+                .collect();
             let is_grouped = copies.len() > 1;
-            let are_all_marked = copies.iter().all(|(_, known)| known.is_marked);
-            copies.iter_mut().for_each(|(_, known)| known.is_grouped = is_grouped);
+            let are_all_marked = copies.iter().all(|(_, state)| state.is_marked);
+            for (_, state) in &mut copies {
+                state.is_grouped = is_grouped;
+            }
             // The job chooses which of them is shown again.
-            if let Some((_, known)) = copies.iter_mut().find(|(id, _)| are_all_marked && found.contains(**id)) {
-                known.is_marked = false;
+            if let Some((_, state)) = copies
+                .iter_mut()
+                .find(|(id, _)| are_all_marked && searchable_ids.contains(**id))
+            {
+                state.is_marked = false;
             }
         }
-        if self.has_stand_in(id) {
+        if self.has_kept_copy(id) {
             self.omma
                 .decide_duplicates(DecideDuplicatesRequest {
                     hide: vec![id.into()],
-                    ..about(NAME)
+                    ..empty_decisions(COLLECTION)
                 })
                 .await?;
             self.images.entry(id).or_default().is_marked = true;
@@ -228,58 +246,61 @@ impl Model {
         Ok(())
     }
 
-    fn has_stand_in(&self, id: Id) -> bool {
+    fn has_kept_copy(&self, id: Id) -> bool {
         let mut others = self
             .images
             .iter()
             .filter(|(other, _)| **other != id)
-            .map(|(_, known)| known);
-        others.any(|other| other.picture == self.images[id].picture && other.is_grouped && !other.is_marked)
+            .map(|(_, state)| state);
+        others.any(|other| other.content_seed == self.images[id].content_seed && other.is_grouped && !other.is_marked)
     }
 
-    async fn found(&self) -> Result<BTreeSet<String>> {
-        found_ids(&self.omma, NAME, query::picture(png(&draw(0, 64, 48))?, 100)).await
+    async fn searchable_ids(&self) -> Result<BTreeSet<String>> {
+        found_ids(&self.omma, COLLECTION, query::picture(png(&draw(0, 64, 48))?, 100)).await
     }
 
     async fn check(&mut self, changed: Option<Id>) -> Result<()> {
-        let is_hidden = |id: &Id| self.images[id].is_marked && self.has_stand_in(id);
-        let (hidden, shown): (Vec<Id>, Vec<Id>) = self.images.keys().copied().partition(is_hidden);
-        let found = self.found().await?;
-        ensure!(found.iter().eq(&shown), "a search finds {found:?}, and not {shown:?}");
+        let is_hidden = |id: &Id| self.images[id].is_marked && self.has_kept_copy(id);
+        let (hidden, visible_ids): (Vec<Id>, Vec<Id>) = self.images.keys().copied().partition(is_hidden);
+        let searchable_ids = self.searchable_ids().await?;
+        ensure!(
+            searchable_ids.iter().eq(&visible_ids),
+            "a search finds {searchable_ids:?}, and not {visible_ids:?}"
+        );
         let options = ListOptions {
             filter: Some(filter::exists(HIDDEN)),
             ..ListOptions::default()
         };
-        let listed = Vec::from_iter(
-            self.omma
-                .list_images(NAME, &options, "")
-                .await?
-                .images
-                .into_iter()
-                .map(|image| image.id),
-        );
+        let listed: Vec<_> = self
+            .omma
+            .list_images(COLLECTION, &options, "")
+            .await?
+            .images
+            .into_iter()
+            .map(|image| image.id)
+            .collect();
         ensure!(listed == hidden, "{listed:?} are listed as hidden, and not {hidden:?}");
 
         let options = ListOptions {
             include_embeddings: true,
             ..ListOptions::default()
         };
-        let listed = self.omma.list_images(NAME, &options, "").await?.images;
+        let listed = self.omma.list_images(COLLECTION, &options, "").await?.images;
         ensure!(
             listed.iter().map(|image| &image.id).eq(self.images.keys()),
             "{listed:?}"
         );
-        for (image, known) in listed.iter().zip(self.images.values()) {
-            let own = image.embeddings.get("own").map(|own| own.values.clone());
+        for (image, state) in listed.iter().zip(self.images.values()) {
+            let supplied = image.embeddings.get("own").map(|supplied| supplied.values.clone());
             ensure!(
-                own == known.is_near.map(embedding),
-                "{} has the embedding {own:?}",
+                supplied == state.is_near.map(embedding),
+                "{} has the embedding {supplied:?}",
                 image.id
             );
         }
 
         let matching = changed.filter(|id| self.images[id].is_public && self.images[id].is_near == Some(true));
-        let ids = events(&self.omma, NAME, "near", &mut self.cursor).await?;
+        let ids = events(&self.omma, COLLECTION, "near", &mut self.cursor).await?;
         ensure!(
             ids == matching.as_slice(),
             "the events are of {ids:?}, and not of {matching:?}"
@@ -289,7 +310,7 @@ impl Model {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_picture_is_found_and_keeps_what_was_said_whatever_happens_to_its_copies() -> Result<()> {
+async fn images_stay_searchable_and_keep_their_data_when_their_copies_change() -> Result<()> {
     let mut rng = generator(seed("succession"), 0);
     let (_cluster, omma) = start("succession", 2).await?;
     let fields = vec![
@@ -304,9 +325,9 @@ async fn each_picture_is_found_and_keeps_what_was_said_whatever_happens_to_its_c
         expiry_attribute: "until".into(),
         ..Default::default()
     };
-    omma.create_collection_with(NAME, options).await?;
+    omma.create_collection_with(COLLECTION, options).await?;
     let request = CreateSubscriptionRequest {
-        collection: NAME.into(),
+        collection: COLLECTION.into(),
         subscription: "near".into(),
         field: "own".into(),
         embedding: Some(Embedding {
@@ -322,15 +343,16 @@ async fn each_picture_is_found_and_keeps_what_was_said_whatever_happens_to_its_c
         images: BTreeMap::new(),
         cursor: String::new(),
     };
+
     let mut steps = Vec::new();
-    for n in 0..KNOWN_FAULTS.len() + RANDOM_STEPS {
-        let step = KNOWN_FAULTS
+    for n in 0..REGRESSION_STEPS.len() + RANDOM_STEPS {
+        let step = REGRESSION_STEPS
             .get(n)
             .copied()
             .unwrap_or_else(|| model.random_step(&mut rng));
         steps.push(step);
         let changed = model
-            .take(step)
+            .apply(step)
             .await
             .with_context(|| format!("the last of {steps:?}"))?;
         model
@@ -356,15 +378,17 @@ async fn decisions_follow_the_files_that_index_finds_renamed() -> Result<()> {
     ] {
         std::fs::write(home.folder.join(format!("files/old/{name}.png")), bytes)?;
     }
+
     let hidden = || {
         let listed = home.json(&format!("list --where {HIDDEN}=true"))?;
-        anyhow::Ok(Vec::from_iter(
+        anyhow::Ok(
             listed["images"]
                 .as_array()
                 .into_iter()
                 .flatten()
-                .map(|image| image["id"].clone()),
-        ))
+                .map(|image| image["id"].clone())
+                .collect::<Vec<_>>(),
+        )
     };
     home.says("index files", "4 new")?;
     home.says("duplicates", "form-signed.png")?;

@@ -1,4 +1,4 @@
-//! Hiding an image writes a few bytes, and costs nothing in a search that does not find it.
+//! Hiding an image writes only a few bytes, and adds no cost to searches that do not match it.
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, filter, image_from_embedding, query};
@@ -8,26 +8,26 @@ use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::{CreateSubscriptionRequest, DecideDuplicatesRequest};
 
-use super::{about, found_ids, group_duplicates, start, store};
+use super::{empty_decisions, found_ids, group_duplicates, start, store};
 
-const NAME: &str = "hiding";
+const COLLECTION: &str = "hiding";
 const PAIRS: usize = 20;
 
-/// Stores pairs of identical embeddings, and forms their groups. Returns the ids of the second ones.
-async fn pairs(cluster: &Cluster, omma: &Omma, dimension: usize) -> Result<Vec<String>> {
-    cluster.client()?.create(NAME, Some(dimension as u32)).await?;
+/// Stores pairs of identical embeddings and groups them as duplicates. Returns the IDs of the copies.
+async fn store_pairs(cluster: &Cluster, omma: &Omma, dimension: usize) -> Result<Vec<String>> {
+    cluster.client()?.create(COLLECTION, Some(dimension as u32)).await?;
     let mut rng = generator(seed("hiding"), 0);
     let pair = |n: usize| {
         let values = unit_vector(&mut rng, dimension);
         [n.to_string(), format!("{n}-copy")].map(|id| image_from_embedding(id, values.clone()))
     };
-    store(omma, NAME, (0..PAIRS).flat_map(pair).collect()).await?;
-    group_duplicates(omma, NAME).await?;
+    store(omma, COLLECTION, (0..PAIRS).flat_map(pair).collect()).await?;
+    group_duplicates(omma, COLLECTION).await?;
     Ok((0..PAIRS).map(|n| format!("{n}-copy")).collect())
 }
 
-/// All bytes that the node has written, also to sockets.
-fn written(cluster: &Cluster) -> Result<usize> {
+/// Returns the number of bytes that the node has written to files and sockets.
+fn bytes_written(cluster: &Cluster) -> Result<usize> {
     let pid = cluster.shard_process(0)?.pid().context("the node does not run")?;
     let counters = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
     Ok(counters
@@ -40,29 +40,32 @@ fn written(cluster: &Cluster) -> Result<usize> {
 #[tokio::test(flavor = "multi_thread")]
 async fn hiding_rewrites_no_image() -> Result<()> {
     let (cluster, omma) = start("hiding_writes", 1).await?;
+
     // Each embedding takes 16 KB.
-    let copies = pairs(&cluster, &omma, 8192).await?;
-    let mut least = usize::MAX;
+    let copies = store_pairs(&cluster, &omma, 8192).await?;
+    let mut min_bytes = usize::MAX;
+
     // A checkpoint may fall into one of the rounds.
     for _ in 0..3 {
-        let before = written(&cluster)?;
+        let before = bytes_written(&cluster)?;
         omma.decide_duplicates(DecideDuplicatesRequest {
             hide: copies.clone(),
-            ..about(NAME)
+            ..empty_decisions(COLLECTION)
         })
         .await?;
-        least = least.min((written(&cluster)? - before) / PAIRS);
+        min_bytes = min_bytes.min((bytes_written(&cluster)? - before) / PAIRS);
         ensure!(
-            found_ids(&omma, NAME, query::stored("0", 100)).await?.len() == PAIRS - 1,
-            "they are not hidden"
+            found_ids(&omma, COLLECTION, query::stored("0", 100)).await?.len() == PAIRS - 1,
+            "the copies are not hidden"
         );
         omma.decide_duplicates(DecideDuplicatesRequest {
             unhide: copies.clone(),
-            ..about(NAME)
+            ..empty_decisions(COLLECTION)
         })
         .await?;
     }
-    ensure!(least < 4_000, "hiding has written {least} bytes for each image");
+    ensure!(min_bytes < 4_000, "hiding has written {min_bytes} bytes for each image");
+
     let status = cluster.status().await?;
     let replica = &status.groups.last().context("no group")?.replicas[0];
     let indexed = replica.graph_count + replica.unindexed_count;
@@ -76,10 +79,13 @@ async fn hiding_rewrites_no_image() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_search_without_hidden_hits_takes_one_round() -> Result<()> {
     let (cluster, omma) = start("hiding_searches", 1).await?;
-    let hide = pairs(&cluster, &omma, 64).await?;
-    omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) })
-        .await?;
-    store(&omma, NAME, vec![image_from_embedding("unique", vec![1.0; 64])]).await?;
+    let hide = store_pairs(&cluster, &omma, 64).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest {
+        hide,
+        ..empty_decisions(COLLECTION)
+    })
+    .await?;
+    store(&omma, COLLECTION, vec![image_from_embedding("unique", vec![1.0; 64])]).await?;
 
     // Returns the numbers of lookups of kept copies and of searches so far.
     let request_counts = async || {
@@ -89,38 +95,42 @@ async fn a_search_without_hidden_hits_takes_one_round() -> Result<()> {
         let searches = admin::sum(&samples, "omma_search_seconds_count", &[]).unwrap_or(0.0);
         anyhow::Ok((lookups, searches))
     };
+
     let (lookups, searches) = request_counts().await?;
 
-    let found = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 1)).await?;
-    ensure!(found.iter().eq(["unique"]), "{found:?}");
+    let ids = found_ids(&omma, COLLECTION, query::embedding(vec![1.0; 64], 1)).await?;
+    ensure!(ids.iter().eq(["unique"]), "{ids:?}");
     ensure!(request_counts().await? == (lookups, searches + 1.0));
 
     // If enough hits remain, hidden ones cost one lookup and no second search.
-    let found = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
-    ensure!(found.len() == PAIRS + 1, "{found:?}");
+    let ids = found_ids(&omma, COLLECTION, query::embedding(vec![1.0; 64], 100)).await?;
+    ensure!(ids.len() == PAIRS + 1, "{ids:?}");
     ensure!(request_counts().await? == (lookups + 1.0, searches + 2.0));
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_read_or_deletion_takes_the_last_image_of_a_group_for_a_copy() -> Result<()> {
+async fn the_last_image_of_a_group_is_never_treated_as_a_hidden_copy() -> Result<()> {
     let (cluster, omma) = start("hiding_last", 2).await?;
-    let hide = pairs(&cluster, &omma, 64).await?;
-    omma.decide_duplicates(DecideDuplicatesRequest { hide, ..about(NAME) })
-        .await?;
-    omma.delete_images(NAME, vec!["0".into()]).await?;
-    let counts = omma.count_images(NAME, None, vec![HIDDEN.into()], 0).await?;
+    let hide = store_pairs(&cluster, &omma, 64).await?;
+    omma.decide_duplicates(DecideDuplicatesRequest {
+        hide,
+        ..empty_decisions(COLLECTION)
+    })
+    .await?;
+    omma.delete_images(COLLECTION, vec!["0".into()]).await?;
+    let counts = omma.count_images(COLLECTION, None, vec![HIDDEN.into()], 0).await?;
     ensure!(
         counts.attributes[0]
             .values
             .iter()
-            .map(|one| one.image_count)
+            .map(|value| value.image_count)
             .eq([PAIRS as u64 - 1]),
         "{counts:?}"
     );
 
-    let watch = CreateSubscriptionRequest {
-        collection: NAME.into(),
+    let request = CreateSubscriptionRequest {
+        collection: COLLECTION.into(),
         subscription: "shown".into(),
         image_id: "1".into(),
         min_score: Some(0.9),
@@ -128,22 +138,27 @@ async fn no_read_or_deletion_takes_the_last_image_of_a_group_for_a_copy() -> Res
         ..Default::default()
     };
     ensure!(
-        omma.create_subscription(watch)
+        omma.create_subscription(request)
             .await
             .is_err_and(|error| error.to_string().contains(HIDDEN))
     );
-    let refused = omma.delete_matching(NAME, filter::exists(KIND), |_| {}).await;
+
+    let result = omma.delete_matching(COLLECTION, filter::exists(KIND), |_| {}).await;
     ensure!(
-        refused.is_err_and(|error| error.to_string().contains(HIDDEN)),
+        result.is_err_and(|error| error.to_string().contains(HIDDEN)),
         "it would delete 0-copy"
     );
+
     let not_hidden = filter::not(filter::exists(HIDDEN));
     for negating in [not_hidden.clone(), filter::not(not_hidden)] {
-        let rejected = omma.start_deletion(NAME, negating).await;
+        let rejected = omma.start_deletion(COLLECTION, negating).await;
         ensure!(rejected.is_err_and(|error| error.to_string().contains("inside a negation")));
     }
-    omma.delete_matching(NAME, filter::exists(HIDDEN), |_| {}).await?;
-    let left = found_ids(&omma, NAME, query::embedding(vec![1.0; 64], 100)).await?;
-    ensure!(left.len() == PAIRS && left.contains("0-copy"), "{left:?}");
+    omma.delete_matching(COLLECTION, filter::exists(HIDDEN), |_| {}).await?;
+    let remaining_ids = found_ids(&omma, COLLECTION, query::embedding(vec![1.0; 64], 100)).await?;
+    ensure!(
+        remaining_ids.len() == PAIRS && remaining_ids.contains("0-copy"),
+        "{remaining_ids:?}"
+    );
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! A collection with every sort of field, and a few pictures for it.
+//! A sample collection with every kind of field and a few images.
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -12,12 +12,13 @@ use omma_integration_tests::models;
 use omma_integration_tests::pictures::{draw, jpeg, scene};
 use omma_proto::v1::{BoundingBox, Field, NewImage, Projection, VectorSpace};
 
-use super::{backfilled, store};
+use super::{store, wait_for_backfills};
 
-/// In their order. `twin` has the bytes of `scene`, and `long` has views along its length.
+/// The image IDs, sorted. `twin` is an exact copy of `scene`, and `long` is wide enough to be embedded as several
+/// crops.
 pub(super) const IDS: [&str; 4] = ["long", "other", "scene", "twin"];
-/// The fields that can be the default, each with the one in whose vector space its queries begin.
-pub(super) const VECTORS: [(&str, &str); 6] = [
+/// The fields that can be the default, each paired with its input field if it is a projection, or else with itself.
+pub(super) const VECTOR_FIELDS: [(&str, &str); 6] = [
     ("whole", "whole"),
     ("published", "published"),
     ("background", "background"),
@@ -27,7 +28,7 @@ pub(super) const VECTORS: [(&str, &str); 6] = [
 ];
 pub(super) const REGIONS: &str = "whole-regions";
 
-/// A cluster that has the models of the sample. A collection uses them, so that they stay when others drop their fields.
+/// Starts a cluster with the sample's models. A placeholder collection keeps them loaded when tests drop fields.
 pub(super) async fn start(name: &str, groups: usize) -> Result<(Cluster, Omma)> {
     let (cluster, omma) = super::start(name, groups).await?;
     let mut fields = Vec::new();
@@ -49,7 +50,7 @@ pub(super) async fn start(name: &str, groups: usize) -> Result<(Cluster, Omma)> 
     Ok((cluster, omma))
 }
 
-pub(super) fn picture(id: &str) -> Result<Bytes> {
+pub(super) fn image_file(id: &str) -> Result<Bytes> {
     match id {
         "long" => jpeg(&draw(4, 720, 120), 90),
         "other" => jpeg(&scene(3), 90),
@@ -57,7 +58,7 @@ pub(super) fn picture(id: &str) -> Result<Bytes> {
     }
 }
 
-/// Where the [`detail`] is in `scene`.
+/// Returns the bounding box of [`detail`] in `scene`.
 pub(super) fn place() -> BoundingBox {
     boxes::from_array([0.6, 0.05, 0.35, 0.4])
 }
@@ -66,15 +67,16 @@ pub(super) fn detail() -> Result<Bytes> {
     jpeg(&crop_imm(&scene(2), 240, 15, 140, 120).to_image(), 90)
 }
 
-/// An image with its supplied embedding. Ids that are not in [`IDS`] are further copies of `scene`.
+/// Returns an image with its supplied embedding. IDs that are not in [`IDS`] yield copies of `scene`.
 pub(super) fn image(id: &str) -> Result<NewImage> {
     let axis = IDS[..2].iter().position(|known| *known == id).unwrap_or(2);
     let image = with_embedding(
-        image_from_content(id, picture(id)?),
+        image_from_content(id, image_file(id)?),
         "own",
-        Vec::from_iter((0..4).map(|n| f32::from(n == axis))),
+        (0..4).map(|n| f32::from(n == axis)).collect::<Vec<_>>(),
     );
-    // A random model would not tell the detail from the cells of a grid.
+
+    // Supply the box, because a model with random weights cannot locate the detail among the grid cells.
     let boxes = if axis == 2 { vec![place()] } else { Vec::new() };
     Ok(NewImage {
         attributes: [("name".to_owned(), string(id))].into(),
@@ -83,10 +85,11 @@ pub(super) fn image(id: &str) -> Result<NewImage> {
     })
 }
 
-/// A projection that reverses the numbers, and so keeps all scores.
+/// Returns a projection that reverses the order of the dimensions, which preserves all scores.
 fn projection(name: &str, input: &str, dimension: usize) -> Field {
-    let rows = (0..dimension * dimension).map(|at| f32::from(at / dimension + at % dimension + 1 == dimension));
-    let weights = vector::to_bytes(&Vec::from_iter(std::iter::repeat_n(0.0, dimension).chain(rows)));
+    let rows =
+        (0..dimension * dimension).map(|index| f32::from(index / dimension + index % dimension + 1 == dimension));
+    let weights = vector::to_bytes(&std::iter::repeat_n(0.0, dimension).chain(rows).collect::<Vec<_>>());
     let projection = Some(Projection {
         weights,
         unrelated_score: 0.2,
@@ -112,7 +115,8 @@ pub(super) fn supplied(dimension: u32) -> Field {
     }
 }
 
-/// Whole, its regions and its projection; as published; in the background; supplied, and its projection.
+/// Returns a whole-image field with its regions and projection, a field with the model's original preprocessing, a
+/// background field, and a supplied field with its projection.
 async fn fields(omma: &Omma) -> Result<[Field; 7]> {
     let models = omma.list_models().await?.models;
     let space = |name: &str| {
@@ -121,13 +125,14 @@ async fn fields(omma: &Omma) -> Result<[Field; 7]> {
             .find(|model| model.name == name)
             .and_then(|model| model.vector_space.clone())
     };
-    let of_model = |name: &str, model: &str| Field {
+
+    let model_field = |name: &str, model: &str| Field {
         name: name.into(),
         model: model.into(),
         ..Field::default()
     };
     Ok([
-        of_model("whole", "clip"),
+        model_field("whole", "clip"),
         Field {
             source: source::REGIONS.into(),
             input: "whole".into(),
@@ -136,11 +141,11 @@ async fn fields(omma: &Omma) -> Result<[Field; 7]> {
         projection("learned", "whole", space("clip").context("no clip")?.dimension as usize),
         Field {
             vector_space: space("siglip"),
-            ..of_model("published", "siglip")
+            ..model_field("published", "siglip")
         },
         Field {
             background: true,
-            ..of_model("background", "dinov2")
+            ..model_field("background", "dinov2")
         },
         supplied(4),
         projection("own-learned", "own", 4),
@@ -159,16 +164,16 @@ pub(super) async fn create(omma: &Omma, name: &str) -> Result<()> {
     )
     .await?;
     store(omma, name, IDS.into_iter().map(image).collect::<Result<_>>()?).await?;
-    backfilled(omma, name).await
+    wait_for_backfills(omma, name).await
 }
 
-/// The same with the fields in another order, most of which are backfilled.
+/// Creates the same collection as [`create`], but adds the fields in a different order and backfills most of them.
 pub(super) async fn grow(omma: &Omma, name: &str) -> Result<()> {
-    let [whole, regions, learned, published, background, own, own_learned] = fields(omma).await?;
+    let [whole, regions, learned, published, background, custom, custom_learned] = fields(omma).await?;
     omma.create_collection_with(
         name,
         CollectionOptions {
-            fields: vec![own, published],
+            fields: vec![custom, published],
             ..Default::default()
         },
     )
@@ -186,15 +191,16 @@ pub(super) async fn grow(omma: &Omma, name: &str) -> Result<()> {
             .collect(),
     )
     .await?;
+
     // An input must be ready before a field is added to it.
-    for some in [vec![own_learned, background, whole], vec![learned, regions]] {
-        for field in some {
+    for batch in [vec![custom_learned, background, whole], vec![learned, regions]] {
+        for field in batch {
             omma.add_field(name, field).await?;
         }
-        backfilled(omma, name).await?;
+        wait_for_backfills(omma, name).await?;
     }
     store(omma, name, images).await?;
-    backfilled(omma, name).await
+    wait_for_backfills(omma, name).await
 }
 
 pub(super) async fn set_default(omma: &Omma, name: &str, field: &str) -> Result<()> {
