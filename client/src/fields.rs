@@ -5,7 +5,7 @@ use std::time::Duration;
 use omma_common::schema::source;
 use omma_proto::v1::{
     AddFieldRequest, AddFieldResponse, Collection, DropFieldRequest, Field, GetProjectionRequest,
-    LearnProjectionRequest, LearnProjectionResponse, Projection,
+    LearnProjectionRequest, LearnProjectionResponse, Weights,
 };
 
 use crate::call::{Omma, new_request_id};
@@ -55,7 +55,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the collection or the field does not exist, or if the field has no weights.
-    pub async fn get_projection(&self, collection: &str, field: &str) -> Result<Projection, ClientError> {
+    pub async fn get_projection(&self, collection: &str, field: &str) -> Result<Weights, ClientError> {
         let request = GetProjectionRequest {
             collection: collection.to_owned(),
             field: field.to_owned(),
@@ -63,8 +63,8 @@ impl Omma {
         let send = |request| async move { self.collections().get_projection(request).await };
         self.call("GetProjection", request, send)
             .await?
-            .projection
-            .ok_or_else(|| ClientError::malformed("projection"))
+            .weights
+            .ok_or_else(|| ClientError::malformed("weights"))
     }
 
     /// Drops a field and deletes its values. Returns the updated collection.

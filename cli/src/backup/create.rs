@@ -32,17 +32,18 @@ pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse
         .flat_map(|metadata| &mut metadata.collection)
     {
         for field in fields {
-            let Some(projection) = &mut field.projection else {
+            let field_name = field.name.clone();
+            let Some(weights) = field.weights_mut() else {
                 continue;
             };
-            let fetched = omma.get_projection(name, &field.name).await?;
-            if fetched.digest != projection.digest {
+            let fetched = omma.get_projection(name, &field_name).await?;
+            if fetched.digest != weights.digest {
                 return Err(CliError::Failed(format!(
                     "the field {} has changed just now: run the backup again",
                     field.name
                 )));
             }
-            projection.weights = fetched.weights;
+            weights.data = fetched.data;
         }
     }
     Ok(snapshots)

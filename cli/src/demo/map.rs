@@ -24,7 +24,7 @@ pub(super) async fn draw(omma: &Omma, collection: &str, output: Output) -> Resul
         .collection
         .and_then(|mut collection| collection.fields.pop())
         .unwrap_or_default()
-        .words
+        .class_names()
         .join(", ");
     output.message(format!(
         "\nThe web UI shows all images under Map, in these clusters: {names}."

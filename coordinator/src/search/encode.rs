@@ -187,7 +187,7 @@ impl<'a> QueryEncoder<'a> {
             return Ok(embedding);
         };
         let request = node::ProjectEmbeddingRequest {
-            projection: Some(projection.clone()),
+            weights: projection.weights.clone(),
             embedding,
             client: self.reader.context.client.0,
         };

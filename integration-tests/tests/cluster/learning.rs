@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::attributes::integer;
-use omma_client::proto::{Field, LearnProjectionRequest, NewImage, Projection, RecommendRequest, VectorSpace};
+use omma_client::proto::{
+    Field, LearnProjectionRequest, NewImage, ProjectionSettings, RecommendRequest, VectorSpace, Weights,
+};
 use omma_common::vector::to_bytes;
 use omma_integration_tests::client::{ids, request_id, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
@@ -177,10 +179,10 @@ async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> 
     let omma = home.client().await?;
     let source = omma.get_collection("photos").await?.fields.remove(0);
     let dimension = source.vector_space.context("no vector space")?.dimension as usize;
-    let projection = Some(Projection {
-        weights: to_bytes(&vec![0.0; 2 * dimension]),
+    let projection = Some(Box::new(ProjectionSettings {
+        weights: Some(Weights::new(to_bytes(&vec![0.0; 2 * dimension]))),
         ..Default::default()
-    });
+    }));
     let zeros = Field {
         name: "zeros".into(),
         input: source.name.clone(),
@@ -196,10 +198,10 @@ async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> 
     // The projection has a zero center, and keeps the first half of the dimensions.
     let weights =
         (0..dimension * (1 + dimension / 2)).map(|index| f32::from(index / dimension == index % dimension + 1));
-    let projection = Some(Projection {
-        weights: to_bytes(&weights.collect::<Vec<_>>()),
+    let projection = Some(Box::new(ProjectionSettings {
+        weights: Some(Weights::new(to_bytes(&weights.collect::<Vec<_>>()))),
         ..Default::default()
-    });
+    }));
     let job = omma
         .add_field(
             "photos",

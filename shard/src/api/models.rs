@@ -56,12 +56,12 @@ impl ShardApi {
         _: Deadline,
     ) -> ApiResult<ProjectEmbeddingResponse> {
         let ProjectEmbeddingRequest {
-            projection,
+            weights,
             embedding,
             client,
         } = request;
         let input = vector::from_bytes(&embedding).map_err(|problem| ApiError::field("embedding", problem))?;
-        let projected = project(&self.node, client, &projection.unwrap_or_default(), input.into()).await?;
+        let projected = project(&self.node, client, &weights.unwrap_or_default(), input.into()).await?;
         Ok(ProjectEmbeddingResponse {
             embedding: vector::to_bytes(&projected.whole),
         })
@@ -76,10 +76,10 @@ impl ShardApi {
             .node
             .models
             .projections
-            .get(&request.projection.unwrap_or_default())
+            .get(&request.weights.unwrap_or_default())
             .await?;
         Ok(ReadProjectionResponse {
-            weights: self
+            data: self
                 .node
                 .compute(request.client, move || vector::to_bytes(&weights))
                 .await,

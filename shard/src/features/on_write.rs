@@ -227,7 +227,8 @@ impl<'a> RecordBuilder<'a> {
                 .iter()
                 .any(|(field, deriver)| deriver.input() == input && !is_stored(*field))
         };
-        let needs_thumbnail = (needs_input(Input::Thumbnail) || tasks.iter().any(|(field, _)| field.gated))
+        let needs_thumbnail = (needs_input(Input::Thumbnail)
+            || tasks.iter().any(|(field, _)| field.has_ocr_prefilter()))
             && draft.thumbnail().is_empty();
         if needs_thumbnail || needs_input(Input::Decoded) || !models.is_empty() {
             draft.decoded = self.encode(position, &draft.content, &models, needs_thumbnail).await?;

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use omma_client::Omma;
-use omma_client::proto::{Collection, Field, Projection, VectorSpace};
+use omma_client::proto::{Collection, Field, MapSettings, MislabeledSettings, OcrSettings, TagSettings, VectorSpace};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTOR_FIELDS;
 use omma_common::models::{name_in_cluster, reads_text, whole_space};
@@ -55,9 +55,12 @@ pub(crate) struct AddFieldArgs {
     /// Source that computes the field's values. Defaults to the field name. An unknown source prints the valid ones.
     #[arg(long, conflicts_with = "dimension")]
     source: Option<String>,
-    /// For tags: the tag names, such as dog,cat,bird. For map: candidate cluster names, which default to common words.
+    /// For the source `tags`: the candidate tags, such as dog,cat,bird.
     #[arg(long, value_name = "WORD,…", value_delimiter = ',', conflicts_with = "dimension")]
-    words: Vec<String>,
+    tags: Vec<String>,
+    /// For the source `map`: the words from which to choose cluster names. The default is a list of everyday words.
+    #[arg(long, value_name = "WORD,…", value_delimiter = ',', conflicts_with = "dimension")]
+    cluster_names: Vec<String>,
     /// For tags: the minimum score for a tag to apply, from -1 to 1. With -1, every image gets a tag.
     #[arg(
         long,
@@ -111,7 +114,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
             name: args.name.unwrap_or_default(),
             model: model.name,
             background: args.background,
-            gated: args.prefilter,
+            ocr: args.prefilter.then_some(OcrSettings { prefilter: true }),
             ..Field::default()
         };
         return add_computed_field(context, omma, &collection.name, field, args.no_wait).await;
@@ -146,7 +149,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
         model: model.name,
         background,
         vector_space,
-        gated: args.prefilter,
+        ocr: args.prefilter.then_some(OcrSettings { prefilter: true }),
         ..Field::default()
     };
     add_computed_field(context, omma, &args.collection, field, args.no_wait).await
@@ -226,12 +229,11 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
             source: source.unwrap_or_else(|| name.clone()),
             name,
             background,
-            words: args.words.iter().map(|word| word.trim().to_owned()).collect(),
-            projection: args.min_score.map(|match_threshold| Projection {
-                match_threshold,
-                ..Projection::default()
-            }),
-            label_attribute: args.labels.unwrap_or_default(),
+            tags: tag_settings(&args.tags, args.min_score),
+            map: map_settings(&args.cluster_names),
+            mislabeled: args
+                .labels
+                .map(|label_attribute| MislabeledSettings { label_attribute }),
             input: args.input.unwrap_or_default(),
             ..Field::default()
         };
@@ -269,4 +271,29 @@ pub(super) async fn drop_field(context: &Context, omma: &Omma, args: DropArgs) -
         )
     };
     context.output.result(|| json!(updated_collection), text)
+}
+
+fn tag_settings(names: &[String], min_score: Option<f32>) -> Option<Box<TagSettings>> {
+    if names.is_empty() && min_score.is_none() {
+        return None;
+    }
+    Some(Box::new(TagSettings {
+        names: trim_all(names),
+        min_score,
+        embeddings: None,
+    }))
+}
+
+fn map_settings(cluster_names: &[String]) -> Option<Box<MapSettings>> {
+    if cluster_names.is_empty() {
+        return None;
+    }
+    Some(Box::new(MapSettings {
+        cluster_names: trim_all(cluster_names),
+        layout: None,
+    }))
+}
+
+fn trim_all(names: &[String]) -> Vec<String> {
+    names.iter().map(|name| name.trim().to_owned()).collect()
 }

@@ -135,7 +135,7 @@ fn describe_state(field: FieldView, collection: &Collection) -> String {
         ""
     };
     let regions = if field.is_regions() { ", regions" } else { "" };
-    let prefilter = if field.gated { ", prefilter" } else { "" };
+    let prefilter = if field.has_ocr_prefilter() { ", prefilter" } else { "" };
     format!("{}{regions}{prefilter}{background}{default}", json::name(field.state()))
 }
 

@@ -82,14 +82,14 @@ pub(crate) async fn learn(
     if let Some(model) = outcome.selected.filter(|_| !request.dry_run) {
         let projection = projection(&model);
         let name = if request.name.is_empty() {
-            choose_field_name(collection, &projection)
+            choose_field_name(collection, &model.weights)
         } else {
             request.name
         };
         let field = Some(pb::Field {
             name: name.clone(),
             input: input.name.clone(),
-            projection: Some(projection),
+            projection: Some(Box::new(projection)),
             ..Default::default()
         });
         let add_request = pb::AddFieldRequest {
@@ -142,7 +142,7 @@ fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<Fie
     Ok(input)
 }
 
-fn projection(model: &SelectedModel) -> pb::Projection {
+fn projection(model: &SelectedModel) -> pb::ProjectionSettings {
     let quality = model
         .evaluation
         .known_classes
@@ -150,8 +150,8 @@ fn projection(model: &SelectedModel) -> pb::Projection {
         .unwrap_or_default();
     let unrelated_score = quality.mean_negative_score;
     let match_threshold = quality.mean_negative_score.midpoint(quality.mean_positive_score);
-    pb::Projection {
-        weights: to_bytes(&model.weights),
+    pb::ProjectionSettings {
+        weights: Some(pb::Weights::new(to_bytes(&model.weights))),
         unrelated_score,
         match_threshold,
         ..Default::default()
@@ -159,15 +159,12 @@ fn projection(model: &SelectedModel) -> pb::Projection {
 }
 
 /// Returns the name of an existing field with the same weights, or otherwise an unused name.
-fn choose_field_name(collection: &Collection, projection: &pb::Projection) -> String {
+fn choose_field_name(collection: &Collection, weights: &[f32]) -> String {
     let fields = &collection.entry.fields;
-    let digest = blake3::hash(&projection.weights);
-    let existing_field = fields.iter().find(|field| {
-        field
-            .projection
-            .as_ref()
-            .is_some_and(|projection| digest == projection.digest[..])
-    });
+    let digest = blake3::hash(&to_bytes(weights));
+    let existing_field = fields
+        .iter()
+        .find(|field| field.weights().is_some_and(|existing| digest == existing.digest[..]));
     if let Some(field) = existing_field {
         return field.name.clone();
     }

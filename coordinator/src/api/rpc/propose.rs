@@ -33,8 +33,8 @@ pub(crate) async fn propose(
     request: Option<&RequestIdentity>,
     mut command: Command,
 ) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
-    let projections = model_files::take_projections(&mut command);
-    if projections.is_empty() {
+    let all_weights = model_files::take_projections(&mut command);
+    if all_weights.is_empty() {
         return send(context, request, command, false).await;
     }
 
@@ -53,8 +53,8 @@ pub(crate) async fn propose(
         rejection_or_replay => return Ok(rejection_or_replay),
     }
 
-    for projection in &projections {
-        Box::pin(model_files::store(context, projection)).await?;
+    for weights in &all_weights {
+        Box::pin(model_files::store(context, weights)).await?;
     }
     send(context, request, command, false).await
 }

@@ -12,7 +12,9 @@ use omma_integration_tests::client::vector_image;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::attribute_value::Kind;
-use omma_proto::v1::{CreateSubscriptionRequest, Field, Image, ImageOrder, NewImage, Projection};
+use omma_proto::v1::{
+    CreateSubscriptionRequest, Field, Image, ImageOrder, MislabeledSettings, NewImage, TagSettings, Weights,
+};
 
 use crate::backup::Backups;
 
@@ -71,10 +73,10 @@ fn map_position(image: &Image) -> [f64; 2] {
 fn fields() -> [Field; 4] {
     let axis = |axis: usize| (0..DIMENSION).map(move |index| f32::from(index + 1 == axis));
     let weights = to_bytes(&(0..=CLASSES.len()).flat_map(axis).collect::<Vec<_>>());
-    let projection = Projection {
-        weights,
-        match_threshold: 0.6,
-        ..Default::default()
+    let tags = TagSettings {
+        names: CLASSES.map(str::to_owned).into(),
+        embeddings: Some(Weights::new(weights)),
+        min_score: Some(0.6),
     };
     let with_source = |source: &str| Field {
         source: source.into(),
@@ -82,14 +84,15 @@ fn fields() -> [Field; 4] {
     };
     [
         Field {
-            words: CLASSES.map(str::to_owned).into(),
-            projection: Some(projection),
+            tags: Some(Box::new(tags)),
             ..with_source("tags")
         },
         with_source("map"),
         with_source("outlier"),
         Field {
-            label_attribute: "kind".into(),
+            mislabeled: Some(MislabeledSettings {
+                label_attribute: "kind".into(),
+            }),
             ..with_source("mislabeled")
         },
     ]

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use omma_client::{ListOptions, Omma, query};
-use omma_proto::v1::{BackupImage, Collection, DuplicateGroup, DuplicateKind, Image, Projection, Subscription};
+use omma_proto::v1::{BackupImage, Collection, DuplicateGroup, DuplicateKind, Image, Subscription, Weights};
 
 use super::{found_ids, wait_for_backfills};
 
 pub(super) struct Content {
     settings: Collection,
-    projections: Vec<Projection>,
+    weights: Vec<Weights>,
     subscriptions: Vec<Subscription>,
     groups: Vec<DuplicateGroup>,
     /// The IDs returned by a search for the image `other`.
@@ -26,7 +26,7 @@ impl Content {
     pub(super) async fn read(omma: &Omma, name: &str) -> Result<Self> {
         wait_for_backfills(omma, name).await?;
         let mut settings = omma.get_collection(name).await?;
-        let mut projections = Vec::new();
+        let mut weights = Vec::new();
         (
             settings.name,
             settings.uid,
@@ -36,8 +36,8 @@ impl Content {
         ) = Default::default();
         for field in &mut settings.fields {
             field.id = 0;
-            if field.projection.is_some() {
-                projections.push(omma.get_projection(name, &field.name).await?);
+            if field.weights().is_some() {
+                weights.push(omma.get_projection(name, &field.name).await?);
             }
         }
         let options = ListOptions {
@@ -47,7 +47,7 @@ impl Content {
         };
         Ok(Self {
             settings,
-            projections,
+            weights,
             subscriptions: omma.list_subscriptions(name).await?,
             groups: omma
                 .list_duplicates(name, DuplicateKind::Unspecified, String::new())
@@ -63,7 +63,7 @@ impl Content {
     pub(super) async fn check_matches(&self, omma: &Omma, name: &str) -> Result<()> {
         let Self {
             settings,
-            projections,
+            weights,
             subscriptions,
             groups,
             found,
@@ -71,7 +71,7 @@ impl Content {
             stored,
         } = Self::read(omma, name).await?;
         ensure!(settings == self.settings, "{settings:?} was {:?}", self.settings);
-        ensure!(projections == self.projections, "the projections have changed");
+        ensure!(weights == self.weights, "the weights have changed");
         ensure!(
             subscriptions == self.subscriptions,
             "{subscriptions:?} was {:?}",

@@ -10,7 +10,7 @@ use omma_common::{boxes, vector};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::models;
 use omma_integration_tests::pictures::{draw, jpeg, scene};
-use omma_proto::v1::{BoundingBox, Field, NewImage, Projection, VectorSpace};
+use omma_proto::v1::{BoundingBox, Field, NewImage, ProjectionSettings, VectorSpace, Weights};
 
 use super::{store, wait_for_backfills};
 
@@ -90,12 +90,11 @@ fn projection(name: &str, input: &str, dimension: usize) -> Field {
     let rows =
         (0..dimension * dimension).map(|index| f32::from(index / dimension + index % dimension + 1 == dimension));
     let weights = vector::to_bytes(&std::iter::repeat_n(0.0, dimension).chain(rows).collect::<Vec<_>>());
-    let projection = Some(Projection {
-        weights,
+    let projection = Some(Box::new(ProjectionSettings {
+        weights: Some(Weights::new(weights)),
         unrelated_score: 0.2,
         match_threshold: 0.6,
-        ..Default::default()
-    });
+    }));
     Field {
         name: name.into(),
         input: input.into(),

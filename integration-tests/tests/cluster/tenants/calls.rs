@@ -252,10 +252,10 @@ pub(super) fn labeled(n: usize, bytes: usize) -> NewImage {
 
 pub(super) fn projection(n: usize, rows: usize) -> Field {
     let weights = to_bytes(&(0..=rows).flat_map(|row| embedding(1000 + n + row)).collect::<Vec<_>>());
-    let projection = Some(Projection {
-        weights,
-        ..Projection::default()
-    });
+    let projection = Some(Box::new(ProjectionSettings {
+        weights: Some(Weights::new(weights)),
+        ..Default::default()
+    }));
     Field {
         input: "efficientnet-lite0".into(),
         projection,

@@ -32,7 +32,7 @@ impl Deriver for NeighborVote {
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
         Box::pin(async move {
             let neighbors = image
-                .neighbors(field, NEIGHBORS, Some(&exists(&field.label_attribute)))
+                .neighbors(field, NEIGHBORS, Some(&exists(field.label_attribute())))
                 .await?;
 
             let (collection, id) = image.collection_and_id()?;
@@ -41,7 +41,7 @@ impl Deriver for NeighborVote {
             let mut labels = HashMap::new();
             let fields: Vec<_> = stored::filterable(&schema).collect();
             for entry in collection.get(ids.collect(), &fields).await? {
-                let value = values::filterable(&schema, &entry.values).remove(&field.label_attribute);
+                let value = values::filterable(&schema, &entry.values).remove(field.label_attribute());
                 if let Some(label) = value.and_then(normalize_label) {
                     labels.insert(entry.id, label);
                 }

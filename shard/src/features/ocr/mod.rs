@@ -49,7 +49,7 @@ impl Deriver for Ocr {
             // Acquire the permit before decoding any pixels. The blocking tasks hold it even if the request is
             // cancelled.
             let mut permit = reader.acquire_permit(image.flow.client, deadline).await?;
-            if field.gated && !image.thumbnail().is_empty() {
+            if field.has_ocr_prefilter() && !image.thumbnail().is_empty() {
                 let reader = reader.clone();
                 let thumbnail = image.pixels().await?;
                 let has_text;
