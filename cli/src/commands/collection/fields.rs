@@ -65,7 +65,7 @@ pub(crate) struct AddFieldArgs {
     #[arg(
         long,
         value_name = "SCORE",
-        requires = "words",
+        requires = "tags",
         allow_negative_numbers = true,
         value_parser = float_in_range(-1.0, 1.0)
     )]

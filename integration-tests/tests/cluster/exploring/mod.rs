@@ -17,11 +17,11 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
     home.says("index pictures -c photos", "")?;
     home.fails("collection add-field photos tags", "must name the tags")?;
     home.fails(
-        "collection add-field photos tags --words dog,xqzzy",
+        "collection add-field photos tags --tags dog,xqzzy",
         "\"xqzzy\", which the model",
     )?;
     home.fails(
-        "collection add-field photos sharpness --words dog",
+        "collection add-field photos sharpness --tags dog",
         "does not fit this field",
     )?;
     home.fails(
@@ -30,10 +30,10 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
     )?;
 
     for arguments in [
-        "tags --words dog,boat --min-score -1",
-        "tags --words dog,boat",
-        "map --words dog,boat",
-        "map --words dog,boat",
+        "tags --tags dog,boat --min-score -1",
+        "tags --tags dog,boat",
+        "map --cluster-names dog,boat",
+        "map --cluster-names dog,boat",
         "map",
     ] {
         home.says(
@@ -42,9 +42,9 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         )?;
     }
 
-    home.fails("collection add-field photos tags --words dog,cat", "")?;
+    home.fails("collection add-field photos tags --tags dog,cat", "")?;
     home.says(
-        "collection add-field photos none --source tags --words dog --min-score 1",
+        "collection add-field photos none --source tags --tags dog --min-score 1",
         "",
     )?;
     let count =
