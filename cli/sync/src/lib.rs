@@ -95,3 +95,4 @@ pub async fn run(
         (_, result) => result,
     }
 }
+pub use clean as free;
