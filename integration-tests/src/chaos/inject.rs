@@ -53,12 +53,12 @@ async fn resolve_target(cluster: &Cluster, fault: Fault) -> Fault {
     }
 }
 
-async fn leader(cluster: &Cluster, group: u32) -> Option<usize> {
+async fn leader(cluster: &Cluster, group_id: u32) -> Option<usize> {
     let status = timeout(FIND_LEADER_TIMEOUT, cluster.status()).await.ok()?.ok()?;
     let leader = status
         .groups
         .iter()
-        .find(|group| group.group_id == group)?
+        .find(|group| group.group_id == group_id)?
         .leader_node_id;
     cluster.node_by_id(&status, leader).ok()
 }

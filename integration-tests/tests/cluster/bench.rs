@@ -117,7 +117,7 @@ async fn reports_match_the_cluster() -> Result<()> {
         "{closed_loop}"
     );
     ensure!(
-        number(&closed_loop, "/recall/mean") >= 0.99 && number(&closed_loop, "/recall/answers") == 300.0,
+        number(&closed_loop, "/recall/mean") >= 0.99 && number(&closed_loop, "/recall/searches") == 300.0,
         "{closed_loop}"
     );
     check_latencies(&closed_loop)?;
@@ -135,7 +135,7 @@ async fn reports_match_the_cluster() -> Result<()> {
     let (report, code) = bench.run(&[&["search"], DATASET_FLAGS, &batch_flags].concat()).await?;
     ensure!(code == Some(0) && number(&report, "/requests") == 20.0, "{report}");
     ensure!(
-        number(&report, "/images") == 300.0 && number(&report, "/recall/answers") == 300.0,
+        number(&report, "/images") == 300.0 && number(&report, "/recall/searches") == 300.0,
         "{report}"
     );
     ensure!(number(&report, "/recall/mean") >= 0.99, "{report}");
@@ -155,7 +155,7 @@ async fn reports_match_the_cluster() -> Result<()> {
         "requests",
         "--rate",
         "100",
-        "--lasts",
+        "--duration",
         "2s",
         "--warm-up",
         "0s",
@@ -200,7 +200,7 @@ async fn check_image_workload(bench: &Bench) -> Result<()> {
     };
     let photos = photos.display().to_string();
     let dataset_flags = [
-        "--pictures",
+        "--images",
         &photos,
         "--count",
         "24",

@@ -160,7 +160,7 @@ async fn check_name_collisions(shell: &Shell) -> Result<()> {
     // A changed image of the same folder may replace the old version.
     shell.write_image("camera-a/IMG_0001.png", 3)?;
     let (report, _) = shell.omma(&["index", "camera-a", "-c", "cards"]).await?;
-    ensure!(select(&report, &["created", "updated"]) == json!([0, 1]), "{report}");
+    ensure!(select(&report, &["created", "replaced"]) == json!([0, 1]), "{report}");
     ensure!(shell.omma(&["collection", "get", "cards"]).await?.0["image_count"] == 2);
     Ok(())
 }
@@ -180,7 +180,7 @@ async fn check_mixed_folder(shell: &Shell) -> Result<()> {
     let unreadable = json!([{ "id": "IMG_1.PSD", "format": "Photoshop" }]);
     ensure!(code == Some(1) && report["unreadable"] == unreadable, "{report}");
     ensure!(
-        select(&report, &["pictures", "created", "scaled_down"]) == json!([4, 3, 1]),
+        select(&report, &["images", "created", "scaled_down"]) == json!([4, 3, 1]),
         "{report}"
     );
 
@@ -273,7 +273,7 @@ async fn check_pruning(shell: &Shell) -> Result<()> {
     std::fs::rename(shell.path("album/house.png")?, shell.path("album/home.png")?)?;
 
     let (report, _) = index(&[]).await?;
-    ensure!(report["gone"] == json!(["boat.png", "house.png"]), "{report}");
+    ensure!(report["missing"] == json!(["boat.png", "house.png"]), "{report}");
     let (report, _) = index(&["--prune"]).await?;
     ensure!(select(&report, &["unchanged", "deleted"]) == json!([2, 2]), "{report}");
 

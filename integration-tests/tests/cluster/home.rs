@@ -65,7 +65,7 @@ impl Home {
         );
         let server = server.environment(environment);
         server.start()?;
-        said(&server, "Omma answers at").await?;
+        said(&server, "Omma is listening at").await?;
 
         let home = Self {
             folder,

@@ -11,7 +11,7 @@ use omma_client::Omma;
 use omma_common::error::Reason;
 use omma_integration_tests::client::channel;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::replicas::node_status;
 use omma_integration_tests::{admin, models};

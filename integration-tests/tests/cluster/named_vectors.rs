@@ -8,7 +8,7 @@ use bytes::Bytes;
 use omma_client::Omma;
 use omma_integration_tests::client::{Client, image_with_content, retrying};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::{models, pictures};
+use omma_integration_tests::{images, models};
 use omma_proto::v1::query::Target;
 use omma_proto::v1::*;
 use tonic::Code;
@@ -27,7 +27,7 @@ async fn start(options: ClusterOptions) -> Result<Cluster> {
 }
 
 fn picture(n: u64) -> Result<Bytes> {
-    pictures::jpeg(&pictures::draw(n, 64, 48), 80)
+    images::jpeg(&images::draw(n, 64, 48), 80)
 }
 
 async fn store(client: &Client, numbers: std::ops::Range<u64>) -> Result<()> {

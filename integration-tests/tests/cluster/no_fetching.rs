@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use anyhow::{Result, ensure};
 use omma_integration_tests::client::{CALL_TIMEOUT, image_with_content};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_proto::attributes::string;
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{LoadModelRequest, UpdateCollectionRequest};

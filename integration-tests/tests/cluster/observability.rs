@@ -10,7 +10,7 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::repository;
 use omma_integration_tests::metric_names::{documented, exposed, mentioned_names};
 use omma_integration_tests::note;
-use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::query::Target;
 use tokio::time::Instant;

@@ -7,7 +7,7 @@ use omma_client::{Omma, attributes, filter, image_from_content, query};
 use omma_common::duplicates::state::HIDDEN;
 use omma_integration_tests::client::Client;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::pictures::{png, scene};
+use omma_integration_tests::images::{png, scene};
 use omma_integration_tests::rpc_faults::{FaultExtent, RpcFaults};
 use omma_proto::v1::{
     BatchSearchRequest, CountImagesRequest, DecideDuplicatesRequest, Filter, Hit, JobState, ListImagesRequest, Query,

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use omma_integration_tests::client::{channel, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::note;
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_proto::v1::query::Target;
 use prost::Message;
 use prost_types::FileDescriptorSet;

@@ -6,7 +6,7 @@ use image::imageops::{crop_imm, replace};
 use omma_client::proto::{BoundingBox, NewImage, WriteEffect};
 use omma_client::{ReadOptions, image_from_content};
 use omma_common::boxes;
-use omma_integration_tests::pictures::{jpeg, scene};
+use omma_integration_tests::images::{jpeg, scene};
 use serde_json::{Value, json};
 
 use crate::home::Home;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use omma_client::query::{self, ALIKE};
 use omma_common::error::Reason;
 use omma_integration_tests::client::{Client, image_with_content, vector_image};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::weighted_target::Target as Part;
 use omma_proto::v1::{Hit, Query, SearchRequest};

@@ -14,7 +14,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use omma_client::Omma;
 use omma_integration_tests::folders::{binary, target_folder};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::ports::free_port;
 use omma_integration_tests::process::Process;
 use omma_integration_tests::runtime::onnxruntime;

@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 use omma_client::attributes::{integer, strings};
 use omma_client::{Omma, ReadOptions, SearchOptions, image_from_content, image_from_embedding, query};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::pictures::{png, scene};
+use omma_integration_tests::images::{png, scene};
 use omma_integration_tests::vectors::{generator, unit_vector};
 use omma_proto::v1::*;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, vector_image};
 use omma_integration_tests::folders::{binary, target_folder};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::ports::free_port;
 use omma_integration_tests::process::Process;
 use omma_integration_tests::runtime::onnxruntime;

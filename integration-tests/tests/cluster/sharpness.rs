@@ -8,7 +8,7 @@ use image::imageops::blur;
 use omma_client::{ListOptions, Omma, filter, image_from_content};
 use omma_integration_tests::admin;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::pictures::{png, scene};
+use omma_integration_tests::images::{png, scene};
 use omma_integration_tests::ports::free_port;
 use omma_proto::v1::{CreateSubscriptionRequest, Field, ImageOrder, JobState};
 use serde_json::Value;

@@ -18,9 +18,9 @@ use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::{Shape, image_count, not_converged};
 use omma_integration_tests::note;
 use omma_integration_tests::replicas::node_status;
-use omma_integration_tests::storm::after_storm::{Recall, any_replica_agrees, read_all};
-use omma_integration_tests::storm::load::{Load, LoadOptions};
-use omma_integration_tests::storm::values;
+use omma_integration_tests::chaos::final_checks::{Recall, any_replica_agrees, read_all};
+use omma_integration_tests::chaos::load::{Load, LoadOptions};
+use omma_integration_tests::chaos::values;
 use omma_integration_tests::vectors::seed;
 use omma_proto::v1::{
     Consistency, DeleteImagesRequest, DrainNodeRequest, GetImageRequest, ListMovesRequest, NodeState,

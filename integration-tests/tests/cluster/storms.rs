@@ -18,7 +18,7 @@ use anyhow::{Context, Result};
 use omma_integration_tests::cluster::ClusterOptions;
 use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::note;
-use omma_integration_tests::storm::{Report, StormOptions, cluster_options, events, filling, run};
+use omma_integration_tests::chaos::{Report, ChaosOptions, cluster_options, events, backfill, run};
 use omma_integration_tests::vectors::seed;
 use serde_json::json;
 
@@ -61,8 +61,8 @@ async fn histories_are_linearizable_and_recall_stays() -> Result<()> {
 }
 
 /// A storm of ten seconds, seeded for `test`.
-fn short_storm(test: &str, clients: usize) -> StormOptions {
-    StormOptions {
+fn short_storm(test: &str, clients: usize) -> ChaosOptions {
+    ChaosOptions {
         seed: seed(test),
         lasts: Duration::from_secs(10),
         clients,
@@ -73,7 +73,7 @@ fn short_storm(test: &str, clients: usize) -> StormOptions {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: a chaos test"]
 async fn backfills_continue_and_store_no_stale_vector() -> Result<()> {
-    let (fills, writes) = filling::run(cluster_options("job_storm"), &short_storm("job_storm", FEW_CLIENTS)).await?;
+    let (fills, writes) = backfill::run(cluster_options("job_storm"), &short_storm("job_storm", FEW_CLIENTS)).await?;
     note!("storm with jobs: {fills} fills, {writes} writes");
     Ok(())
 }
@@ -88,13 +88,13 @@ async fn each_matching_write_is_one_event() -> Result<()> {
 }
 
 /// As many long storms as `OMMA_STORMS` says.
-fn long_storms(test: &str) -> impl Iterator<Item = StormOptions> {
+fn long_storms(test: &str) -> impl Iterator<Item = ChaosOptions> {
     let storms = std::env::var("OMMA_STORMS")
         .ok()
         .and_then(|v| v.parse().ok())
         .unwrap_or(5);
     let first = seed(test);
-    let storm = |seed| StormOptions {
+    let storm = |seed| ChaosOptions {
         seed,
         lasts: Duration::from_secs(40),
         clients: CLIENTS,
@@ -107,7 +107,7 @@ fn long_storms(test: &str) -> impl Iterator<Item = StormOptions> {
 #[ignore = "nightly: repeats a chaos test with more seeds, for a minute each"]
 async fn nightly_many_jobs() -> Result<()> {
     for storm in long_storms("many_jobs") {
-        let (fills, writes) = filling::run(cluster_options("many_jobs"), &storm).await?;
+        let (fills, writes) = backfill::run(cluster_options("many_jobs"), &storm).await?;
         note!("storm with jobs: seed {}, {fills} fills, {writes} writes", storm.seed);
     }
     Ok(())
@@ -136,7 +136,7 @@ async fn nightly_many_storms() -> Result<()> {
     let path = target_folder()?.join("storms.jsonl");
     let mut failed = Vec::new();
     for seed in (0..storms).map(|i| first.wrapping_add(i)) {
-        let storm = StormOptions {
+        let storm = ChaosOptions {
             seed,
             lasts: Duration::from_secs(seconds),
             clients: CLIENTS,
@@ -169,7 +169,7 @@ async fn nightly_many_kills() -> Result<()> {
     let mut kills = 0;
     let mut writes = 0;
     while kills < wanted {
-        let storm = StormOptions {
+        let storm = ChaosOptions {
             seed,
             lasts: Duration::from_secs(60),
             clients: CLIENTS,

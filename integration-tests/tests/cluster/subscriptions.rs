@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use omma_client::image_from_content;
 use omma_client::proto::NewImage;
-use omma_integration_tests::pictures::{jpeg, scene};
+use omma_integration_tests::images::{jpeg, scene};
 use serde_json::Value;
 
 use crate::home::{Home, PATIENCE, said};

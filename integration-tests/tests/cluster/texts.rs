@@ -11,7 +11,7 @@ use omma_client::{
 use omma_common::error::Reason;
 use omma_common::{plan, words};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::replicas;
 use omma_proto::attributes::parse_timestamp;
 use omma_proto::internal::v1::{Word, Words};

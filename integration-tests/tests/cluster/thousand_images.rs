@@ -5,7 +5,7 @@ use omma_client::Omma;
 use omma_client::proto::{BackupImage, BackupValue};
 use omma_common::embeddings::Embeddings;
 use omma_integration_tests::note;
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::vectors::{generator, unit_vector};
 
 use crate::browser::Browser;

@@ -7,7 +7,7 @@ use image::imageops;
 use omma_common::error::Reason;
 use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, request_id, vector_image};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::pictures::{crop, draw, jpeg, png};
+use omma_integration_tests::images::{crop, draw, jpeg, png};
 use omma_integration_tests::rejection::Rejection;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::attribute_value::Kind;

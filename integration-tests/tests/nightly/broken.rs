@@ -16,7 +16,7 @@ use omma_integration_tests::disks::can_mount;
 use omma_integration_tests::folders::{build_flags, repository};
 use omma_integration_tests::note;
 use omma_integration_tests::power::lost_in_power_failures;
-use omma_integration_tests::storm::{StormOptions, cluster_options, filling, run};
+use omma_integration_tests::chaos::{ChaosOptions, cluster_options, backfill, run};
 
 /// Seeds of the storms. One of them must reveal the bug.
 const SEEDS: std::ops::Range<u64> = 1..9;
@@ -53,14 +53,14 @@ fn broken(what: &str, options: ClusterOptions) -> Result<ClusterOptions> {
 async fn caught(what: &str, words: &[&str]) -> Result<()> {
     let options = broken(what, cluster_options("broken"))?;
     for seed in SEEDS {
-        let storm = StormOptions {
+        let storm = ChaosOptions {
             seed,
             lasts: Duration::from_secs(25),
             clients: 6,
             only_kills: false,
         };
         let outcome = match what {
-            "stale-vectors" => filling::run(options.clone(), &storm).await.map(drop),
+            "stale-vectors" => backfill::run(options.clone(), &storm).await.map(drop),
             _ => run(options.clone(), &storm).await.map(drop),
         };
         match outcome {

@@ -7,7 +7,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use omma_client::Omma;
 use omma_integration_tests::client::image_with_content;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::{admin, note};
 
 const MODEL: &str = "efficientnet-lite0-512";

@@ -9,7 +9,7 @@ use omma_client::Omma;
 use omma_integration_tests::client::{Client, by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::note;
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::vectors::{generator, unit_vector};
 use omma_proto::v1::JobState;
 use omma_proto::v1::query::Target;

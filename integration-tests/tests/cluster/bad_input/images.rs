@@ -233,7 +233,7 @@ async fn undecodable_file_fails_only_its_own_image() -> Result<()> {
             !rejection.retry && response.results[1].effect() == WriteEffect::Unspecified,
             "{description}: {response:?}"
         );
-        // The same image as a query.
+        // The file must also be rejected as a query.
         let rejection =
             Rejection::of_call(client.search("bad-files", Target::Image(bytes), 1).await).context(description)?;
         rejection.is(reason, "").context(description)?;

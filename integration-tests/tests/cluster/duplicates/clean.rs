@@ -193,7 +193,7 @@ async fn cleaning_a_backup_folder_keeps_library_images_and_is_reversible() -> Re
     home.says("index backup --prefix backup/", "1 unchanged")?;
     home.says("duplicates clean --undo", "2 files")?;
     write(&home.folder.join("backup/a.jpg"), jpeg(&scene(3), 90)?)?;
-    home.says("index backup --prefix backup/", "1 updated").map(drop)
+    home.says("index backup --prefix backup/", "1 replaced").map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -86,7 +86,7 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
         &run_folder,
     );
     server.start()?;
-    said(&server, "Omma answers at").await?;
+    said(&server, "Omma is listening at").await?;
 
     let omma = Omma::builder(format!("http://{grpc}"))
         .api_key(&admin.key)

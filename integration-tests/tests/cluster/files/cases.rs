@@ -154,7 +154,7 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
         )?;
         let report = home.json("index cases/takeout-live-photos-twice/pictures -c live")?;
         ensure!(
-            report["created"] == 2 && report["left_out"][0].get("count").context("left out")? == 2,
+            report["created"] == 2 && report["skipped"][0].get("count").context("no skipped files")? == 2,
             "{report}"
         );
     }

@@ -10,7 +10,7 @@ use omma_client::{
     query, with_embedding,
 };
 use omma_common::duplicates::state::HIDDEN;
-use omma_integration_tests::pictures::{draw, png, scene};
+use omma_integration_tests::images::{draw, png, scene};
 use omma_integration_tests::vectors::{generator, seed};
 use omma_proto::v1::{AttributeUpdate, CreateSubscriptionRequest, DecideDuplicatesRequest, Embedding, Field, NewImage};
 use rand::RngExt;

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use omma_common::filter::exists;
 use omma_common::vector::to_bytes;
 use omma_integration_tests::client::{by_vector, image_with_content, vector_image};
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::vectors::{generator, unit_vector};
 use omma_proto::attributes::string;
 use omma_proto::v1::backup_service_client::BackupServiceClient;

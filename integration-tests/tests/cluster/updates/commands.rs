@@ -1,7 +1,7 @@
 //! Images with pictures, mostly from the command line.
 
 use omma_client::{ReadOptions, embedding_update};
-use omma_integration_tests::pictures::{jpeg, scene};
+use omma_integration_tests::images::{jpeg, scene};
 use serde_json::{Value, json};
 
 use super::*;

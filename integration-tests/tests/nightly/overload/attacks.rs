@@ -9,7 +9,7 @@ use bytes::Bytes;
 use image::{DynamicImage, ImageBuffer, ImageFormat, PixelWithColorType, Primitive, Rgba};
 use omma_integration_tests::client::{by_vector, image_with_content, vector_image};
 use omma_integration_tests::folders::shared_data;
-use omma_integration_tests::pictures::{draw, jpeg};
+use omma_integration_tests::images::{draw, jpeg};
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{IngestImagesRequest, Query, SearchRequest};
 use tokio::io::AsyncReadExt;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use omma_common::deadline::Deadline;
 use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::note;
-use omma_integration_tests::pictures::{draw, png};
+use omma_integration_tests::images::{draw, png};
 use omma_proto::v1::query::Target;
 use omma_proto::v1::{Query, SearchRequest};
 use tokio::task::JoinSet;
