@@ -18,7 +18,7 @@ use anyhow::{Context, Result};
 use omma_integration_tests::cluster::ClusterOptions;
 use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::note;
-use omma_integration_tests::storm::{Report, StormOptions, cluster_options, events, filling, run};
+use omma_integration_tests::chaos::{Report, ChaosOptions, cluster_options, events, backfill, run};
 use omma_integration_tests::vectors::seed;
 use serde_json::json;
 

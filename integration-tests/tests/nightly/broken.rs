@@ -16,7 +16,7 @@ use omma_integration_tests::disks::can_mount;
 use omma_integration_tests::folders::{build_flags, repository};
 use omma_integration_tests::note;
 use omma_integration_tests::power::lost_in_power_failures;
-use omma_integration_tests::storm::{StormOptions, cluster_options, filling, run};
+use omma_integration_tests::chaos::{ChaosOptions, cluster_options, backfill, run};
 
 /// The seeds of the chaos tests. At least one must reveal the bug.
 const SEEDS: std::ops::Range<u64> = 1..9;

@@ -1,7 +1,7 @@
 //! Tests attribute updates of images that have files, mostly through the CLI.
 
 use omma_client::{ReadOptions, embedding_update};
-use omma_integration_tests::pictures::{jpeg, scene};
+use omma_integration_tests::images::{jpeg, scene};
 use serde_json::{Value, json};
 
 use super::*;
