@@ -44,7 +44,7 @@ impl Omma {
     }
 
     /// Creates a collection with the settings, fields and subscriptions of a backup, or completes a matching collection
-    /// from an interrupted restore. The fields must include their weights (see [`Omma::get_projection`]).
+    /// from an interrupted restore. The fields must include their weights (see [`Omma::get_field_weights`]).
     ///
     /// # Errors
     /// Fails if a collection with this name has different settings, or if the cluster lacks a field's model.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use omma_common::schema::source;
 use omma_proto::v1::{
-    AddFieldRequest, AddFieldResponse, Collection, DropFieldRequest, Field, GetProjectionRequest,
+    AddFieldRequest, AddFieldResponse, Collection, DropFieldRequest, Field, GetFieldWeightsRequest,
     LearnProjectionRequest, LearnProjectionResponse, Weights,
 };
 
@@ -55,13 +55,13 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the collection or the field does not exist, or if the field has no weights.
-    pub async fn get_projection(&self, collection: &str, field: &str) -> Result<Weights, ClientError> {
-        let request = GetProjectionRequest {
+    pub async fn get_field_weights(&self, collection: &str, field: &str) -> Result<Weights, ClientError> {
+        let request = GetFieldWeightsRequest {
             collection: collection.to_owned(),
             field: field.to_owned(),
         };
-        let send = |request| async move { self.collections().get_projection(request).await };
-        self.call("GetProjection", request, send)
+        let send = |request| async move { self.collections().get_field_weights(request).await };
+        self.call("GetFieldWeights", request, send)
             .await?
             .weights
             .ok_or_else(|| ClientError::malformed("weights"))

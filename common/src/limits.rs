@@ -80,7 +80,7 @@ pub const MAX_SEPARATIONS: usize = 256;
 /// The maximum number of queries per batch.
 pub const MAX_QUERIES: usize = 64;
 /// The maximum number of weighted targets per query.
-pub const MAX_TERMS: usize = 16;
+pub const MAX_TARGETS: usize = 16;
 /// The maximum number of keywords in a query or a filter condition.
 pub const MAX_WORDS: usize = 32;
 /// Maximum size of the text that is kept from a document page or from OCR, in bytes.

@@ -11,7 +11,7 @@ pub struct InvalidVector(pub(crate) String);
 ///
 /// # Errors
 /// Fails if the vector does not have `dimension` components, contains NaN or infinity, or has a norm of (almost) zero.
-pub fn normalise(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVector> {
+pub fn normalize(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVector> {
     if vector.len() != dimension {
         let actual = vector.len();
         return Err(InvalidVector(format!(
@@ -73,7 +73,7 @@ mod tests {
         fn normalized_vectors_have_unit_length(mut vector in prop::collection::vec(-1e30f32..1e30, 1..64)) {
             prop_assume!(vector.iter().any(|x| x.abs() > 1e-30));
             let dimension = vector.len();
-            normalise(&mut vector, dimension).unwrap();
+            normalize(&mut vector, dimension).unwrap();
             let length: f64 = vector.iter().map(|&x| f64::from(x).powi(2)).sum::<f64>().sqrt();
             prop_assert!((length - 1.0).abs() < 1e-5);
         }
@@ -93,7 +93,7 @@ mod tests {
             (&mut [f32::INFINITY, 0.0][..], "has inf at position 0"),
             (&mut [1.0][..], "has 1 numbers; the field's dimension is 2"),
         ] {
-            let error = normalise(vector, 2).unwrap_err().to_string();
+            let error = normalize(vector, 2).unwrap_err().to_string();
             assert!(error.starts_with(problem), "{error}");
         }
         assert!(from_bytes(&[0; 5]).is_err());

@@ -12,7 +12,7 @@ use prost::Message;
 use tonic::Request;
 
 use crate::access::{
-    Access, AdmittedRequest, Caller, ClientId, ClientLimits, RejectionCost, RequestMemory, RequestTimeout, Scope,
+    Access, AdmittedRequest, Caller, ClientId, Limiters, RejectionCost, RequestMemory, RequestTimeout, Scope,
 };
 use crate::cluster_map::{ClusterCache, ClusterMap, Collection};
 use crate::config::Limits;
@@ -28,7 +28,7 @@ pub(crate) struct Coordinator {
     pub(crate) lookup_hedge: HedgeDelay,
     pub(crate) events: EventPoll,
     pub(crate) limits: Limits,
-    pub(crate) limiters: Arc<ClientLimits>,
+    pub(crate) limiters: Arc<Limiters>,
     pub(crate) shutdown: Shutdown,
     pub(crate) access: Access,
 }
@@ -41,7 +41,7 @@ impl Coordinator {
             lookup_hedge: HedgeDelay::default(),
             events: EventPoll::default(),
             limits,
-            limiters: ClientLimits::new(&limits),
+            limiters: Limiters::new(&limits),
             shutdown,
             access,
         }
@@ -104,7 +104,7 @@ impl Context {
         }
     }
 
-    /// Runs CPU-bound work on a blocking thread. See [`ClientLimits::compute`].
+    /// Runs CPU-bound work on a blocking thread. See [`Limiters::compute`].
     pub(crate) async fn compute<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,

@@ -36,13 +36,13 @@ pub(crate) enum RetryAction {
 
 /// The error of a request to a shard node.
 #[derive(Debug, Clone)]
-pub(crate) struct CallError {
+pub(crate) struct NodeRequestError {
     pub(crate) retry: RetryAction,
     /// The error for the client if no retry succeeds.
     pub(crate) error: ApiError,
 }
 
-impl From<ApiError> for CallError {
+impl From<ApiError> for NodeRequestError {
     fn from(error: ApiError) -> Self {
         let retry = match error.reason {
             Reason::NotLeader => RetryAction::Leader(parse_leader_hint(&error)),
@@ -79,7 +79,7 @@ fn parse_leader_hint(error: &ApiError) -> Option<LeaderAddress> {
 }
 
 /// Classifies the status of a failed request to the node at `address`.
-pub(crate) fn classify(status: &Status, address: &str) -> CallError {
+pub(crate) fn classify(status: &Status, address: &str) -> NodeRequestError {
     match reason_of(status) {
         Some(reason) => node_error(reason, status).into(),
         None => classify_transport_error(status, address),
@@ -139,7 +139,7 @@ pub(crate) fn with_field_path(status: RpcStatus, path: &str) -> RpcStatus {
 }
 
 /// Classifies a status that came from the connection or from gRPC itself, rather than from a shard node.
-fn classify_transport_error(status: &Status, address: &str) -> CallError {
+fn classify_transport_error(status: &Status, address: &str) -> NodeRequestError {
     let message = match status.code() {
         Code::OutOfRange => {
             format!("a message to or from shard node {address} is too large: request fewer images")
@@ -164,7 +164,7 @@ fn classify_transport_error(status: &Status, address: &str) -> CallError {
         // The node is too old to know the RPC, or the server is not a shard node.
         _ => (RetryAction::Stop, Reason::Internal),
     };
-    CallError {
+    NodeRequestError {
         retry,
         error: ApiError::new(reason, message).with("address", address),
     }

@@ -23,7 +23,7 @@ use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
 use tracing::Instrument;
 
-use crate::error::{CallError, classify};
+use crate::error::{NodeRequestError, classify};
 
 /// A node is considered unreachable if its connection is not ready for a request within this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -157,7 +157,7 @@ requests! {
         Write store_model_file(StoreModelFileRequest) -> StoreModelFileResponse;
         Write prepare_model(PrepareModelRequest) -> PrepareModelResponse;
         Read project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse;
-        Read read_projection(ReadProjectionRequest) -> ReadProjectionResponse;
+        Read read_weights(ReadWeightsRequest) -> ReadWeightsResponse;
         Write announce(AnnounceRequest.header) -> AnnounceResponse;
         Lookup list_group_events(ListGroupEventsRequest.header) -> ListGroupEventsResponse;
         Lookup poll_events(PollEventsRequest.header) -> PollEventsResponse;
@@ -172,7 +172,11 @@ requests! {
 impl NodeClient {
     /// Sends `request` once, with the deadline and the trace context. The error indicates whether to retry.
     // RENAME: send
-    pub(crate) async fn call<R: NodeRequest>(&self, deadline: Deadline, request: R) -> Result<R::Response, CallError> {
+    pub(crate) async fn call<R: NodeRequest>(
+        &self,
+        deadline: Deadline,
+        request: R,
+    ) -> Result<R::Response, NodeRequestError> {
         let attempt = async {
             let mut in_flight = InFlight::enter(self);
             let transport = self.ready(deadline).await?;
@@ -220,11 +224,11 @@ impl NodeClient {
     }
 
     /// Waits until the transport is ready for a request.
-    async fn ready(&self, deadline: Deadline) -> Result<Transport, CallError> {
+    async fn ready(&self, deadline: Deadline) -> Result<Transport, NodeRequestError> {
         let mut transport = self.transport.clone();
         let unreachable = |cause: String| {
             self.avoid(AVOID_AFTER_FAILURE);
-            CallError::from(ApiError::new(
+            NodeRequestError::from(ApiError::new(
                 Reason::NodeUnreachable,
                 format!("shard node {}: {cause}", self.address),
             ))
@@ -241,7 +245,7 @@ impl NodeClient {
         }
     }
 
-    fn record_outcome<T>(&self, result: Result<T, Status>) -> Result<T, CallError> {
+    fn record_outcome<T>(&self, result: Result<T, Status>) -> Result<T, NodeRequestError> {
         let result = result.map_err(|status| classify(&status, &self.address));
         match &result {
             Err(failure) if failure.error.reason == Reason::NodeUnreachable => self.avoid(AVOID_AFTER_FAILURE),

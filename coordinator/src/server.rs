@@ -24,7 +24,7 @@ use crate::api::{Api, CALLS, transport_errors};
 use crate::cluster_map::ClusterCache;
 use crate::config::Args;
 use crate::context::Coordinator;
-use crate::http::originals::Darkroom;
+use crate::http::originals::OriginalRenderer;
 use crate::http::{self, Gateway};
 use crate::node_client::NodePool;
 
@@ -91,10 +91,10 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             coordinator.limiters.clone(),
             coordinator.access.clone(),
         );
-        gateway.darkroom = args
+        gateway.original_renderer = args
             .originals
             .clone()
-            .map(|originals| Darkroom::new(originals, coordinator.cluster.watch()));
+            .map(|originals| OriginalRenderer::new(originals, coordinator.cluster.watch()));
         let connections = ConnectionLimits {
             max_connections: connections.max_connections.div_ceil(4),
             ..connections
@@ -106,7 +106,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             address
         };
         let endpoint = format!("{}://{local_address}", args.public_tls.scheme());
-        let page_config = http::PageConfig {
+        let web_ui_config = http::WebUiConfig {
             endpoint,
             maps: coordinator.cluster.watch(),
         };
@@ -116,7 +116,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             &CALLS.routes,
             gateway,
             args.http_allowlist.clone(),
-            page_config,
+            web_ui_config,
             shutdown.clone(),
         )
     });

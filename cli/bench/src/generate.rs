@@ -6,7 +6,7 @@
 //! Each row depends only on the seed and its index, so adding rows or queries does not change existing ones.
 
 use clap::Args;
-use omma_common::vector::normalise;
+use omma_common::vector::normalize;
 
 #[cfg(test)]
 use crate::vectors::Vectors;
@@ -76,7 +76,7 @@ impl Generator {
         }
 
         // Fails only for a zero vector, which practically never occurs.
-        if normalise(&mut row, dimension).is_err() {
+        if normalize(&mut row, dimension).is_err() {
             row.fill(0.0);
             row[0] = 1.0;
         }

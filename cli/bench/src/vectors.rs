@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, BufWriter, Read, Write};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use omma_common::vector::{normalise, to_bytes};
+use omma_common::vector::{normalize, to_bytes};
 
 use crate::data::bucket;
 use crate::generate::Generator;
@@ -58,7 +58,7 @@ impl Vectors {
                 .iter()
                 .map(|&number| f32::from_le_bytes(number))
                 .collect();
-            normalise(&mut row, dimension).with_context(|| format!("vector {}", vectors.len()))?;
+            normalize(&mut row, dimension).with_context(|| format!("vector {}", vectors.len()))?;
             vectors.dimension = dimension;
             vectors.values.append(&mut row);
         }

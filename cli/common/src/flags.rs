@@ -6,7 +6,7 @@ use clap::Args;
 
 /// The collection that a command works on.
 #[derive(Debug, Clone, Args)]
-pub struct InCollection {
+pub struct CollectionArg {
     /// Name of the collection.
     #[arg(long, short, value_name = "NAME", env = "OMMA_COLLECTION", default_value = "photos")]
     pub collection: String,

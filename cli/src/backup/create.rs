@@ -36,7 +36,7 @@ pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse
             let Some(weights) = field.weights_mut() else {
                 continue;
             };
-            let fetched = omma.get_projection(name, &field_name).await?;
+            let fetched = omma.get_field_weights(name, &field_name).await?;
             if fetched.digest != weights.digest {
                 return Err(CliError::Failed(format!(
                     "the field {} has changed just now: run the backup again",

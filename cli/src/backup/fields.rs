@@ -146,7 +146,7 @@ pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64
 
         let mut settings = field.settings().clone();
         if let Some(weights) = settings.weights_mut() {
-            *weights = omma.get_projection(name, &field.name).await?;
+            *weights = omma.get_field_weights(name, &field.name).await?;
         }
         match omma.add_field(name, settings).await {
             Ok(response) => jobs.push((field.name.clone(), response.job_id)),

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::{Context, missing_counts};
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::job_progress;
 use crate::text::count;
@@ -25,7 +25,7 @@ pub(crate) struct DeleteArgs {
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse, conflicts_with = "ids")]
     filter: Option<Filter>,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
 }
 
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliError> {

@@ -8,7 +8,7 @@ use omma_sync::{Limits, scale_to_fit};
 use serde_json::json;
 
 use super::Context;
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 
 #[derive(Debug, Args)]
@@ -21,7 +21,7 @@ pub(crate) struct EmbedArgs {
     #[arg(long, short, group = "input", value_name = "TEXT")]
     text: Option<String>,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Model or field to use. Defaults to the one that a search would use.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     field: Option<String>,

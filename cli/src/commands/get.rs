@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::Context;
 use super::search::consistency_parser;
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::output::note;
 use crate::table::Table;
@@ -23,7 +23,7 @@ pub(crate) struct GetArgs {
     #[arg(required = true, num_args = 1..=omma_common::limits::MAX_IDS)]
     ids: Vec<String>,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Include the embeddings in the --json output, keyed by field name.
     #[arg(long, alias = "embedding")]
     embeddings: bool,

@@ -9,7 +9,7 @@ use omma_common::limits::MAX_LABELS;
 use serde_json::json;
 
 use super::Context;
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::eval::read_labels;
 use crate::exit::CliError;
 use crate::job_progress::{follow, outcome};
@@ -31,7 +31,7 @@ pub(crate) struct LearnArgs {
     #[arg(long, value_name = "PREFIX", default_value = "", requires = "file")]
     prefix: String,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Model or field to learn from. Defaults to the collection's default field.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     input: Option<String>,

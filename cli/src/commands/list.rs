@@ -10,7 +10,7 @@ use serde_json::json;
 use super::get::table;
 use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::{Context, missing_counts};
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::originals::print_paths;
 use crate::output::note;
@@ -22,7 +22,7 @@ const MAX_VALUES: u32 = 1000;
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Only list images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,
@@ -53,7 +53,7 @@ pub(crate) struct ListArgs {
 #[derive(Debug, Args)]
 pub(crate) struct CountArgs {
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Only count images that match this filter (see `omma search --help`).
     #[arg(long = "where", value_name = "FILTER", value_parser = filter::parse)]
     filter: Option<Filter>,

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::Context;
 use super::hit_table::hit_table;
 use super::search::{PageArgs, float_in_range};
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::text::count;
 
@@ -30,7 +30,7 @@ pub(crate) struct RecommendArgs {
     #[arg(long = "dislikes", value_name = "FILE", id = "dislikes_file")]
     dislikes_file: Option<PathBuf>,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Model or field to use. Defaults to the collection's default field.
     #[arg(long = "model", visible_alias = "field", value_name = "NAME")]
     field: Option<String>,

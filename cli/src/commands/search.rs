@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::hit_table::hit_table;
 use super::{Context, duplicates, nothing_found};
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::originals::print_paths;
 use crate::text::{duration, proto_duration};
@@ -30,7 +30,7 @@ pub(crate) struct SearchArgs {
     #[command(flatten)]
     target: TargetArgs,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Model or field to search. Defaults to the collection's default field.
     ///
     /// Several can be combined into one ranking, as in "siglip2,dinov2-small:2". Weights range from 0.001 to 100, and

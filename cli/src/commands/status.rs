@@ -99,7 +99,7 @@ fn wrong_model_warnings(status: &GetClusterStatusResponse) -> String {
 fn describe_text_encoders(nodes: &[NodeStatus]) -> String {
     let encoders = nodes.iter().filter_map(|node| node.encoder.as_ref());
     let names: BTreeSet<&str> = encoders
-        .map(|encoder| encoder.text_tower.as_str())
+        .map(|encoder| encoder.text_encoder.as_str())
         .filter(|name| !name.is_empty())
         .collect();
     match names.into_iter().collect::<Vec<_>>().as_slice() {

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::Context;
 use super::search::{float_in_range, parse_box};
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::output::{note, print};
 use crate::table::Table;
@@ -25,7 +25,7 @@ pub(crate) enum SubscriptionCommand {
     /// Create a subscription, which emits an event for each new or updated image that matches
     Create(Box<CreateArgs>),
     /// List the subscriptions of a collection
-    List(InCollection),
+    List(CollectionArg),
     /// Stream a subscription's events as JSON Lines
     ///
     /// Each event has a cursor. Pass the last one to --cursor to resume without gaps. If events have expired in the
@@ -40,7 +40,7 @@ pub(crate) struct NameArgs {
     /// Name of the subscription. The rules for collection names apply.
     name: String,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
 }
 
 #[derive(Debug, Args)]

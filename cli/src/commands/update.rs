@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::{Context, missing_counts};
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::job_progress;
 use crate::output::note;
@@ -48,7 +48,7 @@ pub(crate) struct UpdateArgs {
     )]
     if_match: Option<String>,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
 }
 
 fn parse_assignment(text: &str) -> Result<(String, AttributeValue), &'static str> {

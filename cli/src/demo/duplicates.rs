@@ -2,7 +2,7 @@
 
 use omma_client::proto::{DuplicateGroup, DuplicateKind};
 use omma_client::{Omma, image_from_content};
-use omma_sync::PictureFile;
+use omma_sync::SourceFile;
 
 use super::image_search::{alter_image, evenly_spaced_indexes};
 use super::transforms::TRANSFORMS;
@@ -17,7 +17,7 @@ const MAX_PRINTED_GROUPS: usize = 12;
 pub(super) async fn find(
     omma: &Omma,
     collection: &str,
-    stored_files: &[PictureFile],
+    stored_files: &[SourceFile],
     output: Output,
 ) -> Result<(Vec<DuplicateGroup>, String), CliError> {
     let mut pairs = Vec::new();

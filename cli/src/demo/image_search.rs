@@ -2,7 +2,7 @@
 
 use omma_client::proto::SearchResponse;
 use omma_client::{Omma, SearchOptions, query};
-use omma_sync::PictureFile;
+use omma_sync::SourceFile;
 use serde_json::{Value, json};
 
 use super::transforms::{TRANSFORMS, Transform, open, thumbnail};
@@ -28,7 +28,7 @@ pub(super) struct SearchResults {
 pub(super) async fn search_altered_copies(
     omma: &Omma,
     collection: &str,
-    stored_files: &[PictureFile],
+    stored_files: &[SourceFile],
     output: Output,
 ) -> Result<SearchResults, CliError> {
     let mut results = SearchResults::default();
@@ -82,7 +82,7 @@ pub(super) fn evenly_spaced_indexes(count: usize, limit: usize) -> Vec<usize> {
 }
 
 /// Applies `transform` to an image file. Returns the result and its thumbnail, both as JPEG.
-pub(super) async fn alter_image(original: &PictureFile, transform: &'static Transform) -> Option<(Vec<u8>, Vec<u8>)> {
+pub(super) async fn alter_image(original: &SourceFile, transform: &'static Transform) -> Option<(Vec<u8>, Vec<u8>)> {
     let path = original.path.clone();
     let task = tokio::task::spawn_blocking(move || {
         let altered = transform.encode(&open(&path)?)?;
@@ -93,11 +93,7 @@ pub(super) async fn alter_image(original: &PictureFile, transform: &'static Tran
 }
 
 /// Builds the contact sheet's tiles for the hits. The hit whose ID is `original` is highlighted.
-pub(super) async fn tiles(
-    response: &SearchResponse,
-    original: Option<&str>,
-    stored_files: &[PictureFile],
-) -> Vec<Tile> {
+pub(super) async fn tiles(response: &SearchResponse, original: Option<&str>, stored_files: &[SourceFile]) -> Vec<Tile> {
     let mut tiles = Vec::new();
     for hit in &response.hits {
         let path = stored_files

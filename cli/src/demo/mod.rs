@@ -21,7 +21,7 @@ use clap::Args;
 use cluster::{Cluster, GROUPS, NODES, is_ready};
 use image_search::search_altered_copies;
 use omma_common::shutdown::Shutdown;
-use omma_sync::{AttributesById, Failure, PictureFile, Tally, list_pictures};
+use omma_sync::{AttributesById, Failure, SourceFile, Tally, list_image_files};
 use outage::simulate_outage;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -134,7 +134,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
         .first()
         .ok_or_else(|| CliError::Failed("none of the images could be stored".into()))?;
 
-    let has_text_encoder = !encoder.text_tower.is_empty();
+    let has_text_encoder = !encoder.text_encoder.is_empty();
     let text_queries = match (has_text_encoder, images.has_example_queries) {
         (false, _) => &[],
         (true, true) => SAMPLE_QUERIES,
@@ -193,7 +193,7 @@ fn introduction(has_text_queries: bool, success_rate: &str) -> String {
 }
 
 /// Lists the image files in `folder`, or downloads samples if it is `None`. Performs blocking I/O.
-fn find_images(folder: Option<PathBuf>) -> Result<(Vec<PictureFile>, DemoImages), CliError> {
+fn find_images(folder: Option<PathBuf>) -> Result<(Vec<SourceFile>, DemoImages), CliError> {
     let images = match folder {
         Some(folder) => DemoImages {
             description: format!("from {}", folder.display()),
@@ -202,7 +202,7 @@ fn find_images(folder: Option<PathBuf>) -> Result<(Vec<PictureFile>, DemoImages)
         },
         None => download_samples()?,
     };
-    match list_pictures(&images.folder) {
+    match list_image_files(&images.folder) {
         files if files.is_empty() => Err(CliError::Usage(format!(
             "{} contains no images",
             images.folder.display()
@@ -212,7 +212,7 @@ fn find_images(folder: Option<PathBuf>) -> Result<(Vec<PictureFile>, DemoImages)
 }
 
 /// Splits `files` into those to ingest now and those to write during the outage.
-fn hold_back(files: Vec<PictureFile>) -> (Vec<PictureFile>, Vec<PictureFile>) {
+fn hold_back(files: Vec<SourceFile>) -> (Vec<SourceFile>, Vec<SourceFile>) {
     let mut now = Vec::new();
     let mut later = Vec::new();
     for (i, file) in files.into_iter().enumerate() {
@@ -225,11 +225,11 @@ fn hold_back(files: Vec<PictureFile>) -> (Vec<PictureFile>, Vec<PictureFile>) {
     (now, later)
 }
 
-async fn ingest(cluster: &Cluster, files: Vec<PictureFile>) -> Result<Tally, CliError> {
+async fn ingest(cluster: &Cluster, files: Vec<SourceFile>) -> Result<Tally, CliError> {
     cluster.omma.create_collection(COLLECTION, None).await?;
     let bar = progress::bar(files.len() as u64, "ingest");
     let attributes_by_id: AttributesById = files.iter().map(|file| (file.id.clone(), attributes(file))).collect();
-    let tally = omma_sync::store_pictures(&cluster.omma, COLLECTION, files, &attributes_by_id, &bar).await;
+    let tally = omma_sync::store_image_files(&cluster.omma, COLLECTION, files, &attributes_by_id, &bar).await;
     bar.finish_and_clear();
     Ok(tally?)
 }
@@ -268,9 +268,9 @@ mod tests {
 
     #[test]
     fn attributes_contain_folder_and_size() {
-        let mut file = PictureFile {
+        let mut file = SourceFile {
             id: "met/seas/1.webp".into(),
-            ..PictureFile::default()
+            ..SourceFile::default()
         };
         file.stamp.bytes = 14_200;
         let folder = ("folder".to_owned(), string("seas"));
@@ -284,9 +284,9 @@ mod tests {
     fn a_fifth_is_held_back() {
         let files = |n: usize| {
             (0..n)
-                .map(|i| PictureFile {
+                .map(|i| SourceFile {
                     id: i.to_string(),
-                    ..PictureFile::default()
+                    ..SourceFile::default()
                 })
                 .collect()
         };

@@ -6,7 +6,7 @@ use omma_client::proto::{Consistency, GetClusterStatusResponse, WriteEffect};
 use omma_client::{ClientError, Omma, ReadOptions, image_from_content};
 use omma_common::limits::MAX_IDS;
 use omma_common::shutdown::{self, Shutdown};
-use omma_sync::PictureFile;
+use omma_sync::SourceFile;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -78,8 +78,8 @@ fn format_groups(groups: &[u32]) -> String {
 pub(super) async fn simulate_outage(
     cluster: &mut Cluster,
     collection: &str,
-    query_file: &PictureFile,
-    held_back: Vec<PictureFile>,
+    query_file: &SourceFile,
+    held_back: Vec<SourceFile>,
     output: Output,
 ) -> Result<OutageReport, CliError> {
     let (status, _) = cluster
@@ -167,7 +167,7 @@ async fn kill_and_measure(
     collection: &str,
     victim: &Victim,
     vector: Vec<f32>,
-    files: Vec<PictureFile>,
+    files: Vec<SourceFile>,
     output: Output,
 ) -> Result<Measurements, CliError> {
     // Without retries, so that the results show the cluster's behavior and not the client's.
@@ -229,7 +229,7 @@ struct WriteStats {
 }
 
 /// Waits for `start_signal`, and then upserts the files one at a time.
-async fn write(omma: &Omma, collection: &str, files: Vec<PictureFile>, start_signal: Shutdown) -> WriteStats {
+async fn write(omma: &Omma, collection: &str, files: Vec<SourceFile>, start_signal: Shutdown) -> WriteStats {
     start_signal.begun().await;
     let mut writes = WriteStats::default();
     for file in files {
@@ -243,7 +243,7 @@ async fn write(omma: &Omma, collection: &str, files: Vec<PictureFile>, start_sig
     writes
 }
 
-async fn write_one(omma: &Omma, collection: &str, file: &PictureFile) -> Result<WriteEffect, String> {
+async fn write_one(omma: &Omma, collection: &str, file: &SourceFile) -> Result<WriteEffect, String> {
     let bytes = tokio::fs::read(&file.path).await.map_err(|error| error.to_string())?;
     let mut image = image_from_content(file.id.clone(), bytes);
     image.attributes = attributes(file);

@@ -1,7 +1,7 @@
 //! Demonstrates semantic search, for models that have a text encoder.
 
 use omma_client::{Omma, SearchOptions, query};
-use omma_sync::PictureFile;
+use omma_sync::SourceFile;
 use serde_json::json;
 
 use super::image_search::{K, SearchResults, hits_table, tiles};
@@ -41,7 +41,7 @@ pub(super) async fn search_by_text(
     omma: &Omma,
     collection: &str,
     queries: &[TextQuery],
-    stored_files: &[PictureFile],
+    stored_files: &[SourceFile],
     output: Output,
 ) -> Result<SearchResults, CliError> {
     let mut results = SearchResults::default();

@@ -18,7 +18,7 @@ use report::{render_json, render_table};
 use run::{Outcome, Variant};
 use serde_json::json;
 
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::commands::search::float_in_range;
 use crate::exit::CliError;
@@ -32,7 +32,7 @@ pub(crate) struct EvalArgs {
     #[arg(value_name = "LABELS", group = "labels")]
     file: Option<PathBuf>,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Column that holds the class. Defaults to the column named label, class or category. Without a LABELS file, this
     /// names the attribute that holds the class.
     #[arg(long, value_name = "NAME", group = "labels")]

@@ -9,7 +9,7 @@
 //! ```no_run
 //! use std::path::Path;
 //!
-//! for file in omma_sync::list_pictures(Path::new("photos")) {
+//! for file in omma_sync::list_image_files(Path::new("photos")) {
 //!     println!("{}: {}", file.id, file.path.display());
 //! }
 //! ```
@@ -44,12 +44,12 @@ pub use error::{SyncError, is_unavailable};
 use job::Job;
 pub use observer::{Event, Observer};
 pub use options::Options;
-pub use send::store_pictures;
+pub use send::store_image_files;
 pub use sources::container::ContainerKind;
 pub use sources::failure::{Failure, Unreadable};
-pub use sources::listing::{PictureFile, list_pictures};
+pub use sources::listing::{SourceFile, list_image_files};
 pub use sources::prepare::{Limits, scale_to_fit};
-pub use sources::skipped::{Examples, LeftOut, LeftOutReason};
+pub use sources::skipped::{Examples, LeftOut, SkipReason};
 pub use sources::stamp::Stamp;
 pub use tally::{ContainerOutcome, MissingImages, ReviewReason, Tally};
 use watch::{FolderHistory, watch};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use glob::Pattern;
-use omma_cli_common::flags::{InCollection, parse_timeout};
+use omma_cli_common::flags::{CollectionArg, parse_timeout};
 
 use crate::attributes;
 use crate::changes::missing_images::Prune;
@@ -27,7 +27,7 @@ pub struct Options {
     #[command(flatten)]
     #[allow(missing_docs, reason = "the flattened flag provides the help text")]
     // RENAME: target
-    pub within: InCollection,
+    pub within: CollectionArg,
     /// A prefix for all IDs, such as "camera-b/", to distinguish files with the same name in different folders. Later
     /// runs over the same folder reuse it, unless you set a different prefix, or "" for none.
     #[arg(long, value_name = "TEXT", value_parser = parse_prefix)]

@@ -18,8 +18,8 @@ use crate::error::{SyncError, blocking, is_unavailable};
 use crate::job::Job;
 use crate::observer::Event;
 use crate::send::RecordTrust;
-use crate::sources::listing::{Inputs, Listing, PictureFile};
-use crate::sources::skipped::LeftOutReason;
+use crate::sources::listing::{Inputs, Listing, SourceFile};
+use crate::sources::skipped::SkipReason;
 use crate::sources::stamp::{Stamp, nanos};
 use crate::tally::Tally;
 
@@ -56,7 +56,7 @@ impl FolderHistory {
         for files in [&mut inputs.files, &mut inputs.containers] {
             let growing = files.extract_if(.., |file| file.stamp.modified.saturating_add(MIN_FILE_AGE_NANOS) >= now);
             for file in growing {
-                listing.left_out.add(LeftOutReason::JustChanged, &file.id);
+                listing.left_out.add(SkipReason::JustChanged, &file.id);
             }
         }
 
@@ -71,7 +71,7 @@ impl FolderHistory {
         let mut inputs = listing.inputs();
         let listed = stamps(&inputs);
         let moving = self.moves.update(&self.processed, &self.listed, &listed);
-        let is_ready = |file: &PictureFile| {
+        let is_ready = |file: &SourceFile| {
             let is_stable = self.listed.get(&file.id) == Some(&file.stamp);
             is_stable && self.processed.get(&file.id) != Some(&file.stamp) && !moving.contains(&file.id)
         };
@@ -272,10 +272,10 @@ mod tests {
                 bytes: *bytes,
                 modified: 7,
             };
-            PictureFile {
+            SourceFile {
                 id: (*id).into(),
                 stamp,
-                ..PictureFile::default()
+                ..SourceFile::default()
             }
         };
         Listing {
@@ -317,7 +317,7 @@ mod tests {
         let mut first = listing(&[("a", 1), ("b", 2)]);
         let mut inputs = first.inputs();
         history.begin(&mut first, &mut inputs);
-        let file = |(id, bytes, modified)| PictureFile {
+        let file = |(id, bytes, modified)| SourceFile {
             id,
             stamp: Stamp { bytes, modified },
             ..Default::default()

@@ -166,10 +166,10 @@ impl CollectionService for Shared {
         Err(Status::unimplemented("not supported by the fake server"))
     }
 
-    async fn get_projection(
+    async fn get_field_weights(
         &self,
-        _: Request<GetProjectionRequest>,
-    ) -> Result<Response<GetProjectionResponse>, Status> {
+        _: Request<GetFieldWeightsRequest>,
+    ) -> Result<Response<GetFieldWeightsResponse>, Status> {
         Err(Status::unimplemented("not supported by the fake server"))
     }
 

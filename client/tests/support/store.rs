@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::topk::TopK;
-use omma_common::vector::normalise;
+use omma_common::vector::normalize;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{
     AttributeUpdate, AttributeValue, Collection, Embedding, Field, FieldKind, FieldState, Hit, Image,
@@ -30,7 +30,7 @@ pub fn embed(content: &[u8]) -> Result<Vec<f32>, ApiError> {
     for byte in content {
         counts[usize::from(byte / 4)] += 1.0;
     }
-    normalise(&mut counts, DIMENSION).unwrap();
+    normalize(&mut counts, DIMENSION).unwrap();
     Ok(counts)
 }
 
@@ -177,7 +177,7 @@ impl Store {
             Some(new_image::Data::Content(bytes)) => (embed(&bytes)?, content_digest(&bytes)),
             Some(new_image::Data::Embedding(embedding)) => {
                 let mut values = embedding.values;
-                normalise(&mut values, DIMENSION)
+                normalize(&mut values, DIMENSION)
                     .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", error))?;
                 (values, Vec::new())
             }
@@ -316,7 +316,7 @@ impl Store {
             Some(query::Target::Image(bytes)) => (embed(bytes)?, None),
             Some(query::Target::Embedding(embedding)) => {
                 let mut values = embedding.values.clone();
-                normalise(&mut values, DIMENSION)
+                normalize(&mut values, DIMENSION)
                     .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "query.embedding", error))?;
                 (values, None)
             }

@@ -401,7 +401,7 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/v1/collections/{collection}/fields/{field}/projection": {
+    "/v1/collections/{collection}/fields/{field}/weights": {
         parameters: {
             query?: never;
             header?: never;
@@ -409,7 +409,7 @@ export interface paths {
             cookie?: never;
         };
         /** @description Returns the projection of a field, with its weights. */
-        get: operations["GetProjection"];
+        get: operations["GetFieldWeights"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1895,7 +1895,7 @@ export interface components {
              * @description "omma-text-…", a digest of the model's text tower; empty if it has none. The text tower is no part of the vector
              *     space: collections stay valid when it changes.
              */
-            text_tower: string;
+            text_encoder: string;
             vector_space?: components["schemas"]["VectorSpace"];
         };
         /** @description The answer to a request that has failed. */
@@ -2005,7 +2005,7 @@ export interface components {
              */
             name?: string;
             /**
-             * @description Its weights are only in requests, and in the answer to GetProjection. Tags and a map have one, too, which the server makes if a
+             * @description Its weights are only in requests, and in the answer to GetFieldWeights. Tags and a map have one, too, which the server makes if a
              *     request has none.
              */
             projection?: components["schemas"]["Projection"];
@@ -2358,7 +2358,7 @@ export interface components {
              */
             time_left?: number;
         };
-        GetProjectionResponse: {
+        GetFieldWeightsResponse: {
             projection?: components["schemas"]["Projection"];
         };
         /** @description A snapshot of one shard group at one applied index. */
@@ -5174,7 +5174,7 @@ export interface operations {
             };
         };
     };
-    GetProjection: {
+    GetFieldWeights: {
         parameters: {
             query?: never;
             header?: never;
@@ -5192,7 +5192,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["GetProjectionResponse"];
+                    "application/json": components["schemas"]["GetFieldWeightsResponse"];
                 };
             };
             /** @description Why not. */
@@ -5818,7 +5818,7 @@ export interface operations {
         requestBody?: {
             content: {
                 "application/json": {
-                    /** @description With the weights of its projections: see GetProjection. The cluster must have the models of its fields. */
+                    /** @description With the weights of its projections: see GetFieldWeights. The cluster must have the models of its fields. */
                     metadata?: components["schemas"]["BackupMetadata"];
                 };
             };

@@ -26,7 +26,7 @@ fn the_users_attributes_win_and_nothing_is_lost() {
     );
     let mut with_user_year = file.clone();
     with_user_year.insert("year".to_owned(), integer(2023));
-    assert_eq!(values::own_and_file(&stored(&user)), (user, with_user_year));
+    assert_eq!(values::user_and_file_attributes(&stored(&user)), (user, with_user_year));
 
     let filterable = values::filterable(&Default::default(), &stored(&Attributes::new()));
     assert_eq!(

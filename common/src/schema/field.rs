@@ -74,7 +74,7 @@ impl<'a> FieldView<'a> {
     }
 
     /// Whether `float_count` matches the shape that `field.proto` specifies for this field's weights.
-    pub fn may_have_weights(self, float_count: usize) -> bool {
+    pub fn is_valid_weight_count(self, float_count: usize) -> bool {
         let input_dimension = self.base().dimension();
         match self.source.as_str() {
             source::TAGS => float_count == input_dimension * (1 + self.class_names().len()),
@@ -87,7 +87,7 @@ impl<'a> FieldView<'a> {
     }
 
     /// Whether the field's values are attributes that are computed from another field's embeddings, as tags are.
-    pub fn describes_its_input(self) -> bool {
+    pub fn is_derived_attribute(self) -> bool {
         self.computed_from().is_some() && !self.is_vector()
     }
 
@@ -150,12 +150,12 @@ impl<'a> FieldView<'a> {
     }
 
     /// Whether the field is computed after the write is acknowledged, because it or its input is a background field.
-    pub fn follows_writes(self) -> bool {
+    pub fn is_background(self) -> bool {
         self.background || self.base().background
     }
 
     /// Whether `other` would run the same model in the same way, and so be redundant.
-    pub fn is_twin_of(self, other: &Field) -> bool {
+    pub fn computes_same_values_as(self, other: &Field) -> bool {
         (self.has_model() || self.is_regions() || self.is_text())
             && (&self.source, &self.vector_space) == (&other.source, &other.vector_space)
     }

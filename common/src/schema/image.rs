@@ -10,7 +10,7 @@ use prost_types::Timestamp;
 
 use super::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
 use super::file_value::FileValue;
-use super::succession::{Transition, passes_on};
+use super::succession::{Transition, is_inherited};
 use super::values::{self, Values};
 use super::{FieldView, Schema};
 use crate::file_attributes::Attributes;
@@ -38,7 +38,7 @@ impl Parts {
                 || field.attribute_names().next().is_some()
                 || (self.embeddings && field.is_vector())
                 || (self.thumbnail && field.id == THUMBNAIL)
-                || (self.rename_token && is_carried_over(*field))
+                || (self.rename_token && is_in_rename_token(*field))
         };
         schema.all().filter(is_needed).map(|field| field.id).collect()
     }
@@ -48,7 +48,7 @@ impl Parts {
     pub fn image(self, collection: &Collection, image: GroupImage) -> Image {
         let schema = Schema::from(collection);
         let values = &image.values;
-        let (attributes, file_attributes) = values::own_and_file(values);
+        let (attributes, file_attributes) = values::user_and_file_attributes(values);
         let text_fields = schema.added().filter(|field| field.is_text());
         let lines = text_fields.flat_map(|field| values::lines(values, field.id)).collect();
 
@@ -87,7 +87,7 @@ impl Parts {
 fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
     let schema = Schema::from(collection);
     let mut inherited = image.values.clone();
-    inherited.retain(|id, _| schema.get(*id).is_some_and(is_carried_over));
+    inherited.retain(|id, _| schema.get(*id).is_some_and(is_in_rename_token));
 
     let file_attributes = FileValue::from_values(&image.values).supplied_for_rename();
     if !file_attributes.is_empty() {
@@ -107,8 +107,8 @@ fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
 
 /// Whether `Image.rename_token` contains the field's whole value. It omits the attributes, which every upsert sends,
 /// and contains only the client-supplied part of the file attributes.
-pub fn is_carried_over(field: FieldView) -> bool {
-    field.id != ATTRIBUTES && passes_on(field.origin(), Transition::Renamed)
+pub fn is_in_rename_token(field: FieldView) -> bool {
+    field.id != ATTRIBUTES && is_inherited(field.origin(), Transition::Renamed)
 }
 
 /// Returns the contents of `Image.fields`: the scalar fields, and the attributes of user-defined fields.

@@ -70,7 +70,7 @@ pub fn cost(value: &[u8]) -> usize {
 }
 
 /// Whether a job can compute the field from a thumbnail. OCR needs a higher resolution.
-pub fn follows_from_thumbnail(field: &StoredField) -> bool {
+pub fn is_computable_from_thumbnail(field: &StoredField) -> bool {
     field.kind() != FieldKind::Text
 }
 

@@ -1,6 +1,6 @@
 //! Decides which field values an image keeps when it is overwritten or renamed.
 //!
-//! The state machine, subscription matching and rename tokens all follow [`passes_on`]. File attributes are partly
+//! The state machine, subscription matching and rename tokens all follow [`is_inherited`]. File attributes are partly
 //! extracted and partly supplied, and have their own rules in [`super::file_value`].
 
 use omma_proto::internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, UpsertRecord};
@@ -30,7 +30,7 @@ pub enum Transition {
 
 /// Whether an image keeps its value of a field with this `origin`, if the write does not set one. A value that is
 /// derived from another field is kept if its input is.
-pub fn passes_on(origin: Origin, transition: Transition) -> bool {
+pub fn is_inherited(origin: Origin, transition: Transition) -> bool {
     match transition {
         Transition::SameContent => true,
         Transition::Reencoded | Transition::Renamed => matches!(origin, Origin::Caller | Origin::Annotation),
@@ -103,7 +103,7 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
                 .or(written_value(id)),
             _ if is_unchanged => stored.or(written_value(id)),
             _ if write.values.contains_key(id) => written_value(id),
-            (origin, _) => stored.filter(|_| passes_on(origin, transition)),
+            (origin, _) => stored.filter(|_| is_inherited(origin, transition)),
         };
         if let Some(value) = value {
             values.insert(*id, value.clone());

@@ -99,7 +99,7 @@ fn the_source_decides_where_values_come_from() {
         from(Origin::Input)
     );
     assert_eq!(fields_where(|f| f.has_model()), "model regions slow");
-    assert_eq!(fields_where(|f| f.follows_writes()), "slow slow-projection");
+    assert_eq!(fields_where(|f| f.is_background()), "slow slow-projection");
 }
 
 #[test]
@@ -135,11 +135,11 @@ fn only_model_fields_can_be_redundant() {
         ..field.settings().clone()
     };
     assert_eq!(
-        fields_where(|f| f.is_twin_of(&renamed(f))),
+        fields_where(|f| f.computes_same_values_as(&renamed(f))),
         "model regions supplied-regions slow"
     );
     let first = collection().fields.remove(0);
-    assert_eq!(fields_where(|f| f.is_twin_of(&first)), "model");
+    assert_eq!(fields_where(|f| f.computes_same_values_as(&first)), "model");
 }
 
 #[test]

@@ -84,7 +84,7 @@ pub fn whole_embedding(values: &Values, field: FieldId) -> Option<Vec<f32>> {
 }
 
 /// Returns the attributes that the client set, and the publicly visible file attributes.
-pub fn own_and_file(values: &Values) -> (Attributes, Attributes) {
+pub fn user_and_file_attributes(values: &Values) -> (Attributes, Attributes) {
     let user_attributes = attributes_value(values, ATTRIBUTES).attributes;
     let mut file = attributes_value(values, FILE).attributes;
     file.retain(|name, _| !file_attributes::is_evidence(name));
@@ -97,7 +97,7 @@ pub fn own_and_file(values: &Values) -> (Attributes, Attributes) {
 /// Returns all attributes by which an image can be filtered, counted and sorted. If names collide, the client's
 /// attributes take precedence.
 pub fn filterable(schema: &StoredSchema, values: &Values) -> Attributes {
-    let (mut user_attributes, mut all) = own_and_file(values);
+    let (mut user_attributes, mut all) = user_and_file_attributes(values);
     for (&id, field) in schema.fields.iter().filter(|(id, _)| ![ATTRIBUTES, FILE].contains(id)) {
         match field.kind() {
             FieldKind::Attributes => all.extend(attributes_value(values, id).attributes),

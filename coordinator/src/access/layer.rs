@@ -14,7 +14,7 @@ use tower::util::{BoxCloneSyncService, service_fn};
 use super::Access;
 use super::audit::audit_rejection;
 use super::caller::{Caller, ClientId, Role};
-use super::limiters::{ClientLimits, RequestMemory};
+use super::limiters::{Limiters, RequestMemory};
 use super::messages::BodyAdmission;
 use super::request_timeout::RequestTimeout;
 use crate::metrics::count_request;
@@ -43,7 +43,7 @@ pub(crate) struct AdmittedRequest {
 #[derive(Debug, Clone)]
 pub(crate) struct AdmissionLayer {
     pub(crate) access: Access,
-    pub(crate) limits: Arc<ClientLimits>,
+    pub(crate) limits: Arc<Limiters>,
     /// Returns the roles that each grant access to the RPC at a path, or `None` for an unknown RPC.
     // RENAME: roles_for_path
     pub(crate) roles_of: fn(&str) -> Option<&'static [Role]>,

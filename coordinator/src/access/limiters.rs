@@ -28,7 +28,7 @@ const MAX_QUEUED_TRAININGS: usize = 64;
 
 /// The semaphores, quotas and throttles of a coordinator.
 #[derive(Debug)]
-pub(crate) struct ClientLimits {
+pub(crate) struct Limiters {
     /// Concurrent requests (`--max-requests`).
     pub(crate) requests: Arc<FairQuota>,
     /// Bytes of requests and responses in flight (`--request-memory-mib`).
@@ -53,7 +53,7 @@ pub(crate) struct ClientLimits {
     pub(super) max_message_bytes: usize,
 }
 
-impl ClientLimits {
+impl Limiters {
     pub(crate) fn new(limits: &Limits) -> Arc<Self> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as u32;
         Arc::new(Self {
@@ -157,7 +157,7 @@ struct Reservation {
 }
 
 impl RequestMemory {
-    pub(crate) fn new(limits: &ClientLimits, client: ClientId) -> Self {
+    pub(crate) fn new(limits: &Limiters, client: ClientId) -> Self {
         Self(Arc::new(Mutex::new(Reservation {
             guard: limits.memory.guard(client.0),
             largest_message_bytes: 0,
@@ -229,7 +229,7 @@ mod tests {
 
     #[tokio::test]
     async fn unpolled_computations_hold_no_permit() {
-        let limits = ClientLimits::new(&Limits::default());
+        let limits = Limiters::new(&Limits::default());
         let mut unpolled: Vec<_> = (0..256).map(|_| Box::pin(limits.compute(ClientId(1), || ()))).collect();
         for computation in &mut unpolled {
             let _ = futures::poll!(computation);
@@ -242,7 +242,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_client_cannot_use_all_permits_and_its_rejections_are_paced() {
-        let limits = ClientLimits::new(&Limits {
+        let limits = Limiters::new(&Limits {
             max_requests: 4,
             ..Limits::default()
         });

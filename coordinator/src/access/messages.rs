@@ -18,7 +18,7 @@ use tonic::body::Body;
 
 use super::caller::ClientId;
 use super::gzip;
-use super::limiters::{ClientLimits, MIN_COUNTED_BYTES, RequestMemory};
+use super::limiters::{Limiters, MIN_COUNTED_BYTES, RequestMemory};
 
 /// The size of a gRPC message header, which has a compression flag and the length.
 const HEADER_BYTES: usize = 5;
@@ -27,7 +27,7 @@ const MAX_FIELDS_WITHOUT_PERMITS: usize = 256;
 
 /// Admits the messages of one request.
 pub(super) struct BodyAdmission {
-    pub(super) limits: Arc<ClientLimits>,
+    pub(super) limits: Arc<Limiters>,
     pub(super) client: ClientId,
     pub(super) memory: RequestMemory,
     /// The name of the protobuf type. `None` for health checks and reflection, whose messages are small.
@@ -144,8 +144,8 @@ mod tests {
     use super::*;
     use crate::config::Limits;
 
-    fn limits() -> Arc<ClientLimits> {
-        ClientLimits::new(&Limits {
+    fn limits() -> Arc<Limiters> {
+        Limiters::new(&Limits {
             request_memory_mib: 1,
             ..Limits::default()
         })
@@ -155,7 +155,7 @@ mod tests {
         [&[0][..], &(bytes as u32).to_be_bytes(), &vec![7; bytes]].concat()
     }
 
-    fn request(limits: &Arc<ClientLimits>, client: u64, name: &str, frames: Vec<Vec<u8>>) -> (Body, RequestMemory) {
+    fn request(limits: &Arc<Limiters>, client: u64, name: &str, frames: Vec<Vec<u8>>) -> (Body, RequestMemory) {
         let client = ClientId(client);
         let message_type = Some(name.into());
         let memory = RequestMemory::new(limits, client);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     /// Sends a body in `frames`, and returns how much memory is reserved afterwards.
-    fn reserved_bytes(limits: &Arc<ClientLimits>, frames: Vec<Vec<u8>>) -> Result<usize, Status> {
+    fn reserved_bytes(limits: &Arc<Limiters>, frames: Vec<Vec<u8>>) -> Result<usize, Status> {
         let input = frames.concat();
         let (body, _memory) = request(limits, 1, IngestImagesRequest::NAME, frames);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();

@@ -29,7 +29,7 @@ pub(crate) use audit::{AuditEvent, CANCELLED, may_have_taken_effect};
 pub use caller::Role;
 pub(crate) use caller::{Caller, ClientId};
 pub(crate) use layer::{AdmissionLayer, AdmittedRequest};
-pub(crate) use limiters::{ClientLimits, RequestMemory, out_of_memory};
+pub(crate) use limiters::{Limiters, RequestMemory, out_of_memory};
 pub(crate) use rejections::RejectionCost;
 pub(crate) use request_timeout::RequestTimeout;
 pub(crate) use scheduler::Work;

@@ -48,7 +48,7 @@ mod tests {
 
     /// Also writes the seeds to the directory in `OMMA_FUZZ_SEEDS`, if that is set.
     #[test]
-    fn every_seed_is_harmless() {
+    fn every_seed_runs_without_panicking() {
         let seed_dir = std::env::var_os("OMMA_FUZZ_SEEDS").map(|folder| PathBuf::from(folder).join("requests"));
         let mut seeds = seeds();
         for (rpc_index, entry) in (0u8..).zip(&CALLS.entries) {

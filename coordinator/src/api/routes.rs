@@ -315,7 +315,7 @@ fn add_learning_rpcs(table: &mut RpcTable) {
     table
         .in_collection(Read, projections::get, |request| CollectionOrAlias(&request.collection))
         .or_role(Admin)
-        .json_route(GET, "/v1/collections/{collection}/fields/{field}/projection");
+        .json_route(GET, "/v1/collections/{collection}/fields/{field}/weights");
     table
         .in_collection(Read, search::embed, |request| CollectionOrAlias(&request.collection))
         .json_route(POST, "/v1/collections/{collection}/embed");

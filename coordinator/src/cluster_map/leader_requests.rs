@@ -12,7 +12,7 @@ use omma_common::retry::Backoff;
 
 use super::leaders::{Leader, Leaders, next_node};
 use super::{ClusterCache, ClusterMap};
-use crate::error::{CallError, RetryAction, SLOTS_MOVED_KEY, group_removed, is_transient};
+use crate::error::{NodeRequestError, RetryAction, SLOTS_MOVED_KEY, group_removed, is_transient};
 use crate::node_client::{NodeClient, NodeRequest, RequestKind};
 
 /// The state that a request keeps between attempts.
@@ -24,7 +24,7 @@ struct Attempts {
     followed_hint: bool,
     /// Whether any attempt may have been applied.
     maybe_applied: bool,
-    last_error: Option<CallError>,
+    last_error: Option<NodeRequestError>,
 }
 
 /// How to proceed after a failed attempt.
@@ -40,7 +40,13 @@ enum Step {
 
 impl Attempts {
     /// Records a failed attempt at `node`, updates the cached leader, and returns the next step.
-    fn record_failure(&mut self, node: NodeId, error: CallError, cluster: &ClusterCache, group: GroupId) -> Step {
+    fn record_failure(
+        &mut self,
+        node: NodeId,
+        error: NodeRequestError,
+        cluster: &ClusterCache,
+        group: GroupId,
+    ) -> Step {
         let step = match &error.retry {
             RetryAction::Stop | RetryAction::Moved => Step::Fail,
             RetryAction::Leader(Some(leader)) if leader.node_id != node && !self.followed_hint => {
@@ -81,7 +87,7 @@ impl Attempts {
         let maybe_written = self.maybe_applied && kind == RequestKind::Write;
         let mut slots_moved = false;
         let mut cause = "no replica is known".to_owned();
-        if let Some(CallError { retry, error }) = self.last_error {
+        if let Some(NodeRequestError { retry, error }) = self.last_error {
             let is_final = matches!(retry, RetryAction::Moved | RetryAction::Stop);
             if is_final && !(maybe_written && is_transient(&error)) {
                 return error;

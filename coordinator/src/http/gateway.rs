@@ -24,10 +24,10 @@ use tower::util::BoxCloneSyncService;
 
 use super::error::RestError;
 use super::form::{self, Form};
-use super::originals::Darkroom;
+use super::originals::OriginalRenderer;
 use super::request::RestRequest;
 use super::response::{RestResult, json_response};
-use crate::access::{Access, Caller, ClientId, ClientLimits, Work, gzip, out_of_memory};
+use crate::access::{Access, Caller, ClientId, Limiters, Work, gzip, out_of_memory};
 use crate::router::outcome_unknown;
 
 /// The gRPC services, wrapped in the same middleware as on the gRPC port.
@@ -45,17 +45,17 @@ const DECODED_SIZE_FACTOR: usize = 4;
 #[derive(Debug, Clone)]
 pub(crate) struct Gateway {
     services: Services,
-    limits: Arc<ClientLimits>,
+    limits: Arc<Limiters>,
     access: Access,
     /// The maximum size of a request body, or of one line of an NDJSON body.
     pub(super) max_bytes: usize,
     /// Set only by `omma serve --originals`.
-    pub(crate) darkroom: Option<Arc<Darkroom>>,
+    pub(crate) original_renderer: Option<Arc<OriginalRenderer>>,
 }
 
 impl Gateway {
     /// Creates a gateway. `max_bytes` is the maximum size of a gRPC message.
-    pub(crate) fn new<S>(services: S, max_bytes: usize, limits: Arc<ClientLimits>, access: Access) -> Self
+    pub(crate) fn new<S>(services: S, max_bytes: usize, limits: Arc<Limiters>, access: Access) -> Self
     where
         S: tower::Service<http::Request<GrpcBody>, Response = http::Response<GrpcBody>, Error = Infallible>,
         S: Clone + Send + Sync + 'static,
@@ -68,7 +68,7 @@ impl Gateway {
             limits,
             access,
             max_bytes,
-            darkroom: None,
+            original_renderer: None,
         }
     }
 

@@ -33,4 +33,4 @@ mod web_ui;
 pub(crate) use endpoint::{Endpoint, Route};
 pub(crate) use gateway::Gateway;
 pub(crate) use serve::serve;
-pub(crate) use web_ui::PageConfig;
+pub(crate) use web_ui::WebUiConfig;

@@ -34,13 +34,13 @@ pub trait Originals: fmt::Debug + Send + Sync {
 }
 
 /// Renders [`Originals`] under a concurrency limit that is shared fairly among clients.
-pub(crate) struct Darkroom {
+pub(crate) struct OriginalRenderer {
     originals: Arc<dyn Originals>,
     maps: watch::Receiver<Option<Arc<ClusterMap>>>,
     permits: FairSemaphore,
 }
 
-impl Darkroom {
+impl OriginalRenderer {
     pub(crate) fn new(originals: Arc<dyn Originals>, maps: watch::Receiver<Option<Arc<ClusterMap>>>) -> Arc<Self> {
         Arc::new(Self {
             originals,
@@ -50,7 +50,7 @@ impl Darkroom {
     }
 }
 
-impl fmt::Debug for Darkroom {
+impl fmt::Debug for OriginalRenderer {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.originals.fmt(formatter)
     }
@@ -98,7 +98,7 @@ async fn serve(call: RestCall) -> RestResult {
 
     let unavailable = |cause: &str| ApiError::new(Reason::ImageNotFound, format!("no original is available: {cause}"));
     let renderer = gateway
-        .darkroom
+        .original_renderer
         .as_ref()
         .ok_or_else(|| unavailable("start `omma serve` with --originals"))?;
     let etag = format!("\"{}-{size}\"", blake3::hash(&image.content_digest).to_hex());

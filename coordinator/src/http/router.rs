@@ -18,11 +18,11 @@ use super::error::{RestError, not_found};
 use super::gateway::{Gateway, RestCall};
 use super::request::{RestRequest, RouteSchema};
 use super::response::{RestResult, json_response};
-use super::web_ui::PageConfig;
+use super::web_ui::WebUiConfig;
 use super::{assets, conditions, openapi};
 
 /// Builds the router for the REST API, the OpenAPI document and the web UI.
-pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: PageConfig) -> Router {
+pub(super) fn router(routes: &'static [Route], gateway: &Gateway, web_ui_config: WebUiConfig) -> Router {
     let mut router = Router::new();
     for route in routes {
         let gateway = gateway.clone();
@@ -45,7 +45,7 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, page_config: P
     let document = Arc::new(openapi::document(routes));
     router
         .route("/v1/openapi.json", get(async move || json_response(&*document)))
-        .route("/", get(async move || page_config.index_page()))
+        .route("/", get(async move || web_ui_config.index_page()))
         .route(
             "/assets/{name}",
             get(async |Path(name): Path<String>, request: Request<Body>| assets::serve(&name, request.headers())),

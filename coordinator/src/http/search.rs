@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use omma_common::error::ApiError;
-use omma_common::limits::{MAX_QUERIES, MAX_TERMS, MAX_VECTOR_FIELDS};
+use omma_common::limits::{MAX_QUERIES, MAX_TARGETS, MAX_VECTOR_FIELDS};
 use omma_proto::v1::query::Target;
 use omma_proto::{json, v1 as pb};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -31,7 +31,7 @@ struct JsonQuery {
     /// Searches with only this region of the query image.
     r#box: Option<JsonBox>,
     /// Up to 16 targets, which are combined as a weighted sum.
-    #[serde(deserialize_with = "json::list_of::<_, _, MAX_TERMS>")]
+    #[serde(deserialize_with = "json::list_of::<_, _, MAX_TARGETS>")]
     targets: Vec<JsonTarget>,
     /// Up to 8 fields to search, whose scores are fused into one ranking. Defaults to the collection's default field.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_VECTOR_FIELDS>")]

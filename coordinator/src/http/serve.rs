@@ -20,7 +20,7 @@ use tower::ServiceExt;
 use super::endpoint::Route;
 use super::gateway::Gateway;
 use super::id_path::escape_id;
-use super::web_ui::PageConfig;
+use super::web_ui::WebUiConfig;
 use super::{origin, router, web_ui};
 use crate::config::HttpArgs;
 
@@ -35,10 +35,10 @@ pub(crate) async fn serve(
     routes: &'static [Route],
     gateway: Gateway,
     config: HttpArgs,
-    page_config: PageConfig,
+    web_ui_config: WebUiConfig,
     shutdown: Shutdown,
 ) {
-    let router = router::router(routes, &gateway, page_config);
+    let router = router::router(routes, &gateway, web_ui_config);
     let config = Arc::new(config);
     let mut connections = JoinSet::new();
     loop {

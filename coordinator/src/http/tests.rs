@@ -22,9 +22,9 @@ use tower::{Layer, ServiceExt};
 use super::endpoint::Route;
 use super::gateway::Gateway;
 use super::router::router;
-use super::web_ui::PageConfig;
+use super::web_ui::WebUiConfig;
 use crate::access::keys::{NewKey, new_key};
-use crate::access::{Access, AdmissionLayer, ClientLimits, Role};
+use crate::access::{Access, AdmissionLayer, Limiters, Role};
 use crate::api::CALLS;
 use crate::config::AccessArgs;
 
@@ -58,14 +58,14 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
         }
     });
 
-    let limits = ClientLimits::new(&Default::default());
+    let limits = Limiters::new(&Default::default());
     let services = AdmissionLayer {
         access: access.clone(),
         limits: limits.clone(),
         roles_of: |path| CALLS.roles(path),
     }
     .layer(service);
-    let page_config = PageConfig {
+    let web_ui_config = WebUiConfig {
         endpoint: String::new(),
         maps: watch::channel(None).1,
     };
@@ -73,7 +73,7 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
         router(
             &CALLS.routes,
             &Gateway::new(services, 1 << 20, limits, access),
-            page_config,
+            web_ui_config,
         ),
         request_log,
     )

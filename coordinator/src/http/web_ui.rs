@@ -38,14 +38,14 @@ pub(super) fn add_security_headers(response: &mut Response<Body>) {
 
 /// What the HTML page needs to know about the server.
 #[derive(Debug, Clone)]
-pub(crate) struct PageConfig {
+pub(crate) struct WebUiConfig {
     /// The URL of the gRPC port, for the commands that the web UI shows.
     pub(crate) endpoint: String,
     /// The current cluster map. Its collections may name the hosts of their original images.
     pub(crate) maps: watch::Receiver<Option<Arc<ClusterMap>>>,
 }
 
-impl PageConfig {
+impl WebUiConfig {
     /// Returns the HTML page. Its policy allows images from the hosts that collections name, and from no others.
     pub(super) fn index_page(&self) -> Response<Body> {
         let map = self.maps.borrow().clone();
@@ -126,7 +126,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_page_has_the_endpoint_the_preload_links_and_the_policy() {
-        let config = PageConfig {
+        let config = WebUiConfig {
             endpoint: "http://127.0.0.1:7".to_owned(),
             maps: watch::channel(None).1,
         };

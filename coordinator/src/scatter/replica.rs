@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::hedge::HedgeDelay;
 use super::retry_budget::RetryBudget;
 use crate::cluster_map::ClusterCache;
-use crate::error::{CallError, RetryAction, group_removed};
+use crate::error::{NodeRequestError, RetryAction, group_removed};
 use crate::metrics::HEDGED_REQUESTS;
 use crate::node_client::NodeRequest;
 
@@ -44,7 +44,7 @@ pub(crate) async fn send_to_replica<R: NodeRequest>(
         let last_error = match race(attempts, deadline, hedge).await {
             Ok(response) => return Ok(response),
             // Retrying in this group cannot help: the error is permanent, or the slots are elsewhere.
-            Err(Some(CallError {
+            Err(Some(NodeRequestError {
                 retry: RetryAction::Stop | RetryAction::Moved,
                 error,
             })) => return Err(error),
@@ -65,13 +65,13 @@ pub(crate) async fn send_to_replica<R: NodeRequest>(
 /// Returns the first successful response. Starts the first attempt immediately, one more after the hedge delay, and
 /// another after each failure. Returns `Err(None)` if `attempts` is empty.
 async fn race<T>(
-    mut attempts: impl Iterator<Item = impl Future<Output = Result<T, CallError>>>,
+    mut attempts: impl Iterator<Item = impl Future<Output = Result<T, NodeRequestError>>>,
     deadline: Deadline,
     hedge: &HedgeDelay,
-) -> Result<T, Option<CallError>> {
+) -> Result<T, Option<NodeRequestError>> {
     let mut in_flight: FuturesUnordered<_> = attempts.next().map(timed).into_iter().collect();
     let mut delay = pin!(tokio::time::sleep_until(deadline.within(hedge.now()).instant()).fuse());
-    let mut last_error: Option<CallError> = None;
+    let mut last_error: Option<NodeRequestError> = None;
     loop {
         tokio::select! {
             biased;
@@ -116,13 +116,13 @@ mod tests {
 
     const FOREVER: Duration = Duration::from_secs(3600);
 
-    fn node_error(retry: RetryAction) -> CallError {
+    fn node_error(retry: RetryAction) -> NodeRequestError {
         let reason = if retry == RetryAction::Stop {
             Reason::InvalidArgument
         } else {
             Reason::NodeUnreachable
         };
-        CallError {
+        NodeRequestError {
             retry,
             error: ApiError::new(reason, "x"),
         }

@@ -53,7 +53,7 @@ pub(super) fn weighted_sum(
         }
     }
     let length = dot(&sum, &sum).sqrt();
-    vector::normalise(&mut sum, dimension).ok()?;
+    vector::normalize(&mut sum, dimension).ok()?;
 
     let scale = scales.map(|scales| {
         let mut threshold = 0.0;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::schema::image::scalars;
-use omma_common::schema::values::{Values, own_and_file};
+use omma_common::schema::values::{Values, user_and_file_attributes};
 use omma_proto::v1 as pb;
 
 use super::{Options, PageToken};
@@ -66,7 +66,7 @@ impl PlanResult {
                     break;
                 }
                 bytes += pages::reserve_overhead(reader.context, values)?;
-                let (attributes, file_attributes) = own_and_file(values);
+                let (attributes, file_attributes) = user_and_file_attributes(values);
                 hit.attributes = options.select_attributes(attributes);
                 hit.file_attributes = options.select_attributes(file_attributes);
                 hit.fields = options.select_attributes(scalars(reader.collection.schema(), values));

@@ -7,7 +7,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_IDS, MAX_PAGE_BYTES};
 use omma_common::plan::{self, Collapser};
 use omma_common::schema::FieldView;
-use omma_common::vector::{normalise, to_bytes};
+use omma_common::vector::{normalize, to_bytes};
 use omma_learn::{Interest, nearest_neighbor};
 use omma_proto::internal::v1::{Calibration, GetKeptCopiesRequest, GroupQuery, ScoreScale};
 use omma_proto::v1 as pb;
@@ -201,7 +201,7 @@ fn build_interests(
     let interests = omma_learn::cluster_interests(&likes.embeddings, MAX_INTERESTS.min(k), merge_threshold);
 
     let to_target = |mut embedding: Vec<f32>, weight| {
-        normalise(&mut embedding, dimension).ok().map(|()| WeightedEmbedding {
+        normalize(&mut embedding, dimension).ok().map(|()| WeightedEmbedding {
             embedding,
             weight,
             is_text: false,

@@ -36,7 +36,7 @@ pub(super) fn complete(
 
     match requested.source.as_str() {
         source::TAGS => {
-            weighed_input(path, &requested, schema)?;
+            weights_input(path, &requested, schema)?;
             let mut tags = requested.tags.unwrap_or_default();
             min_score(&format!("{path}tags.min_score"), tags.min_score)?;
             tags.min_score = Some(tags.min_score());
@@ -44,7 +44,7 @@ pub(super) fn complete(
             complete_weights(&format!("{path}tags.embeddings"), &mut field, schema)?;
         }
         source::MAP => {
-            weighed_input(path, &requested, schema)?;
+            weights_input(path, &requested, schema)?;
             field.map = requested.map;
             complete_weights(&format!("{path}map.layout"), &mut field, schema)?;
         }
@@ -58,7 +58,7 @@ fn complete_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Re
     let float_count = field
         .weights()
         .map_or(0, |weights| weights.data.len() / size_of::<f32>());
-    let has_valid_shape = !field.class_names().is_empty() && schema.view(field).may_have_weights(float_count);
+    let has_valid_shape = !field.class_names().is_empty() && schema.view(field).is_valid_weight_count(float_count);
 
     let Some(weights) = field.weights_mut() else {
         return Err(ApiError::field(
@@ -129,7 +129,7 @@ pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiE
 }
 
 /// Checks everything that must hold before the weights of a tags or map field are computed, and returns its input.
-pub(crate) fn weighed_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
+pub(crate) fn weights_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
     check_name_sizes(path, requested)?;
     check_settings_match_source(path, requested, &requested.source)?;
 

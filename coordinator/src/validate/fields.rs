@@ -325,7 +325,7 @@ fn default_name(field: &Field, schema: Schema) -> String {
     let suffix = match field.source.as_str() {
         source::SUPPLIED => return DEFAULT_NAME.to_owned(),
         source::PROJECTION => return String::field(),
-        other if schema.view(field).describes_its_input() => return other.to_owned(),
+        other if schema.view(field).is_derived_attribute() => return other.to_owned(),
         _ if let Some(same) = fields_with_model().find(|existing| existing.vector_space == field.vector_space) => {
             return same.name.clone();
         }

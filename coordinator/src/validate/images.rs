@@ -221,7 +221,7 @@ pub(crate) fn image_file(field: &str, bytes: &[u8], limits: &Limits) -> Result<(
 
 /// Checks an embedding and scales it to unit length.
 pub(crate) fn embedding(field: &str, values: &mut [f32], vector_field: FieldView) -> Result<(), ApiError> {
-    vector::normalise(values, vector_field.dimension())
+    vector::normalize(values, vector_field.dimension())
         .map_err(|problem| ApiError::bad_field(Reason::InvalidEmbedding, field, problem))
 }
 

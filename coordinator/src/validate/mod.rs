@@ -19,7 +19,7 @@ use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name,
 use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES, MAX_TEXT_ATTRIBUTE_NAME_BYTES, MAX_TEXT_ATTRIBUTES};
 use omma_proto::v1 as pb;
 
-pub(crate) use self::derived::weighed_input;
+pub(crate) use self::derived::weights_input;
 pub(crate) use self::fields::{Surroundings, encodable, new_field, quantization, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, image_file, images};
 pub(crate) use self::reads::{
@@ -76,13 +76,18 @@ pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiEr
         ["has", "entries"],
         names.len(),
         "text attributes",
-        MAX_TEXT_ATTRIBUTES.0,
+        MAX_TEXT_ATTRIBUTES,
     )?;
 
     for (i, name) in names.iter().enumerate() {
         let path = format!("{field}[{i}]");
         attribute_name(&path, name)?;
-        bytes_at_most(&path, name.len(), "text attribute name bytes", MAX_TEXT_ATTRIBUTES.1)?;
+        bytes_at_most(
+            &path,
+            name.len(),
+            "text attribute name bytes",
+            MAX_TEXT_ATTRIBUTE_NAME_BYTES,
+        )?;
     }
     Ok(())
 }

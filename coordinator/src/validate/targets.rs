@@ -2,7 +2,7 @@
 
 use omma_common::boxes;
 use omma_common::error::ApiError;
-use omma_common::limits::MAX_TERMS;
+use omma_common::limits::MAX_TARGETS;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
@@ -49,7 +49,7 @@ pub(crate) fn targets(path: &str, query: &pb::Query, limits: &Limits) -> Result<
             "cannot be combined with targets: set it on one of them",
         ));
     }
-    count(&list_path, query.targets.len(), "targets", MAX_TERMS)?;
+    count(&list_path, query.targets.len(), "targets", MAX_TARGETS)?;
 
     query
         .targets

@@ -168,7 +168,7 @@ async fn every_rpc_is_denied_without_credentials_role_or_collection() {
         }
         let expected = match rpc.as_str() {
             "ListJobs" | "GetJob" | "ListSubscriptions" => 3,
-            "CreateSubscription" | "DeleteSubscription" | "GetProjection" => 2,
+            "CreateSubscription" | "DeleteSubscription" | "GetFieldWeights" => 2,
             "PauseJob" | "ResumeJob" | "CancelJob" | "ListModels" | "FindDuplicates" => 2,
             _ => 1,
         };

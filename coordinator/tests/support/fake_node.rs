@@ -24,7 +24,7 @@ pub struct FakeNode {
 /// Computes a fake embedding from the first four bytes of an image file.
 pub fn embed(content: &[u8]) -> Option<Vec<f32>> {
     let mut embedding: Vec<f32> = content.get(..4)?.iter().map(|b| f32::from(*b) - 100.0).collect();
-    vector::normalise(&mut embedding, DIMENSION as usize)
+    vector::normalize(&mut embedding, DIMENSION as usize)
         .ok()
         .map(|()| embedding)
 }

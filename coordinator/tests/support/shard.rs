@@ -207,10 +207,10 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tested with real shard nodes"))
     }
 
-    async fn read_projection(
+    async fn read_weights(
         &self,
-        _: Request<node::ReadProjectionRequest>,
-    ) -> Result<Response<node::ReadProjectionResponse>, Status> {
+        _: Request<node::ReadWeightsRequest>,
+    ) -> Result<Response<node::ReadWeightsResponse>, Status> {
         Err(Status::unimplemented("tested with real shard nodes"))
     }
 

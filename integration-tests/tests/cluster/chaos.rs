@@ -15,10 +15,10 @@ use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use omma_integration_tests::chaos::{ChaosOptions, Report, backfill, cluster_options, events, run};
 use omma_integration_tests::cluster::ClusterOptions;
 use omma_integration_tests::folders::target_folder;
 use omma_integration_tests::note;
-use omma_integration_tests::chaos::{Report, ChaosOptions, cluster_options, events, backfill, run};
 use omma_integration_tests::vectors::seed;
 use serde_json::json;
 
@@ -65,8 +65,8 @@ async fn histories_are_linearizable_and_recall_is_preserved() -> Result<()> {
 }
 
 /// Returns the options for a ten-second run, seeded for `test`.
-fn short_run(test: &str, clients: usize) -> StormOptions {
-    StormOptions {
+fn short_run(test: &str, clients: usize) -> ChaosOptions {
+    ChaosOptions {
         seed: seed(test),
         lasts: Duration::from_secs(10),
         clients,
@@ -77,7 +77,7 @@ fn short_run(test: &str, clients: usize) -> StormOptions {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: a chaos test"]
 async fn backfills_continue_and_store_no_stale_vector() -> Result<()> {
-    let (fills, writes) = filling::run(cluster_options("job_storm"), &short_run("job_storm", FEW_CLIENTS)).await?;
+    let (fills, writes) = backfill::run(cluster_options("job_storm"), &short_run("job_storm", FEW_CLIENTS)).await?;
     note!("chaos test with jobs: {fills} fills, {writes} writes");
     Ok(())
 }
@@ -91,13 +91,13 @@ async fn each_matching_write_is_one_event() -> Result<()> {
 }
 
 /// Returns the options for each long run. `OMMA_CHAOS_RUNS` sets the number of runs.
-fn long_runs(test: &str) -> impl Iterator<Item = StormOptions> {
+fn long_runs(test: &str) -> impl Iterator<Item = ChaosOptions> {
     let run_count = std::env::var("OMMA_CHAOS_RUNS")
         .ok()
         .and_then(|v| v.parse().ok())
         .unwrap_or(5);
     let first_seed = seed(test);
-    let options = |seed| StormOptions {
+    let options = |seed| ChaosOptions {
         seed,
         lasts: Duration::from_secs(40),
         clients: CLIENTS,
@@ -110,7 +110,7 @@ fn long_runs(test: &str) -> impl Iterator<Item = StormOptions> {
 #[ignore = "nightly: repeats a chaos test with more seeds, for a minute each"]
 async fn nightly_many_jobs() -> Result<()> {
     for options in long_runs("many_jobs") {
-        let (fills, writes) = filling::run(cluster_options("many_jobs"), &options).await?;
+        let (fills, writes) = backfill::run(cluster_options("many_jobs"), &options).await?;
         note!(
             "chaos test with jobs: seed {}, {fills} fills, {writes} writes",
             options.seed
@@ -142,7 +142,7 @@ async fn nightly_many_chaos_runs() -> Result<()> {
     let path = target_folder()?.join("chaos.jsonl");
     let mut failed = Vec::new();
     for seed in (0..run_count).map(|i| first_seed.wrapping_add(i)) {
-        let options = StormOptions {
+        let options = ChaosOptions {
             seed,
             lasts: Duration::from_secs(seconds),
             clients: CLIENTS,
@@ -175,7 +175,7 @@ async fn nightly_many_kills() -> Result<()> {
     let mut kills = 0;
     let mut writes = 0;
     while kills < target_kills {
-        let options = StormOptions {
+        let options = ChaosOptions {
             seed,
             lasts: Duration::from_secs(60),
             clients: CLIENTS,

@@ -11,8 +11,8 @@ use omma_client::{IngestOptions, Omma, SearchOptions, image_from_embedding, quer
 use omma_common::tls::PeerKind;
 use omma_integration_tests::client::{Client, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::note;
 use omma_integration_tests::images::{draw, png};
+use omma_integration_tests::note;
 use omma_integration_tests::secrets::Secured;
 use omma_proto::internal::v1::GetMetadataRequest;
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;

@@ -13,14 +13,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_common::limits::DEFAULT_TARGET_RECALL;
+use omma_integration_tests::chaos::final_checks::{Recall, any_replica_agrees, read_all};
+use omma_integration_tests::chaos::load::{Load, LoadOptions};
+use omma_integration_tests::chaos::values;
 use omma_integration_tests::client::{Client, by_vector, request_id, retrying};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::{Shape, image_count, not_converged};
 use omma_integration_tests::note;
 use omma_integration_tests::replicas::node_status;
-use omma_integration_tests::chaos::final_checks::{Recall, any_replica_agrees, read_all};
-use omma_integration_tests::chaos::load::{Load, LoadOptions};
-use omma_integration_tests::chaos::values;
 use omma_integration_tests::vectors::seed;
 use omma_proto::v1::{
     Consistency, DeleteImagesRequest, DrainNodeRequest, GetImageRequest, ListMovesRequest, NodeState,

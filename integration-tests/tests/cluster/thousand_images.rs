@@ -4,8 +4,8 @@ use anyhow::{Result, ensure};
 use omma_client::Omma;
 use omma_client::proto::{BackupImage, BackupValue};
 use omma_common::embeddings::Embeddings;
-use omma_integration_tests::note;
 use omma_integration_tests::images::{draw, jpeg};
+use omma_integration_tests::note;
 use omma_integration_tests::vectors::{generator, unit_vector};
 
 use crate::browser::Browser;

@@ -202,7 +202,7 @@ async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
     ensure!(firing.is_empty(), "alerts are firing on a healthy cluster: {firing:?}");
 
     cluster.kill(1)?;
-    let node_down_alerts = ["OmmaGroupOneFailureFromStop", "OmmaReplicaMissing", "OmmaProcessDown"];
+    let node_down_alerts = ["OmmaQuorumAtRisk", "OmmaReplicaMissing", "OmmaProcessDown"];
     prometheus
         .wait_for("one of three nodes killed", &node_down_alerts)
         .await?;
@@ -218,7 +218,7 @@ async fn alerts_fire_when_a_cluster_breaks() -> Result<()> {
 
     cluster.kill(2)?;
     prometheus
-        .wait_for("two of three killed", &["OmmaGroupWithoutLeader", "OmmaErrors"])
+        .wait_for("two of three killed", &["OmmaGroupWithoutLeader", "OmmaHighErrorRate"])
         .await?;
     cluster.kill(0)?;
     prometheus

@@ -11,12 +11,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use omma_integration_tests::chaos::{ChaosOptions, backfill, cluster_options, run};
 use omma_integration_tests::cluster::ClusterOptions;
 use omma_integration_tests::disks::can_mount;
 use omma_integration_tests::folders::{build_flags, repository};
 use omma_integration_tests::note;
 use omma_integration_tests::power::lost_in_power_failures;
-use omma_integration_tests::chaos::{ChaosOptions, cluster_options, backfill, run};
 
 /// The seeds of the chaos tests. At least one must reveal the bug.
 const SEEDS: std::ops::Range<u64> = 1..9;
@@ -55,14 +55,14 @@ fn build_broken_node(bug: &str, options: ClusterOptions) -> Result<ClusterOption
 async fn expect_detection(bug: &str, fragments: &[&str]) -> Result<()> {
     let options = build_broken_node(bug, cluster_options("broken"))?;
     for seed in SEEDS {
-        let chaos_options = StormOptions {
+        let chaos_options = ChaosOptions {
             seed,
             lasts: Duration::from_secs(25),
             clients: 6,
             only_kills: false,
         };
         let outcome = match bug {
-            "stale-vectors" => filling::run(options.clone(), &chaos_options).await.map(drop),
+            "stale-vectors" => backfill::run(options.clone(), &chaos_options).await.map(drop),
             _ => run(options.clone(), &chaos_options).await.map(drop),
         };
         match outcome {
@@ -99,7 +99,7 @@ async fn stale_reads_are_caught() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: repeats fault tests with a second build that has deliberate bugs"]
 async fn lost_retry_responses_are_caught() -> Result<()> {
-    expect_detection("forgotten-answers", &["when sent again", NOT_LINEARIZABLE]).await
+    expect_detection("forgotten-outcomes", &["when sent again", NOT_LINEARIZABLE]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,7 +13,7 @@ pub(crate) fn clustered(seed: u64, count: usize, dimension: usize) -> Vec<Vec<f3
         .collect();
     let point = |i: usize| {
         let mut vector: Vec<f32> = centers[i % CLUSTERS].iter().map(|x| x + 0.5 * normal()).collect();
-        omma_common::vector::normalise(&mut vector, dimension).expect("a nonzero vector");
+        omma_common::vector::normalize(&mut vector, dimension).expect("a nonzero vector");
         vector
     };
     (0..count).map(point).collect()

@@ -46,7 +46,7 @@ pub fn picture(bytes: &[u8]) {
                 panic!("{} x {} pixels: {error}", pixels.width(), pixels.height());
             });
         let mut values = Vec::new();
-        model.preprocessing.normalise(&view_pixels, &mut values);
+        model.preprocessing.normalize(&view_pixels, &mut values);
         assert!(values.iter().all(|x| x.is_finite()));
     }
 }

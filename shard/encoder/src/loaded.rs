@@ -45,7 +45,7 @@ pub struct EncoderInfo {
     /// The ID of the text encoder: a digest of its graph, tokenizer and settings. Empty if the model has none. It does
     /// not affect the vector space.
     // RENAME: text_encoder
-    pub text_tower: String,
+    pub text_encoder: String,
     /// Whether the model can embed text, with a text encoder or a word table.
     // RENAME: supports_text
     pub takes_words: bool,
@@ -143,7 +143,7 @@ impl LoadedModel {
             dimension,
             gpu: gpu.as_ref().map(|(_, test)| *test).map_err(BoxError::to_string),
             runtime: runtime.path.display().to_string(),
-            text_tower: if let TextEmbedder::Encoder(encoder) = &texts {
+            text_encoder: if let TextEmbedder::Encoder(encoder) = &texts {
                 encoder.name.clone()
             } else {
                 String::new()
@@ -386,7 +386,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         model,
         space_id: space,
         runtime,
-        text_tower,
+        text_encoder,
         ..
     } = info;
     match (&info.gpu, requested) {
@@ -405,7 +405,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         _ => {}
     }
     let device = if info.gpu.is_ok() { attempted } else { Device::Cpu }.to_string();
-    tracing::info!(model, space, device, runtime, text_encoder = text_tower, "encoder");
+    tracing::info!(model, space, device, runtime, text_encoder = text_encoder, "encoder");
     Ok(())
 }
 

@@ -35,7 +35,7 @@ impl ReferenceEmbedding {
         let to_byte = |index: usize| (128.0 + 100.0 * planes[index % 3 * (planes.len() / 3) + index / 3]) as u8;
         let pixels = Bytes::from_iter((0..planes.len()).map(to_byte));
         let mut values = Vec::new();
-        preprocessing.normalise(&pixels, &mut values);
+        preprocessing.normalize(&pixels, &mut values);
 
         let start = Instant::now();
         let embedding = session.run(&values, 1)?.pop().unwrap_or_default();

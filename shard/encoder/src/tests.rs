@@ -207,7 +207,7 @@ async fn only_the_built_in_model_embeds_text_without_a_text_encoder() {
         .await
         .unwrap_err();
     assert!(
-        error.message.contains("has no text encoder") && other.default_model().info().text_tower.is_empty(),
+        error.message.contains("has no text encoder") && other.default_model().info().text_encoder.is_empty(),
         "{error}"
     );
 }

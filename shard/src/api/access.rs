@@ -80,7 +80,7 @@ const ACCESS_RULES: &[(&str, &[PeerKind], &[&str])] = &[
     (
         "omma.internal.v1.ShardService",
         SHARDS_AND_COORDINATORS,
-        &["ProjectEmbedding", "ReadProjection"],
+        &["ProjectEmbedding", "ReadWeights"],
     ),
     (
         "omma.internal.v1.ShardService",

@@ -44,10 +44,10 @@ use omma_proto::internal::v1::{
     ImportRecordsResponse, ListGroupEventsRequest, ListGroupEventsResponse, ListGroupRequest, ListGroupResponse,
     LocateImageRequest, LocateImageResponse, MatchImagesRequest, MatchImagesResponse, PollEventsRequest,
     PollEventsResponse, PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse,
-    ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest, ReadModelFileResponse,
-    ReadProjectionRequest, ReadProjectionResponse, ReplayUpsertRequest, ReplayUpsertResponse, SearchGroupRequest,
-    SearchGroupResponse, SearchGroupsRequest, SearchGroupsResponse, StoreModelFileRequest, StoreModelFileResponse,
-    UpsertImagesRequest, UpsertImagesResponse,
+    ReadGroupBackupRequest, ReadGroupBackupResponse, ReadModelFileRequest, ReadModelFileResponse, ReadWeightsRequest,
+    ReadWeightsResponse, ReplayUpsertRequest, ReplayUpsertResponse, SearchGroupRequest, SearchGroupResponse,
+    SearchGroupsRequest, SearchGroupsResponse, StoreModelFileRequest, StoreModelFileResponse, UpsertImagesRequest,
+    UpsertImagesResponse,
 };
 use tokio::net::TcpListener;
 use tonic::Request;
@@ -186,7 +186,7 @@ shard_service! {
     read_model_file(ReadModelFileRequest) -> ReadModelFileResponse = read_model_part;
     prepare_model(PrepareModelRequest) -> PrepareModelResponse = prepare_new_model;
     project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse = project;
-    read_projection(ReadProjectionRequest) -> ReadProjectionResponse = projection;
+    read_weights(ReadWeightsRequest) -> ReadWeightsResponse = projection;
     announce(AnnounceRequest) -> AnnounceResponse = announce;
     list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = list_events;
     poll_events(PollEventsRequest) -> PollEventsResponse = poll_events;

@@ -5,8 +5,7 @@ use omma_common::error::ApiError;
 use omma_common::{model_files, vector};
 use omma_proto::internal::v1::{
     PrepareModelRequest, PrepareModelResponse, ProjectEmbeddingRequest, ProjectEmbeddingResponse, ReadModelFileRequest,
-    ReadModelFileResponse, ReadProjectionRequest, ReadProjectionResponse, StoreModelFileRequest,
-    StoreModelFileResponse,
+    ReadModelFileResponse, ReadWeightsRequest, ReadWeightsResponse, StoreModelFileRequest, StoreModelFileResponse,
 };
 
 use super::errors;
@@ -67,18 +66,14 @@ impl ShardApi {
         })
     }
 
-    pub(super) async fn projection(
-        &self,
-        request: ReadProjectionRequest,
-        _: Deadline,
-    ) -> ApiResult<ReadProjectionResponse> {
+    pub(super) async fn projection(&self, request: ReadWeightsRequest, _: Deadline) -> ApiResult<ReadWeightsResponse> {
         let weights = self
             .node
             .models
             .projections
             .get(&request.weights.unwrap_or_default())
             .await?;
-        Ok(ReadProjectionResponse {
+        Ok(ReadWeightsResponse {
             data: self
                 .node
                 .compute(request.client, move || vector::to_bytes(&weights))

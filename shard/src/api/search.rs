@@ -106,7 +106,7 @@ impl GroupRead {
             .ok_or(StateError::FieldDropped)?;
 
         let mut embedding = vector::from_bytes(&knn.embedding).map_err(|error| ApiError::field("queries", error))?;
-        vector::normalise(&mut embedding, field.dimension())
+        vector::normalize(&mut embedding, field.dimension())
             .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "queries", error))?;
         knn.embedding = vector::to_bytes(&embedding);
         Ok(())

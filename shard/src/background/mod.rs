@@ -8,8 +8,3 @@ pub(crate) mod expiry;
 pub(crate) mod recall_sampler;
 pub(crate) mod retry_window;
 pub(crate) mod tenant_usage;
-
-
-
-
-

@@ -16,7 +16,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
 use omma_common::tls::Dialer;
 use omma_encoder::Encoder;
 use omma_proto::internal::v1::shard_service_client::ShardServiceClient;
-use omma_proto::internal::v1::{self as internal, DigestMark, DiscoverResponse, GroupRequestHeader};
+use omma_proto::internal::v1::{self as internal, DigestAtIndex, DiscoverResponse, GroupRequestHeader};
 use omma_proto::v1::{EncoderStatus, VectorSpace};
 use parking_lot::Mutex;
 use prost::Message;
@@ -95,7 +95,7 @@ impl Cluster {
             runtime: info.runtime.clone(),
             images_encoded: counters.images,
             batches: counters.batches,
-            text_tower: info.text_tower.clone(),
+            text_encoder: info.text_encoder.clone(),
         }
     }
 
@@ -136,10 +136,10 @@ impl Cluster {
 
     /// Returns the recent digests of the local replica of `group`, or `None` if there is no such replica. For the
     /// metadata group, the metadata version takes the place of the log index.
-    pub(crate) async fn digest_history(&self, group: GroupId) -> Option<Vec<DigestMark>> {
+    pub(crate) async fn digest_history(&self, group: GroupId) -> Option<Vec<DigestAtIndex>> {
         if group == METADATA_GROUP {
             let metadata = self.metadata.current();
-            return Some(vec![DigestMark {
+            return Some(vec![DigestAtIndex {
                 applied_index: metadata.version,
                 digest: metadata_digest(&metadata).into(),
             }]);

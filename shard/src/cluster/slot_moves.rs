@@ -13,7 +13,7 @@ use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto::internal::v1::{
-    EndSlotMove, EventPlace, ExportEventsRequest, ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest,
+    EndSlotMove, EventPosition, ExportEventsRequest, ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest,
     ImportSlotsRequest, Metadata, PurgeSlotsRequest, SlotAction, SlotCursor, SlotMove, StepSlots, StepSlotsRequest,
     StepSlotsResponse, SwitchSlots,
 };
@@ -73,7 +73,7 @@ struct SlotMover {
     /// The collection UID and key at which the source continues to purge records, or `None` once it has finished.
     purge_cursor: Option<(u64, u64)>,
     /// The collection UID and position of the last event that the target has imported.
-    last_event: (u64, Option<EventPlace>),
+    last_event: (u64, Option<EventPosition>),
 }
 
 /// A connection to a group's leader. Followers reject requests, so the next replica is tried after each failure.

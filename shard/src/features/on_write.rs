@@ -10,10 +10,10 @@ use omma_common::file_attributes;
 use omma_common::retry::Backoff;
 use omma_common::schema::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
 use omma_common::schema::file_value::FileValue;
-use omma_common::schema::image::is_carried_over;
+use omma_common::schema::image::is_in_rename_token;
 use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, Schema};
-use omma_common::vector::normalise;
+use omma_common::vector::normalize;
 use omma_encoder::{Encoded, Flow, LoadedModel};
 use omma_proto::internal::v1::{GroupRequestHeader, Origin, RenameToken, UpsertMode, UpsertRecord};
 use omma_proto::v1::new_image::Data;
@@ -142,7 +142,7 @@ impl<'a> RecordBuilder<'a> {
         }
         for (field, Embedding { values: mut vector }) in embeddings {
             let field = field.ok_or_else(field_dropped)?;
-            normalise(&mut vector, field.dimension()).map_err(|problem| invalid(problem.to_string()))?;
+            normalize(&mut vector, field.dimension()).map_err(|problem| invalid(problem.to_string()))?;
             values.insert(field.id, Embeddings::from(vector).to_value());
         }
         Ok(values)
@@ -193,7 +193,7 @@ impl<'a> RecordBuilder<'a> {
         draft.inherited_file_attributes.extend(file_attributes);
 
         for (id, value) in token.values {
-            if Schema::from(self.header).get(id).is_some_and(is_carried_over) {
+            if Schema::from(self.header).get(id).is_some_and(is_in_rename_token) {
                 draft.values.entry(id).or_insert(value);
             }
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::built_in::THUMBNAIL;
-use omma_proto::internal::v1::{DigestMark, StoredCollection, StoredSlotMove};
+use omma_proto::internal::v1::{DigestAtIndex, StoredCollection, StoredSlotMove};
 
 use super::ImagesConfig;
 use super::maintenance::Maintenance;
@@ -144,13 +144,13 @@ impl ImageState {
     }
 
     /// The digests at recent log indexes and at the current applied index, oldest first.
-    pub fn digest_history(&self) -> Vec<DigestMark> {
+    pub fn digest_history(&self) -> Vec<DigestAtIndex> {
         let data = self.data();
         // The lock ensures that the digest belongs to the applied index.
         let _apply_lock = data.apply_lock.lock();
-        let mut digests: Vec<DigestMark> = data.digest_history.lock().0.iter().cloned().collect();
+        let mut digests: Vec<DigestAtIndex> = data.digest_history.lock().0.iter().cloned().collect();
         let digest = digest::to_bytes(data.collections.digest(&HashMap::new()));
-        digests.push(DigestMark {
+        digests.push(DigestAtIndex {
             applied_index: data.applied(),
             digest,
         });

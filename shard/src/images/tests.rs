@@ -66,7 +66,7 @@ pub(crate) fn open(dir: &TempDir) -> ImageState {
 /// A random vector of unit length.
 pub(crate) fn unit(rng: &mut StdRng) -> Vec<f32> {
     let mut embedding: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
-    omma_common::vector::normalise(&mut embedding, DIMENSION).unwrap();
+    omma_common::vector::normalize(&mut embedding, DIMENSION).unwrap();
     embedding
 }
 
@@ -276,7 +276,7 @@ fn searches_find_an_image_once_while_it_is_replaced() {
             // Use a slightly different embedding each time, so that the effect is not `Unchanged`.
             let mut next = target.clone();
             next[0] += 1e-3 * (index % 7) as f32;
-            omma_common::vector::normalise(&mut next, DIMENSION).unwrap();
+            omma_common::vector::normalize(&mut next, DIMENSION).unwrap();
             let effects = apply(&state, index, upsert(&[("target".to_owned(), next.clone())])).effects;
             assert_eq!(effects, [WriteEffect::Updated as i32]);
             assert_eq!(

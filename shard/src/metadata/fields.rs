@@ -30,7 +30,7 @@ pub(super) fn insert(
 
     let existing = schema
         .added()
-        .find(|field| field.name == new.name || field.is_twin_of(&new));
+        .find(|field| field.name == new.name || field.computes_same_values_as(&new));
     if let Some(existing) = existing {
         let identical = Field {
             id: existing.id,
@@ -95,7 +95,7 @@ fn has_valid_output(field: FieldView) -> bool {
 
 /// Whether a field that needs an input has a suitable one. Regions must be in the vector space of their input.
 fn has_valid_input(field: FieldView) -> bool {
-    if field.describes_its_input() && !has_base_vector_input(field) {
+    if field.is_derived_attribute() && !has_base_vector_input(field) {
         return false;
     }
     if field.is_regions() {
@@ -116,7 +116,7 @@ fn has_base_vector_input(field: FieldView) -> bool {
 
 /// Whether the field can be computed after a write, from a stored embedding or thumbnail.
 fn can_run_in_background(field: FieldView, collection: &Collection) -> bool {
-    field.describes_its_input()
+    field.is_derived_attribute()
         || (field.origin() == Origin::Content && !collection.without_thumbnails && !field.is_text())
 }
 
@@ -126,7 +126,7 @@ fn has_valid_weights(field: FieldView, weights: &Weights) -> bool {
     has_base_vector_input(field)
         && weights.data.is_empty()
         && size_bytes.is_multiple_of(size_of::<f32>())
-        && field.may_have_weights(size_bytes / size_of::<f32>())
+        && field.is_valid_weight_count(size_bytes / size_of::<f32>())
 }
 
 /// Returns the weights of all fields of all collections.

@@ -8,7 +8,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODELS;
 use omma_common::vector;
-use omma_encoder::{Helper, LoadedModel, Loan};
+use omma_encoder::{Helper, LoadedModel, OffloadedTask};
 use omma_proto::internal::v1::run_tasks_request::Message;
 use omma_proto::internal::v1::{EncoderModel, EncoderReport, RunTasksRequest, RunTasksResponse, TaskResult};
 use omma_proto::v1::EncoderNodeStatus;
@@ -33,7 +33,7 @@ const MAX_PENDING_TASKS: usize = 2048;
 pub(crate) type EncoderNodes = Mutex<BTreeMap<u64, EncoderNodeStatus>>;
 
 /// A task that the scheduler has assigned to the remote encoder, and the ID of its model's vector space.
-type Assignment = (Loan, String);
+type Assignment = (OffloadedTask, String);
 
 /// The connection to one remote encoder.
 pub(crate) struct Link<'a> {
@@ -56,7 +56,7 @@ enum ModelState {
 }
 
 enum Task {
-    Image(Loan),
+    Image(OffloadedTask),
     /// The test image for the model with this vector space ID.
     Test(String),
     /// A task that timed out and was reassigned. Its result is ignored.
@@ -135,7 +135,8 @@ impl Session<'_> {
             let state = match previous_states.remove(&space_id) {
                 Some(ModelState::Testing) => ModelState::Testing,
                 None if !is_shard_node => {
-                    let test = task_to_message(model.test_picture(Deadline::after(TEST_TIMEOUT)), space_id.clone());
+                    let test =
+                        task_to_message(model.self_test_request(Deadline::after(TEST_TIMEOUT)), space_id.clone());
                     self.send(test, Task::Test(space_id.clone()));
                     ModelState::Testing
                 }
@@ -149,12 +150,12 @@ impl Session<'_> {
     fn register(&self, state: Option<ModelState>, model: &LoadedModel, offer: &EncoderModel) -> [Helper; 2] {
         let loads = [offer.request_load, offer.job_load].map(|load| load_from_message(load.unwrap_or_default()));
         let handles = match state {
-            Some(ModelState::Active(handles)) if model.has_helper(&handles[0]) => handles,
+            Some(ModelState::Active(handles)) if model.has_remote_encoder(&handles[0]) => handles,
             _ => [false, true].map(|is_background| {
                 let assignment_sender = self.assignment_sender.clone();
                 let space_id = offer.vector_space_id.clone();
                 let send = move |task| drop(assignment_sender.send((task, space_id.clone())));
-                model.add_helper(is_background, loads[usize::from(is_background)], send)
+                model.add_remote_encoder(is_background, loads[usize::from(is_background)], send)
             }),
         };
 
@@ -186,10 +187,10 @@ impl Session<'_> {
             (Some(Task::Image(task)), Some(embedding)) => {
                 task.finish(embedding, Duration::from_micros(held_micros.into()), ahead as usize);
             }
-            (Some(Task::Image(task)), None) => task.take_back(),
+            (Some(Task::Image(task)), None) => task.run_locally(),
             (Some(Task::Test(space_id)), Some(embedding)) if let Some(model) = self.link.models.get(&space_id) => {
                 model
-                    .check_test(embedding)
+                    .check_self_test(embedding)
                     .map_err(|cosine| self.test_failure(cosine))?;
                 self.model_states.insert(space_id, ModelState::Verified);
             }
@@ -221,7 +222,7 @@ impl Session<'_> {
     fn reassign_overdue_tasks(&mut self) {
         for task in self.pending_tasks.values_mut() {
             *task = match std::mem::replace(task, Task::Overdue) {
-                Task::Image(task) => task.unless_overdue().map_or(Task::Overdue, Task::Image),
+                Task::Image(task) => task.check_timeout().map_or(Task::Overdue, Task::Image),
                 other => other,
             };
         }

@@ -45,7 +45,7 @@ fn task_to_message(inference: Inference, vector_space_id: String) -> RunTasksRes
     let Inference {
         pixels,
         flow: Flow { client, urgent },
-        is_of_job: background,
+        is_background: background,
         is_last_view,
         deadline,
     } = inference;
@@ -76,7 +76,7 @@ fn task_from_message(task: RunTasksResponse) -> Inference {
     Inference {
         pixels,
         flow: Flow { client, urgent },
-        is_of_job: background,
+        is_background: background,
         is_last_view,
         deadline,
     }

@@ -36,7 +36,7 @@ fn embeddings(seed: u64) -> [Embeddings; 2] {
             .zip(&center)
             .map(|(noise, common)| noise + 2.0 * common)
             .collect();
-        omma_common::vector::normalise(&mut embedding, DIMENSION).unwrap();
+        omma_common::vector::normalize(&mut embedding, DIMENSION).unwrap();
         target.parts.push((
             BoundingBox {
                 width: 1.0 / (n + 2) as f32,

@@ -9,12 +9,12 @@ use omma_client::Omma;
 use omma_client::proto::{Collection, Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Verdict};
 use omma_common::duplicates::File;
 use omma_sync::Observer;
-use omma_sync::free::{self, Options, Outcome, Pair, Plan, PlannedFile, Skipped, Strictness};
+use omma_sync::clean::{self, Options, Outcome, Pair, Plan, PlannedFile, Skipped, Strictness};
 use serde_json::{Value, json};
 
 use super::display;
 use super::groups::for_each_group;
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::job_progress::follow;
@@ -51,7 +51,7 @@ pub(super) struct CleanArgs {
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
 }
 
 impl CleanArgs {
@@ -82,7 +82,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
         return undo(context, omma, &collection).await;
     }
     if !args.dry_run {
-        free::finish_interrupted_runs(omma, &collection).await?;
+        clean::finish_interrupted_runs(omma, &collection).await?;
     }
 
     let pairs = list_pairs(omma, &collection.name, &args).await?;
@@ -276,7 +276,7 @@ fn path_strings(paths: &[PathBuf]) -> Vec<String> {
 
 async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result<(), CliError> {
     let bar = progress::bar(0, "Storing");
-    let outcome = free::undo(omma, collection, bar.clone()).await?;
+    let outcome = clean::undo(omma, collection, bar.clone()).await?;
     bar.finish_and_clear();
     let Some(outcome) = outcome else {
         return context.output.result(

@@ -9,7 +9,7 @@ use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
 use super::{Kind, groups, to_proto_kind};
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::text::count;
@@ -20,7 +20,7 @@ pub(super) struct IdArgs {
     #[arg(required = true, num_args = 1..=MAX_IDS)]
     ids: Vec<String>,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
 }
 
 #[derive(Debug, Args)]
@@ -36,10 +36,10 @@ pub(super) struct SelectionArgs {
     #[arg(long, group = "image_selection")]
     all: bool,
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
 }
 
-fn new_request(scope: &InCollection) -> DecideDuplicatesRequest {
+fn new_request(scope: &CollectionArg) -> DecideDuplicatesRequest {
     DecideDuplicatesRequest {
         collection: scope.collection.clone(),
         ..Default::default()

@@ -12,7 +12,7 @@ use omma_client::proto::DuplicateKind;
 pub(super) use self::copies::search_duplicates;
 pub(crate) use self::groups::{group_table, list_groups};
 use super::Context;
-use crate::args::InCollection;
+use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::job_progress::{follow, outcome};
 use crate::output::note;
@@ -51,7 +51,7 @@ enum DuplicatesCommand {
 #[derive(Debug, Args)]
 struct ListArgs {
     #[command(flatten)]
-    scope: InCollection,
+    scope: CollectionArg,
     /// Only list groups that contain an image of this kind. Defaults to all kinds except similar-shot.
     #[arg(long)]
     kind: Option<Kind>,

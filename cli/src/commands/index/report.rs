@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use omma_sync::{ContainerKind, Examples, Failure, LeftOutReason, ReviewReason, Tally};
+use omma_sync::{ContainerKind, Examples, Failure, ReviewReason, SkipReason, Tally};
 use serde_json::{Value, json};
 
 use crate::exit::CliError;
@@ -20,7 +20,7 @@ pub(super) fn show(output: Output, collection: &str, tally: &Tally) -> Result<()
 
 fn render_json(collection: &str, tally: &Tally) -> Value {
     let seconds = tally.took.as_secs_f64().max(1e-6);
-    let skipped_json = |(reason, files): (&LeftOutReason, &Examples)| {
+    let skipped_json = |(reason, files): (&SkipReason, &Examples)| {
         json!({
             "reason": reason,
             "count": files.count,
@@ -61,7 +61,7 @@ fn render_json(collection: &str, tally: &Tally) -> Value {
         "expired": tally.expired.count,
         "failed": failed,
         "unreadable": unreadable,
-        "non_images": tally.left_out.count(LeftOutReason::NoPicture),
+        "non_images": tally.left_out.count(SkipReason::NoPicture),
         "skipped": skipped,
         "scaled_down": tally.scaled.len(),
         "videos": videos.count,
@@ -298,7 +298,7 @@ fn summary(collection: &str, tally: &Tally) -> String {
                 thousands(present_count)
             )
         }
-        (0, 0) if tally.left_out.count(LeftOutReason::JustChanged) > 0 => {
+        (0, 0) if tally.left_out.count(SkipReason::JustChanged) > 0 => {
             return format!("Nothing was added to {collection} yet.");
         }
         (0, 0) if tally.deleted > Some(0) => return format!("Nothing was added to {collection}."),

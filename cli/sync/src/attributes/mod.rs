@@ -17,7 +17,7 @@ use omma_client::proto::AttributeValue;
 use omma_client::proto::attribute_value::Kind;
 use omma_common::limits::MAX_ATTRIBUTES;
 
-use crate::sources::listing::PictureFile;
+use crate::sources::listing::SourceFile;
 use crate::sources::skipped::Examples;
 use cells::Type;
 pub use column::read_column;
@@ -123,14 +123,14 @@ impl Table {
     /// Matches the rows with `files`. A row may identify a file by its relative path, its ID or any other path, with
     /// '/' or '\' as the separator. It may omit the extension or differ in case, if that is unambiguous. If several
     /// rows set the same attribute of an image, the last one wins.
-    pub(crate) fn match_files(self, files: &[PictureFile]) -> MatchedRows {
-        let by_name: HashMap<PathBuf, &PictureFile> = files.iter().map(|file| (file.name.clone(), file)).collect();
+    pub(crate) fn match_files(self, files: &[SourceFile]) -> MatchedRows {
+        let by_name: HashMap<PathBuf, &SourceFile> = files.iter().map(|file| (file.name.clone(), file)).collect();
         // Normalize Unicode, because macOS may store "é" as two code points where the table has one, or vice versa.
         let composed = files
             .iter()
             .flat_map(|file| [(to_nfc(&file.name.to_string_lossy()), file), (to_nfc(&file.id), file)]);
-        let by_composed: HashMap<String, &PictureFile> = composed.collect();
-        let mut by_loose_name = HashMap::<String, Option<&PictureFile>>::new();
+        let by_composed: HashMap<String, &SourceFile> = composed.collect();
+        let mut by_loose_name = HashMap::<String, Option<&SourceFile>>::new();
         for file in files {
             for name in [file.name.clone(), file.name.with_extension(""), file.id.clone().into()] {
                 let unique_file = by_loose_name
@@ -139,8 +139,8 @@ impl Table {
                 *unique_file = unique_file.filter(|unique_file| unique_file.id == file.id);
             }
         }
-        let by_id: HashMap<&str, &PictureFile> = files.iter().map(|file| (file.id.as_str(), file)).collect();
-        let by_path: HashMap<&Path, &PictureFile> = files.iter().map(|file| (file.path.as_path(), file)).collect();
+        let by_id: HashMap<&str, &SourceFile> = files.iter().map(|file| (file.id.as_str(), file)).collect();
+        let by_path: HashMap<&Path, &SourceFile> = files.iter().map(|file| (file.path.as_path(), file)).collect();
 
         let find = |name: &str| {
             let find_exact = |name: &str| {
@@ -251,10 +251,10 @@ mod tests {
 
     #[test]
     fn images_may_be_named_in_several_ways() {
-        let source_file = |id: &str, name: &str| PictureFile {
+        let source_file = |id: &str, name: &str| SourceFile {
             id: id.into(),
             name: name.into(),
-            ..PictureFile::default()
+            ..SourceFile::default()
         };
         let files = [
             source_file("p/a.jpg", "a.jpg"),
@@ -297,10 +297,10 @@ mod tests {
     #[test]
     fn names_may_differ_in_case_and_lack_the_extension() {
         let names = ["A.JPG", "sub/1163.jpg", "b.jpg", "b.png", "c.jpg", "C.jpg"];
-        let files = names.map(|name| PictureFile {
+        let files = names.map(|name| SourceFile {
             id: name.into(),
             name: name.into(),
-            ..PictureFile::default()
+            ..SourceFile::default()
         });
         let rows = ["a.jpg", "Sub\\1163", "b", "B.PNG", "c.JPG"].map(|name| (name.to_owned(), Attributes::new()));
         let matched = Table {
@@ -328,10 +328,10 @@ mod tests {
             (decomposed, composed),
             (decomposed, ".\\\u{dc}bung\\caf\u{e9}.jpg"),
         ] {
-            let files = [PictureFile {
+            let files = [SourceFile {
                 id: file.into(),
                 name: file.into(),
-                ..PictureFile::default()
+                ..SourceFile::default()
             }];
             let table = Table {
                 rows: [(row.to_owned(), Attributes::new())].into(),

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use crate::ids::{digest_prefix, file_id};
 use crate::record::index_record::IndexRecord;
 use crate::sources::listing::Listing;
-use crate::sources::skipped::LeftOutReason;
+use crate::sources::skipped::SkipReason;
 use crate::sources::stamp::Stamp;
 
 /// The current content of a folder, combined from one or more listings.
@@ -46,7 +46,7 @@ impl FolderContent {
             prefix: prefix.to_owned(),
             digest_prefix: digest_prefix(prefix),
             preserves_mtime,
-            has_excluded: listing.left_out.count(LeftOutReason::Excluded) > 0,
+            has_excluded: listing.left_out.count(SkipReason::Excluded) > 0,
             ..Self::default()
         };
         content.add(listing);
@@ -134,12 +134,12 @@ impl FolderContent {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sources::listing::PictureFile;
+    use crate::sources::listing::SourceFile;
 
     fn listing(ids: &[&str]) -> Listing {
-        let file = |id: &&str| PictureFile {
+        let file = |id: &&str| SourceFile {
             id: (*id).to_owned(),
-            ..PictureFile::default()
+            ..SourceFile::default()
         };
         Listing {
             files: ids.iter().map(file).collect(),

@@ -280,11 +280,11 @@ fn rejection(prune: Prune, missing_images: &MissingImages, folder_content: &Fold
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sources::listing::{Listing, PictureFile};
+    use crate::sources::listing::{Listing, SourceFile};
 
     fn rejection_for(prune: Prune, lost: usize, remaining_files: usize, files: usize) -> Option<String> {
         let listing = Listing {
-            files: vec![PictureFile::default(); files],
+            files: vec![SourceFile::default(); files],
             ..Listing::default()
         };
         let mut content = FolderContent::new(&listing, "", &IndexRecord::default(), true);

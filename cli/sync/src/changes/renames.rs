@@ -9,7 +9,7 @@ use super::folder_content::FolderContent;
 use crate::ids::file_id;
 use crate::record::index_record::IndexRecord;
 use crate::record::indexed_file::IndexedFile;
-use crate::sources::listing::PictureFile;
+use crate::sources::listing::SourceFile;
 use crate::sources::stamp::Stamp;
 
 /// The maximum number of files that are read to confirm one rename.
@@ -23,7 +23,7 @@ pub(crate) struct RenameDetector {
     /// IDs whose content is now in another file. A file with such an ID is a different image, not an edited version.
     moved: HashSet<String>,
     /// For moves that were inferred from size and modification time alone, the possible destinations.
-    possible_destinations: HashMap<String, Vec<PictureFile>>,
+    possible_destinations: HashMap<String, Vec<SourceFile>>,
     changes: Mutex<Changes>,
 }
 
@@ -37,9 +37,9 @@ struct Changes {
 
 impl RenameDetector {
     /// Compares `files`, which are all image files and containers in the folder, with the `record` of earlier runs.
-    pub(crate) fn new(record: &IndexRecord, folder_content: &FolderContent, files: &[PictureFile]) -> Self {
-        let is_new_or_changed = |file: &&PictureFile| record.stamp(&file.id) != Some(file.stamp);
-        let mut by_stamp = HashMap::<_, Vec<&PictureFile>>::new();
+    pub(crate) fn new(record: &IndexRecord, folder_content: &FolderContent, files: &[SourceFile]) -> Self {
+        let is_new_or_changed = |file: &&SourceFile| record.stamp(&file.id) != Some(file.stamp);
+        let mut by_stamp = HashMap::<_, Vec<&SourceFile>>::new();
         for file in files
             .iter()
             .filter(is_new_or_changed)
@@ -104,7 +104,7 @@ impl RenameDetector {
     }
 
     /// Returns the possible destinations of a file that [`Self::has_moved`], or `None` if the move is certain.
-    pub(crate) fn possible_destinations(&self, id: &str) -> Option<&[PictureFile]> {
+    pub(crate) fn possible_destinations(&self, id: &str) -> Option<&[SourceFile]> {
         self.possible_destinations.get(id).map(Vec::as_slice)
     }
 
@@ -147,7 +147,7 @@ impl RenameDetector {
     }
 
     /// Returns the most likely previous IDs of `file`.
-    pub(crate) fn find(&self, record: &IndexRecord, digest: &blake3::Hash, file: &PictureFile) -> Vec<String> {
+    pub(crate) fn find(&self, record: &IndexRecord, digest: &blake3::Hash, file: &SourceFile) -> Vec<String> {
         let is_unchanged = record.has_digest(&file.id, digest.as_bytes()) && !record.is_renamed(&file.id);
         if is_unchanged {
             return Vec::new();
@@ -168,7 +168,7 @@ impl RenameDetector {
 /// its modification time, and often the end of its path. `describe` returns a copy's ID and stamp.
 pub(crate) fn best_rename_sources<T>(
     record: &IndexRecord,
-    file: &PictureFile,
+    file: &SourceFile,
     copies: impl Iterator<Item = T>,
     describe: impl Fn(&T) -> (&str, Stamp),
 ) -> Vec<T> {
@@ -192,16 +192,16 @@ pub(crate) fn best_rename_sources<T>(
 mod tests {
     use super::*;
 
-    fn file(id: &str, modified: u64) -> PictureFile {
-        PictureFile {
+    fn file(id: &str, modified: u64) -> SourceFile {
+        SourceFile {
             id: id.into(),
             stamp: Stamp { bytes: 5, modified },
-            ..PictureFile::default()
+            ..SourceFile::default()
         }
     }
 
     /// Returns a record in which all files have the content "1".
-    fn record(files: &[PictureFile]) -> IndexRecord {
+    fn record(files: &[SourceFile]) -> IndexRecord {
         let mut record = IndexRecord::default();
         record.indexed.extend(
             files

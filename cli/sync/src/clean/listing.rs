@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::names::{self, name_key, stem_key, visible_key};
 use crate::kind::{self, Kind};
-use crate::sources::listing::PictureFile;
+use crate::sources::listing::SourceFile;
 use crate::sources::stamp::Stamp;
 use crate::sources::{live_photo, sidecars};
 
@@ -222,11 +222,11 @@ fn is_live_photo_video(path: &Path) -> bool {
     let Ok(metadata) = path.metadata() else {
         return false;
     };
-    live_photo::is_live_photo_video(&PictureFile {
+    live_photo::is_live_photo_video(&SourceFile {
         path: path.to_owned(),
         name: path.to_owned(),
         stamp: Stamp::from(&metadata),
-        ..PictureFile::default()
+        ..SourceFile::default()
     })
 }
 

@@ -19,7 +19,7 @@ use crate::record::record_folder::indexed_folders;
 use crate::send::{IfStored, store};
 use crate::sources::container::frame_attributes;
 use crate::sources::failure::Failure;
-use crate::sources::listing::{FileSelection, Inputs, PictureFile, list_files};
+use crate::sources::listing::{FileSelection, Inputs, SourceFile, list_files};
 use crate::sources::videos::Ffmpeg;
 use crate::tally::Tally;
 
@@ -150,7 +150,7 @@ impl Restoration {
             &mut self.inputs.files
         };
         for listed in list_files(&[file.source().to_owned()], &FileSelection::default()).all() {
-            queue.push(PictureFile {
+            queue.push(SourceFile {
                 id: file_id.clone(),
                 ..listed
             });
@@ -193,11 +193,11 @@ async fn store_images(
 /// Adds the `stored` images of `files` to the index records of their folders, which may have dropped them. Blocks.
 fn record_as_indexed(
     collection: &Collection,
-    files: &[PictureFile],
+    files: &[SourceFile],
     stored: &[(String, IndexedFile)],
 ) -> std::io::Result<()> {
     for (prefix, folder) in indexed_folders(collection) {
-        let is_in_folder = |file: &PictureFile| {
+        let is_in_folder = |file: &SourceFile| {
             let path = file.id.strip_prefix(&prefix).map(|relative| folder.join(relative));
             path.is_some_and(|path| path.canonicalize().is_ok_and(|path| path == file.path))
         };

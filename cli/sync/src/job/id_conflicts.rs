@@ -13,7 +13,7 @@ use crate::error::{SyncError, blocking};
 use crate::lookup::{MAX_LOOKUP_IMAGES, by_id, needs_first_upload};
 use crate::observer::Observer;
 use crate::record::record_folder::indexed_folders;
-use crate::sources::listing::PictureFile;
+use crate::sources::listing::SourceFile;
 use crate::sources::origin::Origin;
 use crate::sources::prepare::Limits;
 use crate::sources::source::Source;
@@ -28,10 +28,10 @@ const MAX_COMPARED_FILES: usize = 16;
 pub(crate) async fn find_conflict(
     omma: &Omma,
     collection: &str,
-    files: &[PictureFile],
+    files: &[SourceFile],
     origin: &Origin,
 ) -> Result<Option<String>, ClientError> {
-    let sample: Vec<&PictureFile> = sample_evenly(files, MAX_SAMPLED_IDS).collect();
+    let sample: Vec<&SourceFile> = sample_evenly(files, MAX_SAMPLED_IDS).collect();
     let mut existing = Vec::new();
     for batch in sample.chunks(MAX_LOOKUP_IMAGES) {
         let ids = batch.iter().map(|file| file.id.clone()).collect();
@@ -60,7 +60,7 @@ pub(crate) async fn warn_about_mirror(
     collection: &Collection,
     prefix: &str,
     source: &Source,
-    files: &[PictureFile],
+    files: &[SourceFile],
     observer: &dyn Observer,
 ) -> Result<(), SyncError> {
     let Source::Folder(_) = source else { return Ok(()) };
@@ -68,7 +68,7 @@ pub(crate) async fn warn_about_mirror(
     let prefix = prefix.to_owned();
     let sample: Vec<_> = sample_evenly(files, MAX_SAMPLED_IDS).cloned().collect();
     let find_mirror = move || {
-        let has_copy = |folder: &Path, file: &PictureFile| {
+        let has_copy = |folder: &Path, file: &SourceFile| {
             let other = folder.join(&file.name).metadata();
             other.is_ok_and(|other| other.len() == file.stamp.bytes && Some(identity(&other)) != file.identity)
         };

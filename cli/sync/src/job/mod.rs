@@ -32,7 +32,7 @@ use crate::send::{IfStored, RecordTrust, Settings, index};
 use crate::sources::container::ContainerKind;
 use crate::sources::listing::{FileSelection, Inputs, Listing, take_videos};
 use crate::sources::origin::Origin;
-use crate::sources::skipped::{Examples, LeftOutReason};
+use crate::sources::skipped::{Examples, SkipReason};
 use crate::sources::source::Source;
 use crate::sources::videos::Ffmpeg;
 use crate::tally::Tally;
@@ -297,7 +297,7 @@ impl<'a> Job<'a> {
                     "needs ffmpeg: install it and index again (--no-videos leaves videos out)",
                 )
             } else {
-                listing.skip_videos(videos, LeftOutReason::NoFfmpeg)
+                listing.skip_videos(videos, SkipReason::NoFfmpeg)
             }
         }
 
@@ -331,7 +331,7 @@ impl<'a> Job<'a> {
 
         tally.failures.splice(0..0, listing.failures);
         tally.unreadable.splice(0..0, listing.unreadable);
-        tally.total = (listed + tally.unlisted).saturating_sub(tally.left_out.count(LeftOutReason::NoPicture));
+        tally.total = (listed + tally.unlisted).saturating_sub(tally.left_out.count(SkipReason::NoPicture));
         for (reason, examples) in std::mem::replace(&mut tally.left_out, listing.left_out).0 {
             tally.left_out.0.entry(reason).or_default().add_all(examples);
         }

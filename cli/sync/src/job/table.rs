@@ -13,7 +13,7 @@ use crate::attributes::{self, StringColumns, Table, type_name};
 use crate::error::{SyncError, blocking};
 use crate::ids::file_id;
 use crate::observer::{Event, Observer};
-use crate::sources::listing::PictureFile;
+use crate::sources::listing::SourceFile;
 
 pub(super) async fn read_table(path: PathBuf, string_columns: StringColumns) -> Result<Table, SyncError> {
     let read = blocking("reading the attributes", move || {
@@ -34,7 +34,7 @@ pub(super) async fn check_types(
     collection: &Collection,
     mut table: Table,
     path: PathBuf,
-    files: &[PictureFile],
+    files: &[SourceFile],
     is_replacing: bool,
     observer: &dyn Observer,
 ) -> Result<Table, SyncError> {
@@ -91,7 +91,7 @@ async fn find_type_conflicts(
     omma: &Omma,
     collection: &str,
     table: &Table,
-    files: &[PictureFile],
+    files: &[SourceFile],
     is_replacing: bool,
 ) -> Result<BTreeMap<String, (String, AttributeValue)>, ClientError> {
     let mut conflicts = BTreeMap::new();

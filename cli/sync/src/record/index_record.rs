@@ -24,7 +24,7 @@ use super::record_folder::{images_in_other_records, lock_records, read_stamp, re
 use crate::ids::{container_id, file_id};
 use crate::lookup::{MAX_LOOKUP_IMAGES, by_id};
 use crate::observer::Observer;
-use crate::sources::listing::PictureFile;
+use crate::sources::listing::SourceFile;
 use crate::sources::stamp::{Stamp, nanos};
 use crate::tally::Tally;
 
@@ -220,7 +220,7 @@ impl IndexRecord {
     }
 
     /// Returns whether a container is recorded and unchanged.
-    pub(crate) fn has_container(&self, container: &PictureFile) -> bool {
+    pub(crate) fn has_container(&self, container: &SourceFile) -> bool {
         container.stamp.modified != 0
             && self
                 .containers
@@ -237,7 +237,7 @@ impl IndexRecord {
     }
 
     /// Returns the recorded digest of a file, if the file is unchanged.
-    pub(crate) fn digest(&self, file: &PictureFile) -> Option<blake3::Hash> {
+    pub(crate) fn digest(&self, file: &SourceFile) -> Option<blake3::Hash> {
         let indexed = self.indexed.get(&file.id)?;
         (indexed.stamp == file.stamp && indexed.stamp.modified != 0 && indexed.is_reliable()).then_some(indexed.digest)
     }

@@ -18,9 +18,9 @@ use crate::ids::{container_id, page_id};
 use crate::lookup::{MAX_LOOKUP_IMAGES, by_id};
 use crate::sources::container::{Container, ContainerKind, Item, Part, frame_attributes};
 use crate::sources::failure::Failure;
-use crate::sources::listing::PictureFile;
+use crate::sources::listing::SourceFile;
 use crate::sources::prepare::{self, PreparedImage, ReadError};
-use crate::sources::skipped::LeftOutReason;
+use crate::sources::skipped::SkipReason;
 use crate::tally::ContainerOutcome;
 
 /// Part of ffmpeg's error message for an audio-only file.
@@ -28,7 +28,7 @@ const NO_VIDEO_STREAM_MESSAGE: &str = "matches no streams";
 const NOT_AN_IMAGE_MESSAGE: &str = "is not an image";
 
 struct OpenContainer {
-    file: PictureFile,
+    file: SourceFile,
     /// The reader, and the temporary copy of a remote file.
     container: Result<(Container, Option<TempPath>), String>,
     /// The IDs of the parts read so far.
@@ -40,7 +40,7 @@ struct OpenContainer {
 }
 
 impl OpenContainer {
-    fn failed(file: PictureFile, reason: String) -> Self {
+    fn failed(file: SourceFile, reason: String) -> Self {
         Self {
             file,
             container: Err(reason),
@@ -53,7 +53,7 @@ impl OpenContainer {
 
 impl Uploader<'_> {
     /// Streams the parts of each container in turn. `None` represents a part that is not sent.
-    pub(super) fn parts(&self, files: Vec<PictureFile>) -> impl Stream<Item = Result<Option<HashedFile>, ClientError>> {
+    pub(super) fn parts(&self, files: Vec<SourceFile>) -> impl Stream<Item = Result<Option<HashedFile>, ClientError>> {
         let mut recorded = if files.is_empty() {
             Default::default()
         } else {
@@ -78,7 +78,7 @@ impl Uploader<'_> {
 
     /// Returns whether a container can be skipped, because all its parts are stored or it has none, and updates the
     /// tally if so. `parts` are the parts in the record.
-    async fn can_skip(&self, file: &PictureFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
+    async fn can_skip(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
         let record = self.settings.record;
         let kind = ContainerKind::from_file(file);
         let count = parts.len() as u64;
@@ -134,7 +134,7 @@ impl Uploader<'_> {
     }
 
     /// Opens a container. Returns `None` if its ID conflicts with a different container in the collection.
-    async fn open(&self, file: PictureFile) -> Result<Option<OpenContainer>, ClientError> {
+    async fn open(&self, file: SourceFile) -> Result<Option<OpenContainer>, ClientError> {
         if page_id(&file.id, MAX_PAGES).len() > MAX_ID_BYTES {
             return Ok(Some(OpenContainer::failed(
                 file,
@@ -212,7 +212,7 @@ impl Uploader<'_> {
     /// the same frames, so all parts are compared before any is sent.
     async fn contains_parts(
         &self,
-        file: &PictureFile,
+        file: &SourceFile,
         path: &Path,
         mut parts: HashMap<String, Vec<u8>>,
     ) -> Result<bool, String> {
@@ -236,11 +236,7 @@ impl Uploader<'_> {
     }
 
     /// Returns whether all unexpired `parts` are stored with the expected attributes.
-    async fn are_parts_stored(
-        &self,
-        file: &PictureFile,
-        parts: &[(String, blake3::Hash)],
-    ) -> Result<bool, ClientError> {
+    async fn are_parts_stored(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
         let user_attributes = self.settings.user_attributes.get(&file.id);
         match self.settings.trust {
             RecordTrust::Nothing => return Ok(false),
@@ -314,7 +310,7 @@ impl Uploader<'_> {
                 let mut tally = self.tally.lock();
                 tally.unlisted += 1;
                 if reason.contains(NO_VIDEO_STREAM_MESSAGE) {
-                    tally.left_out.add(LeftOutReason::NoPicture, &open.file.id)
+                    tally.left_out.add(SkipReason::NoPicture, &open.file.id)
                 } else {
                     tally.failures.push(Failure {
                         id: open.file.id,
@@ -381,7 +377,7 @@ impl Uploader<'_> {
                 let mut tally = self.tally.lock();
                 if self.retry_ids.is_none() {
                     // Non-images are subtracted from the total later.
-                    tally.unlisted += u64::from(reason == LeftOutReason::NoPicture);
+                    tally.unlisted += u64::from(reason == SkipReason::NoPicture);
                     tally.left_out.add(reason, &id);
                 }
                 return None;
@@ -420,11 +416,11 @@ impl Uploader<'_> {
                     self.tally.lock().scaled.insert(id.clone());
                 }
                 if image.pages > Some(1) && self.retry_ids.is_none() {
-                    self.tally.lock().left_out.add(LeftOutReason::FurtherPages, &id);
+                    self.tally.lock().left_out.add(SkipReason::FurtherPages, &id);
                 }
                 let part_attributes = self.apply_gps_policy(attributes);
                 let mut hashed = HashedFile::from_image(
-                    PictureFile {
+                    SourceFile {
                         id,
                         ..open.file.clone()
                     },
@@ -441,7 +437,7 @@ impl Uploader<'_> {
                 )
             }
             (Err(reason), _) if reason == NOT_AN_IMAGE_MESSAGE => {
-                self.tally.lock().left_out.add(LeftOutReason::NoPicture, &id);
+                self.tally.lock().left_out.add(SkipReason::NoPicture, &id);
                 open.parts.remove(&id);
                 None
             }
@@ -454,7 +450,7 @@ impl Uploader<'_> {
     }
 
     /// Applies the rules for skipping files to an archive member.
-    fn apply_exclusions(&self, container: &PictureFile, item: Item) -> Item {
+    fn apply_exclusions(&self, container: &SourceFile, item: Item) -> Item {
         if ContainerKind::from_file(container) != ContainerKind::Archive {
             return item;
         }

@@ -30,7 +30,7 @@ use crate::ids::file_id;
 use crate::kind::may_have_pages;
 use crate::record::index_record::IndexRecord;
 use crate::sources::failure::Failure;
-use crate::sources::listing::{Inputs, PictureFile};
+use crate::sources::listing::{Inputs, SourceFile};
 use crate::sources::origin::Origin;
 use crate::sources::prepare::Limits;
 use crate::sources::skipped::Exclude;
@@ -105,7 +105,7 @@ pub(crate) async fn index(
     let omma = &omma.with_unlimited_retries(SERVER_TIMEOUT);
 
     // Process new files first, so that renames are detected before other files overwrite the old IDs.
-    let is_known = |file: &PictureFile| settings.record.indexed.contains_key(&file.id);
+    let is_known = |file: &SourceFile| settings.record.indexed.contains_key(&file.id);
     let (known_files, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(is_known);
     files.extend(known_files);
     // A multi-page file is indexed twice: as an image for its first page, and as a container for the others.
@@ -195,10 +195,10 @@ pub(crate) async fn index(
 ///
 /// # Errors
 /// Fails if an error affects all files, such as a full disk. Errors of individual files are listed in the tally.
-pub async fn store_pictures(
+pub async fn store_image_files(
     omma: &Omma,
     collection: &str,
-    files: Vec<PictureFile>,
+    files: Vec<SourceFile>,
     user_attributes: &AttributesById,
     progress: &ProgressBar,
 ) -> Result<Tally, ClientError> {
@@ -221,7 +221,7 @@ pub async fn store_pictures(
     .await
 }
 
-/// Stores images and videos like [`store_pictures`]. With [`IfStored::Keep`], no image is replaced or deleted.
+/// Stores images and videos like [`store_image_files`]. With [`IfStored::Keep`], no image is replaced or deleted.
 pub(crate) async fn store(
     omma: &Omma,
     collection: &Collection,

@@ -9,7 +9,7 @@ use super::near_duplicate::is_near_duplicate;
 use super::uploader::{HashedFile, Uploader};
 use crate::attributes::Attributes;
 use crate::changes::renames::best_rename_sources;
-use crate::sources::listing::PictureFile;
+use crate::sources::listing::SourceFile;
 
 /// A file may have been renamed from either of two IDs. `--prune` keeps both images until the file is stored.
 #[derive(Debug, thiserror::Error)]
@@ -141,7 +141,7 @@ impl Uploader<'_> {
     }
 
     /// Returns whether any of `files` has this digest or is unreadable.
-    async fn may_contain_digest(&self, files: &[PictureFile], digest: &[u8]) -> bool {
+    async fn may_contain_digest(&self, files: &[SourceFile], digest: &[u8]) -> bool {
         for file in files {
             match self.settings.origin.read(file, self.limits, None).await {
                 Ok(Some((image, _))) if image.digest.as_slice() != digest => {}

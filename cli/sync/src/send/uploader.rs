@@ -25,10 +25,10 @@ use crate::kind::may_have_pages;
 use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, by_id, needs_first_upload};
 use crate::record::indexed_file::IndexedFile;
 use crate::sources::failure::{Failure, Unreadable};
-use crate::sources::listing::{Inputs, PictureFile};
+use crate::sources::listing::{Inputs, SourceFile};
 use crate::sources::origin::Origin;
 use crate::sources::prepare::{Limits, PreparedImage, ReadError};
-use crate::sources::skipped::LeftOutReason;
+use crate::sources::skipped::SkipReason;
 use crate::sources::stamp::nanos;
 use crate::tally::Tally;
 
@@ -56,7 +56,7 @@ pub(super) struct Uploader<'a> {
 
 /// A file with a known digest. `bytes` is `None` if the digest came from the record.
 pub(super) struct HashedFile {
-    pub(super) file: PictureFile,
+    pub(super) file: SourceFile,
     pub(super) digest: blake3::Hash,
     pub(super) bytes: Option<Bytes>,
     /// The attributes of a container part, such as the time of a frame or a WebDataset caption.
@@ -68,7 +68,7 @@ pub(super) struct HashedFile {
 }
 
 impl HashedFile {
-    fn from_digest(file: PictureFile, digest: blake3::Hash) -> Self {
+    fn from_digest(file: SourceFile, digest: blake3::Hash) -> Self {
         Self {
             file,
             digest,
@@ -79,7 +79,7 @@ impl HashedFile {
         }
     }
 
-    pub(super) fn from_image(file: PictureFile, image: PreparedImage) -> Self {
+    pub(super) fn from_image(file: SourceFile, image: PreparedImage) -> Self {
         Self {
             bytes: Some(image.bytes),
             file_metadata: image.file_metadata,
@@ -432,7 +432,7 @@ impl Uploader<'_> {
 
     /// Takes a file's digest from the record, or reads the file. If it needs no further work, records the outcome in
     /// the tally and returns `None`.
-    async fn hash(&self, file: PictureFile) -> Option<HashedFile> {
+    async fn hash(&self, file: SourceFile) -> Option<HashedFile> {
         let Settings {
             record,
             user_attributes,
@@ -464,7 +464,7 @@ impl Uploader<'_> {
     }
 
     /// Reads a file. `previous` is its entry from an earlier run, which allows a conditional HTTP request.
-    async fn read(&self, mut file: PictureFile, previous: Option<IndexedFile>) -> Option<HashedFile> {
+    async fn read(&self, mut file: SourceFile, previous: Option<IndexedFile>) -> Option<HashedFile> {
         let result = self
             .settings
             .origin
@@ -483,7 +483,7 @@ impl Uploader<'_> {
                 }
                 // Additional pages of a URL are skipped, because they would require another download.
                 if image.pages > Some(1) && matches!(self.settings.origin, Origin::Web(_)) {
-                    tally.left_out.add(LeftOutReason::FurtherPages, &file.id);
+                    tally.left_out.add(SkipReason::FurtherPages, &file.id);
                 }
                 return Some(HashedFile::from_image(file, image));
             }
@@ -494,7 +494,7 @@ impl Uploader<'_> {
             // Unreachable: only a conditional request returns "not modified".
             (Ok(None), None) => {}
             (Err(ReadError::Unsupported(format)), _) => tally.unreadable.push(Unreadable { id: file.id, format }),
-            (Err(ReadError::NotAnImage), _) => tally.left_out.add(LeftOutReason::NoPicture, &file.id),
+            (Err(ReadError::NotAnImage), _) => tally.left_out.add(SkipReason::NoPicture, &file.id),
             (Err(ReadError::Unavailable(reason)), _) => {
                 tally.unavailable.push(file.id.clone());
                 tally.failures.push(Failure { id: file.id, reason });

@@ -14,7 +14,7 @@ use flate2::bufread::MultiGzDecoder;
 use sample::Sample;
 
 use super::container::Emit;
-use super::listing::PictureFile;
+use super::listing::SourceFile;
 use super::sidecars;
 
 /// An archive may expand to this multiple of its size, plus [`EXTRA_BUDGET_BYTES`]. Images barely compress, whereas
@@ -35,7 +35,7 @@ const BOMB_MESSAGE: &str = "it unpacks to over 100 times its size, like a zip bo
 type Visitor<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
 
 /// Passes the images of an archive to `emit`. Blocks, and fails if the archive cannot be read to its end.
-pub(super) fn read(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
+pub(super) fn read(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
     let budget = file
         .stamp
         .bytes

@@ -10,9 +10,9 @@ use tokio::sync::mpsc;
 
 use super::archive;
 use super::failure::Failure;
-use super::listing::PictureFile;
+use super::listing::SourceFile;
 use super::prepare::{Limits, file_digest};
-use super::skipped::LeftOutReason;
+use super::skipped::SkipReason;
 use super::stamp::hash_file;
 use super::videos::{Ffmpeg, Video};
 use crate::attributes::Attributes;
@@ -34,7 +34,7 @@ pub enum ContainerKind {
 }
 
 impl ContainerKind {
-    pub(crate) fn from_file(file: &PictureFile) -> Self {
+    pub(crate) fn from_file(file: &SourceFile) -> Self {
         match kind::classify_name(&file.name) {
             Kind::Archive => Self::Archive,
             kind if kind == Kind::Video || extension(&file.name) == "ts" => Self::Video,
@@ -59,7 +59,7 @@ pub(crate) enum Item {
     Part(Part),
     Failed(Failure),
     /// A part that was skipped, with its ID.
-    Skipped(LeftOutReason, String),
+    Skipped(SkipReason, String),
 }
 
 /// A callback that receives each item. It fails if the receiver has been dropped.
@@ -75,7 +75,7 @@ pub(crate) enum Container {
 /// Reads the frames of a video, and attaches the video's metadata to each.
 pub(crate) struct Frames {
     video: Video,
-    file: PictureFile,
+    file: SourceFile,
     /// The local path of the video, which may be a temporary copy.
     path: PathBuf,
     file_metadata: Attributes,
@@ -118,7 +118,7 @@ impl Frames {
 
 impl Container {
     /// Opens `file`, whose content is at the local `path`.
-    pub(crate) fn open(file: &PictureFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
+    pub(crate) fn open(file: &SourceFile, path: &Path, ffmpeg: Ffmpeg) -> Result<Self, String> {
         let read = match ContainerKind::from_file(file) {
             ContainerKind::Video => {
                 let video = ffmpeg.open(path)?;
@@ -172,7 +172,7 @@ pub(crate) fn frame_attributes(id: &str) -> Attributes {
     ])
 }
 
-fn read_pages(file: &PictureFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
+fn read_pages(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
     let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
     let mut renderer = Renderer::default();
     let limits = Limits::default().into();

@@ -8,7 +8,7 @@ use omma_cli_common::causes::innermost;
 use walkdir::{DirEntry, WalkDir};
 
 use super::failure::{Failure, Unreadable};
-use super::skipped::{Exclude, LeftOut, LeftOutReason};
+use super::skipped::{Exclude, LeftOut, SkipReason};
 use super::stamp::{Stamp, identity};
 use super::{live_photo, sidecars};
 use crate::ids::{archive_id, image_id, path_id, video_id};
@@ -16,7 +16,7 @@ use crate::kind::{self, Kind};
 
 /// An image, video or archive in a listing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PictureFile {
+pub struct SourceFile {
     /// The image ID.
     pub id: String,
     /// The canonical path, or the URL of a remote file.
@@ -57,18 +57,18 @@ impl FileSelection {
 /// The files of a listing that a pass will index.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Inputs {
-    pub(crate) files: Vec<PictureFile>,
+    pub(crate) files: Vec<SourceFile>,
     /// Videos and archives, each of which yields several images.
-    pub(crate) containers: Vec<PictureFile>,
+    pub(crate) containers: Vec<SourceFile>,
 }
 
 /// The result of listing a source.
 #[derive(Debug, Default)]
 pub(crate) struct Listing {
     /// Image files, sorted by ID.
-    pub(crate) files: Vec<PictureFile>,
+    pub(crate) files: Vec<SourceFile>,
     /// Videos and archives, sorted by ID.
-    pub(crate) containers: Vec<PictureFile>,
+    pub(crate) containers: Vec<SourceFile>,
     /// Files and folders that could not be read.
     pub(crate) failures: Vec<Failure>,
     pub(crate) unreadable: Vec<Unreadable>,
@@ -80,7 +80,7 @@ pub(crate) struct Listing {
     /// The IDs of files and folders that exist but are not indexed, other than those that a flag excludes.
     pub(crate) ignored: Vec<String>,
     /// Files of unknown kind, because their names are inconclusive and they cannot be opened.
-    pub(crate) unopened: Vec<PictureFile>,
+    pub(crate) unopened: Vec<SourceFile>,
     /// The IDs of files that were still in the previous listing. Some programs briefly delete a file while saving it.
     pub(crate) recently_removed: Vec<String>,
     /// The ID prefixes of subfolders that contain no image or video at any depth.
@@ -92,7 +92,7 @@ pub(crate) struct Listing {
 impl Listing {
     /// Sorts the files, and skips the videos of live photos.
     pub(crate) fn finish(mut self) -> Self {
-        let name = |file: &PictureFile| file.name.with_extension("");
+        let name = |file: &SourceFile| file.name.with_extension("");
         let mut photos = HashSet::new();
         if !self.containers.is_empty() {
             photos.extend(self.files.iter().map(name));
@@ -101,8 +101,7 @@ impl Listing {
             photos.contains(&name(video)) && live_photo::is_live_photo_video(video)
         });
         for video in live_videos {
-            self.left_out
-                .add(LeftOutReason::LivePhoto, &video.name.to_string_lossy());
+            self.left_out.add(SkipReason::LivePhoto, &video.name.to_string_lossy());
             self.ignored.push(video.id);
         }
 
@@ -112,7 +111,7 @@ impl Listing {
     }
 
     /// Adds a file to the list for its kind. Its ID is derived from `prefix` and `within_base`.
-    pub(crate) fn add(&mut self, kind: Kind, prefix: &str, within_base: &Path, mut file: PictureFile) {
+    pub(crate) fn add(&mut self, kind: Kind, prefix: &str, within_base: &Path, mut file: SourceFile) {
         file.id = match kind {
             Kind::Video => video_id(prefix, within_base),
             Kind::Archive => archive_id(prefix, within_base),
@@ -128,11 +127,9 @@ impl Listing {
             Kind::Unsupported(format) => self.unreadable.push(Unreadable { id: file.id, format }),
             Kind::Other if kind::is_unsupported_archive(&file.name) => {
                 self.left_out
-                    .add(LeftOutReason::OtherArchive, &file.name.to_string_lossy());
+                    .add(SkipReason::OtherArchive, &file.name.to_string_lossy());
             }
-            Kind::Other => self
-                .left_out
-                .add(LeftOutReason::NoPicture, &file.name.to_string_lossy()),
+            Kind::Other => self.left_out.add(SkipReason::NoPicture, &file.name.to_string_lossy()),
         }
     }
 
@@ -145,14 +142,14 @@ impl Listing {
         }
     }
 
-    pub(crate) fn skip_videos(&mut self, videos: Vec<PictureFile>, reason: LeftOutReason) {
+    pub(crate) fn skip_videos(&mut self, videos: Vec<SourceFile>, reason: SkipReason) {
         for video in videos {
             self.left_out.add(reason, &video.name.to_string_lossy());
         }
     }
 
-    pub(crate) fn fail_videos(&mut self, videos: Vec<PictureFile>, reason: &str) {
-        let to_failure = |video: PictureFile| Failure {
+    pub(crate) fn fail_videos(&mut self, videos: Vec<SourceFile>, reason: &str) {
+        let to_failure = |video: SourceFile| Failure {
             id: video.id,
             reason: reason.to_owned(),
         };
@@ -170,7 +167,7 @@ impl Listing {
     }
 
     /// Returns all image files and containers.
-    pub(crate) fn all(&self) -> Vec<PictureFile> {
+    pub(crate) fn all(&self) -> Vec<SourceFile> {
         self.files.iter().chain(&self.containers).cloned().collect()
     }
 
@@ -183,14 +180,14 @@ impl Listing {
 }
 
 /// Removes the videos from `containers`, and returns them.
-pub(crate) fn take_videos(containers: &mut Vec<PictureFile>) -> Vec<PictureFile> {
+pub(crate) fn take_videos(containers: &mut Vec<SourceFile>) -> Vec<SourceFile> {
     containers
         .extract_if(.., |file| !kind::is_archive(&file.name))
         .collect()
 }
 
 /// Lists the image files in a folder and its subfolders, sorted by ID. Skips unreadable entries. Blocks.
-pub fn list_pictures(folder: &Path) -> Vec<PictureFile> {
+pub fn list_image_files(folder: &Path) -> Vec<SourceFile> {
     list_selected(folder, &FileSelection::default()).files
 }
 
@@ -317,7 +314,7 @@ impl<'a> FolderWalk<'a> {
     fn skip_visited(&mut self, relative: &Path) {
         self.listing
             .left_out
-            .add(LeftOutReason::LinkedFolder, &relative.to_string_lossy());
+            .add(SkipReason::LinkedFolder, &relative.to_string_lossy());
         self.listing.ignored.push(self.id(relative));
     }
 
@@ -349,7 +346,7 @@ impl<'a> FolderWalk<'a> {
         {
             self.listing.left_out.add(reason, &relative.to_string_lossy());
             // The user may have indexed it explicitly, so it must not count as missing.
-            if reason != LeftOutReason::Excluded {
+            if reason != SkipReason::Excluded {
                 self.listing.ignored.push(self.id(relative));
             }
             return false;
@@ -388,7 +385,7 @@ impl<'a> FolderWalk<'a> {
             Err(_) => {
                 self.listing
                     .left_out
-                    .add(LeftOutReason::BrokenLink, &relative.to_string_lossy());
+                    .add(SkipReason::BrokenLink, &relative.to_string_lossy());
                 self.mark_unknown(relative);
             }
         }
@@ -398,7 +395,7 @@ impl<'a> FolderWalk<'a> {
     fn visit_file(&mut self, relative: &Path, path: &Path, metadata: &Metadata, is_link: bool) {
         let stamp = metadata.into();
         let identity = Some(identity(metadata));
-        let file = PictureFile {
+        let file = SourceFile {
             path: path.into(),
             name: relative.into(),
             stamp,
@@ -415,7 +412,7 @@ impl<'a> FolderWalk<'a> {
                 .add(kind, &self.selection.prefix, &self.base_offset.join(relative), file),
             Err(error) => {
                 self.record_failure(self.id(relative), relative, &error);
-                self.listing.unopened.push(PictureFile {
+                self.listing.unopened.push(SourceFile {
                     id: self.id(relative),
                     ..file
                 });

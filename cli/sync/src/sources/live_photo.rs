@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{Read, Result, Seek, SeekFrom};
 use std::path::Path;
 
-use super::listing::PictureFile;
+use super::listing::SourceFile;
 use crate::kind::extension;
 
 const MAX_VIDEO_BYTES: u64 = 30 << 20;
@@ -16,7 +16,7 @@ const MAX_BOXES: usize = 64;
 
 /// Returns whether a video that shares its name with a photo is part of a live photo. A `.mov` file of unknown duration
 /// is assumed to be one.
-pub(crate) fn is_live_photo_video(video: &PictureFile) -> bool {
+pub(crate) fn is_live_photo_video(video: &SourceFile) -> bool {
     let extension = extension(&video.name);
     // Google Takeout exports them as .mp4.
     ["mov", "mp4"].contains(&extension.as_str())
@@ -75,10 +75,10 @@ mod tests {
         let path = folder.path().join("a.MOV");
         let is_live = |bytes: &[u8]| {
             std::fs::write(&path, bytes).unwrap();
-            is_live_photo_video(&PictureFile {
+            is_live_photo_video(&SourceFile {
                 path: path.clone(),
                 name: "a.MOV".into(),
-                ..PictureFile::default()
+                ..SourceFile::default()
             })
         };
         let video = |seconds: u32| {

@@ -7,7 +7,7 @@ use omma_cli_common::store::{Store, StoreError};
 use tempfile::{NamedTempFile, TempPath};
 use tokio::io::AsyncWriteExt;
 
-use super::listing::PictureFile;
+use super::listing::SourceFile;
 use super::prepare::{self, Limits, PreparedImage, ReadError};
 use super::stamp::Stamp;
 use super::web::WebClient;
@@ -25,7 +25,7 @@ impl Origin {
     /// since `previous_stamp`.
     pub(crate) async fn read(
         &self,
-        file: &PictureFile,
+        file: &SourceFile,
         limits: Limits,
         previous_stamp: Option<Stamp>,
     ) -> Result<Option<(PreparedImage, Stamp)>, ReadError> {
@@ -64,7 +64,7 @@ impl Origin {
 
     /// Downloads a container from a bucket to a temporary file, because many formats require seeking. Returns `None` if
     /// the file is already local.
-    pub(crate) async fn copy(&self, container: &PictureFile) -> Result<Option<TempPath>, String> {
+    pub(crate) async fn copy(&self, container: &SourceFile) -> Result<Option<TempPath>, String> {
         let Self::Bucket(store) = self else { return Ok(None) };
         let write_error = |e: std::io::Error| format!("cannot be copied to {}: {e}", std::env::temp_dir().display());
         let (file, path) = NamedTempFile::with_prefix("omma-video-")

@@ -47,7 +47,7 @@ pub(crate) const SERVICE_FOLDERS: [&str; 31] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "`descriptions` describes each reason")]
-pub enum LeftOutReason {
+pub enum SkipReason {
     // RENAME: NotAnImage
     NoPicture,
     ServiceFolder,
@@ -66,7 +66,7 @@ pub enum LeftOutReason {
     JustChanged,
 }
 
-impl LeftOutReason {
+impl SkipReason {
     /// Returns the singular and plural descriptions that follow a count, as in "3 broken links".
     fn descriptions(self) -> (&'static str, &'static str) {
         match self {
@@ -148,15 +148,15 @@ impl Examples {
 /// The skipped files and folders, by reason.
 #[derive(Debug, Default)]
 // RENAME: SkippedFiles
-pub struct LeftOut(pub BTreeMap<LeftOutReason, Examples>);
+pub struct LeftOut(pub BTreeMap<SkipReason, Examples>);
 
 impl LeftOut {
-    pub(crate) fn add(&mut self, reason: LeftOutReason, example: &str) {
+    pub(crate) fn add(&mut self, reason: SkipReason, example: &str) {
         self.0.entry(reason).or_default().add(example);
     }
 
     /// Returns the number of files and folders that were skipped for `reason`.
-    pub fn count(&self, reason: LeftOutReason) -> u64 {
+    pub fn count(&self, reason: SkipReason) -> u64 {
         self.0.get(&reason).map_or(0, |examples| examples.count)
     }
 
@@ -216,7 +216,7 @@ impl Exclude {
     }
 
     /// Checks a path in a bucket or archive, and its parent folders. Returns the one that is skipped, with the reason.
-    pub(crate) fn reason_within<'a>(&self, name: &'a Path) -> Option<(&'a Path, LeftOutReason)> {
+    pub(crate) fn reason_within<'a>(&self, name: &'a Path) -> Option<(&'a Path, SkipReason)> {
         let mut parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
         let skipped_parent = parents.find_map(|folder| Some((folder, self.reason(folder, folder, true)?)));
         skipped_parent.or_else(|| Some((name, self.reason(name, name, false)?)))
@@ -224,7 +224,7 @@ impl Exclude {
 
     /// Returns the reason if a directory entry is skipped. `relative` is its path within the indexed folder, and `path`
     /// is its absolute path.
-    pub(crate) fn reason(&self, relative: &Path, path: &Path, is_folder: bool) -> Option<LeftOutReason> {
+    pub(crate) fn reason(&self, relative: &Path, path: &Path, is_folder: bool) -> Option<SkipReason> {
         let name = relative.file_name().unwrap_or_default().to_string_lossy();
         let command_line_path = || self.folder.join(relative).to_string_lossy().into_owned();
         let relative = relative.to_string_lossy();
@@ -243,7 +243,7 @@ impl Exclude {
             is_excluded = true;
         }
         if is_excluded {
-            return Some(LeftOutReason::Excluded);
+            return Some(SkipReason::Excluded);
         }
 
         let is_service = || {
@@ -259,9 +259,9 @@ impl Exclude {
             })
         };
         if is_folder && is_service() {
-            Some(LeftOutReason::ServiceFolder)
+            Some(SkipReason::ServiceFolder)
         } else if name.starts_with('.') {
-            Some(LeftOutReason::Hidden)
+            Some(SkipReason::Hidden)
         } else {
             None
         }
@@ -299,19 +299,19 @@ mod tests {
         for (relative, is_folder, reason) in [
             ("a.jpg", false, None),
             ("2024", true, None),
-            ("2024/@eaDir", true, Some(LeftOutReason::ServiceFolder)),
-            ("@eadir", true, Some(LeftOutReason::ServiceFolder)),
+            ("2024/@eaDir", true, Some(SkipReason::ServiceFolder)),
+            ("@eadir", true, Some(SkipReason::ServiceFolder)),
             ("@eaDir", false, None),
-            (".Trash-1000", true, Some(LeftOutReason::ServiceFolder)),
-            ("My.photoslibrary/resources", true, Some(LeftOutReason::ServiceFolder)),
+            (".Trash-1000", true, Some(SkipReason::ServiceFolder)),
+            ("My.photoslibrary/resources", true, Some(SkipReason::ServiceFolder)),
             ("resources", true, None),
-            (".hidden.jpg", false, Some(LeftOutReason::Hidden)),
-            ("2024/x.cr2", false, Some(LeftOutReason::Excluded)),
-            ("old/a/small", true, Some(LeftOutReason::Excluded)),
+            (".hidden.jpg", false, Some(SkipReason::Hidden)),
+            ("2024/x.cr2", false, Some(SkipReason::Excluded)),
+            ("old/a/small", true, Some(SkipReason::Excluded)),
             ("old/a/b/small", true, None),
-            ("2024/drafts", true, Some(LeftOutReason::Excluded)),
-            ("private", true, Some(LeftOutReason::Excluded)),
-            ("typed", true, Some(LeftOutReason::Excluded)),
+            ("2024/drafts", true, Some(SkipReason::Excluded)),
+            ("private", true, Some(SkipReason::Excluded)),
+            ("typed", true, Some(SkipReason::Excluded)),
         ] {
             assert_eq!(
                 exclude.reason(Path::new(relative), &root.join(relative), is_folder),
@@ -327,9 +327,9 @@ mod tests {
     fn each_reason_is_a_line_with_an_example() {
         let mut left_out = LeftOut::default();
         for (reason, example) in [
-            (LeftOutReason::ServiceFolder, "@eaDir"),
-            (LeftOutReason::NoPicture, "a.txt"),
-            (LeftOutReason::NoPicture, "b.txt"),
+            (SkipReason::ServiceFolder, "@eaDir"),
+            (SkipReason::NoPicture, "a.txt"),
+            (SkipReason::NoPicture, "b.txt"),
         ] {
             left_out.add(reason, example);
         }

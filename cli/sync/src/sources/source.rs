@@ -8,9 +8,9 @@ use omma_cli_common::http_client::without_password;
 use omma_cli_common::store::{BackupLocation, ObjectInfo, Purpose, Store, is_bucket, other_endpoint};
 
 use super::failure::Failure;
-use super::listing::{FileSelection, Listing, PictureFile, canonical_parent, list_files, list_selected};
+use super::listing::{FileSelection, Listing, SourceFile, canonical_parent, list_files, list_selected};
 use super::origin::Origin;
-use super::skipped::LeftOutReason;
+use super::skipped::SkipReason;
 use super::stamp::Stamp;
 use super::web::WebClient;
 use crate::error::{SyncError, blocking};
@@ -145,11 +145,11 @@ impl Source {
                 let file = |url: &String| {
                     let name = without_password(url);
                     let id = url_id(&selection.prefix, &name);
-                    PictureFile {
+                    SourceFile {
                         id,
                         path: url.into(),
                         name: name.into(),
-                        ..PictureFile::default()
+                        ..SourceFile::default()
                     }
                 };
                 Listing {
@@ -172,7 +172,7 @@ impl Source {
 
         if selection.no_videos {
             let videos = super::listing::take_videos(&mut listing.containers);
-            listing.skip_videos(videos, LeftOutReason::NoVideos);
+            listing.skip_videos(videos, SkipReason::NoVideos);
         }
         Ok(listing)
     }
@@ -190,12 +190,12 @@ fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, ob
         return listing.left_out.add(reason, &path.to_string_lossy());
     }
 
-    let file = PictureFile {
+    let file = SourceFile {
         id: String::new(),
         path: format!("{bucket}/{key}").into(),
         name: name.into(),
         stamp,
-        ..PictureFile::default()
+        ..SourceFile::default()
     };
     if object.has_odd_key() {
         // `path_id` would normalize `a//b` to `a/b`.
@@ -204,7 +204,7 @@ fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, ob
         if stamp.bytes > 0 && kind::classify_name(name) != Kind::Other {
             let reason = "its key has \"//\", a part \".\" or \"..\", or a control character: rename it".to_owned();
             listing.failures.push(Failure { id: id.clone(), reason });
-            listing.unopened.push(PictureFile { id, ..file });
+            listing.unopened.push(SourceFile { id, ..file });
         }
     } else if stamp.bytes > 0 {
         listing.add(kind::classify_name(name), &selection.prefix, name, file);
@@ -335,7 +335,7 @@ mod tests {
             .map(|file| (file.id.as_str(), file.path.to_str().unwrap()))
             .collect();
         assert_eq!(files, [("p/a/b.jpg", "s3://abc/a/b.jpg"), ("p/0123", "s3://abc/0123")]);
-        let counts = [LeftOutReason::Excluded, LeftOutReason::NoPicture].map(|reason| listing.left_out.count(reason));
+        let counts = [SkipReason::Excluded, SkipReason::NoPicture].map(|reason| listing.left_out.count(reason));
         assert_eq!(
             (counts, listing.containers.len(), listing.unreadable.len()),
             ([1, 1], 1, 1)

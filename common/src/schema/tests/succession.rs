@@ -1,4 +1,4 @@
-//! [`successor`] follows [`passes_on`], for any image and any write.
+//! [`successor`] follows [`is_inherited`], for any image and any write.
 
 use bytes::Bytes;
 use omma_proto::internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, UpsertRecord};
@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::collection;
 use crate::ids::FieldId;
 use crate::schema::built_in::LAST_RESERVED;
-use crate::schema::succession::{Predecessor, Successor, Transition, passes_on, successor};
+use crate::schema::succession::{Predecessor, Successor, Transition, is_inherited, successor};
 use crate::schema::values::Values;
 use crate::schema::{header, stored};
 
@@ -102,7 +102,7 @@ proptest! {
                 Origin::Input => written,
                 _ if effect == WriteEffect::Unchanged => old.get(&id).or(written),
                 _ if new.contains_key(&id) => written,
-                origin => old.get(&id).filter(|_| passes_on(origin, transition)),
+                origin => old.get(&id).filter(|_| is_inherited(origin, transition)),
             };
             prop_assert_eq!(values.get(&id), expected, "field {}", id);
             // Every change to a supplied value or an annotation must be reported.
@@ -166,7 +166,7 @@ fn annotations_follow_the_content_and_computed_values_do_not() {
         (Transition::Replaced, [false, false, false]),
     ] {
         assert_eq!(
-            origins.map(|origin| passes_on(origin, transition)),
+            origins.map(|origin| is_inherited(origin, transition)),
             expected,
             "{transition:?}"
         );

@@ -16,7 +16,7 @@ use crate::api::rpc::propose::{propose, refresh_map};
 use crate::api::rpc::rejections::other_rejection;
 use crate::api::rpc::request_id::identity;
 use crate::context::Context;
-use crate::error::{CallError, RetryAction};
+use crate::error::{NodeRequestError, RetryAction};
 use crate::validate;
 
 pub(crate) async fn list(context: Context, _: pb::ListModelsRequest) -> Result<pb::ListModelsResponse, ApiError> {
@@ -143,7 +143,7 @@ pub(crate) async fn release(context: &Context, fields: &[pb::Field]) {
 }
 
 /// Returns whether the node rejected the request, as opposed to being unreachable or slow.
-fn is_rejection(failure: &CallError) -> bool {
+fn is_rejection(failure: &NodeRequestError) -> bool {
     failure.retry == RetryAction::Stop && failure.error.reason != Reason::DeadlineExceeded
 }
 
@@ -183,7 +183,7 @@ fn too_many_models() -> ApiError {
 /// Counts the nodes that have loaded a model. Also returns its vector space once all reachable nodes have loaded it and
 /// form a majority.
 fn summarize_progress(
-    responses: Vec<Result<node::PrepareModelResponse, CallError>>,
+    responses: Vec<Result<node::PrepareModelResponse, NodeRequestError>>,
 ) -> Result<(pb::LoadModelResponse, Option<pb::VectorSpace>), ApiError> {
     let total_nodes = responses.len() as u32;
     let mut node_count = 0;

@@ -137,7 +137,7 @@ pub(crate) async fn collection(
         let field = resolver.field(&path, field, &definition)?;
         if Schema::from(&definition)
             .added()
-            .any(|earlier| earlier.name == field.name || earlier.is_twin_of(&field))
+            .any(|earlier| earlier.name == field.name || earlier.computes_same_values_as(&field))
         {
             return Err(ApiError::field(
                 path.trim_end_matches('.'),

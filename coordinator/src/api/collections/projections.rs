@@ -15,12 +15,12 @@ use crate::validate;
 pub(crate) async fn get(
     context: Context,
     collection: Arc<Collection>,
-    request: Arc<pb::GetProjectionRequest>,
-) -> Result<pb::GetProjectionResponse, ApiError> {
+    request: Arc<pb::GetFieldWeightsRequest>,
+) -> Result<pb::GetFieldWeightsResponse, ApiError> {
     validate::collection_name("field", &request.field)?;
     let field = collection.field("field", &request.field)?;
     let weights = read(&context, field).await?;
-    Ok(pb::GetProjectionResponse { weights: Some(weights) })
+    Ok(pb::GetFieldWeightsResponse { weights: Some(weights) })
 }
 
 /// Returns the weights of `field`, including their data.
@@ -33,7 +33,7 @@ pub(super) async fn read(context: &Context, field: FieldView<'_>) -> Result<pb::
     };
     context.memory.reserve(weights.size_bytes as usize)?;
 
-    let request = node::ReadProjectionRequest {
+    let request = node::ReadWeightsRequest {
         weights: Some(weights.clone()),
         client: context.client.0,
     };

@@ -24,7 +24,7 @@ pub(super) async fn complete(
     if has_weights || ![source::TAGS, source::MAP].contains(&field.source.as_str()) {
         return Ok(field);
     }
-    let input = validate::weighed_input("field.", &field, collection.schema())?;
+    let input = validate::weights_input("field.", &field, collection.schema())?;
 
     // Recomputed weights would differ slightly, so adding the same field again would be a conflict.
     let name = if field.name.is_empty() {

@@ -12,7 +12,7 @@ use omma_proto::v1 as pb;
 
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
-use crate::error::CallError;
+use crate::error::NodeRequestError;
 use crate::node_client::NodeRequest;
 
 /// A node that takes longer to store a chunk, or to report its progress in loading a model, counts as unreachable.
@@ -28,7 +28,7 @@ pub(crate) async fn call<R: NodeRequest>(
     context: &Context,
     address: &str,
     request: R,
-) -> Result<R::Response, CallError> {
+) -> Result<R::Response, NodeRequestError> {
     context
         .cluster()
         .nodes
@@ -38,7 +38,7 @@ pub(crate) async fn call<R: NodeRequest>(
 }
 
 /// Moves the data of all field weights out of a command, so that it is not written to the Raft log.
-pub(super) fn take_projections(command: &mut Command) -> Vec<pb::Weights> {
+pub(super) fn take_weights(command: &mut Command) -> Vec<pb::Weights> {
     let fields = match command {
         Command::AddField(add) => add.field.as_mut_slice(),
         Command::CreateCollection(node::CreateCollection { collection: Some(new) })

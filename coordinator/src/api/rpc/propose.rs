@@ -33,7 +33,7 @@ pub(crate) async fn propose(
     request: Option<&RequestIdentity>,
     mut command: Command,
 ) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
-    let all_weights = model_files::take_projections(&mut command);
+    let all_weights = model_files::take_weights(&mut command);
     if all_weights.is_empty() {
         return send(context, request, command, false).await;
     }

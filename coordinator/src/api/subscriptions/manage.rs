@@ -114,7 +114,7 @@ async fn build_entry(
     )?;
     let is_computed_later = |name: &str| {
         let field = collection.schema().with_attribute(name);
-        name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.follows_writes())
+        name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.is_background())
     };
     if let Some(name) = client_filter
         .as_ref()
@@ -182,7 +182,7 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
     };
     let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colors)?;
     let field = collection.schema().get(*field_id).ok_or_else(only_colors)?;
-    if field.follows_writes() {
+    if field.is_background() {
         let problem = format!(
             "is {:?}, which is computed after an image is stored: choose another field",
             field.name

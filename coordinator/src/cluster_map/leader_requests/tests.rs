@@ -8,14 +8,14 @@ fn cluster() -> ClusterCache {
     ClusterCache::new(vec![], NodePool::new(Dialer::default(), None))
 }
 
-fn error(retry: RetryAction, reason: Reason) -> CallError {
-    CallError {
+fn error(retry: RetryAction, reason: Reason) -> NodeRequestError {
+    NodeRequestError {
         retry,
         error: ApiError::new(reason, "x"),
     }
 }
 
-fn hint(node_id: NodeId) -> CallError {
+fn hint(node_id: NodeId) -> NodeRequestError {
     error(
         RetryAction::Leader(Some(LeaderAddress {
             node_id,

@@ -336,8 +336,8 @@ impl Caller<'_> {
                 })
                 .await
                 .map(drop),
-            "GetProjection" => fields
-                .get_projection(pb::GetProjectionRequest {
+            "GetFieldWeights" => fields
+                .get_field_weights(pb::GetFieldWeightsRequest {
                     collection,
                     ..Default::default()
                 })

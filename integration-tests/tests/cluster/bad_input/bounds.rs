@@ -42,7 +42,7 @@ fn excessive_size(field: &FieldDescriptor, default_size: usize, ancestors: &[&st
         }
         "omma.v1.SearchRequest.page_token" | "omma.v1.RecommendRequest.page_token" => return 3 * default_size,
         "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_PART_BYTES + 1,
-        "omma.v1.Projection.weights" => return 17 << 20,
+        "omma.v1.Weights.data" => return 17 << 20,
         "omma.v1.NewImage.rename_token" => return 3 << 20,
         "omma.v1.LearnProjectionRequest.labels" => return MAX_LABELS + 1,
         _ => {}
@@ -82,7 +82,7 @@ fn sample(kind: &MessageDescriptor) -> DynamicMessage {
         "ModelFile" => vec![("path", name), ("digest", Value::Bytes(vec![0; 32].into()))],
         "Field" => vec![("vector_space", valid_field(kind, "vector_space"))],
         "AddFieldRequest" => vec![("field", valid_field(kind, "field"))],
-        "DropFieldRequest" | "GetProjectionRequest" => vec![("field", name)],
+        "DropFieldRequest" | "GetFieldWeightsRequest" => vec![("field", name)],
         "BackupValue" => vec![("field", text("omma.thumbnail"))],
         "RestoreCollectionRequest" => vec![("metadata", valid_field(kind, "metadata"))],
         "BackupMetadata" => vec![("collection", valid_field(kind, "collection"))],

@@ -37,7 +37,7 @@ impl Content {
         for field in &mut settings.fields {
             field.id = 0;
             if field.weights().is_some() {
-                weights.push(omma.get_projection(name, &field.name).await?);
+                weights.push(omma.get_field_weights(name, &field.name).await?);
             }
         }
         let options = ListOptions {

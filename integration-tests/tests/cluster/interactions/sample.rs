@@ -8,8 +8,8 @@ use omma_client::{CollectionChanges, CollectionOptions, Omma, image_from_content
 use omma_common::schema::source;
 use omma_common::{boxes, vector};
 use omma_integration_tests::cluster::Cluster;
+use omma_integration_tests::images::{draw, jpeg, scene};
 use omma_integration_tests::models;
-use omma_integration_tests::pictures::{draw, jpeg, scene};
 use omma_proto::v1::{BoundingBox, Field, NewImage, ProjectionSettings, VectorSpace, Weights};
 
 use super::{store, wait_for_backfills};

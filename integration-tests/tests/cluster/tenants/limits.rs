@@ -39,7 +39,7 @@ const COORDINATOR_FLAGS: &str = "--max-collections=12 --max-aliases=4 --max-jobs
     --max-projection-mib=1 --max-subscriptions=100 --max-subscription-mib=1 --max-requests=128 \
     --request-memory-mib=128";
 const SHARD_FLAGS: &str =
-    "--max-tenant-memory-mib=1 --max-tenant-disk-mib=4 --max-encoder-queue=8 --max-put-events=1000";
+    "--max-tenant-memory-mib=1 --max-tenant-disk-mib=4 --max-encoder-queue=8 --max-upsert-events=1000";
 
 const RESOURCES: &[Resource] = &[
     row("--max-collections", Call::CreateCollection, 1),
@@ -96,7 +96,7 @@ fn every_documented_limit_is_tested() {
     let untested_flags = flags.filter(|flag| RESOURCES.iter().all(|resource| resource.rejection != *flag));
 
     // This limit is tested separately, after the table.
-    assert_eq!(untested_flags.collect::<Vec<_>>(), ["--max-put-events"]);
+    assert_eq!(untested_flags.collect::<Vec<_>>(), ["--max-upsert-events"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,7 +127,10 @@ async fn one_tenant_cannot_exhaust_a_resource_for_another() -> Result<()> {
         .await
         .err()
         .context("1,010 events were accepted")?;
-    ensure!(format!("{rejection:#}").contains("(--max-put-events)"), "{rejection:#}");
+    ensure!(
+        format!("{rejection:#}").contains("(--max-upsert-events)"),
+        "{rejection:#}"
+    );
     ensure!(cluster.client()?.count(&tenants[0].collection(0)).await? == 100);
 
     // Each retry of the request stores more images, without emitting any event twice.

@@ -8,8 +8,8 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::cluster::Cluster;
+use omma_integration_tests::images::{draw, jpeg};
 use omma_integration_tests::note;
-use omma_integration_tests::pictures::{draw, jpeg};
 use omma_proto::v1::{BatchGetImagesRequest, UpsertImagesResponse};
 use tokio::runtime::Runtime;
 

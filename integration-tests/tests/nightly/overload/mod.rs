@@ -11,8 +11,8 @@ use anyhow::{Result, ensure};
 use bytes::Bytes;
 use omma_integration_tests::client::{Client, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
-use omma_integration_tests::note;
 use omma_integration_tests::images::{draw, jpeg};
+use omma_integration_tests::note;
 use omma_proto::v1::query::Target;
 
 const COLLECTION: &str = "c";

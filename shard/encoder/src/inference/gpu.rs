@@ -5,7 +5,7 @@ mod canary;
 mod fallback;
 pub(crate) mod simulated;
 
-use omma_common::vector::normalise;
+use omma_common::vector::normalize;
 
 pub(crate) use self::canary::CanarySession;
 pub(crate) use self::fallback::{FallbackSession, SharedGpu};
@@ -163,7 +163,7 @@ pub(crate) fn synthetic_image([channels, height, width]: [usize; 3], seed: usize
 /// Returns the cosine similarity, or 0 if a vector is not finite or the dimensions differ.
 pub(crate) fn cosine(mut a: Vec<f32>, mut b: Vec<f32>) -> f32 {
     let dimension = b.len();
-    let normalized = normalise(&mut a, dimension).and_then(|()| normalise(&mut b, dimension));
+    let normalized = normalize(&mut a, dimension).and_then(|()| normalize(&mut b, dimension));
     normalized.map_or(0.0, |()| a.iter().zip(b).map(|(a, b)| a * b).sum())
 }
 

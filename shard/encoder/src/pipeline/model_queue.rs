@@ -260,7 +260,7 @@ impl ModelQueue {
         self.speed_tracker.lock().begin(images, start);
         let mut tensor = Vec::with_capacity(images * preprocessing.bytes());
         for input in batch.iter().filter_map(|task| task.inputs.front()) {
-            preprocessing.normalise(&input.pixels, &mut tensor);
+            preprocessing.normalize(&input.pixels, &mut tensor);
         }
 
         let result = catch_unwind(AssertUnwindSafe(|| session.run(&tensor, images)))

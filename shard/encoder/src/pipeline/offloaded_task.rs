@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
-use omma_common::vector::normalise;
+use omma_common::vector::normalize;
 
 use super::fair_queue::Flow;
 use super::model_queue::ModelQueue;
@@ -91,7 +91,7 @@ impl OffloadedTask {
     ///
     /// `remote_time` is how long the task spent on the remote node, and `ahead` is that node's queue length.
     pub fn finish(mut self, mut embedding: Vec<f32>, remote_time: Duration, ahead: usize) {
-        if normalise(&mut embedding, self.queue.setup.dimension).is_err() {
+        if normalize(&mut embedding, self.queue.setup.dimension).is_err() {
             return;
         }
         let Some(mut task) = self.take() else { return };

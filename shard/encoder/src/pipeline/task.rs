@@ -10,7 +10,7 @@ use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::telemetry::TracePoint;
-use omma_common::vector::{InvalidVector, normalise};
+use omma_common::vector::{InvalidVector, normalize};
 use tokio::sync::oneshot;
 
 use super::Encoded;
@@ -107,7 +107,7 @@ impl InferenceTask {
                 for (sum, new) in whole.iter_mut().zip(&embedding) {
                     *sum += STRETCHED_WEIGHT * (new - *sum);
                 }
-                normalise(whole, embedding.len())?;
+                normalize(whole, embedding.len())?;
             }
         }
         Ok(())
@@ -119,7 +119,7 @@ impl InferenceTask {
             .inputs
             .front()
             .map_or(0, |input| self.context.models[input.model].setup.dimension);
-        match normalise(&mut embedding, dimension).and_then(|()| self.add(embedding)) {
+        match normalize(&mut embedding, dimension).and_then(|()| self.add(embedding)) {
             Ok(()) => Self { queued_at: now, ..self }.schedule_next(),
             Err(error) => {
                 self.context.respond(Err(ApiError::new(

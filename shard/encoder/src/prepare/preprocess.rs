@@ -1,4 +1,4 @@
-//! Converts RGB pixels to the input of a model: resize, crop, rescale, normalise; channels first.
+//! Converts RGB pixels to the input of a model: resize, crop, rescale, normalize; channels first.
 //!
 //! The arithmetic is that of Hugging Face's image processors on Pillow: resize with antialiasing, center crop (padded
 //! with black where the image is smaller), `(x · factor − mean) / std`. Resize and crop are one step: only the
@@ -272,7 +272,7 @@ impl Preprocessing {
     }
 
     /// Normalizes the result of [`Preprocessing::pixels`], and appends it to `out` as a 3 × height × width tensor.
-    pub(crate) fn normalise(&self, pixels: &[u8], out: &mut Vec<f32>) {
+    pub(crate) fn normalize(&self, pixels: &[u8], out: &mut Vec<f32>) {
         for channel in 0..3 {
             // Precompute the result for each of the 256 byte values.
             let scale = |value: usize| ((value as f64 * self.factor - self.mean[channel]) / self.std[channel]) as f32;

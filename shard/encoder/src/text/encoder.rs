@@ -90,7 +90,7 @@ impl TextEncoder {
         let worker_tokenizer = Arc::clone(&tokenizer);
         let queue = TextQueue::start(dimension, move |text| {
             let mut vector = session.run(&worker_tokenizer.tokens(text)?)?;
-            vector::normalise(&mut vector, dimension).map_err(|error| format!("the text encoder's output {error}"))?;
+            vector::normalize(&mut vector, dimension).map_err(|error| format!("the text encoder's output {error}"))?;
             Ok(vector)
         })?;
         Ok(Self {

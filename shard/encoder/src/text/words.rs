@@ -107,7 +107,7 @@ impl Words {
             embedding = projection.apply(&embedding);
         }
         let dimension = embedding.len();
-        let embedding = (has_objects && vector::normalise(&mut embedding, dimension).is_ok()).then_some(embedding);
+        let embedding = (has_objects && vector::normalize(&mut embedding, dimension).is_ok()).then_some(embedding);
         Ok(TextEmbedding {
             embedding,
             unknown,

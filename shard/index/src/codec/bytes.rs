@@ -145,7 +145,7 @@ mod tests {
 
     fn unit(mut numbers: Vec<f32>) -> Option<Vec<f32>> {
         let dimension = numbers.len();
-        omma_common::vector::normalise(&mut numbers, dimension)
+        omma_common::vector::normalize(&mut numbers, dimension)
             .ok()
             .map(|()| numbers)
     }

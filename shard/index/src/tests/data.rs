@@ -10,7 +10,7 @@ fn normal(rng: &mut SmallRng) -> f32 {
 
 pub(crate) fn of_unit_length(mut vector: Vec<f32>) -> Vec<f32> {
     let dimension = vector.len();
-    omma_common::vector::normalise(&mut vector, dimension).unwrap();
+    omma_common::vector::normalize(&mut vector, dimension).unwrap();
     vector
 }
 

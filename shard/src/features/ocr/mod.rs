@@ -63,7 +63,7 @@ impl Deriver for Ocr {
                 .node
                 .inference
                 .encoder
-                .large_pixels(image.content.clone(), image.flow, deadline)
+                .decode_large(image.content.clone(), image.flow, deadline)
                 .await?;
             blocking_with_permit(permit, move || reader.read_text(&pixels, deadline))
                 .await

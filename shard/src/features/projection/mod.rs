@@ -74,7 +74,7 @@ fn apply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
     let mut projected = centered_products(weights, embedding)?;
     let rows = projected.len();
     // An embedding that equals the center projects to zero, but its image still needs a valid vector.
-    if vector::normalise(&mut projected, rows).is_err() {
+    if vector::normalize(&mut projected, rows).is_err() {
         projected.fill((1.0 / rows as f32).sqrt());
     }
     Some(projected)

@@ -2,7 +2,7 @@
 //! that has given up its last slots.
 
 use omma_proto::internal::v1::{
-    AdoptEvents, EventPlace, ForgetEvents, ImageOutcome, ImageRejection, StoredEvent, SubscriptionKey,
+    AdoptEvents, EventPosition, ForgetEvents, ImageOutcome, ImageRejection, StoredEvent, SubscriptionKey,
 };
 
 use super::changes::PendingChanges;
@@ -24,7 +24,7 @@ impl Writer<'_, '_> {
     }
 
     /// Removes and returns the event or log head at `place`.
-    fn take_event(&mut self, place: EventPlace) -> Result<Option<StoredEvent>, StateError> {
+    fn take_event(&mut self, place: EventPosition) -> Result<Option<StoredEvent>, StateError> {
         let old = event(self.staged, self.collection.uid, place)?;
         if let Some(old) = &old {
             remove_event(&mut self.staged.batch, self.collection, old);
@@ -33,8 +33,8 @@ impl Writer<'_, '_> {
     }
 
     /// Records in the log head that the event at `place` and all earlier events have been removed.
-    fn advance_log_head(&mut self, place: EventPlace) -> Result<(), StateError> {
-        let head = EventPlace { key: 0, ..place };
+    fn advance_log_head(&mut self, place: EventPosition) -> Result<(), StateError> {
+        let head = EventPosition { key: 0, ..place };
         let forgotten_key = self
             .take_event(head)?
             .map_or(0, |head| head.forgotten_key)
@@ -89,7 +89,7 @@ impl PendingChanges<'_> {
         for new in adopt.events {
             let place = place_of(&new);
             if place.key == 0 {
-                writer.advance_log_head(EventPlace {
+                writer.advance_log_head(EventPosition {
                     key: new.forgotten_key,
                     ..place
                 })?;

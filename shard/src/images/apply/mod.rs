@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::{ChangedDocuments, DigestMark};
+use omma_proto::internal::v1::{ChangedDocuments, DigestAtIndex};
 
 use self::changes::PendingChanges;
 use super::indexes::changes::IndexChange;
@@ -51,7 +51,7 @@ pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes
 
         if digest_history::is_digest_index(entry.index) {
             let digest = digest::to_bytes(data.collections.digest(&changes.collections));
-            digests.push(DigestMark {
+            digests.push(DigestAtIndex {
                 applied_index: entry.index,
                 digest,
             });

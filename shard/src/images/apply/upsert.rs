@@ -11,8 +11,8 @@ use omma_common::schema::update::updated;
 use omma_common::schema::{stored, values};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    AttributeLimits, EventPlace, ImageOutcome, ImageRejection, RecordProblem, RecordRemark, StoredEvent, StoredField,
-    StoredRecord, StoredSchema, UpsertRecord, UpsertRecords,
+    AttributeLimits, EventPosition, ImageOutcome, ImageRejection, RecordProblem, RecordRemark, StoredEvent,
+    StoredField, StoredRecord, StoredSchema, UpsertRecord, UpsertRecords,
 };
 use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
 
@@ -117,7 +117,7 @@ impl Writer<'_, '_> {
     /// Stores an event for each subscription that `record` matched. `origin` is the ID of the group that wrote it.
     fn add_match_events(&mut self, record: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
         for matched in &record.matches {
-            let place = EventPlace {
+            let place = EventPosition {
                 subscription_id: matched.subscription_id,
                 origin,
                 key: version,

@@ -1,7 +1,7 @@
 //! Reads subscription events: to deliver them, to expire them, and to hand them over to another group.
 
 use omma_proto::internal::v1::{
-    AdoptEvents, EventCursor, EventPlace, ForgetEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
+    AdoptEvents, EventCursor, EventPosition, ForgetEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
 };
 
 use crate::group::state_machine::StateError;
@@ -17,12 +17,12 @@ use crate::store::TableView;
 fn for_each_log(
     table: &TableView,
     uid: u64,
-    mut first: EventPlace,
-    last: EventPlace,
+    mut first: EventPosition,
+    last: EventPosition,
     mut visit: impl FnMut(StoredEvent) -> Result<bool, StateError>,
 ) -> Result<(), StateError> {
     while let Some(entry) = events_between(table, uid, first, last).next().transpose()? {
-        let place = EventPlace {
+        let place = EventPosition {
             key: 0,
             ..place_of(&entry)
         };
@@ -32,7 +32,7 @@ fn for_each_log(
             ..StoredEvent::default()
         };
         // Skip to the next log. No event has the maximum key.
-        first = EventPlace { key: u64::MAX, ..place };
+        first = EventPosition { key: u64::MAX, ..place };
         if !visit(head)? {
             break;
         }
@@ -47,7 +47,7 @@ fn events_after(
     head: &StoredEvent,
     after: u64,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + use<> {
-    let place_at = |key| EventPlace { key, ..place_of(head) };
+    let place_at = |key| EventPosition { key, ..place_of(head) };
     events_between(table, uid, place_at(after.saturating_add(1)), place_at(u64::MAX))
 }
 
@@ -65,12 +65,12 @@ impl ImageState {
         let last_key = keys::version(data.applied(), RECORDS_PER_COMMAND - 1);
         let table = data.table.view();
 
-        let first = EventPlace {
+        let first = EventPosition {
             subscription_id,
             origin: 0,
             key: 0,
         };
-        let last = EventPlace { subscription_id, ..END };
+        let last = EventPosition { subscription_id, ..END };
         let mut events = Vec::new();
         for_each_log(&table, uid, first, last, |head| {
             let last_seen = after.keys.get(&place_of(&head).origin).copied().unwrap_or(0);
@@ -104,7 +104,7 @@ impl ImageState {
 
         let table = self.data().table.view();
         let mut old = ForgetEvents::default();
-        for_each_log(&table, uid, EventPlace::default(), END, |head| {
+        for_each_log(&table, uid, EventPosition::default(), END, |head| {
             let place = place_of(&head);
             let room = MAX_EVENTS - old.expired.len() - old.orphaned.len();
             let kept_from = kept_from(place.subscription_id);
@@ -134,7 +134,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    pub fn export_events(&self, after: (u64, EventPlace)) -> Result<Option<(u64, AdoptEvents)>, StateError> {
+    pub fn export_events(&self, after: (u64, EventPosition)) -> Result<Option<(u64, AdoptEvents)>, StateError> {
         let (after_uid, after_place) = after;
         let data = self.data();
         let mut collections = self.data().collections.all_stored();
@@ -143,12 +143,12 @@ impl ImageState {
 
         for collection in collections {
             let first = if collection.uid == after_uid {
-                EventPlace {
+                EventPosition {
                     key: after_place.key.saturating_add(1),
                     ..after_place
                 }
             } else {
-                EventPlace::default()
+                EventPosition::default()
             };
             let events = events_between(&data.table.view(), collection.uid, first, END).take(RECORDS_PER_COMMAND);
             let events = events.collect::<Result<Vec<_>, _>>()?;

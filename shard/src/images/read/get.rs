@@ -2,7 +2,7 @@
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED, THUMBNAIL};
-use omma_common::schema::stored::{follows_from_thumbnail, is_sent};
+use omma_common::schema::stored::{is_computable_from_thumbnail, is_sent};
 use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord};
@@ -102,7 +102,9 @@ impl Snapshot {
             Ok::<_, StateError>(may_lack && self.images().value(field, doc)?.is_none())
         };
         for (id, field) in schema_of(collection).fields.range(LAST_RESERVED + 1..) {
-            if field.origin() == Origin::Content && lacks(*id)? && (!follows_from_thumbnail(field) || lacks(THUMBNAIL)?)
+            if field.origin() == Origin::Content
+                && lacks(*id)?
+                && (!is_computable_from_thumbnail(field) || lacks(THUMBNAIL)?)
             {
                 return Ok(true);
             }

@@ -5,7 +5,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use omma_proto::internal::v1::DigestMark;
+use omma_proto::internal::v1::DigestAtIndex;
 
 /// A replica records its digest at every log index that is a multiple of this interval.
 const DIGEST_INTERVAL: u64 = 64;
@@ -19,11 +19,11 @@ pub(in crate::images) fn is_digest_index(index: u64) -> bool {
 
 /// The most recent digests of a replica, oldest first.
 #[derive(Debug, Default)]
-pub(in crate::images) struct DigestHistory(pub(in crate::images) VecDeque<DigestMark>);
+pub(in crate::images) struct DigestHistory(pub(in crate::images) VecDeque<DigestAtIndex>);
 
 impl DigestHistory {
     /// Appends `digests`, and discards the oldest beyond [`HISTORY_LENGTH`].
-    pub(in crate::images) fn add(&mut self, digests: impl IntoIterator<Item = DigestMark>) {
+    pub(in crate::images) fn add(&mut self, digests: impl IntoIterator<Item = DigestAtIndex>) {
         self.0.extend(digests);
         self.0.drain(..self.0.len().saturating_sub(HISTORY_LENGTH));
     }
@@ -32,7 +32,7 @@ impl DigestHistory {
 /// Compares two replicas at the latest log index for which both have a digest.
 ///
 /// Returns that index and whether the digests are equal, or `None` if the histories have no index in common.
-pub fn compare(ours: &[DigestMark], theirs: &[DigestMark]) -> Option<(u64, bool)> {
+pub fn compare(ours: &[DigestAtIndex], theirs: &[DigestAtIndex]) -> Option<(u64, bool)> {
     let their_mark_at = |index: u64| theirs.iter().find(|mark| mark.applied_index == index);
     let (our_mark, their_mark) = ours
         .iter()
@@ -45,10 +45,10 @@ pub fn compare(ours: &[DigestMark], theirs: &[DigestMark]) -> Option<(u64, bool)
 ///
 /// A replica has diverged if a majority of the group's `members` agree on a digest that differs from its own. `theirs`
 /// holds the history of each other replica that responded.
-pub fn diverged_at(ours: &[DigestMark], theirs: &[Vec<DigestMark>], members: usize) -> Option<u64> {
-    let has_diverged = |our: &&DigestMark| {
+pub fn diverged_at(ours: &[DigestAtIndex], theirs: &[Vec<DigestAtIndex>], members: usize) -> Option<u64> {
+    let has_diverged = |our: &&DigestAtIndex| {
         let mut votes: HashMap<&[u8], usize> = HashMap::new();
-        let differs = |their: &&DigestMark| their.applied_index == our.applied_index && their.digest != our.digest;
+        let differs = |their: &&DigestAtIndex| their.applied_index == our.applied_index && their.digest != our.digest;
         for their in theirs.iter().flatten().filter(differs) {
             *votes.entry(&their.digest).or_default() += 1;
         }
@@ -61,8 +61,8 @@ pub fn diverged_at(ours: &[DigestMark], theirs: &[Vec<DigestMark>], members: usi
 mod tests {
     use super::*;
 
-    fn mark(applied_index: u64, digest: u8) -> DigestMark {
-        DigestMark {
+    fn mark(applied_index: u64, digest: u8) -> DigestAtIndex {
+        DigestAtIndex {
             applied_index,
             digest: vec![digest].into(),
         }

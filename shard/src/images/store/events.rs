@@ -1,10 +1,10 @@
 //! Reads and writes subscription events in the replica's table.
 //!
-//! The events that one group (the *origin*) produced for one subscription form an *event log*. An [`EventPlace`] is a
+//! The events that one group (the *origin*) produced for one subscription form an *event log*. An [`EventPosition`] is a
 //! position in such a log. Key 0 is reserved for the log's *head*, which records the last event that was removed. The
 //! head exists only after events have been removed.
 
-use omma_proto::internal::v1::{EventPlace, StoredCollection, StoredEvent};
+use omma_proto::internal::v1::{EventPosition, StoredCollection, StoredEvent};
 use prost::Message;
 
 use super::{digest, keys};
@@ -13,20 +13,20 @@ use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, TableView};
 
 /// The greatest possible event position, for use as an upper bound.
-pub(in crate::images) const END: EventPlace = EventPlace {
+pub(in crate::images) const END: EventPosition = EventPosition {
     subscription_id: u64::MAX,
     origin: u32::MAX,
     key: u64::MAX,
 };
 
 /// The position of an event in its log.
-pub(in crate::images) fn place_of(event: &StoredEvent) -> EventPlace {
+pub(in crate::images) fn place_of(event: &StoredEvent) -> EventPosition {
     event.place.unwrap_or_default()
 }
 
 /// Approximate size in bytes of a stored event, including its key.
 fn stored_size(event: &StoredEvent) -> u64 {
-    (size_of::<(u64, EventPlace)>() + event.encoded_len()) as u64
+    (size_of::<(u64, EventPosition)>() + event.encoded_len()) as u64
 }
 
 /// Adds an event or a log head to `batch`, and updates the size and digest of `collection`. The position must be
@@ -54,7 +54,7 @@ pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut Stored
 pub(in crate::images) fn event(
     table: &impl Lookup,
     uid: u64,
-    place: EventPlace,
+    place: EventPosition,
 ) -> Result<Option<StoredEvent>, StateError> {
     table
         .look_up(&keys::event(uid, place))?
@@ -66,8 +66,8 @@ pub(in crate::images) fn event(
 pub(in crate::images) fn events_between(
     table: &TableView,
     uid: u64,
-    first: EventPlace,
-    last: EventPlace,
+    first: EventPosition,
+    last: EventPosition,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + Send + use<> {
     table
         .range(keys::event(uid, first)..=keys::event(uid, last))

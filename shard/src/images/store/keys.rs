@@ -20,7 +20,7 @@
 //! | `d` | move id, uid, version | id of an image that was changed or removed while its slot was being exported |
 
 use omma_common::ids::FieldId;
-use omma_proto::internal::v1::EventPlace;
+use omma_proto::internal::v1::EventPosition;
 
 use crate::format::{damaged, read_u64};
 use crate::group::state_machine::StateError;
@@ -168,7 +168,7 @@ pub(in crate::images) fn moving_change(move_id: u64, uid: u64, version: Version)
 }
 
 /// Key of a subscription event, or of the head of an event log.
-pub(in crate::images) fn event(uid: u64, place: EventPlace) -> Vec<u8> {
+pub(in crate::images) fn event(uid: u64, place: EventPosition) -> Vec<u8> {
     let suffix = [
         &place.subscription_id.to_be_bytes()[..],
         &place.origin.to_be_bytes(),

@@ -15,7 +15,7 @@
 
 use omma_common::slot::{SLOTS, SlotSet};
 use omma_proto::internal::v1::{
-    SlotAction, SlotCursor, SlotHold, SlotRange, SlotState, StepSlots, StoredSlotMove, StoredSlots,
+    SlotAction, SlotCursor, SlotOwnership, SlotRange, SlotState, StepSlots, StoredSlotMove, StoredSlots,
 };
 
 /// The states of a group's slots, and the slot move in which it takes part.
@@ -67,15 +67,15 @@ impl Slots {
 
     /// Encodes the states as runs of consecutive slots. Slots that have never moved are omitted.
     pub(in crate::images) fn to_stored(&self) -> StoredSlots {
-        let mut holds: Vec<SlotHold> = Vec::new();
+        let mut holds: Vec<SlotOwnership> = Vec::new();
         for (slot, state) in (0u32..).zip(self.states.iter().flat_map(|states| states.iter().copied())) {
             let state = state as i32;
             match holds.last_mut() {
-                Some(SlotHold {
+                Some(SlotOwnership {
                     slots: Some(range),
                     state: last_state,
                 }) if *last_state == state => range.last = slot,
-                _ => holds.push(SlotHold {
+                _ => holds.push(SlotOwnership {
                     slots: Some(SlotRange {
                         first: slot,
                         last: slot,

@@ -1,7 +1,7 @@
 //! Tests indexes that are quantized to compact codes. A search rescores only its likely hits, and must still have high
 //! recall.
 
-use omma_common::vector::normalise;
+use omma_common::vector::normalize;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -50,7 +50,7 @@ fn recall_is_high_for_image_and_text_queries() {
             } else {
                 random_vector(rng)
             };
-            normalise(&mut query, WIDE_DIMENSION).unwrap();
+            normalize(&mut query, WIDE_DIMENSION).unwrap();
             let mut exact: Vec<(f32, &String)> = items.iter().map(|(id, v)| (dot(&query, v), id)).collect();
             exact.sort_by(|a, b| b.0.total_cmp(&a.0));
             let hits = state.search(&query, 10).unwrap();

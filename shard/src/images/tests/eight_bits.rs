@@ -1,6 +1,6 @@
 //! Tests the recall of int8 scalar quantization with rescoring, for several distributions of embedding values.
 
-use omma_common::vector::normalise;
+use omma_common::vector::normalize;
 use omma_proto::internal::v1::StoredSchema;
 use omma_proto::v1::Quantization;
 use rand::rngs::StdRng;
@@ -15,7 +15,7 @@ pub(super) fn near(rng: &mut StdRng, centers: &[Vec<f32>], spread: f32, transfor
     let center = &centers[rng.random_range(0..centers.len())];
     let noisy = center.iter().map(|x| x + spread * rng.random_range(-1.0..1.0f32));
     let mut embedding: Vec<f32> = noisy.enumerate().map(|(i, x)| transform(x, i)).collect();
-    normalise(&mut embedding, WIDE_DIMENSION).unwrap();
+    normalize(&mut embedding, WIDE_DIMENSION).unwrap();
     embedding
 }
 

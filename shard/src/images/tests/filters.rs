@@ -126,7 +126,7 @@ impl History {
             assert_eq!(actual, expected, "{filter:?}");
             assert!(
                 hits.iter()
-                    .all(|hit| values::own_and_file(&hit.values).0 == self.model[&hit.id].1)
+                    .all(|hit| values::user_and_file_attributes(&hit.values).0 == self.model[&hit.id].1)
             );
         }
     }

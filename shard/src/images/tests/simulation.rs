@@ -38,7 +38,7 @@ struct Log {
 /// A random vector of unit length.
 pub(super) fn vector(rng: &mut StdRng) -> Vec<f32> {
     let mut embedding: Vec<f32> = (0..DIMENSION).map(|_| rng.random_range(-1.0..1.0)).collect();
-    omma_common::vector::normalise(&mut embedding, DIMENSION).unwrap();
+    omma_common::vector::normalize(&mut embedding, DIMENSION).unwrap();
     embedding
 }
 

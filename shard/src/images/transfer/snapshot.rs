@@ -12,7 +12,7 @@ use omma_common::ids::FieldId;
 use omma_common::schema::values;
 use omma_proto::internal::v1::snapshot_item::Item;
 use omma_proto::internal::v1::{
-    EventPlace, SnapshotChange, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotStart,
+    EventPosition, SnapshotChange, SnapshotEnd, SnapshotEvent, SnapshotItem, SnapshotRecord, SnapshotStart,
     StoredCollection, StoredValue,
 };
 use prost::Message;
@@ -132,7 +132,7 @@ fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result
             event: Some(event),
         })
     };
-    events_between(table, collection_uid, EventPlace::default(), END).map(move |event| event.map(item))
+    events_between(table, collection_uid, EventPosition::default(), END).map(move |event| event.map(item))
 }
 
 /// The change log of a slot move, as snapshot items: the images that were changed or removed during the export.

@@ -2,11 +2,11 @@ use super::*;
 use crate::sources::failure::Failure;
 use crate::tally::ContainerOutcome;
 
-fn source_file(id: &str, bytes: u64, modified: u64) -> PictureFile {
-    PictureFile {
+fn source_file(id: &str, bytes: u64, modified: u64) -> SourceFile {
+    SourceFile {
         id: id.into(),
         stamp: Stamp { bytes, modified },
-        ..PictureFile::default()
+        ..SourceFile::default()
     }
 }
 

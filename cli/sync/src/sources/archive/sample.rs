@@ -15,7 +15,7 @@ use crate::kind::{self, Kind, extension};
 use crate::sources::container::{Emit, Item, Part};
 use crate::sources::failure::Failure;
 use crate::sources::sidecars;
-use crate::sources::skipped::LeftOutReason;
+use crate::sources::skipped::SkipReason;
 
 /// The maximum size of an image. A sample whose images exceed it in total is split.
 const MAX_IMAGE_BYTES: u64 = 256 << 20;
@@ -75,7 +75,7 @@ impl<'a> Sample<'a> {
     }
 
     /// Reads a member. Returns the reason if it is skipped.
-    fn read(&mut self, name: &str, id: &str, mut content: impl Read) -> io::Result<Option<LeftOutReason>> {
+    fn read(&mut self, name: &str, id: &str, mut content: impl Read) -> io::Result<Option<SkipReason>> {
         let path = Path::new(name);
         let mut bytes = Vec::new();
         let extension = extension(path);
@@ -94,8 +94,8 @@ impl<'a> Sample<'a> {
         match kind::classify_reader(path, || Ok(&mut content), &mut bytes)? {
             Kind::Image => {}
             Kind::Unsupported(format) => return Err(io::Error::other(format!("Omma does not decode {format}"))),
-            Kind::Video | Kind::Archive => return Ok(Some(LeftOutReason::InArchive)),
-            Kind::Other => return Ok(Some(LeftOutReason::NoPicture)),
+            Kind::Video | Kind::Archive => return Ok(Some(SkipReason::InArchive)),
+            Kind::Other => return Ok(Some(SkipReason::NoPicture)),
         }
         if content.take(MAX_IMAGE_BYTES).read_to_end(&mut bytes)? as u64 == MAX_IMAGE_BYTES {
             return Err(io::Error::other(format!(

@@ -48,10 +48,10 @@ fn images_are_found_by_name_or_content() {
         }]
     );
     let counts = [
-        LeftOutReason::NoPicture,
-        LeftOutReason::Hidden,
-        LeftOutReason::ServiceFolder,
-        LeftOutReason::Excluded,
+        SkipReason::NoPicture,
+        SkipReason::Hidden,
+        SkipReason::ServiceFolder,
+        SkipReason::Excluded,
     ]
     .map(|reason| listing.left_out.count(reason));
     assert_eq!(
@@ -92,8 +92,8 @@ fn linked_folders_are_followed_once_and_loops_end() {
     assert_eq!(ids(&listing), ["m/single.jpg", "m/sub/b.jpg", "one.jpg", "z/a.jpg"]);
     assert_eq!(
         (
-            listing.left_out.count(LeftOutReason::LinkedFolder),
-            listing.left_out.count(LeftOutReason::BrokenLink)
+            listing.left_out.count(SkipReason::LinkedFolder),
+            listing.left_out.count(SkipReason::BrokenLink)
         ),
         (4, 1)
     );

@@ -118,7 +118,7 @@ async fn read_labels(reader: GroupReader<'_>, attribute: &str) -> Result<Labels,
     let mut labels = Labels::new();
     let mut scanned_count = 0;
     let label = |image: GroupImage| {
-        let (mut attributes, mut file_attributes) = values::own_and_file(&image.values);
+        let (mut attributes, mut file_attributes) = values::user_and_file_attributes(&image.values);
         let label = match attributes
             .remove(attribute)
             .or_else(|| file_attributes.remove(attribute))?

@@ -126,7 +126,7 @@ pub(super) fn merge(
 
 #[cfg(test)]
 mod tests {
-    use omma_proto::internal::v1::EventPlace;
+    use omma_proto::internal::v1::EventPosition;
 
     use super::*;
 
@@ -134,7 +134,7 @@ mod tests {
     /// serve as their timestamps.
     fn response(group: GroupId, logs: &[(GroupId, u64, &[u64])]) -> (GroupId, ListGroupEventsResponse) {
         let event = |origin, key: u64, forgotten_key| StoredEvent {
-            place: Some(EventPlace {
+            place: Some(EventPosition {
                 subscription_id: 1,
                 origin,
                 key,

@@ -7,7 +7,7 @@ use super::*;
 impl Preprocessing {
     fn apply(&self, image: &DecodedImage, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
         let mut values = Vec::new();
-        self.normalise(&self.pixels(image, View::Standard, resizer)?, &mut values);
+        self.normalize(&self.pixels(image, View::Standard, resizer)?, &mut values);
         Ok(values)
     }
 }

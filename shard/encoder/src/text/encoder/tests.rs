@@ -67,7 +67,7 @@ async fn each_kind_of_model_embeds_texts_as_its_reference() {
         let folder = folder(&case);
         let encoder = start(&folder).unwrap();
         assert!(
-            encoder.default_model().info().text_tower.starts_with("omma-text-"),
+            encoder.default_model().info().text_encoder.starts_with("omma-text-"),
             "{}",
             case["name"]
         );
@@ -145,7 +145,7 @@ async fn a_text_encoder_does_not_change_the_vector_space() {
     let changed = start(&folder).unwrap().default_model().info().clone();
     std::fs::remove_file(folder.path().join("onnx/text_model.onnx")).unwrap();
     let without = start(&folder).unwrap();
-    assert_ne!(original.text_tower, changed.text_tower);
+    assert_ne!(original.text_encoder, changed.text_encoder);
     assert_eq!(
         (&original.space_id, &changed.space_id),
         (
