@@ -68,7 +68,7 @@ async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, Client
 
 /// Returns whether a waiting job has processed the latest writes, so that only skipped images are missing its field.
 fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
-    Schema::from(collection).named(&job.field).is_none_or(|field| {
+    Schema::from(collection).field_by_name(&job.field).is_none_or(|field| {
         let eligible_count = field
             .computed_from()
             .map_or(collection.image_count(), |input| input.image_count());
@@ -184,7 +184,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
     let model = &job.field;
     let default = &collection.default_field;
     let schema = Schema::from(collection);
-    let Some(field) = schema.named(model) else {
+    let Some(field) = schema.field_by_name(model) else {
         return format!("Job {} is done, but {name} no longer has {model}.", job.job_id);
     };
     let total = count(collection.image_count(), "image", "images");
@@ -223,10 +223,10 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
     }
 
     let other_models: Vec<_> = schema
-        .added()
+        .user_fields()
         .filter(|other| other.name != *model && other.is_vector() && other.has_model())
         .collect();
-    if default == model && field.base().regions_field().is_none() && schema.added().any(FieldView::is_regions) {
+    if default == model && field.base().regions_field().is_none() && schema.user_fields().any(FieldView::is_regions) {
         lines.push(format!(
             "It has no regions yet. Run `omma collection update {name} --regions on` to add them."
         ));

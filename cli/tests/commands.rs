@@ -209,7 +209,7 @@ async fn full_disk_aborts_the_run() {
         "{stdout}"
     );
     // Unlike other temporary errors, a full disk is not retried.
-    let attempts = server.state.lock().tries.clone();
+    let attempts = server.state.lock().attempts.clone();
     assert_eq!(attempts.values().max(), Some(&1), "{attempts:?}");
 }
 

@@ -261,9 +261,13 @@ impl Omma {
                 };
                 let is_restarting = waits_for_restart && error.origin() == Origin::Transport;
                 let max_attempts = if is_restarting { u32::MAX } else { max_attempts };
-                let Some(delay) =
-                    next_retry_delay(&error, attempts, max_attempts, backoff.next_wait(), deadline.left())
-                else {
+                let Some(delay) = next_retry_delay(
+                    &error,
+                    attempts,
+                    max_attempts,
+                    backoff.next_wait(),
+                    deadline.remaining(),
+                ) else {
                     return partial_response.ok_or(error);
                 };
                 last_error = Some(error);

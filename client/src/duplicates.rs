@@ -78,8 +78,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the collection does not exist, or if the file cannot be decoded.
-    // RENAME: search_duplicates_by_content
-    pub async fn duplicates_of_picture(
+    pub async fn search_duplicates_by_content(
         &self,
         collection: &str,
         content: impl Into<Bytes>,
@@ -96,8 +95,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the collection or the image does not exist.
-    // RENAME: search_duplicates_by_id
-    pub async fn duplicates_of_image(
+    pub async fn search_duplicates_by_id(
         &self,
         collection: &str,
         id: impl Into<String>,

@@ -52,7 +52,7 @@ pub use error::{ClientError, FieldProblem, Origin};
 pub use images::{
     ReadOptions, UpsertOutcome, embedding_update, image_from_content, image_from_embedding, with_embedding,
 };
-pub use ingest::{IngestOptions, Ingested};
+pub use ingest::{IngestOptions, IngestOutcome};
 pub use list::ListOptions;
 pub use models::ModelFolder;
 pub use omma_common::filter;

@@ -58,8 +58,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if a page cannot be fetched. See [`Omma::list_images`].
-    // RENAME: for_each_image
-    pub async fn each_image(
+    pub async fn for_each_image(
         &self,
         collection: &str,
         options: &ListOptions,

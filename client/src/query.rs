@@ -5,8 +5,7 @@ use omma_proto::v1::query::Target;
 use omma_proto::v1::{BoundingBox, Embedding, Filter, GroupBy, Query, WeightedField, WeightedTarget, weighted_target};
 
 /// The value of `Query::min_relevance` that keeps only good matches, regardless of the model.
-// RENAME: MIN_MATCH_RELEVANCE
-pub const ALIKE: f32 = 0.5;
+pub const MIN_MATCH_RELEVANCE: f32 = 0.5;
 
 fn from_target(target: Target, k: u32) -> Query {
     Query {
@@ -17,8 +16,7 @@ fn from_target(target: Target, k: u32) -> Query {
 }
 
 /// Searches for images that are similar to an image file.
-// RENAME: image
-pub fn picture(bytes: impl Into<Bytes>, k: u32) -> Query {
+pub fn image(bytes: impl Into<Bytes>, k: u32) -> Query {
     from_target(Target::Image(bytes.into()), k)
 }
 
@@ -28,8 +26,7 @@ pub fn embedding(values: Vec<f32>, k: u32) -> Query {
 }
 
 /// Searches for images that are similar to a stored image, which is excluded from the results.
-// RENAME: image_id
-pub fn stored(image_id: impl Into<String>, k: u32) -> Query {
+pub fn image_id(image_id: impl Into<String>, k: u32) -> Query {
     from_target(Target::ImageId(image_id.into()), k)
 }
 
@@ -39,8 +36,7 @@ pub fn text(text: impl Into<String>, k: u32) -> Query {
 }
 
 /// Combines up to 16 weighted targets. A negative weight steers the results away from its target.
-// RENAME: targets
-pub fn terms(targets: impl IntoIterator<Item = (weighted_target::Target, f32)>, k: u32) -> Query {
+pub fn targets(targets: impl IntoIterator<Item = (weighted_target::Target, f32)>, k: u32) -> Query {
     let mut targets: Vec<_> = targets.into_iter().collect();
     if matches!(targets[..], [(_, 1.0)]) {
         let (target, _) = targets.remove(0);
@@ -63,8 +59,7 @@ pub fn terms(targets: impl IntoIterator<Item = (weighted_target::Target, f32)>, 
 }
 
 /// Restricts the query image to a region.
-// RENAME: with_box
-pub fn cropped(query: Query, region: BoundingBox) -> Query {
+pub fn with_box(query: Query, region: BoundingBox) -> Query {
     Query {
         r#box: Some(region),
         ..query
@@ -72,8 +67,7 @@ pub fn cropped(query: Query, region: BoundingBox) -> Query {
 }
 
 /// Limits the hits of a query to `max_hits` for each value of an attribute.
-// RENAME: with_group_by
-pub fn grouped(query: Query, attribute: impl Into<String>, max_hits: u32) -> Query {
+pub fn with_group_by(query: Query, attribute: impl Into<String>, max_hits: u32) -> Query {
     Query {
         group_by: Some(GroupBy {
             attribute: attribute.into(),
@@ -84,8 +78,7 @@ pub fn grouped(query: Query, attribute: impl Into<String>, max_hits: u32) -> Que
 }
 
 /// Limits a query to images that satisfy the filter.
-// RENAME: with_filter
-pub fn filtered(query: Query, filter: Filter) -> Query {
+pub fn with_filter(query: Query, filter: Filter) -> Query {
     Query {
         filter: Some(filter),
         ..query
@@ -93,8 +86,7 @@ pub fn filtered(query: Query, filter: Filter) -> Query {
 }
 
 /// Searches these fields instead of the default one. There can be up to 8, each with a weight from 0.001 to 100.
-// RENAME: with_fields
-pub fn using<N: Into<String>>(query: Query, fields: impl IntoIterator<Item = (N, f32)>) -> Query {
+pub fn with_fields<N: Into<String>>(query: Query, fields: impl IntoIterator<Item = (N, f32)>) -> Query {
     let field = |(name, weight): (N, f32)| WeightedField {
         name: name.into(),
         weight: Some(weight),

@@ -45,7 +45,7 @@ async fn images_can_be_upserted_searched_read_and_deleted() {
     let response = omma
         .search(
             "photos",
-            query::picture("aaaaaaaa".as_bytes(), 2),
+            query::image("aaaaaaaa".as_bytes(), 2),
             &SearchOptions::default(),
         )
         .await
@@ -56,7 +56,7 @@ async fn images_can_be_upserted_searched_read_and_deleted() {
     );
 
     let neighbors = omma
-        .search("photos", query::stored("a", 1), &SearchOptions::default())
+        .search("photos", query::image_id("a", 1), &SearchOptions::default())
         .await
         .unwrap();
     assert_eq!(neighbors.hits[0].id, "b");
@@ -129,7 +129,7 @@ async fn unavailable_errors_are_retried_a_limited_number_of_times() {
     server.state.lock().faults.unavailable_calls = 1000;
     let limited_client = Omma::builder(server.endpoint()).retries(2).connect().await.unwrap();
     let error = limited_client
-        .search("c", query::stored("x", 1), &SearchOptions::default())
+        .search("c", query::image_id("x", 1), &SearchOptions::default())
         .await
         .unwrap_err();
     assert_eq!(error.reason(), Some(Reason::GroupUnavailable));
@@ -174,7 +174,7 @@ async fn timeout_is_sent_to_the_server() {
     omma.create_collection("c", None).await.unwrap();
     let client = omma.with_timeout(Duration::from_secs(2));
     client
-        .search("c", query::picture("abc".as_bytes(), 1), &SearchOptions::default())
+        .search("c", query::image("abc".as_bytes(), 1), &SearchOptions::default())
         .await
         .unwrap();
     let header = server.state.lock().last_timeout.clone().unwrap();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use omma_client::proto::{NewImage, WriteEffect};
-use omma_client::{IngestOptions, Ingested, Omma, image_from_content};
+use omma_client::{IngestOptions, IngestOutcome, Omma, image_from_content};
 use omma_common::error::Reason;
 use support::{FakeServer, Faults};
 
@@ -20,7 +20,7 @@ fn images(count: u32) -> Vec<NewImage> {
         .collect()
 }
 
-async fn ingest(omma: &Omma, images: Vec<NewImage>, options: IngestOptions) -> (Vec<Ingested>, Option<String>) {
+async fn ingest(omma: &Omma, images: Vec<NewImage>, options: IngestOptions) -> (Vec<IngestOutcome>, Option<String>) {
     let stream = omma.ingest("c", futures::stream::iter(images), options);
     let items: Vec<_> = stream.collect().await;
     let mut error = None;
@@ -131,7 +131,7 @@ async fn ingest_fails_if_the_server_stops_responding() {
     let options = IngestOptions {
         window_images: 4,
         reconnects: 1,
-        answer_timeout: Duration::from_millis(200),
+        response_timeout: Duration::from_millis(200),
         ..IngestOptions::default()
     };
     let work = ingest(&omma, images(10), options);

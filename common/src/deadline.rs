@@ -23,8 +23,7 @@ impl Deadline {
 
     /// Reads the caller's deadline from `grpc-timeout`. If the header is missing or invalid, the deadline is
     /// [`DEFAULT_DEADLINE_SECONDS`] from now.
-    // RENAME: from_metadata
-    pub fn of(metadata: &MetadataMap) -> Self {
+    pub fn from_metadata(metadata: &MetadataMap) -> Self {
         let requested = metadata
             .get(TIMEOUT_HEADER)
             .and_then(|v| v.to_str().ok())
@@ -35,19 +34,17 @@ impl Deadline {
     /// Returns an earlier deadline for the items of a batch. It reserves a fifth of the remaining time, at most 3 s,
     /// for storing the finished items and sending the response.
     pub fn for_parts(self) -> Self {
-        Self(self.0 - (self.left() / 5).min(Duration::from_secs(3)))
+        Self(self.0 - (self.remaining() / 5).min(Duration::from_secs(3)))
     }
 
     /// Returns the remaining time, or zero if the deadline has passed.
-    // RENAME: remaining
-    pub fn left(self) -> Duration {
+    pub fn remaining(self) -> Duration {
         self.0.saturating_duration_since(Instant::now())
     }
 
     /// Returns whether the deadline has passed.
-    // RENAME: has_passed
-    pub fn passed(self) -> bool {
-        self.left().is_zero()
+    pub fn has_passed(self) -> bool {
+        self.remaining().is_zero()
     }
 
     /// Returns this deadline, or `timeout` from now if that is sooner.
@@ -63,7 +60,7 @@ impl Deadline {
     /// Wraps `message` in a request that carries the remaining time as `grpc-timeout`, and the trace context.
     pub fn request<T>(self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
-        request.set_timeout(self.left());
+        request.set_timeout(self.remaining());
         #[cfg(feature = "trace")]
         crate::telemetry::inject(request.metadata_mut());
         request
@@ -127,7 +124,7 @@ mod tests {
     #[test]
     fn a_long_deadline_is_propagated_without_a_cap() {
         let long = Deadline::after(Duration::from_secs(500));
-        assert!(Deadline::of(long.request(()).metadata()).left() > Duration::from_secs(400));
+        assert!(Deadline::from_metadata(long.request(()).metadata()).remaining() > Duration::from_secs(400));
         assert_eq!(long.instant() - long.for_parts().instant(), Duration::from_secs(3));
     }
 

@@ -212,8 +212,7 @@ impl ApiError {
     }
 
     /// Converts a deadline error to the retryable `OVERLOADED`. Only use it for batch items that had no effect.
-    // RENAME: retryable_if_timed_out
-    pub fn unfinished_if_late(self) -> Self {
+    pub fn retryable_if_timed_out(self) -> Self {
         if self.reason != Reason::DeadlineExceeded {
             return self;
         }

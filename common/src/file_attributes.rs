@@ -226,8 +226,7 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
 
 /// Merges the `incoming` attributes of a client into those of a `file`. The more reliable capture time is kept, and
 /// flags that are false are removed.
-// RENAME: merge
-pub fn add(file: &mut Attributes, mut incoming: Attributes) {
+pub fn merge(file: &mut Attributes, mut incoming: Attributes) {
     // The client converted the image from another file, so the compression evidence of the upload is meaningless.
     if incoming.contains_key("format") {
         file.retain(|name, _| !is_evidence(name) && name != "quality");
@@ -248,19 +247,17 @@ pub fn add(file: &mut Attributes, mut incoming: Attributes) {
 }
 
 /// Whether merging `incoming` would leave the visible attributes of a `file` unchanged.
-// RENAME: is_up_to_date
-pub fn is_known_to(file: &Attributes, incoming: &Attributes) -> bool {
+pub fn is_up_to_date(file: &Attributes, incoming: &Attributes) -> bool {
     let mut before = file.clone();
     let mut after = file.clone();
-    add(&mut before, Attributes::new());
-    add(&mut after, incoming.clone());
+    merge(&mut before, Attributes::new());
+    merge(&mut after, incoming.clone());
     after.retain(|name, _| !is_evidence(name));
     before == after
 }
 
 /// Removes the location and its digests, unless the collection keeps locations.
-// RENAME: apply_gps_setting
-pub fn retain_kept(file: &mut Attributes, keep_gps: bool) {
+pub fn apply_gps_setting(file: &mut Attributes, keep_gps: bool) {
     if keep_gps {
         return;
     }
@@ -283,8 +280,7 @@ pub fn boxes(file: &Attributes) -> Vec<BoundingBox> {
 }
 
 /// Builds the attribute that [`boxes()`] reads. Returns `None` if there are no boxes.
-// RENAME: boxes_attribute
-pub fn of_boxes(regions: &[BoundingBox]) -> Option<(String, AttributeValue)> {
+pub fn boxes_attribute(regions: &[BoundingBox]) -> Option<(String, AttributeValue)> {
     (!regions.is_empty()).then(|| (BOXES.to_owned(), strings(regions.iter().copied().map(boxes::to_text))))
 }
 

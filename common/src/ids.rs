@@ -90,8 +90,7 @@ pub fn check_collection_name(name: &str) -> Result<(), InvalidName> {
 }
 
 /// Truncates an unvalidated collection name to the maximum valid length, for use in logs and error messages.
-// RENAME: truncate_collection_name
-pub fn shown_collection_name(name: &str) -> &str {
+pub fn truncate_collection_name(name: &str) -> &str {
     &name[..name.floor_char_boundary(MAX_COLLECTION_NAME_BYTES)]
 }
 
@@ -141,9 +140,9 @@ mod tests {
 
     #[test]
     fn long_names_are_shortened_for_messages() {
-        assert_eq!(shown_collection_name("photos"), "photos");
-        assert_eq!(shown_collection_name(&"é".repeat(1000)), "é".repeat(32));
-        assert_eq!(shown_collection_name(&format!("x{}", "é".repeat(1000))).len(), 63);
+        assert_eq!(truncate_collection_name("photos"), "photos");
+        assert_eq!(truncate_collection_name(&"é".repeat(1000)), "é".repeat(32));
+        assert_eq!(truncate_collection_name(&format!("x{}", "é".repeat(1000))).len(), 63);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use omma_proto::v1::{ModelFile, UploadModelFileRequest};
 
 use crate::error::ApiError;
 use crate::limits::{MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODEL_PART_BYTES, MAX_MODEL_PATH_BYTES};
-use crate::models::is_plain;
+use crate::models::is_safe_segment;
 
 /// The BLAKE3-256 digest of a file.
 pub type Digest = [u8; 32];
@@ -48,7 +48,7 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
             "model path bytes",
             MAX_MODEL_PATH_BYTES as u64,
         )?;
-        if !file.path.split('/').all(is_plain) {
+        if !file.path.split('/').all(is_safe_segment) {
             let problem = "must stay within the model's folder: each of its parts between '/' begins with a letter or \
                            digit, and has only these and '-', '_', '.'";
             return Err(ApiError::field(field("path"), problem));

@@ -16,8 +16,7 @@ pub const SENTENCES_ADVICE: &str =
 
 /// A recommended model, which can be downloaded by a short name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: RecommendedModel
-pub struct Recommended {
+pub struct RecommendedModel {
     /// Name on the command line.
     pub name: &'static str,
     /// `OWNER/NAME` on the hub.
@@ -25,8 +24,7 @@ pub struct Recommended {
     /// The commit that is fetched, so that all nodes of a cluster get the same weights.
     pub commit: &'static str,
     /// The license of the weights.
-    // RENAME: license
-    pub licence: &'static str,
+    pub license: &'static str,
     /// What the model is suitable for.
     pub purpose: &'static str,
     /// Approximate size of all files.
@@ -37,11 +35,11 @@ pub struct Recommended {
     pub side: Option<u32>,
 }
 
-const SIGLIP2: Recommended = Recommended {
+const SIGLIP2: RecommendedModel = RecommendedModel {
     name: "siglip2",
     repository: "google/siglip2-base-patch16-224",
     commit: "75de2d55ec2d0b4efc50b3e9ad70dba96a7b2fa2",
-    licence: "Apache-2.0",
+    license: "Apache-2.0",
     purpose: "sentences in many languages",
     megabytes: 1535,
     is_measured: true,
@@ -49,30 +47,30 @@ const SIGLIP2: Recommended = Recommended {
 };
 
 /// The recommended models. Those with a text encoder come first, in order of quality.
-pub const RECOMMENDED: [Recommended; 4] = [
+pub const RECOMMENDED: [RecommendedModel; 4] = [
     SIGLIP2,
-    Recommended {
+    RecommendedModel {
         name: "siglip2-160",
         purpose: "the same, twice as fast, less exact",
         side: Some(160),
         ..SIGLIP2
     },
     // The main branch of OpenAI's own B/32 has no safetensors.
-    Recommended {
+    RecommendedModel {
         name: "clip-b32",
         repository: "laion/CLIP-ViT-B-32-laion2B-s34B-b79K",
         commit: "1a25a446712ba5ee05982a381eed697ef9b435cf",
-        licence: "MIT",
+        license: "MIT",
         purpose: "English sentences",
         megabytes: 607,
         is_measured: false,
         side: None,
     },
-    Recommended {
+    RecommendedModel {
         name: "dinov2-small",
         repository: "facebook/dinov2-small",
         commit: "ed25f3a31f01632728cabb09d1542f84ab7b0056",
-        licence: "Apache-2.0",
+        license: "Apache-2.0",
         purpose: "images only, no words",
         megabytes: 88,
         is_measured: true,
@@ -81,7 +79,7 @@ pub const RECOMMENDED: [Recommended; 4] = [
 ];
 
 /// Returns the recommended model with this name or repository.
-pub fn recommended(name: &str) -> Option<&'static Recommended> {
+pub fn recommended(name: &str) -> Option<&'static RecommendedModel> {
     RECOMMENDED
         .iter()
         .find(|model| model.name == name || model.repository == name)
@@ -91,7 +89,7 @@ pub fn recommended(name: &str) -> Option<&'static Recommended> {
 pub fn repository(name: &str) -> Option<&str> {
     let is_repository = || {
         name.split_once('/')
-            .is_some_and(|(owner, name)| is_plain(owner) && is_plain(name))
+            .is_some_and(|(owner, name)| is_safe_segment(owner) && is_safe_segment(name))
     };
     recommended(name)
         .map(|model| model.repository)
@@ -135,8 +133,7 @@ pub fn name_in_cluster(name: &str) -> String {
 }
 
 /// Whether `name` can be used as a path or URL segment without escaping.
-// RENAME: is_safe_segment
-pub fn is_plain(name: &str) -> bool {
+pub fn is_safe_segment(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_allowed)
 }
@@ -153,8 +150,7 @@ pub fn whole_space(base: &VectorSpace) -> VectorSpace {
 }
 
 /// Returns the ID of a model's base vector space, given either that ID or the ID of its [`whole_space`].
-// RENAME: base_space_id
-pub fn own_space_id(id: &str) -> &str {
+pub fn base_space_id(id: &str) -> &str {
     id.strip_suffix(WHOLE_SUFFIX).unwrap_or(id)
 }
 
@@ -167,8 +163,7 @@ pub fn has_views(id: &str) -> bool {
 const OCR_PREFIX: &str = "omma-text-";
 
 /// Returns the placeholder vector space of an OCR model, given the digest of its files.
-// RENAME: ocr_space
-pub fn reader_space(digest: &str) -> VectorSpace {
+pub fn ocr_space(digest: &str) -> VectorSpace {
     VectorSpace {
         id: format!("{OCR_PREFIX}{digest:.16}"),
         dimension: 1,
@@ -176,8 +171,7 @@ pub fn reader_space(digest: &str) -> VectorSpace {
 }
 
 /// Whether `model` is an OCR model rather than an embedding model.
-// RENAME: is_ocr_model
-pub fn reads_text(model: &Model) -> bool {
+pub fn is_ocr_model(model: &Model) -> bool {
     model
         .vector_space
         .as_ref()
@@ -189,7 +183,7 @@ pub fn computes(model: &Model, space: &VectorSpace) -> bool {
     model
         .vector_space
         .as_ref()
-        .is_some_and(|base| base.id == own_space_id(&space.id) && base.dimension == space.dimension)
+        .is_some_and(|base| base.id == base_space_id(&space.id) && base.dimension == space.dimension)
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ impl Backoff {
     pub async fn sleep(&mut self, deadline: Deadline) -> bool {
         const MIN_ATTEMPT_TIME: Duration = Duration::from_millis(10);
         let wait = self.next_wait();
-        if wait + MIN_ATTEMPT_TIME >= deadline.left() {
+        if wait + MIN_ATTEMPT_TIME >= deadline.remaining() {
             return false;
         }
         tokio::time::sleep(wait).await;

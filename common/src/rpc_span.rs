@@ -15,7 +15,7 @@ use tracing::Span;
 use tracing::field::Empty;
 
 use crate::error::Reason;
-use crate::ids::shown_collection_name;
+use crate::ids::truncate_collection_name;
 
 /// Returns the name of each RPC method with its request type, such as `("omma.v1.SearchService/Search",
 /// "omma.v1.SearchRequest")`.
@@ -172,7 +172,7 @@ pub fn note_collection(name: &str) {
         set_attribute(
             &Span::current(),
             "omma.collection",
-            shown_collection_name(name).to_owned(),
+            truncate_collection_name(name).to_owned(),
         );
     }
 }

@@ -15,8 +15,7 @@ pub fn slot_of(id: &str) -> u16 {
 
 /// Returns the sort key of an image ID for listing in pseudorandom order. It uses a different seed than [`slot_of`], so
 /// the order is independent of placement.
-// RENAME: shuffle_key
-pub fn shuffled(id: &[u8]) -> [u8; 8] {
+pub fn shuffle_key(id: &[u8]) -> [u8; 8] {
     xxh3_64_with_seed(id, 1).to_be_bytes()
 }
 

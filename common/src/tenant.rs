@@ -4,8 +4,7 @@ use omma_proto::internal::v1::CollectionEntry;
 
 /// Returns the tenant that work on a collection is queued under. A collection without a tenant is queued under its own
 /// name.
-// RENAME: for_collection
-pub fn of(entry: &CollectionEntry) -> &str {
+pub fn for_collection(entry: &CollectionEntry) -> &str {
     let Some(collection) = &entry.collection else { return "" };
     if collection.tenant.is_empty() {
         &collection.name

@@ -123,7 +123,7 @@ impl Context {
         let (Scope::CollectionOrAlias(name) | Scope::Pinned(name, _)) = *scope else {
             return self.caller.authorize(scope);
         };
-        let map = self.cluster().known_map();
+        let map = self.cluster().cached_map();
         let collection = map.as_ref().and_then(|map| find_collection(map, *scope));
         self.caller
             .authorize_collection(collection.map_or(name, |collection| &collection.entry.name), name)
@@ -133,7 +133,7 @@ impl Context {
     pub(crate) fn audited_name(&self, scope: Scope<'_>) -> String {
         let map = self
             .cluster()
-            .known_map()
+            .cached_map()
             .filter(|_| matches!(scope, Scope::Pinned(..)));
         let pinned = map.as_ref().and_then(|map| find_collection(map, scope));
         pinned
@@ -206,14 +206,14 @@ impl Context {
     pub(crate) async fn delay_rejection(&self, cost: Option<RejectionCost>) {
         let delay = self.rejection_delay(cost);
         if !delay.is_zero() {
-            tokio::time::sleep(delay.min(self.deadline.left() / 2)).await;
+            tokio::time::sleep(delay.min(self.deadline.remaining() / 2)).await;
         }
     }
 }
 
 fn find_collection<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>> {
     match scope {
-        Scope::Pinned(_, uid) => map.pinned_collection(uid),
+        Scope::Pinned(_, uid) => map.collection_by_uid(uid),
         _ => map.collection(scope.collection()),
     }
 }

@@ -25,11 +25,9 @@ pub(crate) enum RetryAction {
     /// Retry at another replica, or at the same one later. The request had no effect.
     OtherReplica,
     /// Retry like `OtherReplica`, but with the same request ID, because a write may have been applied.
-    // RENAME: OutcomeUnknown
-    Unknown,
+    OutcomeUnknown,
     /// Retry with a newer cluster map, because slots have moved or are moving. The request had no effect.
-    // RENAME: RefreshMap
-    Moved,
+    RefreshMap,
     /// Return the error, because a retry would fail in the same way.
     Stop,
 }
@@ -53,8 +51,8 @@ impl From<ApiError> for NodeRequestError {
             | Reason::SchemaChanged
             | Reason::ModelNotReady
             | Reason::ShuttingDown => RetryAction::OtherReplica,
-            Reason::OutcomeUnknown => RetryAction::Unknown,
-            Reason::SlotsMoved => RetryAction::Moved,
+            Reason::OutcomeUnknown => RetryAction::OutcomeUnknown,
+            Reason::SlotsMoved => RetryAction::RefreshMap,
             _ => RetryAction::Stop,
         };
         Self { retry, error }
@@ -157,7 +155,7 @@ fn classify_transport_error(status: &Status, address: &str) -> NodeRequestError 
             if was_never_sent(status) {
                 RetryAction::OtherReplica
             } else {
-                RetryAction::Unknown
+                RetryAction::OutcomeUnknown
             },
             Reason::NodeUnreachable,
         ),
@@ -242,12 +240,12 @@ mod tests {
         let cases = [
             (
                 Status::unavailable("connection reset"),
-                RetryAction::Unknown,
+                RetryAction::OutcomeUnknown,
                 Reason::NodeUnreachable,
             ),
             (
                 Status::unknown("transport error"),
-                RetryAction::Unknown,
+                RetryAction::OutcomeUnknown,
                 Reason::NodeUnreachable,
             ),
             (

@@ -25,7 +25,7 @@ pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
 
 omma_common::metrics! {
     /// Rejected requests, by the resource that was exhausted.
-    REJECTED_REQUESTS: Counters = Counters::of(
+    REJECTED_REQUESTS: Counters = Counters::with_label(
         "omma_coordinator_rejected_total",
         "Requests rejected because the client exceeded its share of concurrent requests or of request memory.",
         "queue",

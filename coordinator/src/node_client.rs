@@ -171,8 +171,7 @@ requests! {
 
 impl NodeClient {
     /// Sends `request` once, with the deadline and the trace context. The error indicates whether to retry.
-    // RENAME: send
-    pub(crate) async fn call<R: NodeRequest>(
+    pub(crate) async fn send<R: NodeRequest>(
         &self,
         deadline: Deadline,
         request: R,
@@ -236,7 +235,7 @@ impl NodeClient {
         match tokio::time::timeout_at(deadline.within(CONNECT_TIMEOUT).instant(), transport.ready()).await {
             Ok(Ok(_)) => Ok(transport),
             Ok(Err(error)) => Err(unreachable(error.message().to_owned())),
-            Err(_) if deadline.passed() => Err(ApiError::new(
+            Err(_) if deadline.has_passed() => Err(ApiError::new(
                 Reason::DeadlineExceeded,
                 "the deadline passed before the request could be sent",
             )
@@ -347,7 +346,7 @@ mod tests {
         let client = nodes.get("127.0.0.1:1").unwrap();
         let deadline = Deadline::after(Duration::from_secs(5));
         let error = client
-            .call(deadline, node::GetNodeStatusRequest::default())
+            .send(deadline, node::GetNodeStatusRequest::default())
             .await
             .unwrap_err();
         assert_eq!(

@@ -37,7 +37,7 @@ impl HealthSource for Coordinator {
             limit as f64,
         );
 
-        let delay = self.search_hedge.now().as_secs_f64();
+        let delay = self.search_hedge.current().as_secs_f64();
         out.gauge(
             "omma_hedge_delay_seconds",
             "Time to wait for a replica before sending a hedged request.",
@@ -45,7 +45,7 @@ impl HealthSource for Coordinator {
             delay,
         );
 
-        let map = self.cluster.known_map();
+        let map = self.cluster.cached_map();
         let has_map = f64::from(u8::from(map.is_some()));
         out.gauge(
             "omma_cluster_map_known",
@@ -92,7 +92,7 @@ fn scrape_collections(out: &mut Scrape, map: &ClusterMap, readers: &HashMap<u64,
     let live_collections = || {
         map.collections
             .values()
-            .filter(|collection| !collection.deleting)
+            .filter(|collection| !collection.is_deleting)
             .map(|collection| &collection.entry)
     };
     out.gauge(

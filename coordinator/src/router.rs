@@ -101,8 +101,7 @@ pub(crate) struct GroupReader<'a> {
 
 impl GroupReader<'_> {
     /// Sends `request` to one group: to its leader, or to any replica if the consistency level allows it.
-    // RENAME: send_to_group
-    pub(crate) async fn one<R: NodeRequest>(
+    pub(crate) async fn send_to_group<R: NodeRequest>(
         self,
         group: GroupId,
         budget: RetryBudget,
@@ -125,8 +124,7 @@ impl GroupReader<'_> {
 
     /// Sends `request` to every group that owns slots. All slot ranges come from the same cluster map, even if a retry
     /// uses a newer one, so that each image is covered by exactly one response.
-    // RENAME: scatter
-    pub(crate) async fn all<R: ScatterRequest>(
+    pub(crate) async fn scatter<R: ScatterRequest>(
         self,
         request: &R,
         allow_partial: bool,
@@ -156,9 +154,8 @@ impl GroupReader<'_> {
     ///
     /// # Errors
     /// Fails with the error of the first group that fails.
-    // RENAME: scatter_or_fail
-    pub(crate) async fn all_or_fail<R: ScatterRequest>(self, request: &R) -> Result<Vec<R::Response>, ApiError> {
-        let results = self.all(request, false).await?;
+    pub(crate) async fn scatter_or_fail<R: ScatterRequest>(self, request: &R) -> Result<Vec<R::Response>, ApiError> {
+        let results = self.scatter(request, false).await?;
         results.into_iter().map(|(_, result)| result).collect()
     }
 
@@ -186,7 +183,7 @@ impl GroupReader<'_> {
                 continue;
             }
             pending.push(async move {
-                let read = self.one(group.group_id, budget, request.for_group(&self, group));
+                let read = self.send_to_group(group.group_id, budget, request.for_group(&self, group));
                 let result = self.context.deadline.run("the request to a shard group", read).await;
                 match result.flatten() {
                     Err(error) if error.reason == Reason::SlotsMoved => Err(error),

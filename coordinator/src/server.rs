@@ -20,7 +20,7 @@ use tonic_health::server::HealthReporter;
 use tower::{BoxError, ServiceBuilder, service_fn};
 
 use crate::access::{Access, AdmissionLayer};
-use crate::api::{Api, CALLS, transport_errors};
+use crate::api::{Api, RPC_TABLE, transport_errors};
 use crate::cluster_map::ClusterCache;
 use crate::config::Args;
 use crate::context::Coordinator;
@@ -80,9 +80,9 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         .layer(AdmissionLayer {
             access: coordinator.access.clone(),
             limits: coordinator.limiters.clone(),
-            roles_of: |path| CALLS.roles(path),
+            roles_for_path: |path| RPC_TABLE.roles(path),
         })
-        .map_response(move |response| transport_errors::explain(response, max_bytes));
+        .map_response(move |response| transport_errors::rewrite(response, max_bytes));
 
     let http = http.zip(http_security).map(|(listener, security)| {
         let mut gateway = Gateway::new(
@@ -113,7 +113,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         let incoming = listen(listener, security, connections);
         http::serve(
             incoming,
-            &CALLS.routes,
+            &RPC_TABLE.routes,
             gateway,
             args.http_allowlist.clone(),
             web_ui_config,
@@ -181,7 +181,7 @@ fn build_routes(api: Api, health: HealthServer<impl Health>) -> Result<Routes, B
     let mut router = Routes::new(health.max_decoding_message_size(MAX_BUILTIN_REQUEST_BYTES))
         .add_service(reflection_service()?.max_decoding_message_size(MAX_BUILTIN_REQUEST_BYTES))
         .into_axum_router();
-    for rpc in &CALLS.entries {
+    for rpc in &RPC_TABLE.entries {
         let api = api.clone();
         router = router.route_service(
             rpc.path,
@@ -192,7 +192,7 @@ fn build_routes(api: Api, health: HealthServer<impl Health>) -> Result<Routes, B
 }
 
 fn service_names() -> BTreeSet<&'static str> {
-    CALLS.entries.iter().map(|rpc| rpc.service()).collect()
+    RPC_TABLE.entries.iter().map(|rpc| rpc.service()).collect()
 }
 
 /// Waits until shutdown has begun and [`DRAIN_TIMEOUT`] has passed.

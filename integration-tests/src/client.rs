@@ -25,8 +25,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 /// The time after which a request is considered hung.
-// RENAME: REQUEST_TIMEOUT
-pub const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An interceptor that adds an optional API key to each request.
 #[derive(Debug, Clone, Default)]
@@ -42,8 +41,7 @@ impl Interceptor for Credentials {
 }
 
 /// The channel that the generated clients use.
-// RENAME: AuthenticatedChannel
-pub type Link = InterceptedService<Channel, Credentials>;
+pub type AuthenticatedChannel = InterceptedService<Channel, Credentials>;
 
 /// A client of one coordinator. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -57,14 +55,13 @@ pub fn channel(address: &str) -> Result<Channel> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
     Ok(endpoint
         .connect_timeout(Duration::from_secs(2))
-        .timeout(CALL_TIMEOUT)
+        .timeout(REQUEST_TIMEOUT)
         .connect_lazy())
 }
 
 impl Client {
     /// Creates a client for the coordinator at `address`. It connects on first use.
-    // RENAME: new
-    pub fn to(address: &str) -> Result<Self> {
+    pub fn new(address: &str) -> Result<Self> {
         Ok(Self {
             channel: channel(address)?,
             credentials: Credentials::default(),
@@ -73,12 +70,11 @@ impl Client {
 
     /// Creates a client that connects from `source_ip`. Without API keys, servers treat each address as a separate
     /// client.
-    // RENAME: with_source_ip
-    pub fn from(source_ip: IpAddr, address: &str) -> Result<Self> {
+    pub fn with_source_ip(source_ip: IpAddr, address: &str) -> Result<Self> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?.local_address(Some(source_ip));
         let channel = endpoint
             .connect_timeout(Duration::from_secs(2))
-            .timeout(CALL_TIMEOUT)
+            .timeout(REQUEST_TIMEOUT)
             .connect_lazy();
         Ok(Self {
             channel,
@@ -95,8 +91,7 @@ impl Client {
     }
 
     /// Returns a channel that sends this client's credentials.
-    // RENAME: authenticated_channel
-    pub fn link(&self) -> Link {
+    pub fn authenticated_channel(&self) -> AuthenticatedChannel {
         InterceptedService::new(self.channel(), self.credentials.clone())
     }
 
@@ -106,38 +101,38 @@ impl Client {
     }
 
     /// Returns a client for the collection service.
-    pub fn collections(&self) -> CollectionServiceClient<Link> {
-        CollectionServiceClient::new(self.link())
+    pub fn collections(&self) -> CollectionServiceClient<AuthenticatedChannel> {
+        CollectionServiceClient::new(self.authenticated_channel())
     }
 
     /// Returns a client for the model service.
-    pub fn models(&self) -> ModelServiceClient<Link> {
-        ModelServiceClient::new(self.link())
+    pub fn models(&self) -> ModelServiceClient<AuthenticatedChannel> {
+        ModelServiceClient::new(self.authenticated_channel())
     }
 
     /// Returns a client for the image service.
-    pub fn images(&self) -> ImageServiceClient<Link> {
+    pub fn images(&self) -> ImageServiceClient<AuthenticatedChannel> {
         // Exceed the server's limit, so that tests can send oversized requests.
-        ImageServiceClient::new(self.link())
+        ImageServiceClient::new(self.authenticated_channel())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(4 * MAX_MESSAGE_BYTES)
     }
 
     /// Returns a client for the search service.
-    pub fn searches(&self) -> SearchServiceClient<Link> {
-        SearchServiceClient::new(self.link())
+    pub fn searches(&self) -> SearchServiceClient<AuthenticatedChannel> {
+        SearchServiceClient::new(self.authenticated_channel())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(4 * MAX_MESSAGE_BYTES)
     }
 
     /// Returns a client for the cluster service.
-    pub fn cluster(&self) -> ClusterServiceClient<Link> {
-        ClusterServiceClient::new(self.link())
+    pub fn cluster(&self) -> ClusterServiceClient<AuthenticatedChannel> {
+        ClusterServiceClient::new(self.authenticated_channel())
     }
 
     /// Returns a client for the subscription service.
-    pub fn subscriptions(&self) -> SubscriptionServiceClient<Link> {
-        SubscriptionServiceClient::new(self.link())
+    pub fn subscriptions(&self) -> SubscriptionServiceClient<AuthenticatedChannel> {
+        SubscriptionServiceClient::new(self.authenticated_channel())
     }
 
     /// Returns the status of the cluster.
@@ -161,7 +156,7 @@ impl Client {
             request_id: request_id(),
             ..CreateCollectionRequest::default()
         };
-        let response = retrying("CreateCollection", CALL_TIMEOUT, || {
+        let response = retrying("CreateCollection", REQUEST_TIMEOUT, || {
             let mut client = self.collections();
             let request = request.clone();
             async move { client.create_collection(request).await }
@@ -189,8 +184,7 @@ impl Client {
     }
 
     /// Upserts images in one request, without retries.
-    // RENAME: upsert
-    pub async fn put(&self, collection: &str, images: Vec<NewImage>) -> Result<UpsertImagesResponse, Status> {
+    pub async fn upsert(&self, collection: &str, images: Vec<NewImage>) -> Result<UpsertImagesResponse, Status> {
         let request = UpsertImagesRequest {
             collection: collection.to_owned(),
             images,
@@ -312,7 +306,7 @@ where
 {
     let deadline = Instant::now() + timeout;
     loop {
-        match tokio::time::timeout_at(deadline + CALL_TIMEOUT, call()).await {
+        match tokio::time::timeout_at(deadline + REQUEST_TIMEOUT, call()).await {
             Ok(Ok(response)) => return Ok(response),
             Ok(Err(status)) if is_retryable(status.code()) && Instant::now() < deadline => {
                 tokio::time::sleep(RETRY_INTERVAL).await;

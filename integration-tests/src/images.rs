@@ -86,8 +86,7 @@ pub fn crop(image: &RgbImage, fraction: f32) -> RgbImage {
 }
 
 /// Builds a small PNG whose header falsely declares `width` × `height` pixels.
-// RENAME: png_with_forged_size
-pub fn lying_png(width: u32, height: u32) -> Result<Bytes> {
+pub fn png_with_forged_size(width: u32, height: u32) -> Result<Bytes> {
     let mut bytes = png(&draw(1, 16, 16))?.to_vec();
     bytes[16..20].copy_from_slice(&width.to_be_bytes());
     bytes[20..24].copy_from_slice(&height.to_be_bytes());
@@ -128,7 +127,7 @@ mod tests {
     #[test]
     fn forged_png_header_is_well_formed() {
         assert_eq!(crc32(b"123456789"), 0xCBF4_3926);
-        let reader = image::ImageReader::new(Cursor::new(lying_png(50_000, 40_000).unwrap()));
+        let reader = image::ImageReader::new(Cursor::new(png_with_forged_size(50_000, 40_000).unwrap()));
         let dimensions = reader.with_guessed_format().unwrap().into_dimensions().unwrap();
         assert_eq!(dimensions, (50_000, 40_000));
     }

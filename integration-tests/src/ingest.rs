@@ -16,8 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An acknowledged write.
 #[derive(Debug, Clone)]
-// RENAME: AcknowledgedWrite
-pub struct Acknowledged {
+pub struct AcknowledgedWrite {
     /// Image ID.
     pub id: String,
     /// The stored embedding.
@@ -38,13 +37,13 @@ pub struct Ingest {
 struct SharedState {
     stop: AtomicBool,
     count: AtomicU64,
-    acknowledged: Mutex<Vec<Acknowledged>>,
+    acknowledged: Mutex<Vec<AcknowledgedWrite>>,
     /// The error that ended a writer.
     first_error: OnceLock<String>,
 }
 
 impl SharedState {
-    fn take(&self) -> Vec<Acknowledged> {
+    fn take(&self) -> Vec<AcknowledgedWrite> {
         std::mem::take(&mut self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -64,14 +63,12 @@ pub struct IngestOptions {
 
 impl Ingest {
     /// Starts the writers.
-    // RENAME: start
-    pub fn begin(client: &Client, options: &IngestOptions) -> Self {
-        Self::begin_named(client, options, "")
+    pub fn start(client: &Client, options: &IngestOptions) -> Self {
+        Self::start_with_prefix(client, options, "")
     }
 
     /// Starts the writers, which prefix all image IDs with `prefix`.
-    // RENAME: start_with_prefix
-    pub fn begin_named(client: &Client, options: &IngestOptions, prefix: &str) -> Self {
+    pub fn start_with_prefix(client: &Client, options: &IngestOptions, prefix: &str) -> Self {
         let shared = Arc::new(SharedState::default());
         let mut writers = JoinSet::new();
         for writer in 0..options.writers {
@@ -122,7 +119,7 @@ impl Ingest {
 
     /// Lets every writer finish its current write, and returns all writes. Writers retry until they succeed, so no
     /// write has an unknown outcome.
-    pub async fn finish(mut self) -> Result<Vec<Acknowledged>> {
+    pub async fn finish(mut self) -> Result<Vec<AcknowledgedWrite>> {
         self.shared.stop.store(true, Ordering::Relaxed);
         while let Some(writer) = self.writers.join_next().await {
             writer.context("a writer panicked")??;
@@ -155,7 +152,7 @@ async fn write(
             .store(&options.collection, vec![vector_image(&id, vector.clone())], TIMEOUT)
             .await?;
         shared.count.fetch_add(1, Ordering::Relaxed);
-        let acknowledged = Acknowledged {
+        let acknowledged = AcknowledgedWrite {
             id,
             vector,
             at: Instant::now(),
@@ -170,7 +167,7 @@ async fn write(
 }
 
 /// Returns the longest interval between two consecutive acknowledgments.
-pub fn longest_gap(acknowledged: &[Acknowledged]) -> Duration {
+pub fn longest_gap(acknowledged: &[AcknowledgedWrite]) -> Duration {
     let mut times: Vec<Instant> = acknowledged.iter().map(|write| write.at).collect();
     times.sort_unstable();
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()

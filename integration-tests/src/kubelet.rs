@@ -105,8 +105,7 @@ impl Kubelet {
     }
 
     /// Whether the process receives traffic.
-    // RENAME: is_ready
-    pub fn ready(&self) -> bool {
+    pub fn is_ready(&self) -> bool {
         let events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
         let readiness = |event: &KubeletEvent| match event {
             KubeletEvent::Ready => Some(true),
@@ -121,8 +120,7 @@ impl Kubelet {
     }
 
     /// Returns all events so far, each with its time since the start.
-    // RENAME: events
-    pub fn seen(&self) -> Vec<(Duration, KubeletEvent)> {
+    pub fn events(&self) -> Vec<(Duration, KubeletEvent)> {
         self.events.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -204,6 +202,6 @@ mod tests {
     async fn unreachable_process_never_starts() {
         let kubelet = Kubelet::watch("127.0.0.1:1");
         tokio::time::sleep(SECOND / 5).await;
-        assert_eq!((kubelet.seen(), kubelet.ready()), (vec![], false));
+        assert_eq!((kubelet.events(), kubelet.is_ready()), (vec![], false));
     }
 }

@@ -8,8 +8,7 @@ use crate::admin::get;
 use crate::folders::repository;
 
 /// Returns the names of the metrics that a server exposes.
-// RENAME: exposed_names
-pub async fn exposed(address: &str) -> Result<BTreeSet<String>> {
+pub async fn exposed_names(address: &str) -> Result<BTreeSet<String>> {
     let (_, body) = get(address, "/metrics").await?;
     let type_lines = body.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     Ok(type_lines
@@ -19,8 +18,7 @@ pub async fn exposed(address: &str) -> Result<BTreeSet<String>> {
 }
 
 /// Returns the name of the metric family, without any histogram suffix.
-// RENAME: family_name
-pub fn whole(name: &str) -> &str {
+pub fn family_name(name: &str) -> &str {
     ["_bucket", "_sum", "_count"]
         .iter()
         .find_map(|suffix| name.strip_suffix(suffix))
@@ -31,12 +29,11 @@ pub fn whole(name: &str) -> &str {
 pub fn mentioned_names(text: &str) -> BTreeSet<String> {
     let is_name = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     let words = text.split(|c| !is_name(c)).filter(|word| word.starts_with("omma_"));
-    words.map(|word| whole(word).to_owned()).collect()
+    words.map(|word| family_name(word).to_owned()).collect()
 }
 
 /// Returns the metric names in the first column of the tables in `docs/operations/monitoring.md`.
-// RENAME: documented_names
-pub fn documented() -> Result<BTreeSet<String>> {
+pub fn documented_names() -> Result<BTreeSet<String>> {
     let text = std::fs::read_to_string(repository().join("docs/operations/monitoring.md"))?;
     let rows = text
         .lines()

@@ -103,22 +103,19 @@ impl ObjectStore {
     }
 
     /// Serves `requests` more requests. Later ones hang, until [`Self::resume`] is called.
-    // RENAME: stall_after
-    pub fn stop_after(&self, requests: usize) -> Result<()> {
+    pub fn stall_after(&self, requests: usize) -> Result<()> {
         let limit = self.read_counter("requests").unwrap_or(0) + requests;
         std::fs::write(self.folder.join("request-limit"), limit.to_string()).context("cannot change the request limit")
     }
 
     /// Returns whether a request is hanging because of [`Self::stall_after`].
-    // RENAME: is_stalled
-    pub fn holds_requests(&self) -> bool {
+    pub fn is_stalled(&self) -> bool {
         self.read_counter("request-limit")
             .is_some_and(|limit| self.read_counter("requests").unwrap_or(0) > limit)
     }
 
     /// Serves all new requests again.
-    // RENAME: resume
-    pub fn go_on(&self) -> Result<()> {
+    pub fn resume(&self) -> Result<()> {
         std::fs::remove_file(self.folder.join("request-limit")).context("cannot change the request limit")
     }
 }

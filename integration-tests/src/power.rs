@@ -70,7 +70,7 @@ async fn write_until_power_failure(
         seed,
     };
     let prefix = format!("f{failure}-");
-    let ingest = Ingest::begin_named(client, &options, &prefix);
+    let ingest = Ingest::start_with_prefix(client, &options, &prefix);
     ingest.wait_for(WRITES_PER_FAILURE, TIMEOUT).await?;
     disk.power_off()?;
     // The node is killed a little later, so that false acknowledgments after the failure would be noticed, too.

@@ -93,8 +93,7 @@ impl Process {
     }
 
     /// Returns the exit status, if the process has exited on its own.
-    // RENAME: exit_status
-    pub fn ended(&self) -> Option<ExitStatus> {
+    pub fn exit_status(&self) -> Option<ExitStatus> {
         self.child().as_mut().and_then(|c| c.try_wait().ok().flatten())
     }
 
@@ -118,7 +117,7 @@ impl Process {
         self.signal("TERM")?;
         let started_at = Instant::now();
         while started_at.elapsed() < timeout {
-            if let Some(status) = self.ended() {
+            if let Some(status) = self.exit_status() {
                 self.kill();
                 return if status.success() {
                     Ok(())
@@ -180,8 +179,7 @@ impl Drop for Process {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Memory {
     /// Current memory.
-    // RENAME: current
-    pub now: u64,
+    pub current: u64,
     /// Peak memory.
     pub peak: u64,
 }
@@ -193,7 +191,7 @@ fn parse_memory(status: &str) -> Option<Memory> {
         Some(kib << 10)
     };
     Some(Memory {
-        now: field("VmRSS:")?,
+        current: field("VmRSS:")?,
         peak: field("VmHWM:")?,
     })
 }
@@ -220,7 +218,7 @@ mod tests {
         assert_eq!(
             parse_memory(text),
             Some(Memory {
-                now: 1 << 20,
+                current: 1 << 20,
                 peak: 2 << 20
             })
         );
@@ -236,8 +234,8 @@ mod tests {
             assert!(process.start().is_err(), "it is already running");
             process.signal("STOP").unwrap();
             process.signal("CONT").unwrap();
-            assert!(process.ended().is_none());
-            assert!(process.memory().unwrap().now > 0);
+            assert!(process.exit_status().is_none());
+            assert!(process.memory().unwrap().current > 0);
             while !process.log_tail(100).ends_with("begun\n") {
                 std::thread::sleep(std::time::Duration::from_millis(5));
             }

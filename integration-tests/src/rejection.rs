@@ -18,14 +18,12 @@ pub struct Rejection {
     /// Message for developers.
     pub message: String,
     /// Whether it has `RetryInfo`.
-    // RENAME: has_retry_info
-    pub retry: bool,
+    pub has_retry_info: bool,
 }
 
 impl Rejection {
     /// Parses the status of a failed request. Fails if it has no `ErrorInfo` from Omma.
-    // RENAME: from_status
-    pub fn of(status: &Status) -> Result<Self> {
+    pub fn from_status(status: &Status) -> Result<Self> {
         let info = status
             .get_details_error_info()
             .with_context(|| format!("no ErrorInfo in {status:?}"))?;
@@ -44,13 +42,12 @@ impl Rejection {
             reason: info.reason,
             fields: fields.into_iter().map(|violation| violation.field).collect(),
             message: status.message().to_owned(),
-            retry: status.get_details_retry_info().is_some(),
+            has_retry_info: status.get_details_retry_info().is_some(),
         })
     }
 
     /// Parses the error of one image or query in a batch response. Fails if the item succeeded.
-    // RENAME: from_item
-    pub fn of_part(error: Option<&RpcStatus>) -> Result<Self> {
+    pub fn from_item(error: Option<&RpcStatus>) -> Result<Self> {
         let error = error.filter(|error| error.code != 0).context("was not rejected")?;
         let info = error
             .get_details_error_info()
@@ -70,23 +67,21 @@ impl Rejection {
             reason: info.reason,
             fields: fields.into_iter().map(|violation| violation.field).collect(),
             message: error.message.clone(),
-            retry: error.get_details_retry_info().is_some(),
+            has_retry_info: error.get_details_retry_info().is_some(),
         })
     }
 
     /// Parses the error of a request that is expected to fail.
-    // RENAME: from_result
-    pub fn of_call<T: std::fmt::Debug>(outcome: Result<T, Status>) -> Result<Self> {
+    pub fn from_result<T: std::fmt::Debug>(outcome: Result<T, Status>) -> Result<Self> {
         match outcome {
             Ok(response) => bail!("was not rejected: {response:?}"),
-            Err(status) => Self::of(&status),
+            Err(status) => Self::from_status(&status),
         }
     }
 
     /// Checks that the error has the given reason, the matching gRPC code, and a message. Unless `field` is empty, the
     /// path of a field violation must contain it.
-    // RENAME: check
-    pub fn is(&self, reason: Reason, field: &str) -> Result<()> {
+    pub fn check(&self, reason: Reason, field: &str) -> Result<()> {
         ensure!(self.reason == reason.name(), "{} expected: {self:?}", reason.name());
         ensure!(
             self.code == reason.code(),
@@ -108,14 +103,14 @@ mod tests {
     #[test]
     fn parses_request_and_item_errors_from_omma_only() {
         let error = ApiError::field("query.k", "must be at most 1000");
-        let rejection = Rejection::of(&error.to_status()).unwrap();
-        let item_rejection = Rejection::of_part(Some(&error.to_rpc_status())).unwrap();
+        let rejection = Rejection::from_status(&error.to_status()).unwrap();
+        let item_rejection = Rejection::from_item(Some(&error.to_rpc_status())).unwrap();
         assert_eq!(rejection, item_rejection);
-        rejection.is(Reason::InvalidArgument, "k").unwrap();
-        assert!(rejection.is(Reason::InvalidArgument, "id").is_err());
-        assert!(rejection.is(Reason::InvalidImage, "k").is_err());
-        assert!(Rejection::of(&Status::unavailable("tcp")).is_err());
-        assert!(Rejection::of_part(None).is_err());
-        assert!(Rejection::of_part(Some(&RpcStatus::default())).is_err());
+        rejection.check(Reason::InvalidArgument, "k").unwrap();
+        assert!(rejection.check(Reason::InvalidArgument, "id").is_err());
+        assert!(rejection.check(Reason::InvalidImage, "k").is_err());
+        assert!(Rejection::from_status(&Status::unavailable("tcp")).is_err());
+        assert!(Rejection::from_item(None).is_err());
+        assert!(Rejection::from_item(Some(&RpcStatus::default())).is_err());
     }
 }

@@ -21,8 +21,7 @@ use crate::placement::group_of;
 const BATCH_SIZE: usize = 500;
 
 /// Returns the state that a node reports to the metadata leader.
-// RENAME: observe_node
-pub async fn observed(cluster: &Cluster, node: usize) -> Result<ObserveNodeResponse> {
+pub async fn observe_node(cluster: &Cluster, node: usize) -> Result<ObserveNodeResponse> {
     let mut client = PlacementServiceClient::new(channel(cluster.shard_address(node)?)?);
     Ok(client.observe_node(ObserveNodeRequest {}).await?.into_inner())
 }
@@ -41,8 +40,7 @@ pub fn node_status(cluster: &Cluster, status: &GetClusterStatusResponse, node: u
 }
 
 /// Fetches a node's copy of the metadata.
-// RENAME: node_metadata
-pub async fn metadata_of(cluster: &Cluster, node: usize) -> Result<Metadata> {
+pub async fn node_metadata(cluster: &Cluster, node: usize) -> Result<Metadata> {
     let mut client = MetadataServiceClient::new(channel(cluster.shard_address(node)?)?);
     let response = client.get_metadata(GetMetadataRequest::default()).await?.into_inner();
     response
@@ -51,10 +49,9 @@ pub async fn metadata_of(cluster: &Cluster, node: usize) -> Result<Metadata> {
 }
 
 /// Looks up `ids` on every running replica, and returns a description of each missing copy.
-// RENAME: find_missing
-pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Result<Vec<String>> {
+pub async fn find_missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Result<Vec<String>> {
     let running = (0..cluster.nodes()).filter(|n| cluster.shard_process(*n).is_ok_and(|p| p.pid().is_some()));
-    let metadata = metadata_of(cluster, running.clone().next().context("no node runs")?).await?;
+    let metadata = node_metadata(cluster, running.clone().next().context("no node runs")?).await?;
     let by_group = ids_by_group(&metadata, ids)?;
     let mut lost = Vec::new();
     for node in running {
@@ -84,9 +81,13 @@ pub async fn missing(cluster: &Cluster, collection: &str, ids: &[String]) -> Res
 }
 
 /// Runs `query` on the replica of each shard group on `node`, which must host all groups.
-// RENAME: search_replicas
-pub async fn answers(cluster: &Cluster, node: usize, collection: &str, query: &GroupQuery) -> Result<Vec<GroupHits>> {
-    let metadata = metadata_of(cluster, node).await?;
+pub async fn search_replicas(
+    cluster: &Cluster,
+    node: usize,
+    collection: &str,
+    query: &GroupQuery,
+) -> Result<Vec<GroupHits>> {
+    let metadata = node_metadata(cluster, node).await?;
     let mut hits = Vec::new();
     let mut client = ShardServiceClient::new(channel(cluster.shard_address(node)?)?);
     for group in metadata.groups.iter().filter(|group| group.group_id != 0) {
@@ -148,7 +149,7 @@ async fn stored_ids(
             .await
             .with_context(|| format!("querying shard node {node}"))?;
         for image in response.into_inner().images {
-            for field in Schema::from(header).added().filter(|field| field.is_vector()) {
+            for field in Schema::from(header).user_fields().filter(|field| field.is_vector()) {
                 let dimension =
                     schema::values::whole_embedding(&image.values, field.id).map(|embedding| embedding.len());
                 ensure!(

@@ -14,15 +14,14 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 /// The certificates and API keys of a cluster, stored in its run folder.
 #[derive(Debug)]
-// RENAME: Secrets
-pub struct Secured {
+pub struct Secrets {
     folder: PathBuf,
     authority: Authority,
     key: String,
     other_key: String,
 }
 
-impl Secured {
+impl Secrets {
     /// Creates all files in `folder`.
     pub fn new(folder: &Path) -> Result<Self> {
         let key = |id: &str| new_key(id, &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None);
@@ -88,8 +87,7 @@ impl Secured {
     }
 
     /// Copies the certificate `name`, its key and the trusted authorities, to simulate leaked credentials.
-    // RENAME: leak_credentials
-    pub fn stolen(&self, name: &str) -> Result<PeerTls> {
+    pub fn leak_credentials(&self, name: &str) -> Result<PeerTls> {
         let copy_file = |file: String| -> Result<PathBuf> {
             let copy = self.file(&format!("stolen-{file}"));
             std::fs::copy(self.file(&file), &copy)?;

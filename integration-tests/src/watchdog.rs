@@ -23,8 +23,7 @@ pub struct Watchdog(Child);
 
 impl Watchdog {
     /// Starts to watch `folder`.
-    // RENAME: start
-    pub fn over(folder: &Path) -> Result<Self> {
+    pub fn start(folder: &Path) -> Result<Self> {
         let child = Command::new("sh")
             .arg("-c")
             .arg(SCRIPT)
@@ -55,7 +54,7 @@ mod tests {
         std::fs::create_dir_all(&folder).unwrap();
         let mut sleeper = Command::new("sleep").arg("60").spawn().unwrap();
         std::fs::write(folder.join("a.pid"), sleeper.id().to_string()).unwrap();
-        drop(Watchdog::over(&folder).unwrap());
+        drop(Watchdog::start(&folder).unwrap());
         assert!(!sleeper.wait().unwrap().success());
         assert!(!folder.exists());
     }

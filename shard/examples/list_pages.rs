@@ -72,7 +72,7 @@ fn record(n: u64, images: u64) -> UpsertRecord {
         id: format!("photos/{number:08}/{n}.jpg"),
         values: [
             (FIELD, embedding),
-            (ATTRIBUTES, values::of_attributes(attributes, Bytes::new())),
+            (ATTRIBUTES, values::encode_attributes(attributes, Bytes::new())),
         ]
         .into(),
         ..UpsertRecord::default()
@@ -115,7 +115,7 @@ fn page_starts(state: &ImageState, options: &ListOptions<'_>) -> Result<Vec<Vec<
             .last()
             .map(|image| image.sort_key.to_vec())
             .unwrap_or_default();
-        if !page.more {
+        if !page.has_more {
             // Always include the last full page.
             let near_end = page
                 .images

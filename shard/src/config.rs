@@ -205,7 +205,7 @@ pub struct EncoderArgs {
 impl EncoderArgs {
     fn config(&self, memory: MemoryShares) -> EncoderConfig {
         EncoderConfig {
-            model: self.model.clone().map_or(ModelSource::BuiltIn, ModelSource::named),
+            model: self.model.clone().map_or(ModelSource::BuiltIn, ModelSource::resolve),
             device: self.device,
             precision: self.model_precision,
             runtime_library: self.onnxruntime.clone(),

@@ -66,7 +66,7 @@ impl DiskSpace {
     pub(crate) fn assess(&self) -> DiskSpaceLevel {
         match self.free() {
             Some(free) if free < self.reserve => DiskSpaceLevel::None,
-            Some(free) if free < self.reserve.saturating_add(self.reserve / 4) => DiskSpaceLevel::Little,
+            Some(free) if free < self.reserve.saturating_add(self.reserve / 4) => DiskSpaceLevel::Low,
             _ => DiskSpaceLevel::Ample,
         }
     }
@@ -146,8 +146,8 @@ mod tests {
             levels,
             [
                 DiskSpaceLevel::None,
-                DiskSpaceLevel::Little,
-                DiskSpaceLevel::Little,
+                DiskSpaceLevel::Low,
+                DiskSpaceLevel::Low,
                 DiskSpaceLevel::Ample
             ]
         );

@@ -1,7 +1,7 @@
 //! The counters and histograms of a shard node. [`crate::node`] adds gauges when the metrics are scraped.
 
 omma_common::metrics! {
-    REJECTED: Counters = Counters::of(
+    REJECTED: Counters = Counters::with_label(
         "omma_shard_rejected_total",
         "Requests rejected because a queue, or the disk, was full.",
         "queue",
@@ -14,7 +14,7 @@ omma_common::metrics! {
     PROPOSAL_SECONDS: Histogram =
         Histogram::new("omma_proposal_seconds", "Time from a proposal until the leader has applied it.", SECONDS);
     PROPOSALS: Counters =
-        Counters::of("omma_proposals_total", "Proposals by outcome: OK, or the error reason.", "outcome", &["OK"]);
+        Counters::with_label("omma_proposals_total", "Proposals by outcome: OK, or the error reason.", "outcome", &["OK"]);
     PROPOSALS_OK: Counter = PROPOSALS.with(&["OK"]);
     APPLY_SECONDS: Histogram =
         Histogram::new("omma_apply_seconds", "Time to apply one chunk of committed entries.", SECONDS);

@@ -150,7 +150,7 @@ async fn ingest_in_streams(
             dataset.image(row)
         });
         let options = IngestOptions {
-            answer_timeout: RESPONSE_TIMEOUT,
+            response_timeout: RESPONSE_TIMEOUT,
             ..IngestOptions::default()
         };
         let omma = &connections[client % connections.len()];

@@ -114,7 +114,7 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
             let queries = images
                 .into_iter()
                 .take(args.data.queries)
-                .map(|(_, bytes)| query::picture(bytes, args.k));
+                .map(|(_, bytes)| query::image(bytes, args.k));
             return Ok((queries.map(with_accuracy).collect(), None));
         }
     };

@@ -1,8 +1,7 @@
 //! Helpers for walking an error's chain of sources.
 
 /// Returns the message of the root cause. The outer errors of HTTP libraries rarely add anything useful.
-// RENAME: root_cause
-pub fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
+pub fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     std::iter::successors(Some(error), |&error| error.source())
         .last()
         .unwrap_or(error)

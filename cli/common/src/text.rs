@@ -71,8 +71,7 @@ pub fn hex(bytes: &[u8]) -> String {
 }
 
 /// Describes the type of `value` for messages. Types that are comparable with each other share a description.
-// RENAME: describe_type
-pub fn class(value: &AttributeValue) -> Option<&'static str> {
+pub fn describe_type(value: &AttributeValue) -> Option<&'static str> {
     Some(match value.kind.as_ref()? {
         Kind::StringValue(_) | Kind::StringListValue(_) => "a string",
         Kind::IntegerValue(_) | Kind::FloatValue(_) => "a number",

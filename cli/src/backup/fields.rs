@@ -3,7 +3,7 @@
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
 use omma_common::error::Reason;
-use omma_common::models::{computes, own_space_id, reads_text, recommended};
+use omma_common::models::{base_space_id, computes, is_ocr_model, recommended};
 use omma_common::schema::{Schema, source};
 
 use super::manifest::collection_or_empty;
@@ -23,7 +23,7 @@ pub(super) async fn resolve_models(
     let mut cluster_models = omma.list_models().await?.models;
     let mut metadata = metadata.clone();
     let saved = collection_or_empty(Some(&metadata)).clone();
-    for (saved_field, field) in Schema::from(&saved).added().zip(
+    for (saved_field, field) in Schema::from(&saved).user_fields().zip(
         metadata
             .collection
             .iter_mut()
@@ -71,12 +71,12 @@ async fn resolve_ocr_model(
     cluster_models: &mut Vec<Model>,
     without_models: bool,
 ) -> Result<String, CliError> {
-    if !name.is_empty() && !without_models && !cluster_models.iter().any(reads_text) {
+    if !name.is_empty() && !without_models && !cluster_models.iter().any(is_ocr_model) {
         cluster_models.extend(model_upload::upload_if_cached(omma, name, name).await?);
     }
     match cluster_models
         .iter()
-        .filter(|model| reads_text(model))
+        .filter(|model| is_ocr_model(model))
         .max_by_key(|model| model.name == name)
     {
         Some(model) if !name.is_empty() => Ok(model.name.clone()),
@@ -93,7 +93,7 @@ async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]
     let name = &field.model;
     let vector_space = field.vector_space.clone().unwrap_or_default();
     let space = &vector_space.id;
-    let reason = match model_upload::upload_if_cached(omma, name, own_space_id(space)).await? {
+    let reason = match model_upload::upload_if_cached(omma, name, base_space_id(space)).await? {
         Some(model) if computes(&model, &vector_space) => return Ok(model),
         Some(other) => {
             // The vector space is only known after loading, so undo the upload.
@@ -114,7 +114,10 @@ async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]
 
 /// Warns about each field that has a model in the `saved` collection, but not in the `restored` one.
 pub(super) fn warn_about_missing_models(saved: &Collection, restored: &Collection) {
-    for (saved_field, restored_field) in Schema::from(saved).added().zip(Schema::from(restored).added()) {
+    for (saved_field, restored_field) in Schema::from(saved)
+        .user_fields()
+        .zip(Schema::from(restored).user_fields())
+    {
         if saved_field.is_text() && saved_field.is_computed() && !restored_field.is_computed() {
             note(format!(
                 "omma: the cluster has no model for the field {}, so OCR will not run on new images",
@@ -136,7 +139,10 @@ pub(super) fn warn_about_missing_models(saved: &Collection, restored: &Collectio
 pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
     let collection = omma.get_collection(name).await?;
     let mut jobs = Vec::new();
-    for field in Schema::from(&collection).added().filter(|field| field.is_computed()) {
+    for field in Schema::from(&collection)
+        .user_fields()
+        .filter(|field| field.is_computed())
+    {
         let eligible_count = field
             .computed_from()
             .map_or(collection.image_count(), |input| input.image_count());

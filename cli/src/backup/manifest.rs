@@ -96,7 +96,7 @@ pub(crate) async fn read<T: DeserializeOwned>(store: &Store, name: &str) -> Resu
     };
     decode(&bytes)
         .map(Some)
-        .map_err(|problem| CliError::Failed(format!("{} {problem}", store.location.of(name))))
+        .map_err(|problem| CliError::Failed(format!("{} {problem}", store.location.display_path(name))))
 }
 
 /// Writes a manifest atomically. It is durable when this returns.

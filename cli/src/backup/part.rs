@@ -102,7 +102,7 @@ impl PartWriter {
 
 /// Reads a whole part and checks it against its manifest.
 pub(crate) async fn load(store: &Store, part: &Part) -> Result<Bytes, CliError> {
-    let name = store.location.of(&part.file);
+    let name = store.location.display_path(&part.file);
     let bytes = part.bytes;
     if bytes > MAX_PART_BYTES {
         let text = format!("{name} has {bytes} bytes according to its manifest, more than a part can have");
@@ -130,7 +130,10 @@ pub(crate) async fn check_size(store: &Store, part: &Part) -> Result<(), CliErro
 }
 
 fn corruption_error(store: &Store, part: &Part, reason: &str) -> CliError {
-    CliError::Failed(format!("{} is damaged: {reason}", store.location.of(&part.file)))
+    CliError::Failed(format!(
+        "{} is damaged: {reason}",
+        store.location.display_path(&part.file)
+    ))
 }
 
 /// Decodes the images of a loaded part. `name` is for error messages.

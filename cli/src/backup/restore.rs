@@ -68,7 +68,7 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
         }
         (RootManifest::Cluster(_), Some(_)) => {
             let location = &store.location;
-            let collection_location = store.location.of(&format!("{}NAME", layout::COLLECTIONS));
+            let collection_location = store.location.display_path(&format!("{}NAME", layout::COLLECTIONS));
             let text = format!(
                 "{location} is a backup of all collections, and --as names one: use --from {collection_location}"
             );
@@ -89,7 +89,7 @@ async fn missing_backup_error(store: &Store) -> CliError {
         }
         _ => format!(
             "there is no {}: the location is wrong, or the backup was not finished",
-            store.location.of(MANIFEST)
+            store.location.display_path(MANIFEST)
         ),
     })
 }
@@ -184,7 +184,7 @@ async fn open_collection_backup(root: &Store, name: &str, digest: &str) -> Resul
         }
         _ => Err(CliError::Failed(format!(
             "{} is missing, or belongs to another backup",
-            store.location.of(MANIFEST)
+            store.location.display_path(MANIFEST)
         ))),
     }
 }

@@ -60,7 +60,7 @@ pub(super) async fn restore_images(
 
     sender.bar.finish_and_clear();
     if totals.digest.to_hex() != manifest.digest {
-        let path = store.location.of(MANIFEST);
+        let path = store.location.display_path(MANIFEST);
         return Err(CliError::Failed(format!(
             "the images of the backup do not match the digest in {path}"
         )));
@@ -98,7 +98,7 @@ impl Sender<'_> {
     }
 
     async fn send(&self, part: &Part, content: Bytes, mut totals: Totals) -> Result<Totals, CliError> {
-        let mut images = part::decode_images(self.store.location.of(&part.file), part, content)?.fuse();
+        let mut images = part::decode_images(self.store.location.display_path(&part.file), part, content)?.fuse();
         let batches = std::iter::from_fn(|| {
             let mut batch = Vec::new();
             let mut bytes = 0;

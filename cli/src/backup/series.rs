@@ -97,7 +97,7 @@ impl NewBackup {
             .iter()
             .filter(|folder| **folder < self.record.folder)
         {
-            let report_kept = |reason: &str| note(format!("{} is kept: {reason}.", root.location.of(folder)));
+            let report_kept = |reason: &str| note(format!("{} is kept: {reason}.", root.location.display_path(folder)));
             match self.open_older(root, folder).await {
                 Ok(None) => report_kept("it is not a backup that --keep made of the same collections"),
                 Ok(Some(backup)) if backup.is_finished && to_keep > 0 => to_keep -= 1,
@@ -198,7 +198,7 @@ pub(super) async fn check_origin(root: &Store, origin: &Origin) -> Result<(), Cl
 pub(super) async fn newest_finished(root: &Store) -> Result<Option<String>, CliError> {
     for folder in list_backup_folders(root).await? {
         if root.size(&format!("{folder}/{MANIFEST}")).await?.is_some() {
-            return Ok(Some(root.location.of(&folder)));
+            return Ok(Some(root.location.display_path(&folder)));
         }
     }
     Ok(None)

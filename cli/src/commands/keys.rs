@@ -41,7 +41,7 @@ pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliErro
     } = command;
     let expire_time = days.map(|days| SystemTime::now() + Duration::from_hours(24 * days));
     let api_key = new_key(&id, &roles, &collections, expire_time).and_then(|key| match &tenant {
-        Some(tenant) => key.of_tenant(tenant),
+        Some(tenant) => key.with_tenant(tenant),
         None => Ok(key),
     });
     let api_key = api_key.map_err(|error| CliError::Usage(error.to_string()))?;

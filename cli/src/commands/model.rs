@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use omma_client::proto::{Collection, ListModelsResponse};
-use omma_common::models::{self, RECOMMENDED, Recommended};
+use omma_common::models::{self, RECOMMENDED, RecommendedModel};
 use serde_json::json;
 
 use super::Context;
@@ -217,7 +217,7 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
         repository, revision, ..
     } = record;
     let name = &args.name;
-    let license = models::recommended(&args.name).map(|model| model.licence);
+    let license = models::recommended(&args.name).map(|model| model.license);
     let json = || {
         json!({
             "name": name,
@@ -246,14 +246,14 @@ async fn list(context: &Context) -> Result<(), CliError> {
         tokio::try_join!(omma.list_models(), omma.list_collections())
     };
     let cluster = tokio::time::timeout(CLUSTER_TIMEOUT, request).await.ok();
-    let cached_folder = |model: &Recommended| models::folder(model.name).filter(|folder| folder.is_dir());
+    let cached_folder = |model: &RecommendedModel| models::folder(model.name).filter(|folder| folder.is_dir());
     let json = || {
-        let model = |model: &Recommended| {
+        let model = |model: &RecommendedModel| {
             json!({
                 "name": model.name,
                 "repository": model.repository,
                 "revision": model.commit,
-                "license": model.licence,
+                "license": model.license,
                 "purpose": model.purpose,
                 "megabytes": model.megabytes,
                 "measured": model.is_measured,
@@ -287,7 +287,7 @@ async fn list(context: &Context) -> Result<(), CliError> {
                 model.purpose,
                 model.repository,
                 &size,
-                model.licence,
+                model.license,
                 measured,
                 downloaded,
             ];

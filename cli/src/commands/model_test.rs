@@ -46,7 +46,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         super::model::fetch_if_recommended(model).await?;
     }
 
-    let model = args.model.map(ModelSource::named).unwrap_or_default();
+    let model = args.model.map(ModelSource::resolve).unwrap_or_default();
     let driver = describe_driver(Path::new(DRIVER_FOLDER));
     let precision = args.model_precision;
     let max_batch = args.max_batch.map_or(0, usize::from);
@@ -95,7 +95,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             "driver": driver,
             "device": device.to_string(),
             "precision": test.and_then(|test| test.precision).map(|precision| precision.to_string()),
-            "agreement": test.map(|test| test.agreement),
+            "agreement": test.map(|test| test.min_similarity),
             "batch": test.map(|test| test.batch),
             "gpu_error": gpu.as_ref().err(),
             "images_per_second": rate,
@@ -128,7 +128,7 @@ fn describe_gpu(
     device: Device,
     GpuTest {
         precision,
-        agreement,
+        min_similarity: agreement,
         batch,
     }: &GpuTest,
 ) -> String {
@@ -194,7 +194,7 @@ fn test_image() -> Result<Bytes, CliError> {
 
 /// Returns the throughput in images per second, including decoding, with enough concurrency to saturate the device.
 async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiError> {
-    let models = [encoder.default_model().framed(Framing::Whole)];
+    let models = [encoder.default_model().with_framing(Framing::Whole)];
     let encode = || {
         encoder.encode(
             image.clone(),

@@ -9,7 +9,7 @@ use omma_proto::v1::query::Target;
 
 use crate::exit::CliError;
 use crate::output::note;
-use crate::text::class;
+use crate::text::describe_type;
 
 /// The maximum number of attributes to check.
 const MAX_ATTRIBUTES: usize = 8;
@@ -98,7 +98,7 @@ async fn diagnose_attributes(
         let images = sample_images(Some(filter::exists(attribute))).await?;
         if images.is_empty() {
             let collection_info = omma.get_collection(collection).await?;
-            if Schema::from(&collection_info).with_attribute(attribute).is_some() {
+            if Schema::from(&collection_info).field_by_attribute(attribute).is_some() {
                 return Ok(Some(format!(
                     "No image has a value of {attribute} yet: see `omma jobs`."
                 )));
@@ -164,13 +164,13 @@ fn describe_missing_attribute(attribute: &str, sample: &[Image]) -> String {
 
 /// Explains a comparison that can never match, because the attribute has a different type in all of `images`.
 fn describe_type_mismatch(attribute: &str, value: &AttributeValue, images: &[Image]) -> Option<String> {
-    let expected_type = class(value)?;
+    let expected_type = describe_type(value)?;
     let mut values = images
         .iter()
         .filter_map(|image| image.attributes.get(attribute).or(image.file_attributes.get(attribute)));
     let example = values.clone().next()?;
-    let is_mismatch = values.all(|value| class(value) != Some(expected_type));
-    let actual_type = class(example)?;
+    let is_mismatch = values.all(|value| describe_type(value) != Some(expected_type));
+    let actual_type = describe_type(example)?;
     let example = serde_json::json!(example);
     is_mismatch.then(|| {
         format!("{attribute} is {actual_type} here, such as {example}, which cannot be compared with {expected_type}.")
@@ -188,7 +188,7 @@ mod tests {
         let filter = filter::parse("price < 10 and not sold = true and (color = 'red' or exists(size))").unwrap();
         let names: Vec<_> = required_attributes(&filter)
             .iter()
-            .map(|(name, value)| (*name, value.and_then(class)))
+            .map(|(name, value)| (*name, value.and_then(describe_type)))
             .collect();
         assert_eq!(
             names,

@@ -212,7 +212,9 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         include_hidden: args.hidden,
         without_regions: args.without_regions,
         min_score: args.min_score,
-        min_relevance: args.min_relevance.or(args.only_matches.then_some(query::ALIKE)),
+        min_relevance: args
+            .min_relevance
+            .or(args.only_matches.then_some(query::MIN_MATCH_RELEVANCE)),
         accuracy: args.accuracy,
         diversity: args.diverse,
         text_weight: args.text_weight,
@@ -292,7 +294,7 @@ fn build_query(targets: Vec<(Target, f32)>, crop: Option<BoundingBox>, k: u32) -
     let positions: Vec<_> = (0..targets.len())
         .filter(|index| is_positive_image(&targets[*index]))
         .collect();
-    let mut query = query::terms(targets, k);
+    let mut query = query::targets(targets, k);
     match &positions[..] {
         _ if crop.is_none() => {}
         [index] if !query.targets.is_empty() => query.targets[*index].r#box = crop,

@@ -45,7 +45,7 @@ pub(super) async fn search_altered_copies(
             continue;
         };
         let response = omma
-            .search(collection, query::picture(query, K), &SearchOptions::default())
+            .search(collection, query::image(query, K), &SearchOptions::default())
             .await?;
         let rank = response
             .hits

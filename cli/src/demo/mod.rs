@@ -239,17 +239,17 @@ fn ingest_json(tally: &Tally) -> Value {
     json!({
         "images": tally.stored(),
         "bytes": tally.bytes_sent,
-        "seconds": tally.took.as_secs_f64(),
+        "seconds": tally.elapsed.as_secs_f64(),
         "failed": tally.failures.iter().map(failure_json).collect::<Vec<_>>(),
     })
 }
 
 fn describe_ingest(tally: &Tally) -> String {
-    let seconds = tally.took.as_secs_f64().max(1e-6);
+    let seconds = tally.elapsed.as_secs_f64().max(1e-6);
     let mut text = format!(
         "Ingested {} in {}: {:.1} images/s, {:.1} MB/s. Each is searchable, and durable on at least two nodes.",
         count(tally.stored(), "image", "images"),
-        duration(tally.took),
+        duration(tally.elapsed),
         tally.stored() as f64 / seconds,
         tally.bytes_sent as f64 / 1e6 / seconds,
     );

@@ -51,7 +51,7 @@ pub(super) async fn from_attribute(omma: &Omma, collection: &str, attribute: &st
         }
         true
     };
-    omma.each_image(collection, &options, collect_label).await?;
+    omma.for_each_image(collection, &options, collect_label).await?;
     if labels.is_empty() {
         return Err(CliError::Usage(format!(
             "no image has a string, an integer or a boolean in {attribute:?}"

@@ -55,7 +55,7 @@ pub(super) fn choose(
     }
 
     let (default, others): (Vec<_>, Vec<_>) = Schema::from(collection)
-        .added()
+        .user_fields()
         .filter(|field| field.is_vector())
         .partition(|field| field.name == collection.default_field);
     let is_usable = |field: &FieldView| {
@@ -95,7 +95,7 @@ pub(super) fn choose(
     };
 
     let warnings = Schema::from(collection)
-        .added()
+        .user_fields()
         .filter(|field| field.is_vector())
         .filter_map(warning)
         .collect();
@@ -111,7 +111,7 @@ pub(super) fn learned_fields(collection: &Collection, fields: &[WeightedField]) 
     let is_learned =
         |field: &FieldView| field.is_vector() && field.computed_from().is_some() && is_compared(&field.name);
     Schema::from(collection)
-        .added()
+        .user_fields()
         .filter(is_learned)
         .map(|field| field.name.clone())
         .collect()

@@ -94,7 +94,7 @@ impl Variant {
         let bar = progress::bar(query_images.len() as u64, "eval").with_message(self.name.clone());
         let requests = query_images.chunks(QUERIES_PER_REQUEST).map(|batch| {
             let query = |(id, _): &(&String, &String)| {
-                let query = query::stored((*id).clone(), MAX_K);
+                let query = query::image_id((*id).clone(), MAX_K);
                 Query {
                     accuracy: self.accuracy,
                     fields: self.fields.clone(),

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufWriter};
 
 use super::listing::HubFile;
 use super::request::{connection_error, get};
-use crate::causes::innermost;
+use crate::causes::root_cause;
 use crate::exit::CliError;
 use crate::http_client::HttpClient;
 
@@ -86,7 +86,7 @@ async fn resume(
             let bytes = match response.chunk().await {
                 Ok(Some(bytes)) => bytes,
                 Ok(None) => break Ok(()),
-                Err(error) => break Err(connection_error(url, innermost(&error))),
+                Err(error) => break Err(connection_error(url, root_cause(&error))),
             };
             bytes_written += bytes.len() as u64;
             if bytes_written > file.size {

@@ -8,7 +8,7 @@ use reqwest::header::{ACCEPT_ENCODING, HeaderMap, HeaderValue, RANGE};
 use reqwest::{Response, StatusCode};
 use url::Url;
 
-use crate::causes::innermost;
+use crate::causes::root_cause;
 use crate::exit::CliError;
 use crate::http_client::{HttpClient, RequestError, read_at_most, without_password};
 
@@ -87,6 +87,6 @@ pub(super) async fn read(client: &HttpClient, url: &str) -> Result<Bytes, CliErr
     let body = tokio::time::timeout(BODY_TIMEOUT, read_at_most(&mut response, MAX_BODY_BYTES)).await;
     let body = body
         .map_err(|error| connection_error(url, error))?
-        .map_err(|error| connection_error(url, innermost(&error)))?;
+        .map_err(|error| connection_error(url, root_cause(&error)))?;
     body.ok_or_else(|| protocol_error(url, format!("its response is larger than {} MiB", MAX_BODY_BYTES >> 20)))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use omma_common::models::is_plain;
+use omma_common::models::is_safe_segment;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -53,7 +53,7 @@ fn weight_files(index: &str) -> Result<BTreeSet<String>, String> {
     let parts: BTreeSet<String> = weight_map.into_values().collect();
     match parts
         .iter()
-        .find(|part| !is_plain(part) || !part.ends_with(".safetensors"))
+        .find(|part| !is_safe_segment(part) || !part.ends_with(".safetensors"))
     {
         Some(part) => Err(format!(
             "its {INDEX} names {part:?}, which is not a weight file in the same folder"

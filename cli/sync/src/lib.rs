@@ -49,9 +49,9 @@ pub use sources::container::ContainerKind;
 pub use sources::failure::{Failure, Unreadable};
 pub use sources::listing::{SourceFile, list_image_files};
 pub use sources::prepare::{Limits, scale_to_fit};
-pub use sources::skipped::{Examples, LeftOut, SkipReason};
+pub use sources::skipped::{Examples, SkipReason, SkippedFiles};
 pub use sources::stamp::Stamp;
-pub use tally::{ContainerOutcome, MissingImages, ReviewReason, Tally};
+pub use tally::{ContainerOutcome, KeepReason, MissingImages, Tally};
 use watch::{FolderHistory, watch};
 
 /// Indexes the source in `options`, once or (with `watch`) until stopped. Creates the collection if it does not exist.
@@ -81,7 +81,7 @@ pub async fn run(
     history.schedule_retries(&tally);
 
     let failed = tally.failed();
-    let has_no_images = tally.is_in_vain();
+    let has_no_images = tally.indexed_nothing();
     let result = match (tally.fatal_error, prune_result) {
         (Some(error), _) => Err(error.into()),
         (None, Ok(())) if has_no_images => Err(SyncError::Incomplete(failed)),
@@ -95,4 +95,3 @@ pub async fn run(
         (_, result) => result,
     }
 }
-pub use clean as free;

@@ -43,10 +43,8 @@ pub enum Event<'a> {
     /// The first pass is over, and the folder is watched from now on.
     Watching,
     /// Watching has stopped. The image counts exclude the first pass, except for `failed`.
-    // RENAME: WatchStopped
-    Watched {
-        // RENAME: elapsed
-        took: Duration,
+    WatchStopped {
+        elapsed: Duration,
         created: u64,
         replaced: u64,
         deleted: u64,

@@ -26,8 +26,7 @@ pub struct Options {
     pub urls: Option<PathBuf>,
     #[command(flatten)]
     #[allow(missing_docs, reason = "the flattened flag provides the help text")]
-    // RENAME: target
-    pub within: CollectionArg,
+    pub target: CollectionArg,
     /// A prefix for all IDs, such as "camera-b/", to distinguish files with the same name in different folders. Later
     /// runs over the same folder reuse it, unless you set a different prefix, or "" for none.
     #[arg(long, value_name = "TEXT", value_parser = parse_prefix)]

@@ -11,7 +11,7 @@ use crate::error::is_unavailable;
 use crate::record::indexed_file::IndexedFile;
 use crate::sources::container::ContainerKind;
 use crate::sources::failure::{Failure, Unreadable};
-use crate::sources::skipped::{Examples, LeftOut};
+use crate::sources::skipped::{Examples, SkippedFiles};
 use crate::sources::stamp::Stamp;
 
 /// The result of indexing a container: a video, an archive or a multi-page file.
@@ -27,18 +27,15 @@ pub struct ContainerOutcome {
 
 /// The reason why an image is kept although its file is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-// RENAME: KeepReason
-pub enum ReviewReason {
+pub enum KeepReason {
     /// The file's folder exists but contains no images, so its disk may be unmounted.
     EmptyFolder,
     /// The file may have been renamed to one that is not stored yet, and that must inherit the attributes.
     Renamed,
     /// The image has attributes, and its file may have moved to a subfolder that was not listed.
-    // RENAME: PartialListing
-    OutOfSight,
+    PartialListing,
     /// The image has attributes that the remaining copies of its file lack.
-    // RENAME: UniqueAttributes
-    OnlyAttributes,
+    UniqueAttributes,
     /// Another folder has the same file under the same ID.
     OtherFolder,
 }
@@ -51,7 +48,7 @@ pub struct MissingImages {
     /// The etags of all images whose files are missing, by ID.
     pub(crate) etags: HashMap<String, String>,
     /// The IDs of the images that must be kept, by reason.
-    pub kept: BTreeMap<ReviewReason, Vec<String>>,
+    pub kept: BTreeMap<KeepReason, Vec<String>>,
     /// The number of files in `ids` that have no copy under another name in the folder.
     pub(crate) lost: usize,
     /// The IDs of missing files whose images have expired. Since the files may return, they stay in the record until
@@ -94,11 +91,9 @@ pub struct Tally {
     /// The IDs of the images whose file a model needs, because they have no thumbnail.
     pub(crate) content_needed: HashSet<String>,
     /// The IDs of the parts that were deleted because their container changed.
-    // RENAME: deleted_parts
-    pub old_parts: Vec<String>,
+    pub deleted_parts: Vec<String>,
     /// Images that are no longer in their archives, but were kept because `--prune` is not set.
-    // RENAME: missing_members
-    pub gone_members: Examples,
+    pub missing_members: Examples,
     /// The IDs of the files that were not stored because the ID may belong to another folder.
     pub conflicts: Vec<String>,
     /// The number of images that were already up to date.
@@ -122,8 +117,7 @@ pub struct Tally {
     /// The IDs and errors of images to retry, because they were too large or another client changed them.
     pub(crate) to_retry: Vec<(String, ClientError)>,
     /// The duration of the pass.
-    // RENAME: elapsed
-    pub took: Duration,
+    pub elapsed: Duration,
     /// The error that ended the run early.
     pub fatal_error: Option<ClientError>,
     /// Whether the user stopped the run.
@@ -131,15 +125,13 @@ pub struct Tally {
     /// The total number of images in the source.
     pub total: u64,
     /// Files and folders that were skipped on purpose.
-    // RENAME: skipped
-    pub left_out: LeftOut,
+    pub skipped: SkippedFiles,
     /// Images whose files are gone.
     pub missing_images: MissingImages,
     /// The number of images that were pruned, or `None` without `--prune`.
     pub deleted: Option<u64>,
     /// Values in the attribute file that were skipped because they have the wrong type.
-    // RENAME: invalid_values
-    pub odd_values: Examples,
+    pub invalid_values: Examples,
     /// The file names in the attribute file, if none of them matches an image.
     pub unmatched: Examples,
 }
@@ -186,16 +178,15 @@ impl Tally {
     }
 
     /// Returns whether none of the files is in the collection, and the pass deleted nothing either.
-    // RENAME: indexed_nothing
-    pub fn is_in_vain(&self) -> bool {
+    pub fn indexed_nothing(&self) -> bool {
         self.stored() + self.unchanged + self.expired.count + self.deleted.unwrap_or(0) == 0
-            && self.old_parts.is_empty()
+            && self.deleted_parts.is_empty()
     }
 
     /// Returns the number of images and attribute values that could not be stored.
     pub fn failed(&self) -> usize {
         let files = self.failures.len() + self.unreadable.len() + self.conflicts.len();
-        files + (self.odd_values.count + self.unmatched.count) as usize
+        files + (self.invalid_values.count + self.unmatched.count) as usize
     }
 }
 

@@ -187,7 +187,7 @@ pub(crate) async fn watch(
 
         created += tally.created;
         replaced += tally.replaced.count;
-        deleted += tally.deleted.unwrap_or(0) + tally.old_parts.len() as u64;
+        deleted += tally.deleted.unwrap_or(0) + tally.deleted_parts.len() as u64;
         failed += tally.failed();
         if should_report(&tally) {
             job.report(&tally)?;
@@ -203,7 +203,7 @@ pub(crate) async fn watch(
         }
     }
 
-    job.observer.event(Event::Watched {
+    job.observer.event(Event::WatchStopped {
         took: started_at.elapsed(),
         created,
         replaced,
@@ -258,7 +258,7 @@ fn report_once(job: &Job<'_>, last: &mut String, problem: String) {
 fn should_report(tally: &Tally) -> bool {
     let missing = &tally.missing_images;
     let changes = tally.stored() + tally.deleted.unwrap_or(0) + missing.kept_count() as u64;
-    let changes = changes + tally.old_parts.len() as u64 + tally.gone_members.count;
+    let changes = changes + tally.deleted_parts.len() as u64 + tally.missing_members.count;
     tally.interrupted || changes > 0 || tally.failed() > 0 || !missing.ids.is_empty()
 }
 

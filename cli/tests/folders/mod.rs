@@ -22,7 +22,7 @@ impl Fixture {
     /// Simulates a write by another client.
     fn upsert(&self, id: &str, bytes: &'static [u8]) {
         let image = image_from_content(id, bytes);
-        self.server.state.lock().store.put("photos", image, "").unwrap();
+        self.server.state.lock().store.upsert("photos", image, "").unwrap();
     }
 }
 
@@ -428,14 +428,14 @@ async fn only_changes_are_looked_up() {
 
     fixture.write("7.jpg", "changed");
     fixture.remove("damaged.jpg");
-    let before = fixture.server.state.lock().looked_up;
+    let before = fixture.server.state.lock().lookup_count;
     let (report, _) = fixture.run(&["index", "album"]).await;
     assert_eq!(
         select_fields(&report, &["replaced", "unchanged", "missing"]),
         json!([1, 599, []]),
         "{report}"
     );
-    let looked_up = fixture.server.state.lock().looked_up - before;
+    let looked_up = fixture.server.state.lock().lookup_count - before;
     assert!(looked_up < 10, "{looked_up}");
 }
 

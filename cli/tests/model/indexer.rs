@@ -231,7 +231,7 @@ impl Simulation {
             // A watcher may have just deleted the image.
             if store.image(collection, id, false).unwrap().is_some() {
                 store
-                    .put(
+                    .upsert(
                         collection,
                         NewImage {
                             attributes,

@@ -164,7 +164,7 @@ async fn a_run_undoes_no_write_of_another_client() {
         attributes: [("price".to_owned(), integer(7))].into(),
         ..image_from_content("a.jpg", &b"a.jpg"[..])
     };
-    fixture.server.state.lock().faults.meanwhile = vec![priced, image_from_content("new.jpg", &b"theirs"[..])];
+    fixture.server.state.lock().faults.concurrent_writes = vec![priced, image_from_content("new.jpg", &b"theirs"[..])];
     let (report, code) = fixture.run(&["index", "album", "--reencode"]).await;
     assert_eq!(
         (select_fields(&report, &["reencoded", "conflicts"]), code),
@@ -183,7 +183,7 @@ async fn a_run_undoes_no_write_of_another_client() {
     assert_eq!(stored.content_digest, blake3::hash(b"theirs").as_bytes());
 
     fixture.remove("b.jpg");
-    fixture.server.state.lock().faults.meanwhile = vec![image_from_content("b.jpg", &b"theirs"[..])];
+    fixture.server.state.lock().faults.concurrent_writes = vec![image_from_content("b.jpg", &b"theirs"[..])];
     assert_eq!(
         (
             &fixture.run(&["index", "album", "--prune"]).await.0["deleted"],

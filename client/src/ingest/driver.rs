@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tracing::Instrument;
 
 use super::window::{Pending, Window};
-use super::{IngestOptions, Ingested};
+use super::{IngestOptions, IngestOutcome};
 use crate::call::{Omma, new_request_id};
 use crate::error::{ClientError, Origin, TransportFailure};
 use crate::images::UpsertOutcome;
@@ -28,7 +28,7 @@ pub(super) struct Driver {
     collection: String,
     options: IngestOptions,
     window: Window,
-    outcomes: mpsc::Sender<Result<Ingested, ClientError>>,
+    outcomes: mpsc::Sender<Result<IngestOutcome, ClientError>>,
     source_ended: bool,
     /// The time from which the response timeout is measured: the last response, or when the window stopped being empty.
     last_activity: Instant,
@@ -42,7 +42,7 @@ impl Driver {
         omma: Omma,
         collection: String,
         options: IngestOptions,
-        outcomes: mpsc::Sender<Result<Ingested, ClientError>>,
+        outcomes: mpsc::Sender<Result<IngestOutcome, ClientError>>,
     ) -> Self {
         let window = Window::new(options.window_images, options.window_bytes);
         Self {
@@ -111,11 +111,11 @@ impl Driver {
         let mut request = tonic::Request::new(ReceiverStream::new(outgoing));
         #[cfg(feature = "trace")]
         omma_common::telemetry::inject(request.metadata_mut());
-        let result = tokio::time::timeout(self.options.answer_timeout, client.ingest_images(request)).await;
+        let result = tokio::time::timeout(self.options.response_timeout, client.ingest_images(request)).await;
         let mut responses = result.map_err(|_| self.timeout_error())??.into_inner();
 
         while !(self.source_ended && self.window.is_empty()) {
-            let deadline = self.last_activity + self.options.answer_timeout;
+            let deadline = self.last_activity + self.options.response_timeout;
             let retry_at = self.window.next_due();
             tokio::select! {
                 biased;
@@ -167,7 +167,7 @@ impl Driver {
         let age = now.saturating_duration_since(pending.first_sent_at);
         if let Err(error) = &outcome
             && (self.options.retry_when_full || !matches!(error.reason(), Some(Reason::DiskFull | Reason::MemoryFull)))
-            && let Some(wait) = resend_delay(error, pending.rejections, age, self.options.answer_timeout)
+            && let Some(wait) = resend_delay(error, pending.rejections, age, self.options.response_timeout)
         {
             pending.rejections += 1;
             pending.retry_at = Some(now + wait);
@@ -186,7 +186,7 @@ impl Driver {
         // Fails only if the receiver is gone, which ends the ingest.
         let _ = self
             .outcomes
-            .send(Ok(Ingested {
+            .send(Ok(IngestOutcome {
                 position,
                 id,
                 result,
@@ -205,7 +205,7 @@ impl Driver {
 
     fn timeout_error(&self) -> ClientError {
         let pending_count = self.window.len();
-        let timeout = self.options.answer_timeout;
+        let timeout = self.options.response_timeout;
         let message = format!("no response for {timeout:?}, with {pending_count} images pending");
         ClientError::transport(TransportFailure::Unresponsive, message)
     }

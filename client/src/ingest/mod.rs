@@ -31,8 +31,7 @@ pub struct IngestOptions {
     pub reconnects: u32,
     /// The time without a response after which the stream is considered broken. It also limits how long one image is
     /// retried after transient errors.
-    // RENAME: response_timeout
-    pub answer_timeout: Duration,
+    pub response_timeout: Duration,
     /// Whether to retry images while the cluster's disks or memory are full, instead of failing them immediately.
     pub retry_when_full: bool,
 }
@@ -43,16 +42,15 @@ impl Default for IngestOptions {
             window_images: 256,
             window_bytes: 32 << 20,
             reconnects: 20,
-            answer_timeout: Duration::from_secs(30),
+            response_timeout: Duration::from_secs(30),
             retry_when_full: true,
         }
     }
 }
 
 /// The outcome of ingesting one image.
-// RENAME: IngestOutcome
 #[derive(Debug, Clone)]
-pub struct Ingested {
+pub struct IngestOutcome {
     /// Position of the image in the source, from 0.
     pub position: u64,
     /// The image's ID.
@@ -75,7 +73,7 @@ impl Omma {
         collection: &str,
         images: S,
         options: IngestOptions,
-    ) -> impl Stream<Item = Result<Ingested, ClientError>> + Send + Unpin + use<S>
+    ) -> impl Stream<Item = Result<IngestOutcome, ClientError>> + Send + Unpin + use<S>
     where
         S: Stream<Item = NewImage> + Send + 'static,
     {

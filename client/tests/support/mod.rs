@@ -41,8 +41,7 @@ pub struct Faults {
     /// Accept this many more ingested images, and then stop reading the stream without closing it.
     pub stall_after: Option<usize>,
     /// Images to store just before the next ingest, update or delete, to simulate another client.
-    // RENAME: concurrent_writes
-    pub meanwhile: Vec<omma_proto::v1::NewImage>,
+    pub concurrent_writes: Vec<omma_proto::v1::NewImage>,
 }
 
 /// State that the services share.
@@ -53,13 +52,11 @@ pub struct State {
     /// The image ID and request ID of each ingested image, in order of arrival.
     pub arrivals: Vec<(String, String)>,
     /// The number of times that each image has been sent.
-    // RENAME: attempts
-    pub tries: HashMap<String, u32>,
+    pub attempts: HashMap<String, u32>,
     /// Whether a stream has reached `stall_after`.
     pub has_stalled: bool,
     /// The total number of IDs in `BatchGetImages` requests.
-    // RENAME: lookup_count
-    pub looked_up: usize,
+    pub lookup_count: usize,
     pub streams_opened: usize,
     /// The number of ingest streams that the client closed gracefully.
     pub streams_finished: usize,

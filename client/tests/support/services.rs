@@ -34,7 +34,7 @@ fn token(state: &State) -> Option<SessionToken> {
 
 fn upsert_one(state: &mut State, collection: &str, image: NewImage, request_id: &str) -> WriteResult {
     let id = image.id.clone();
-    write_result(id, state.store.put(collection, image, request_id))
+    write_result(id, state.store.upsert(collection, image, request_id))
 }
 
 fn write_result(id: String, outcome: Result<WriteEffect, ApiError>) -> WriteResult {
@@ -338,7 +338,7 @@ impl ImageService for Shared {
     ) -> Result<Response<UpdateAttributesResponse>, Status> {
         let request = request.into_inner();
         let mut state = self.lock();
-        for image in std::mem::take(&mut state.faults.meanwhile) {
+        for image in std::mem::take(&mut state.faults.concurrent_writes) {
             upsert_one(&mut state, &request.collection, image, "");
         }
 
@@ -384,7 +384,7 @@ impl ImageService for Shared {
     ) -> Result<Response<BatchGetImagesResponse>, Status> {
         let request = request.into_inner();
         let mut state = self.lock();
-        state.looked_up += request.ids.len();
+        state.lookup_count += request.ids.len();
         let mut images = Vec::new();
         for id in &request.ids {
             images.extend(state.store.image(&request.collection, id, request.include_embeddings)?);
@@ -401,7 +401,7 @@ impl ImageService for Shared {
     ) -> Result<Response<DeleteImagesResponse>, Status> {
         let request = request.into_inner();
         let mut state = self.lock();
-        for image in std::mem::take(&mut state.faults.meanwhile) {
+        for image in std::mem::take(&mut state.faults.concurrent_writes) {
             upsert_one(&mut state, &request.collection, image, "");
         }
 
@@ -433,13 +433,13 @@ impl ImageService for Shared {
 fn ingest_one(shared: &Shared, collection: &str, request: IngestImagesRequest) -> IngestImagesResponse {
     let mut state = shared.lock();
     let image = request.image.unwrap_or_default();
-    for image in std::mem::take(&mut state.faults.meanwhile) {
+    for image in std::mem::take(&mut state.faults.concurrent_writes) {
         upsert_one(&mut state, collection, image, "");
     }
 
     state.arrivals.push((image.id.clone(), request.request_id.clone()));
     let attempts = *state
-        .tries
+        .attempts
         .entry(image.id.clone())
         .and_modify(|attempts| *attempts += 1)
         .or_insert(1);

@@ -45,7 +45,7 @@ struct StoredImage {
 impl StoredImage {
     /// Merges file attributes, and drops the ones that a real server does not return.
     fn merge_file_attributes(&mut self, attributes: BTreeMap<String, AttributeValue>) {
-        omma_common::file_attributes::add(&mut self.file_attributes, attributes);
+        omma_common::file_attributes::merge(&mut self.file_attributes, attributes);
         self.file_attributes
             .retain(|name, _| !omma_common::file_attributes::is_evidence(name));
     }
@@ -160,8 +160,7 @@ impl Store {
             .ok_or_else(|| collection_not_found(name))
     }
 
-    // RENAME: upsert
-    pub fn put(&mut self, collection: &str, image: NewImage, request_id: &str) -> Result<WriteEffect, ApiError> {
+    pub fn upsert(&mut self, collection: &str, image: NewImage, request_id: &str) -> Result<WriteEffect, ApiError> {
         let (_, images) = self
             .collections
             .get_mut(collection)

@@ -34,7 +34,7 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
         ("keywords", loses_keyword),
         ("rating", rating.is_some() && rating != kept.integer("rating")),
         // A document that shows a photo does not replace the photo.
-        ("format", kept.has("document") && !copy.has("document")),
+        ("format", kept.has_trait("document") && !copy.has_trait("document")),
         ("pages", !is_identical && copy.integer("page").is_some()),
     ];
     let mut lost: Vec<&str> = checks
@@ -50,7 +50,7 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
 
     // This content was never compared, so it is not enough that the kept file has the same trait.
     if !is_identical {
-        lost.extend(UNCOMPARED_CONTENT.into_iter().filter(|name| copy.has(name)));
+        lost.extend(UNCOMPARED_CONTENT.into_iter().filter(|name| copy.has_trait(name)));
     }
 
     for digest in metadata_digests(copy) {

@@ -80,8 +80,7 @@ impl<'a> File<'a> {
     }
 
     /// Whether the attribute `traits` contains `name`.
-    // RENAME: has_trait
-    pub fn has(self, name: &str) -> bool {
+    pub fn has_trait(self, name: &str) -> bool {
         self.texts("traits").iter().any(|item| item == name)
     }
 
@@ -97,8 +96,7 @@ impl<'a> File<'a> {
     }
 
     /// Whether the image is a frame or a page after the first. The first one represents the whole file.
-    // RENAME: is_later_page
-    pub fn is_further_part(self) -> bool {
+    pub fn is_later_page(self) -> bool {
         self.integer("page") > Some(1)
     }
 }

@@ -11,7 +11,7 @@ use omma_proto::internal::v1::GetKeptCopiesResponse;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, ExistsCondition, Filter, InCondition};
 
-use super::state::{HIDDEN, STAND_IN};
+use super::state::{HIDDEN, KEPT_COPY};
 use crate::filter::{all_of, exists, is_in, not};
 
 /// The content keys that marked images refer to, and for which a read finds no kept copy. Images that refer to one of
@@ -62,7 +62,7 @@ impl Orphans {
         if self.0.is_empty() {
             return;
         }
-        let is_orphan = is_in(STAND_IN, self.0.iter().copied().map(integer));
+        let is_orphan = is_in(KEPT_COPY, self.0.iter().copied().map(integer));
         *condition = all_of([std::mem::take(condition), not(is_orphan)]);
     }
 }

@@ -52,7 +52,7 @@ impl FileQuality {
         let is_video_frame = id.contains("#t=");
 
         Self {
-            is_intact: !file.flag(MISSING) && !file.has("damage"),
+            is_intact: !file.flag(MISSING) && !file.has_trait("damage"),
             is_whole_file: file.integer("page").is_none() && !is_video_frame,
             pixels: side("width").saturating_mul(side("height")),
             has_camera_data: file.has_date() || file.text("camera").is_some(),

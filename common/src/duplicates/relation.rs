@@ -20,8 +20,7 @@ pub fn is_copy(kind: DuplicateKind) -> bool {
 }
 
 /// Whether two images differ only in size and compression.
-// RENAME: is_plain_copy
-pub fn is_plain(relation: &Relation) -> bool {
+pub fn is_plain_copy(relation: &Relation) -> bool {
     // The precision of thumbnail alignment, as a fraction of the image size.
     const TOLERANCE: f32 = 0.015;
     let is_aligned = relation
@@ -40,8 +39,7 @@ pub fn is_plain(relation: &Relation) -> bool {
 
 /// Whether two images may be in the same duplicate group. Similar shots must show about the same view, as in a burst.
 /// This excludes, for example, two products that only share a logo.
-// RENAME: can_share_group
-pub fn is_close(relation: &Relation) -> bool {
+pub fn can_share_group(relation: &Relation) -> bool {
     let &[a, b, c, d, e, f] = &relation.transform[..] else {
         return false;
     };
@@ -96,13 +94,13 @@ mod tests {
         );
         assert_eq!(reversed(&whole), part);
         assert!(
-            is_close(&part)
-                && !is_close(&Relation {
+            can_share_group(&part)
+                && !can_share_group(&Relation {
                     kind: DuplicateKind::SimilarShot.into(),
                     ..part
                 })
         );
-        assert!(is_close(&Relation {
+        assert!(can_share_group(&Relation {
             kind: DuplicateKind::SimilarShot.into(),
             ..identical()
         }));

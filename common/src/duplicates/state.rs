@@ -21,11 +21,9 @@ pub const KINDS: &str = "omma.duplicates.kinds";
 /// The image is marked as hidden. [`super::hidden`] decides whether it actually is.
 pub const HIDDEN: &str = "omma.duplicates.hidden";
 /// Set on a hidden image: the [`CONTENT_KEY`] of its kept copy.
-// RENAME: KEPT_COPY
-pub const STAND_IN: &str = "omma.duplicates.stand_in";
+pub const KEPT_COPY: &str = "omma.duplicates.stand_in";
 /// Set on a visible group member: the key by which hidden images refer to its content.
-// RENAME: CONTENT_KEY
-pub const PICTURE: &str = "omma.duplicates.picture";
+pub const CONTENT_KEY: &str = "omma.duplicates.picture";
 /// A job has found copies of the image.
 pub const MATCHED: &str = "omma.duplicates.matched";
 /// The numeric [`SkipReason`] for which a job skipped the image. The next job processes it again.
@@ -35,14 +33,12 @@ pub const SKIPPED: &str = "omma.duplicates.skipped";
 pub const MAX_PLAIN_COPIES: usize = 8;
 
 /// Whether an attribute holds a result of the last duplicates job. Such results may refer to deleted images.
-// RENAME: is_job_result
-pub fn is_finding(attribute: &str) -> bool {
+pub fn is_job_result(attribute: &str) -> bool {
     attribute.starts_with("omma.duplicates.") && attribute != HIDDEN
 }
 
 /// Returns the attribute value for a kind of duplicate, such as `same_image`.
-// RENAME: kind_name
-pub fn name_of(kind: DuplicateKind) -> String {
+pub fn kind_name(kind: DuplicateKind) -> String {
     kind.as_str_name().trim_start_matches("DUPLICATE_KIND_").to_lowercase()
 }
 
@@ -61,21 +57,21 @@ pub fn to_value(state: &DuplicateState) -> Bytes {
     let is_hidden = state.decision() == Decision::Hidden;
     if is_hidden {
         add(HIDDEN, boolean(true));
-        add(STAND_IN, integer(state.kept_copy));
+        add(KEPT_COPY, integer(state.kept_copy));
     }
     if let Some(membership) = &state.membership {
         match &membership.relation {
-            Some(_) if membership.is_twin => add(KIND, string(name_of(DuplicateKind::Identical))),
-            Some(relation) => add(KIND, string(name_of(relation.kind()))),
-            None => add(KINDS, strings(membership.kinds().map(name_of))),
+            Some(_) if membership.has_identical_copy => add(KIND, string(kind_name(DuplicateKind::Identical))),
+            Some(relation) => add(KIND, string(kind_name(relation.kind()))),
+            None => add(KINDS, strings(membership.kinds().map(kind_name))),
         }
         add(GROUP, string(&membership.group_id));
         if !is_hidden {
-            add(PICTURE, integer(membership.picture));
+            add(CONTENT_KEY, integer(membership.content_key));
         }
     }
 
-    values::of_attributes(attributes, state.encode_to_vec().into())
+    values::encode_attributes(attributes, state.encode_to_vec().into())
 }
 
 /// Reads the matches from an image's field values.
@@ -92,12 +88,11 @@ pub fn matches_value(matches: &Matches) -> Bytes {
     if matches.skip_reason() != SkipReason::Unspecified {
         attributes.insert(SKIPPED.to_owned(), integer(i64::from(matches.skip_reason)));
     }
-    values::of_attributes(attributes, matches.encode_to_vec().into())
+    values::encode_attributes(attributes, matches.encode_to_vec().into())
 }
 
 /// Applies `change` to `state`, and returns the new state.
-// RENAME: apply_change
-pub fn changed(mut state: DuplicateState, change: &DuplicateChange) -> DuplicateState {
+pub fn apply_change(mut state: DuplicateState, change: &DuplicateChange) -> DuplicateState {
     if change.reset {
         state = DuplicateState {
             membership: state.membership,
@@ -146,7 +141,7 @@ mod tests {
         let membership = Membership {
             group_id: "a".into(),
             relation: Some(identical()),
-            picture: 7,
+            content_key: 7,
             ..Default::default()
         };
         DuplicateChange {
@@ -164,7 +159,7 @@ mod tests {
     }
 
     fn attributes(changes: &[DuplicateChange]) -> Vec<String> {
-        let state = changes.iter().fold(DuplicateState::default(), changed);
+        let state = changes.iter().fold(DuplicateState::default(), apply_change);
         let values = Values::from([(DUPLICATES, to_value(&state))]);
         assert_eq!(read(&values), state);
         values::attributes_value(&values, DUPLICATES)
@@ -176,8 +171,8 @@ mod tests {
     #[test]
     fn only_group_members_can_be_hidden_and_hidden_images_are_not_kept_copies() {
         assert!(attributes(&[hide()]).is_empty());
-        assert_eq!(attributes(&[member()]), [GROUP, KIND, PICTURE]);
-        assert_eq!(attributes(&[member(), hide()]), [GROUP, HIDDEN, KIND, STAND_IN]);
+        assert_eq!(attributes(&[member()]), [GROUP, KIND, CONTENT_KEY]);
+        assert_eq!(attributes(&[member(), hide()]), [GROUP, HIDDEN, KIND, KEPT_COPY]);
         let leave = DuplicateChange {
             membership: Some(Membership::default()),
             ..Default::default()
@@ -198,7 +193,7 @@ mod tests {
                     ..Default::default()
                 }
             ]),
-            [GROUP, KIND, PICTURE]
+            [GROUP, KIND, CONTENT_KEY]
         );
     }
 

@@ -17,7 +17,7 @@ fn the_users_attributes_win_and_nothing_is_lost() {
     set_year(&mut file, &taken);
     let stored = |user: &Attributes| {
         let both = [(ATTRIBUTES, user), (FILE, &file)];
-        Values::from(both.map(|(id, entries)| (id, values::of_attributes(entries.clone(), Default::default()))))
+        Values::from(both.map(|(id, entries)| (id, values::encode_attributes(entries.clone(), Default::default()))))
     };
     let filterable = values::filterable(&Default::default(), &stored(&user));
     assert_eq!(
@@ -45,7 +45,7 @@ fn unknown_and_oversized_values_are_dropped() {
         [("keywords".to_owned(), strings(&many[..19]))].into()
     );
     let mut file = attributes(json!({ "place.latitude": 1, "taken": 5, NOTES: ["place=1", "title=2"] }));
-    retain_kept(&mut file, false);
+    apply_gps_setting(&mut file, false);
     assert_eq!(file, attributes(json!({ "taken": 5, NOTES: ["title=2"] })));
 }
 
@@ -72,13 +72,13 @@ fn the_more_reliable_time_wins_in_either_order() {
         ),
     ] {
         for (mut file, incoming) in [(better.clone(), worse.clone()), (worse.clone(), better.clone())] {
-            add(&mut file, incoming);
+            merge(&mut file, incoming);
             assert_eq!((&file[TAKEN], file.get(SOURCE)), (&better[TAKEN], better.get(SOURCE)));
-            assert!(is_known_to(&file, &worse) && is_known_to(&file, &better));
+            assert!(is_up_to_date(&file, &worse) && is_up_to_date(&file, &better));
         }
     }
     assert!(
-        !is_known_to(&camera, &taken_at("06-01T12:00", Some(UTC))),
+        !is_up_to_date(&camera, &taken_at("06-01T12:00", Some(UTC))),
         "a corrected time must replace the camera's"
     );
 }
@@ -86,10 +86,10 @@ fn the_more_reliable_time_wins_in_either_order() {
 #[test]
 fn false_flags_are_removed_and_evidence_is_not_a_visible_change() {
     let mut file = attributes(json!({ "missing": true, "width": 4 }));
-    assert!(is_known_to(
+    assert!(is_up_to_date(
         &file,
         &attributes(json!({ "link": false, "evidence.identity": 7 }))
     ));
-    add(&mut file, attributes(json!({ "missing": false })));
+    merge(&mut file, attributes(json!({ "missing": false })));
     assert_eq!(file, attributes(json!({ "width": 4 })));
 }

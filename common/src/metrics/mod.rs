@@ -75,8 +75,7 @@ impl Counters {
 
     /// Creates a family with one label, and initializes the series for all `values` to zero, so that rates include the
     /// first event.
-    // RENAME: with_label
-    pub fn of(name: &'static str, help: &'static str, label: &str, values: &[&str]) -> Self {
+    pub fn with_label(name: &'static str, help: &'static str, label: &str, values: &[&str]) -> Self {
         let family = Self::new(name, help, &[label]);
         for value in values {
             family.with(&[value]).add(0);
@@ -131,8 +130,7 @@ impl Gauges {
     }
 
     /// Creates a family with one label, and initializes the series for all `values` to zero.
-    // RENAME: with_label
-    pub fn of(name: &'static str, help: &'static str, label: &str, values: &[&str]) -> Self {
+    pub fn with_label(name: &'static str, help: &'static str, label: &str, values: &[&str]) -> Self {
         let family = Self::new(name, help, &[label]);
         for value in values {
             family.with(&[value]).set(0);

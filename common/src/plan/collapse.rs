@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use omma_proto::internal::v1::Shown;
+use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
@@ -28,7 +28,7 @@ impl Collapser {
 
     /// Also counts the hits of earlier pages.
     #[must_use]
-    pub fn after(mut self, shown: Option<&Shown>) -> Self {
+    pub fn after(mut self, shown: Option<&PreviousPages>) -> Self {
         for value in shown.iter().flat_map(|shown| unpack(&shown.values)) {
             *self.counts.entry(*value).or_default() += 1;
         }

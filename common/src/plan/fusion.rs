@@ -23,13 +23,11 @@ pub struct Score {
     /// Higher is better.
     pub value: f32,
     /// The region that achieved the score, or `None` for the whole image.
-    // RENAME: region
-    pub place: Option<BoundingBox>,
+    pub region: Option<BoundingBox>,
 }
 
 /// Returns the signal input for a retriever of whole images, whose scores are used unchanged.
-// RENAME: whole_image_input
-pub fn whole(retriever: usize) -> SignalInput {
+pub fn whole_image_input(retriever: usize) -> SignalInput {
     SignalInput {
         retriever: retriever as u32,
         share: 1.0,
@@ -37,8 +35,7 @@ pub fn whole(retriever: usize) -> SignalInput {
 }
 
 /// Returns the signal input for a retriever of regions, whose scores are discounted.
-// RENAME: region_input
-pub fn of_regions(retriever: usize) -> SignalInput {
+pub fn region_input(retriever: usize) -> SignalInput {
     SignalInput {
         retriever: retriever as u32,
         share: REGION_SHARE,
@@ -46,8 +43,7 @@ pub fn of_regions(retriever: usize) -> SignalInput {
 }
 
 /// Converts a retriever's `score` to its value in the signal. The conversion is monotonic.
-// RENAME: to_signal_score
-pub fn counted(signal: &Signal, input: &SignalInput, score: f32) -> f32 {
+pub fn to_signal_score(signal: &Signal, input: &SignalInput, score: f32) -> f32 {
     if input.share == 1.0 {
         score
     } else {
@@ -56,8 +52,7 @@ pub fn counted(signal: &Signal, input: &SignalInput, score: f32) -> f32 {
 }
 
 /// Returns the retriever score that is needed to reach `signal_score`. This is the inverse of [`to_signal_score`].
-// RENAME: to_retriever_score
-pub fn needed(signal: &Signal, input: &SignalInput, signal_score: f32) -> f32 {
+pub fn to_retriever_score(signal: &Signal, input: &SignalInput, signal_score: f32) -> f32 {
     if input.share == 1.0 {
         signal_score
     } else {
@@ -67,12 +62,11 @@ pub fn needed(signal: &Signal, input: &SignalInput, signal_score: f32) -> f32 {
 
 /// Returns the highest score among a signal's inputs, or `None` if none has scored the image. `scores` is indexed by
 /// retriever.
-// RENAME: evaluate_signal
-pub fn of_signal(signal: &Signal, scores: &[Option<Score>]) -> Option<Score> {
+pub fn evaluate_signal(signal: &Signal, scores: &[Option<Score>]) -> Option<Score> {
     let input_score = |input: &SignalInput| {
         let score = (*scores.get(input.retriever as usize)?)?;
         Some(Score {
-            value: counted(signal, input, score.value),
+            value: to_signal_score(signal, input, score.value),
             ..score
         })
     };
@@ -108,16 +102,16 @@ pub fn with_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
 pub fn without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
     let mut fused = Score {
         value: 0.0,
-        place: None,
+        region: None,
     };
     for signal in &fusion.signals {
-        let score = of_signal(signal, scores).unwrap_or(Score {
+        let score = evaluate_signal(signal, scores).unwrap_or(Score {
             value: signal.baseline,
-            place: None,
+            region: None,
         });
         fused = Score {
             value: fused.value + signal.weight * score.value,
-            place: fused.place.or(score.place),
+            region: fused.region.or(score.region),
         };
     }
 
@@ -136,14 +130,14 @@ mod tests {
     use crate::boxes;
 
     fn whole_score(value: f32) -> Option<Score> {
-        Some(Score { value, place: None })
+        Some(Score { value, region: None })
     }
 
     fn with_regions(weight: f32, baseline: f32) -> Signal {
         Signal {
             weight,
             baseline,
-            inputs: vec![whole(0), of_regions(1)],
+            inputs: vec![whole_image_input(0), region_input(1)],
         }
     }
 
@@ -155,11 +149,14 @@ mod tests {
             signals: vec![signal.clone()],
             ..Fusion::default()
         };
-        let region = Some(Score { value: 0.6, place });
+        let region = Some(Score {
+            value: 0.6,
+            region: place,
+        });
         assert_eq!(Some(fuse(&fusion, &[whole_score(0.5), region])), whole_score(0.5));
         let fused = fuse(&fusion, &[whole_score(0.4), region]);
-        assert!((fused.value - 0.45).abs() < 1e-6 && fused.place == place, "{fused:?}");
-        assert!((needed(&signal, &of_regions(1), fused.value) - 0.6).abs() < 1e-6);
+        assert!((fused.value - 0.45).abs() < 1e-6 && fused.region == place, "{fused:?}");
+        assert!((to_retriever_score(&signal, &region_input(1), fused.value) - 0.6).abs() < 1e-6);
     }
 
     #[test]
@@ -167,7 +164,7 @@ mod tests {
         let other = Signal {
             weight: 0.25,
             baseline: 0.2,
-            inputs: vec![whole(2)],
+            inputs: vec![whole_image_input(2)],
         };
         let fusion = Fusion {
             signals: vec![with_regions(0.75, 0.0), other],

@@ -19,7 +19,7 @@ use crate::topk::rank;
 pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
     Retriever {
         kind: Some(Kind::Knn(Knn { field_id, embedding })),
-        own_hits: 0,
+        extra_hits: 0,
     }
 }
 
@@ -27,7 +27,7 @@ pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
 pub fn condition(filter: Filter) -> Retriever {
     Retriever {
         kind: Some(Kind::Condition(filter)),
-        own_hits: 0,
+        extra_hits: 0,
     }
 }
 
@@ -35,7 +35,7 @@ pub fn condition(filter: Filter) -> Retriever {
 pub fn words(words: Words) -> Retriever {
     Retriever {
         kind: Some(Kind::Words(words)),
-        own_hits: 0,
+        extra_hits: 0,
     }
 }
 
@@ -56,7 +56,7 @@ pub fn single(retriever: Retriever, limit: usize) -> GroupQuery {
     let signal = Signal {
         weight: 1.0,
         baseline: 0.0,
-        inputs: vec![fusion::whole(0)],
+        inputs: vec![fusion::whole_image_input(0)],
     };
     let fusion = Some(Fusion {
         signals: vec![signal],

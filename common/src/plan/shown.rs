@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use omma_proto::internal::v1::Shown;
+use omma_proto::internal::v1::PreviousPages;
 
 /// A 48-bit hash of an ID or a value. A collision occurs in one of five million searches that return 10,000 hits.
 pub type Fingerprint = [u8; 6];
@@ -24,8 +24,7 @@ pub struct ShownIds(HashSet<Fingerprint>);
 
 impl ShownIds {
     /// Creates the set. `shown` is `None` for the first page.
-    // RENAME: new
-    pub fn of(shown: Option<&Shown>) -> Self {
+    pub fn new(shown: Option<&PreviousPages>) -> Self {
         Self(shown.iter().flat_map(|shown| unpack(&shown.ids)).copied().collect())
     }
 

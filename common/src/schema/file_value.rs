@@ -62,7 +62,7 @@ impl FileValue {
     pub fn merge(&mut self, mut sent: Attributes) {
         let is_from_indexer = sent.remove(FROM_INDEXER).is_some();
         let previous = self.attributes.clone();
-        file_attributes::add(&mut self.attributes, sent.clone());
+        file_attributes::merge(&mut self.attributes, sent.clone());
 
         let has_changed = |name: &str| previous.get(name) != self.attributes.get(name);
         for name in sent.into_keys() {
@@ -83,7 +83,7 @@ impl FileValue {
 
     /// Removes the location, unless the collection keeps it.
     pub fn retain_kept(&mut self, keep_gps: bool) {
-        file_attributes::retain_kept(&mut self.attributes, keep_gps);
+        file_attributes::apply_gps_setting(&mut self.attributes, keep_gps);
     }
 
     /// Returns the attributes that a caller supplied. The image keeps them when it is re-encoded.
@@ -104,7 +104,7 @@ impl FileValue {
     pub fn encode(mut self) -> bytes::Bytes {
         self.supplied_names.retain(|name| self.attributes.contains_key(name));
         let names: Vec<String> = self.supplied_names.into_iter().collect();
-        values::of_attributes(self.attributes, names.join("\n").into())
+        values::encode_attributes(self.attributes, names.join("\n").into())
     }
 }
 

@@ -20,8 +20,7 @@ const MICROS_PER_SECOND: i64 = 1_000_000;
 
 /// The optional parts of an `Image` that a request asks for. Attributes and scalar fields are always included.
 #[derive(Debug, Clone, Copy, Default)]
-// RENAME: ImageSelection
-pub struct Parts {
+pub struct ImageSelection {
     /// See `Image.embeddings`.
     pub embeddings: bool,
     /// See `Image.thumbnail`.
@@ -30,7 +29,7 @@ pub struct Parts {
     pub rename_token: bool,
 }
 
-impl Parts {
+impl ImageSelection {
     /// Returns the fields that must be read in order to build these parts.
     pub fn field_ids(self, schema: Schema) -> Vec<FieldId> {
         let is_needed = |field: &FieldView| {
@@ -44,17 +43,16 @@ impl Parts {
     }
 
     /// Builds the public message from an image that was read with [`Self::field_ids`].
-    // RENAME: build_image
-    pub fn image(self, collection: &Collection, image: GroupImage) -> Image {
+    pub fn build_image(self, collection: &Collection, image: GroupImage) -> Image {
         let schema = Schema::from(collection);
         let values = &image.values;
         let (attributes, file_attributes) = values::user_and_file_attributes(values);
-        let text_fields = schema.added().filter(|field| field.is_text());
+        let text_fields = schema.user_fields().filter(|field| field.is_text());
         let lines = text_fields.flat_map(|field| values::lines(values, field.id)).collect();
 
         let mut embeddings = BTreeMap::new();
         if self.embeddings {
-            for field in schema.added().filter(|field| field.is_vector()) {
+            for field in schema.user_fields().filter(|field| field.is_vector()) {
                 if let Some(values) = values::whole_embedding(values, field.id) {
                     embeddings.insert(field.name.clone(), Embedding { values });
                 }
@@ -91,7 +89,7 @@ fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
 
     let file_attributes = FileValue::from_values(&image.values).supplied_for_rename();
     if !file_attributes.is_empty() {
-        inherited.insert(FILE, values::of_attributes(file_attributes, Bytes::new()));
+        inherited.insert(FILE, values::encode_attributes(file_attributes, Bytes::new()));
     }
     if inherited.is_empty() {
         return Vec::new();
@@ -119,7 +117,7 @@ pub fn scalars(schema: Schema, values: &Values) -> Attributes {
             scalars.insert(field.name.clone(), value);
         }
     }
-    for field in schema.added().filter(|field| !field.attributes.is_empty()) {
+    for field in schema.user_fields().filter(|field| !field.attributes.is_empty()) {
         scalars.extend(values::attributes_value(values, field.id).attributes);
     }
     scalars
@@ -141,12 +139,11 @@ pub fn micros(time: Timestamp) -> i64 {
 }
 
 /// Returns a record with only the fields that are needed to recognize a retry and replay its result.
-// RENAME: replay_record
-pub fn outline(image: &NewImage, request_fingerprint: &[u8]) -> UpsertRecord {
+pub fn replay_record(image: &NewImage, request_fingerprint: &[u8]) -> UpsertRecord {
     let expected_etag = (image.if_absent || !image.if_match.is_empty()).then(String::new);
     UpsertRecord {
         id: image.id.clone(),
-        intent: request_fingerprint.to_vec().into(),
+        request_fingerprint: request_fingerprint.to_vec().into(),
         expected_etag,
         ..UpsertRecord::default()
     }

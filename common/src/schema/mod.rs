@@ -48,8 +48,7 @@ impl<'a> From<&'a GroupRequestHeader> for Schema<'a> {
 
 impl<'a> Schema<'a> {
     /// Returns the user-defined fields in order of creation, so that each comes after its input.
-    // RENAME: user_fields
-    pub fn added(self) -> impl DoubleEndedIterator<Item = FieldView<'a>> + Clone {
+    pub fn user_fields(self) -> impl DoubleEndedIterator<Item = FieldView<'a>> + Clone {
         self.added.iter().map(move |field| self.view(field))
     }
 
@@ -70,15 +69,13 @@ impl<'a> Schema<'a> {
     }
 
     /// Returns the user-defined field with this name.
-    // RENAME: field_by_name
-    pub fn named(self, name: &str) -> Option<FieldView<'a>> {
-        self.added().find(|field| field.name == name)
+    pub fn field_by_name(self, name: &str) -> Option<FieldView<'a>> {
+        self.user_fields().find(|field| field.name == name)
     }
 
     /// Returns the user-defined field that provides the attribute `name` to filters.
-    // RENAME: field_by_attribute
-    pub fn with_attribute(self, name: &str) -> Option<FieldView<'a>> {
-        self.added()
+    pub fn field_by_attribute(self, name: &str) -> Option<FieldView<'a>> {
+        self.user_fields()
             .find(|field| field.attribute_names().any(|attribute| attribute == name))
     }
 
@@ -89,29 +86,28 @@ impl<'a> Schema<'a> {
 
     /// Returns the field that a search uses if it names none.
     pub fn default_field(self) -> Option<FieldView<'a>> {
-        self.named(self.default_field)
+        self.field_by_name(self.default_field)
     }
 
     /// Returns the field that an embedding belongs to if a request names none, unless that field was dropped.
     pub fn embedding_field(self) -> Option<FieldView<'a>> {
-        self.named(self.embedding_field)
+        self.field_by_name(self.embedding_field)
     }
 
     /// Chooses the field whose index is searched for duplicate candidates.
-    // RENAME: duplicate_detection_field
-    pub fn for_duplicates(self, built_in_model: &str) -> Option<FieldView<'a>> {
+    pub fn duplicate_detection_field(self, built_in_model: &str) -> Option<FieldView<'a>> {
         let is_complete_model_field =
             |field: &FieldView| field.is_vector() && field.has_model() && field.is_ready() && !field.background;
         // The built-in model retrieves duplicates more reliably than image-text models do.
         let built_in = self
-            .added()
+            .user_fields()
             .filter(is_complete_model_field)
             .find(|field| field.model == built_in_model);
         // Skip a projection, because it was trained to ignore the differences within a class.
         let default = self.default_field().map(FieldView::base);
         built_in
             .or(default.filter(|field| field.has_model()))
-            .or_else(|| self.added().find(is_complete_model_field))
+            .or_else(|| self.user_fields().find(is_complete_model_field))
             .or(default)
     }
 }
@@ -171,7 +167,7 @@ fn describe_settings(collection: &Collection) -> [(&'static str, String); 8] {
         recalls: _,
     } = collection;
 
-    let fields: Vec<String> = Schema::from(collection).added().map(describe_field).collect();
+    let fields: Vec<String> = Schema::from(collection).user_fields().map(describe_field).collect();
     [
         ("its schema", fields.join(" and ")),
         ("embedding_field", format!("{embedding_field:?}")),

@@ -7,8 +7,7 @@ use super::{FieldView, Schema};
 use crate::ids::FieldId;
 
 /// Builds the schema to include in the Raft commands for a request.
-// RENAME: from_header
-pub fn of(header: &GroupRequestHeader) -> StoredSchema {
+pub fn from_header(header: &GroupRequestHeader) -> StoredSchema {
     let stored = |field: FieldView| StoredField {
         kind: field.kind,
         origin: field.origin().into(),
@@ -76,8 +75,7 @@ pub fn is_computable_from_thumbnail(field: &StoredField) -> bool {
 
 /// Whether a client supplied the field's value for an image with this digest. An image without content (an empty
 /// digest) has supplied embeddings even in a model's field.
-// RENAME: is_client_supplied
-pub fn is_sent(field: &StoredField, content_digest: &[u8]) -> bool {
+pub fn is_client_supplied(field: &StoredField, content_digest: &[u8]) -> bool {
     match field.origin() {
         Origin::Caller => true,
         Origin::Content => content_digest.is_empty() && has_embeddings(field),

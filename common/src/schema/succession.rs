@@ -7,7 +7,7 @@ use omma_proto::internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, U
 use omma_proto::v1::WriteEffect;
 
 use super::built_in::THUMBNAIL;
-use super::stored::{has_embeddings, is_sent};
+use super::stored::{has_embeddings, is_client_supplied};
 use super::values::Values;
 use crate::ids::FieldId;
 
@@ -117,8 +117,7 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
 }
 
 /// Returns the fields that a write removes implicitly, and that no job can recompute from the `new` values.
-// RENAME: dropped_fields
-pub fn dropped(schema: &StoredSchema, old: &Values, write: &UpsertRecord, new: &Values) -> Vec<FieldId> {
+pub fn dropped_fields(schema: &StoredSchema, old: &Values, write: &UpsertRecord, new: &Values) -> Vec<FieldId> {
     let is_lost = |origin| origin == Origin::Caller || (origin == Origin::Content && !new.contains_key(&THUMBNAIL));
     let removed = old
         .keys()
@@ -150,7 +149,7 @@ fn classify_write(schema: &StoredSchema, old: Predecessor, write: &UpsertRecord)
     let fields = || schema.fields.iter();
 
     if !had_content && !has_content {
-        let mut supplied = fields().filter(|(_, field)| has_embeddings(field) && is_sent(field, &[]));
+        let mut supplied = fields().filter(|(_, field)| has_embeddings(field) && is_client_supplied(field, &[]));
         let embeddings_change = supplied.any(|(id, _)| changes(id) || drops(id));
         return if !embeddings_change {
             Transition::SameContent
@@ -177,7 +176,8 @@ fn changes_only_computed_values(schema: &StoredSchema, old: Predecessor, write: 
         let Some(field) = schema.fields.get(id) else {
             return true;
         };
-        let is_computed = !is_sent(field, &old.record.content_digest) && field.origin() != Origin::Annotation;
+        let is_computed =
+            !is_client_supplied(field, &old.record.content_digest) && field.origin() != Origin::Annotation;
         match old.values.get(id) {
             // Another machine may compute a slightly different embedding of the same image.
             Some(stored) => stored == new || (is_computed && has_embeddings(field)),

@@ -113,7 +113,7 @@ fn related_fields_are_resolved() {
         ("supplied", ["", "", "supplied", "supplied-regions"]),
         ("number", ["", "", "number", ""]),
     ] {
-        let field = schema.named(name).unwrap();
+        let field = schema.field_by_name(name).unwrap();
         let related = [
             field.input(),
             field.computed_from(),
@@ -145,7 +145,13 @@ fn only_model_fields_can_be_redundant() {
 #[test]
 fn duplicates_are_found_by_a_model_and_never_by_a_projection() {
     let mut collection = collection();
-    let chosen = |collection: &Collection, model| Schema::from(collection).for_duplicates(model).unwrap().name.clone();
+    let chosen = |collection: &Collection, model| {
+        Schema::from(collection)
+            .duplicate_detection_field(model)
+            .unwrap()
+            .name
+            .clone()
+    };
     assert_eq!(chosen(&collection, "small"), "model");
     collection.default_field = "slow-projection".into();
     assert_eq!(
@@ -161,7 +167,7 @@ fn duplicates_are_found_by_a_model_and_never_by_a_projection() {
 #[test]
 fn replicas_know_names_of_scalars_and_inputs_of_projections() {
     let collection = collection();
-    let stored = stored::of(&header(&collection, 30));
+    let stored = stored::from_header(&header(&collection, 30));
     assert_eq!(
         fields_where(|f| stored.fields[&f.id].name == f.name),
         "omma.colors number keywords"
@@ -175,7 +181,7 @@ fn replicas_know_names_of_scalars_and_inputs_of_projections() {
         fields_where(|f| stored::filterable(&stored).any(|id| id == f.id)),
         filterable
     );
-    let sent = |digest: &[u8]| fields_where(|f| stored::is_sent(&stored.fields[&f.id], digest));
+    let sent = |digest: &[u8]| fields_where(|f| stored::is_client_supplied(&stored.fields[&f.id], digest));
     assert_eq!(sent(b"a digest"), "omma.attributes supplied supplied-regions");
     assert_eq!(
         sent(b""),

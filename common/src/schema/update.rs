@@ -34,8 +34,11 @@ pub fn list_string_count(attributes: &Attributes) -> usize {
 ///
 /// # Errors
 /// Fails if the attributes would grow beyond a limit, or if an image without content would get file attributes.
-// RENAME: apply_update
-pub fn updated(old: Predecessor, update: &AttributeUpdate, limits: AttributeLimits) -> Result<Values, RecordProblem> {
+pub fn apply_update(
+    old: Predecessor,
+    update: &AttributeUpdate,
+    limits: AttributeLimits,
+) -> Result<Values, RecordProblem> {
     let sizes = |attributes: &Attributes| [attributes.len(), byte_count(attributes), list_string_count(attributes)];
     let mut attributes = values::attributes_value(old.values, ATTRIBUTES).attributes;
     let before = sizes(&attributes);
@@ -55,7 +58,7 @@ pub fn updated(old: Predecessor, update: &AttributeUpdate, limits: AttributeLimi
     }
 
     let mut new = old.values.clone();
-    new.insert(ATTRIBUTES, values::of_attributes(attributes, Bytes::new()));
+    new.insert(ATTRIBUTES, values::encode_attributes(attributes, Bytes::new()));
     if !update.file_attributes.is_empty() {
         if old.record.content_digest.is_empty() {
             return Err(RecordProblem::NoContent);

@@ -18,14 +18,12 @@ use crate::limits::{MAX_EXTRACTED_TEXT_BYTES, MAX_TEXT_LINES};
 pub type Values = BTreeMap<FieldId, Bytes>;
 
 /// Encodes an `ATTRIBUTES` value. Without attributes and payload the result is empty, which means "no value".
-// RENAME: encode_attributes
-pub fn of_attributes(attributes: Attributes, payload: Bytes) -> Bytes {
+pub fn encode_attributes(attributes: Attributes, payload: Bytes) -> Bytes {
     AttributesValue { attributes, payload }.encode_to_vec().into()
 }
 
 /// Encodes a `NUMBER` or `KEYWORDS` value.
-// RENAME: encode_scalar
-pub fn of_scalar(value: &AttributeValue) -> Bytes {
+pub fn encode_scalar(value: &AttributeValue) -> Bytes {
     value.encode_to_vec().into()
 }
 
@@ -39,8 +37,7 @@ pub fn attributes_value(values: &Values, field: FieldId) -> AttributesValue {
 
 /// Encodes a `TEXT` value, dropping the lines beyond the size limits. The result is never empty, so that an image
 /// without text differs from one that has not been processed.
-// RENAME: encode_lines
-pub fn of_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
+pub fn encode_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
     let mut texts = Vec::new();
     let mut boxes = Vec::new();
     let mut bytes = 0;
@@ -114,8 +111,7 @@ pub fn filterable(schema: &StoredSchema, values: &Values) -> Attributes {
 }
 
 /// Whether `value` is a valid encoding for the kind of `field`.
-// RENAME: is_valid
-pub fn fits(field: &StoredField, value: &Bytes) -> bool {
+pub fn is_valid(field: &StoredField, value: &Bytes) -> bool {
     let scalar = || AttributeValue::decode(value.clone()).ok().and_then(|value| value.kind);
     match field.kind() {
         FieldKind::Vector | FieldKind::MultiVector => Embeddings::has_dimension(value, field.dimension as usize),

@@ -57,7 +57,7 @@ impl ReloadedFiles {
 crate::metrics! {
     /// Labeled by kind of file. There is no label for authorities, because only clients reload them and clients export
     /// no metrics.
-    RELOAD_FAILED_SINCE: Gauges = Gauges::of(
+    RELOAD_FAILED_SINCE: Gauges = Gauges::with_label(
         "omma_config_reload_failed_since_seconds",
         "Time since which changed files cannot be used, so that their old content stays in use; 0 if all can be used.",
         "files",

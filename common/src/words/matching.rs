@@ -11,8 +11,7 @@ const MIN_PREFIX_CHARS: usize = 3;
 const MIN_TYPO_CHARS: usize = 4;
 
 /// Returns how the `indexed` word matches the `query` word, or `None` if it does not.
-// RENAME: match_word
-pub fn fit(query: &Word, indexed: &str) -> Option<TextMatchKind> {
+pub fn match_word(query: &Word, indexed: &str) -> Option<TextMatchKind> {
     match query.text.as_str() {
         text if text == indexed || query.compounds.iter().any(|compound| compound == indexed) => {
             Some(TextMatchKind::Exact)
@@ -20,7 +19,7 @@ pub fn fit(query: &Word, indexed: &str) -> Option<TextMatchKind> {
         text if (is_prefix(query) && indexed.starts_with(text)) || singular(query) == Some(indexed) => {
             Some(TextMatchKind::Prefix)
         }
-        text => (may_be_mistyped(query) && is_one_error(text, indexed)).then_some(TextMatchKind::Typo),
+        text => (may_be_mistyped(query) && is_one_edit_apart(text, indexed)).then_some(TextMatchKind::Typo),
     }
 }
 
@@ -65,8 +64,7 @@ fn is_alphabetic(word: &str) -> bool {
 }
 
 /// Whether two different words have a Damerau-Levenshtein distance of 1.
-// RENAME: is_one_edit_apart
-pub fn is_one_error(query: &str, indexed: &str) -> bool {
+pub fn is_one_edit_apart(query: &str, indexed: &str) -> bool {
     let mut a = query.chars();
     let mut b = indexed.chars();
     while a.clone().next().is_some_and(|next| b.clone().next() == Some(next)) {
@@ -93,19 +91,19 @@ mod tests {
             text: text.to_owned(),
             ..Word::default()
         };
-        assert_eq!(fit(&word("felix"), "felix"), Some(TextMatchKind::Exact));
+        assert_eq!(match_word(&word("felix"), "felix"), Some(TextMatchKind::Exact));
         for longer in ["felixs", "felixstowe"] {
-            assert_eq!(fit(&word("felix"), longer), Some(TextMatchKind::Prefix));
+            assert_eq!(match_word(&word("felix"), longer), Some(TextMatchKind::Prefix));
         }
-        assert_eq!(fit(&word("dogs"), "dog"), Some(TextMatchKind::Prefix));
+        assert_eq!(match_word(&word("dogs"), "dog"), Some(TextMatchKind::Prefix));
         for misspelled in ["elix", "feli", "felxi", "eflix", "helix", "fellix", "felıx", "afelix"] {
             assert_eq!(
-                fit(&word("felix"), misspelled),
+                match_word(&word("felix"), misspelled),
                 Some(TextMatchKind::Typo),
                 "{misspelled}"
             );
             assert_eq!(
-                fit(
+                match_word(
                     &Word {
                         is_common: true,
                         ..word("felix")
@@ -122,10 +120,10 @@ mod tests {
             ("tom", "tim"),
             ("to", "tom"),
         ] {
-            assert_eq!(fit(&word(query), other), None, "{query} {other}");
+            assert_eq!(match_word(&word(query), other), None, "{query} {other}");
         }
         assert_eq!(
-            fit(
+            match_word(
                 &Word {
                     is_quoted: true,
                     ..word("felix")

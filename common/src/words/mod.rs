@@ -10,16 +10,15 @@ mod split;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
-pub use self::matching::{add_compounds, fit, is_one_error, is_prefix, may_be_mistyped, singular};
-pub use self::split::{MAX_WORD_BYTES, asked, is_unspaced, written};
+pub use self::matching::{add_compounds, is_one_edit_apart, is_prefix, match_word, may_be_mistyped, singular};
+pub use self::split::{MAX_WORD_BYTES, is_unspaced, tokenize_document, tokenize_query};
 
 /// The pseudo attribute name that refers to the image ID.
 pub const ID: &str = "";
 /// The attribute with the folder of an image's file.
 const FOLDER: &str = "folder";
 /// The attributes that keyword search always covers.
-// RENAME: DEFAULT_ATTRIBUTES
-pub const SEARCHED: [&str; 6] = [ID, FOLDER, "title", "caption", "keywords", crate::file_attributes::TEXT];
+pub const DEFAULT_ATTRIBUTES: [&str; 6] = [ID, FOLDER, "title", "caption", "keywords", crate::file_attributes::TEXT];
 
 /// Returns the strings of a string or list value, and none for other types.
 pub fn strings(value: &AttributeValue) -> &[String] {
@@ -37,10 +36,10 @@ pub fn integer(word: &str) -> Option<i64> {
 
 /// Whether `texts` together contain all words of `query`. Returns `false` if `query` has no words.
 pub fn has_all<'a>(texts: impl Iterator<Item = &'a str>, query: &str) -> bool {
-    let mut missing_words = asked(query);
+    let mut missing_words = tokenize_query(query);
     let has_words = !missing_words.is_empty();
     for text in texts {
-        written(text, |word| missing_words.retain(|missing| missing != word));
+        tokenize_document(text, |word| missing_words.retain(|missing| missing != word));
     }
     has_words && missing_words.is_empty()
 }

@@ -9,7 +9,7 @@ use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, TextMatch, TextMatchKind};
 
-use super::{FOLDER, ID, fit, integer, is_unspaced, strings, written};
+use super::{FOLDER, ID, integer, is_unspaced, match_word, strings, tokenize_document};
 use crate::file_attributes::Attributes;
 
 /// The share of a perfect match.
@@ -86,12 +86,12 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
         .iter()
         .flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/'))
     {
-        written(part, |word| {
+        tokenize_document(part, |word| {
             fitting.extend(
                 words
                     .iter()
                     .enumerate()
-                    .filter_map(|(at, asked)| Some((at, fit(asked, word)?))),
+                    .filter_map(|(at, asked)| Some((at, match_word(asked, word)?))),
             )
         });
         let count = Reverse(fitting.len());
@@ -143,7 +143,7 @@ mod tests {
     use omma_proto::attributes::{string, strings};
 
     use super::*;
-    use crate::words::{SEARCHED, add_compounds, asked};
+    use crate::words::{DEFAULT_ATTRIBUTES, add_compounds, tokenize_query};
 
     fn of(text: &str) -> Option<(f32, Vec<TextMatch>)> {
         const COMMON: [&str; 8] = ["a", "dog", "on", "the", "beach", "asleep", "sofa", "sun"];
@@ -153,8 +153,8 @@ mod tests {
             ..Word::default()
         };
         let mut query = Words {
-            words: asked(text).into_iter().map(word).collect(),
-            attributes: SEARCHED.map(Into::into).into(),
+            words: tokenize_query(text).into_iter().map(word).collect(),
+            attributes: DEFAULT_ATTRIBUTES.map(Into::into).into(),
         };
         add_compounds(&mut query.words);
         let attributes = [
@@ -183,7 +183,7 @@ mod tests {
         let shown = |one: TextMatch| format!("{} {} {:?}", one.attribute, one.words.join("+"), one.kind());
         let matches = Vec::from_iter(of("oberdorf 0417 felxi").unwrap().1.into_iter().map(shown));
         assert_eq!(matches, ["id Oberdorf+dog_0417.jpg Exact", "keywords Félix Typo"]);
-        let words = Vec::from_iter(asked("47.11").into_iter().map(|text| Word {
+        let words = Vec::from_iter(tokenize_query("47.11").into_iter().map(|text| Word {
             text,
             ..Word::default()
         }));

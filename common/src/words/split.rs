@@ -34,14 +34,12 @@ fn class(c: char) -> Class {
 }
 
 /// Calls `on_word` for each word under which `text` is indexed. Words may repeat.
-// RENAME: tokenize_document
-pub fn written(text: &str, on_word: impl FnMut(&str)) {
+pub fn tokenize_document(text: &str, on_word: impl FnMut(&str)) {
     split(text, true, on_word);
 }
 
 /// Returns the distinct words of a query, in order.
-// RENAME: tokenize_query
-pub fn asked(text: &str) -> Vec<String> {
+pub fn tokenize_query(text: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut seen = std::collections::HashSet::new();
     split(text, false, |word| {
@@ -162,7 +160,7 @@ mod tests {
             ("ｶﾞｷﾞ 서울에서", "ガギ 서울 울에 에서"),
             ("-- ", ""),
         ] {
-            assert_eq!(asked(text).join(" "), words);
+            assert_eq!(tokenize_query(text).join(" "), words);
         }
     }
 
@@ -179,7 +177,7 @@ mod tests {
     proptest! {
         #[test]
         fn every_text_matches_itself(text in "\\PC{0,80}") {
-            let words = asked(&text);
+            let words = tokenize_query(&text);
             prop_assert_eq!(has_all([text.as_str()].into_iter(), &text), !words.is_empty());
             prop_assert!(words.iter().all(|word| (1..=MAX_WORD_BYTES).contains(&word.len())));
         }

@@ -8,7 +8,7 @@
 use std::net::SocketAddr;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::shown_collection_name;
+use omma_common::ids::truncate_collection_name;
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
 use tonic::codegen::http::Request;
@@ -16,8 +16,7 @@ use tonic::codegen::http::Request;
 /// The audit entry of a request or stream. It is logged on drop, so that cancelled requests are logged too.
 pub(crate) struct AuditEvent<'address> {
     /// The caller's name, or `None` if authentication is disabled.
-    // RENAME: caller_name
-    pub(crate) who: Option<&'address str>,
+    pub(crate) caller_name: Option<&'address str>,
     pub(crate) address: Option<SocketAddr>,
     pub(crate) rpc: &'address str,
     /// Whether the request is a routine read, which is only logged at `debug`.
@@ -48,7 +47,7 @@ impl Drop for AuditEvent<'_> {
     /// Logs the entry, or counts it as skipped if it is rate-limited.
     fn drop(&mut self) {
         let Self {
-            who: Some(who),
+            caller_name: Some(who),
             rpc,
             outcome,
             ..
@@ -57,7 +56,7 @@ impl Drop for AuditEvent<'_> {
             return;
         };
 
-        let collection = shown_collection_name(self.collection);
+        let collection = truncate_collection_name(self.collection);
         let address = self.address.map(|address| address.to_string()).unwrap_or_default();
         let is_denied = [Reason::Unauthenticated, Reason::PermissionDenied]
             .map(Reason::name)
@@ -75,7 +74,7 @@ impl Drop for AuditEvent<'_> {
 /// Logs a request that was rejected before its body was read.
 pub(super) fn audit_rejection<B>(request: &Request<B>, who: Option<&str>, error: &ApiError) {
     drop(AuditEvent {
-        who,
+        caller_name: who,
         address: request.extensions().get::<ConnectInfo>().map(|info| info.address),
         rpc: request.uri().path().rsplit('/').next().unwrap_or_default(),
         is_read: false,

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::ids::{check_collection_name, shown_collection_name};
+use omma_common::ids::{check_collection_name, truncate_collection_name};
 use omma_common::serve::client_network;
 
 use super::scope::Scope;
@@ -102,8 +102,7 @@ impl Caller {
     }
 
     /// Returns a caller without permissions, for RPCs that need no credentials.
-    // RENAME: anonymous
-    pub(crate) fn without_rights() -> Self {
+    pub(crate) fn anonymous() -> Self {
         Self {
             name: None,
             roles: BTreeSet::new(),
@@ -166,8 +165,7 @@ impl Caller {
     }
 
     /// Returns whether the caller's roles apply to `collection`. Other callers must not learn that it exists.
-    // RENAME: can_access
-    pub(crate) fn may_see(&self, collection: &str) -> bool {
+    pub(crate) fn can_access(&self, collection: &str) -> bool {
         match &self.collections {
             Collections::All => true,
             Collections::Named(names) => names.contains(collection),
@@ -176,12 +174,12 @@ impl Caller {
 
     /// Checks that the caller has access to `collection`. `requested_name` is the name or alias in the request.
     pub(crate) fn authorize_collection(&self, collection: &str, requested_name: &str) -> Result<(), ApiError> {
-        if self.may_see(collection) {
+        if self.can_access(collection) {
             return Ok(());
         }
 
         // The error must not reveal whether the collection exists, or what an alias points to.
-        let name = shown_collection_name(requested_name);
+        let name = truncate_collection_name(requested_name);
         let message = format!("these credentials do not grant access to the collection {name:?}");
         Err(ApiError::new(Reason::PermissionDenied, message).with("collection", name))
     }
@@ -211,8 +209,7 @@ impl Caller {
 pub(crate) struct ClientId(pub(crate) u64);
 
 impl ClientId {
-    // RENAME: new
-    pub(crate) fn of(caller: &Caller, address: Option<SocketAddr>) -> Self {
+    pub(crate) fn new(caller: &Caller, address: Option<SocketAddr>) -> Self {
         if let Some(tenant) = &caller.tenant {
             return Self(omma_common::tenant::id(tenant));
         }
@@ -239,15 +236,15 @@ mod tests {
         };
         let address = |text: &str| Some(text.parse().unwrap());
         assert_eq!(
-            ClientId::of(&named_caller("a"), address("1.1.1.1:1")),
-            ClientId::of(&named_caller("a"), address("2.2.2.2:2"))
+            ClientId::new(&named_caller("a"), address("1.1.1.1:1")),
+            ClientId::new(&named_caller("a"), address("2.2.2.2:2"))
         );
         assert_ne!(
-            ClientId::of(&named_caller("a"), None),
-            ClientId::of(&named_caller("b"), None)
+            ClientId::new(&named_caller("a"), None),
+            ClientId::new(&named_caller("b"), None)
         );
         let acme_client = |name| {
-            ClientId::of(
+            ClientId::new(
                 &Caller {
                     tenant: Some("acme".into()),
                     ..named_caller(name)
@@ -258,12 +255,12 @@ mod tests {
         assert_eq!(acme_client("a"), acme_client("b"));
         let unrestricted = Caller::unrestricted();
         assert_eq!(
-            ClientId::of(&unrestricted, address("1.1.1.1:1")),
-            ClientId::of(&unrestricted, address("1.1.1.1:2"))
+            ClientId::new(&unrestricted, address("1.1.1.1:1")),
+            ClientId::new(&unrestricted, address("1.1.1.1:2"))
         );
         assert_ne!(
-            ClientId::of(&unrestricted, address("1.1.1.1:1")),
-            ClientId::of(&unrestricted, address("1.1.1.2:1"))
+            ClientId::new(&unrestricted, address("1.1.1.1:1")),
+            ClientId::new(&unrestricted, address("1.1.1.2:1"))
         );
     }
 

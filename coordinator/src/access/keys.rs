@@ -46,8 +46,7 @@ impl NewKey {
     ///
     /// # Errors
     /// Fails if the tenant name is invalid.
-    // RENAME: with_tenant
-    pub fn of_tenant(self, tenant: &str) -> Result<Self, InvalidKey> {
+    pub fn with_tenant(self, tenant: &str) -> Result<Self, InvalidKey> {
         Ok(Self {
             line: format!("{} {}", self.line, parse_tenant(tenant).map_err(InvalidKey)?),
             ..self
@@ -202,7 +201,7 @@ mod tests {
         let caller = keys.authenticate(&key_a.key).unwrap();
         assert_eq!(caller.name.as_deref(), Some("key:a"));
         assert!(caller.check_role(Role::Write).is_ok() && caller.check_role(Role::Admin).is_err());
-        assert!(caller.may_see("photos") && !caller.may_see("shop"));
+        assert!(caller.can_access("photos") && !caller.can_access("shop"));
         assert_eq!(keys.authenticate(&key_b.key).unwrap().name.as_deref(), Some("key:b"));
         assert_eq!(keys.authenticate(&other_key_a.key), None, "same id, other secret");
         for invalid_value in [

@@ -45,22 +45,21 @@ pub(crate) struct AdmissionLayer {
     pub(crate) access: Access,
     pub(crate) limits: Arc<Limiters>,
     /// Returns the roles that each grant access to the RPC at a path, or `None` for an unknown RPC.
-    // RENAME: roles_for_path
-    pub(crate) roles_of: fn(&str) -> Option<&'static [Role]>,
+    pub(crate) roles_for_path: fn(&str) -> Option<&'static [Role]>,
 }
 
 impl AdmissionLayer {
     /// Authenticates the caller, and checks that it has a role for the RPC.
     fn authenticate(&self, request: &Request<Body>) -> Result<Arc<Caller>, ApiError> {
         if !self.access.requires_credentials() {
-            return self.access.caller(request.headers());
+            return self.access.authenticate(request.headers());
         }
         let path = request.uri().path();
         if path == HEALTH_CHECK_PATH {
-            return Ok(Arc::new(Caller::without_rights()));
+            return Ok(Arc::new(Caller::anonymous()));
         }
 
-        let roles = (self.roles_of)(path);
+        let roles = (self.roles_for_path)(path);
         if roles.is_none() && !PATHS_WITHOUT_ROLE.contains(&path) {
             // The error omits the path, because an unauthenticated client could make it very long.
             return Err(ApiError::new(
@@ -69,7 +68,7 @@ impl AdmissionLayer {
             ));
         }
 
-        let caller = self.access.caller(request.headers());
+        let caller = self.access.authenticate(request.headers());
         let caller = caller.inspect_err(|error| audit_rejection(request, Some("unknown"), error))?;
         if let Some([primary_role, other_roles @ ..]) = roles
             && other_roles.iter().all(|role| caller.check_role(*role).is_err())
@@ -85,7 +84,7 @@ impl AdmissionLayer {
     async fn admit(&self, request: &mut Request<Body>) -> Result<BodyAdmission, ApiError> {
         let caller = self.authenticate(request)?;
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
-        let client = ClientId::of(&caller, address);
+        let client = ClientId::new(&caller, address);
         let count_rejection = |rejection: &ApiError| count_request(caller.tenant.as_deref(), rejection.reason.name());
         let permit = Arc::new(self.limits.admit(client).await.inspect_err(count_rejection)?);
         let memory = RequestMemory::new(&self.limits, client);
@@ -105,7 +104,7 @@ impl AdmissionLayer {
         }
 
         let path = request.uri().path();
-        let roles = (self.roles_of)(path);
+        let roles = (self.roles_for_path)(path);
         let message_type = roles.map(|_| format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into());
         let is_read = roles.is_some_and(|roles| roles.starts_with(&[Role::Read]));
         Ok(BodyAdmission {

@@ -34,8 +34,7 @@ pub(crate) struct Limiters {
     /// Bytes of requests and responses in flight (`--request-memory-mib`).
     pub(crate) memory: Arc<FairQuota>,
     pub(crate) rejections: RejectionThrottle,
-    // RENAME: scheduler
-    pub(crate) turns: FairScheduler,
+    pub(crate) scheduler: FairScheduler,
     /// Requests that train a projection or a map layout. Each takes a core for seconds, and hundreds of megabytes.
     pub(crate) training: FairSemaphore,
     /// Requests that upload weights or read all metadata. Each client can run one at a time.
@@ -60,7 +59,7 @@ impl Limiters {
             requests: FairQuota::new(limits.max_requests),
             memory: FairQuota::new(limits.request_memory_mib << 20),
             rejections: RejectionThrottle::default(),
-            turns: FairScheduler::new(SCHEDULER_PERMITS_PER_CORE * cores),
+            scheduler: FairScheduler::new(SCHEDULER_PERMITS_PER_CORE * cores),
             training: FairSemaphore::new(MAX_CONCURRENT_TRAININGS, MAX_QUEUED_TRAININGS),
             transfers: ClientSemaphores::new(1),
             read_fields: ClientSemaphores::new(MAX_DECODED_FIELDS),

@@ -32,7 +32,7 @@ pub(crate) use layer::{AdmissionLayer, AdmittedRequest};
 pub(crate) use limiters::{Limiters, RequestMemory, out_of_memory};
 pub(crate) use rejections::RejectionCost;
 pub(crate) use request_timeout::RequestTimeout;
-pub(crate) use scheduler::Work;
+pub(crate) use scheduler::WorkKind;
 pub(crate) use scope::Scope;
 
 use jwt::TokenValidator;
@@ -73,8 +73,7 @@ impl Access {
     }
 
     /// Authenticates a request by its headers.
-    // RENAME: authenticate
-    pub(crate) fn caller(&self, headers: &HeaderMap) -> Result<Arc<Caller>, ApiError> {
+    pub(crate) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Caller>, ApiError> {
         if !self.requires_credentials() {
             return Ok(self.unrestricted.clone());
         }

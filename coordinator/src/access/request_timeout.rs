@@ -109,7 +109,7 @@ mod tests {
             timeout.started -= Duration::from_secs(20);
             assert_eq!(
                 [timeout.deadline(), timeout.message_deadline()]
-                    .map(|deadline| deadline.left().as_secs().next_multiple_of(10)),
+                    .map(|deadline| deadline.remaining().as_secs().next_multiple_of(10)),
                 seconds
             );
             assert!(

@@ -18,9 +18,8 @@ const SATURATION_LAG: Duration = Duration::from_millis(5);
 const SOLE_CLIENT_PERIOD: Duration = Duration::from_hours(1);
 
 /// The kind of work. Each kind has separate permits, so that reads do not wait for writes.
-// RENAME: WorkKind
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Work {
+pub(crate) enum WorkKind {
     Read,
     Write,
     Parsing,
@@ -61,7 +60,7 @@ impl FairScheduler {
     }
 
     /// Runs `task` as soon as `client` has a free permit. The caller must apply a timeout.
-    pub(crate) async fn run<F: Future>(&self, client: u64, work: Work, task: impl FnOnce() -> F) -> F::Output {
+    pub(crate) async fn run<F: Future>(&self, client: u64, work: WorkKind, task: impl FnOnce() -> F) -> F::Output {
         if self.is_sole_client(client) {
             return task().await;
         }

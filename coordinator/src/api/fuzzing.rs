@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-use super::CALLS;
+use super::RPC_TABLE;
 
 /// Passes one message to its handler. The first byte selects the RPC.
 ///
@@ -12,7 +12,7 @@ pub fn requests(bytes: &[u8]) {
     let Some((rpc_index, bytes)) = bytes.split_first() else {
         return;
     };
-    let entry = &CALLS.entries[usize::from(*rpc_index) % CALLS.entries.len()];
+    let entry = &RPC_TABLE.entries[usize::from(*rpc_index) % RPC_TABLE.entries.len()];
     if let Err(error) = (entry.fuzz)(bytes) {
         assert!(!error.fields.is_empty(), "{error:?} names no field");
         // An error is sent in headers, so its size must not depend on the request.
@@ -51,7 +51,7 @@ mod tests {
     fn every_seed_runs_without_panicking() {
         let seed_dir = std::env::var_os("OMMA_FUZZ_SEEDS").map(|folder| PathBuf::from(folder).join("requests"));
         let mut seeds = seeds();
-        for (rpc_index, entry) in (0u8..).zip(&CALLS.entries) {
+        for (rpc_index, entry) in (0u8..).zip(&RPC_TABLE.entries) {
             let name = entry.rpc.name;
             let seed = seeds.remove(format!("{}Request", entry.rpc.name).as_str());
             if let Some(seed) = &seed {
@@ -83,7 +83,7 @@ mod tests {
         let query = query();
         let image = image();
         let filter = query.filter.clone();
-        let attributes = omma_common::schema::values::of_attributes(image.attributes.clone(), Default::default());
+        let attributes = omma_common::schema::values::encode_attributes(image.attributes.clone(), Default::default());
         let values = [
             ("own", Embeddings::from(vec![0.6, 0.8]).to_value()),
             ("omma.attributes", attributes),

@@ -17,7 +17,7 @@ use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 use super::rpc::propose::propose;
 use super::rpc::rejections::other_rejection;
 use crate::access::{Role, Scope};
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::request_id::request_identity;
 use crate::context::Context;
 use crate::reads::{self, pages};
 use crate::router::GroupReader;
@@ -38,7 +38,7 @@ pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Resu
     }
 
     let is_listed = |job: &&JobEntry| {
-        collection_uid.is_none_or(|uid| uid == job.collection_uid) && context.caller.may_see(&job.collection)
+        collection_uid.is_none_or(|uid| uid == job.collection_uid) && context.caller.can_access(&job.collection)
     };
     Ok(pb::ListJobsResponse {
         jobs: map
@@ -126,21 +126,21 @@ pub(super) async fn list_skipped(
 }
 
 pub(super) async fn pause(context: Context, request: pb::PauseJobRequest) -> Result<pb::PauseJobResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     Ok(pb::PauseJobResponse {
         job: Some(set_state(&context, &identity, request.job_id, JobState::Paused).await?),
     })
 }
 
 pub(super) async fn resume(context: Context, request: pb::ResumeJobRequest) -> Result<pb::ResumeJobResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     Ok(pb::ResumeJobResponse {
         job: Some(set_state(&context, &identity, request.job_id, JobState::Running).await?),
     })
 }
 
 pub(super) async fn cancel(context: Context, request: pb::CancelJobRequest) -> Result<pb::CancelJobResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     Ok(pb::CancelJobResponse {
         job: Some(set_state(&context, &identity, request.job_id, JobState::Cancelled).await?),
     })
@@ -155,7 +155,7 @@ pub(super) async fn read(context: &Context, id: u64) -> Result<pb::Job, ApiError
 /// Finds a job by ID. Jobs of collections that the caller cannot access are reported as not found.
 fn find<'a>(context: &Context, jobs: &'a [JobEntry], id: u64) -> Result<&'a JobEntry, ApiError> {
     jobs.iter()
-        .find(|job| job.id == id && context.caller.may_see(&job.collection))
+        .find(|job| job.id == id && context.caller.can_access(&job.collection))
         .ok_or_else(|| not_found(id))
 }
 

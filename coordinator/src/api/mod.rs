@@ -14,5 +14,5 @@ mod rpc;
 mod search;
 mod subscriptions;
 
-pub(crate) use self::routes::CALLS;
+pub(crate) use self::routes::RPC_TABLE;
 pub(crate) use self::rpc::{Api, transport_errors};

@@ -25,8 +25,7 @@ const PATCH: Method = Method::PATCH;
 const DELETE: Method = Method::DELETE;
 
 /// Prefer to add new RPCs at the end, because the fuzzer's corpus refers to them by position.
-// RENAME: RPC_TABLE
-pub(crate) static CALLS: LazyLock<RpcTable> = LazyLock::new(|| {
+pub(crate) static RPC_TABLE: LazyLock<RpcTable> = LazyLock::new(|| {
     let mut table = RpcTable::new();
     add_image_rpcs(&mut table);
     add_backup_rpcs(&mut table);
@@ -64,8 +63,8 @@ fn add_image_rpcs(table: &mut RpcTable) {
         .in_collection(Write, upsert::upsert_images, |request| {
             CollectionOrAlias(&request.collection)
         })
-        .route(POST, "/v1/collections/{collection}/images", http::images::put_many())
-        .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::put());
+        .route(POST, "/v1/collections/{collection}/images", http::images::upsert_many())
+        .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::upsert());
     ingest::registration::add_stream(table, Write).route(
         POST,
         "/v1/collections/{collection}/ingest",
@@ -124,7 +123,11 @@ fn add_update_rpcs(table: &mut RpcTable) {
             Scope::new(&request.collection, request.collection_uid)
         })
         .json_route(POST, "/v1/collections/{collection}/update")
-        .route(PATCH, "/v1/collections/{collection}/images/{id}", http::update::one());
+        .route(
+            PATCH,
+            "/v1/collections/{collection}/images/{id}",
+            http::update::update_image(),
+        );
     table
         .idempotent_in_collection(Write, matching::update_matching_images, |request| {
             Scope::new(&request.collection, request.collection_uid)
@@ -371,7 +374,7 @@ mod tests {
                 );
             }
         }
-        let mut table_paths: Vec<_> = CALLS.entries.iter().map(|entry| entry.path).collect();
+        let mut table_paths: Vec<_> = RPC_TABLE.entries.iter().map(|entry| entry.path).collect();
         proto_paths.sort_unstable();
         table_paths.sort_unstable();
         assert_eq!(
@@ -382,7 +385,7 @@ mod tests {
 
     #[test]
     fn the_read_role_only_grants_access_to_reads() {
-        for entry in &CALLS.entries {
+        for entry in &RPC_TABLE.entries {
             let is_read = [
                 "Get",
                 "List",
@@ -408,7 +411,7 @@ mod tests {
             "/omma.internal.v1.RaftService/Vote",
             "/omma.v1.SearchService/search",
         ] {
-            assert_eq!(CALLS.roles(path), None, "{path}");
+            assert_eq!(RPC_TABLE.roles(path), None, "{path}");
         }
     }
 }

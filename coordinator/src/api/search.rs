@@ -44,9 +44,9 @@ pub(super) async fn search_one(
         .ok_or_else(|| ApiError::field("query", "must be set"))?;
 
     let mut plan = search::plan(reader, "query", query).await?;
-    let token = PageToken::first(&request.collection, &collection, query)
+    let token = PageToken::first_page(&request.collection, &collection, query)
         .resume(&request.page_token, &context.coordinator.limits)?;
-    plan.query.shown.clone_from(&token.shown);
+    plan.query.previous_pages.clone_from(&token.shown);
     let result = search::execute(reader, &[plan], options)
         .await?
         .pop()
@@ -120,7 +120,7 @@ pub(super) async fn batch_search(
         }
 
         let available_bytes = remaining_bytes;
-        let token = PageToken::first(&request.collection, &collection, query);
+        let token = PageToken::first_page(&request.collection, &collection, query);
         let page = result.into_page(reader, options, token, &mut remaining_bytes).await?;
         let page_bytes = page.encoded_len();
         if page.truncated || page_bytes > available_bytes {
@@ -147,7 +147,7 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
     let plan = |(i, query)| async move {
         search::plan(reader, &format!("queries[{i}]"), query)
             .await
-            .map_err(ApiError::unfinished_if_late)
+            .map_err(ApiError::retryable_if_timed_out)
     };
     let mut pending = futures::stream::iter(queries.iter().enumerate().map(plan).collect::<Vec<_>>())
         .buffered(MAX_CONCURRENT_ENCODINGS);

@@ -11,7 +11,7 @@ use futures::stream::FuturesUnordered;
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP};
-use omma_common::models::own_space_id;
+use omma_common::models::base_space_id;
 use omma_common::retry::Backoff;
 use omma_common::schema::FieldView;
 use omma_proto::internal::v1::{Calibration, GetMetadataRequest, GetMetadataResponse, ModelTraits, ScoreScale};
@@ -72,7 +72,7 @@ impl ClusterCache {
     pub(crate) async fn poll(&self, interval: Duration) {
         loop {
             self.refresh().await;
-            let wait = if self.known_map().is_some() {
+            let wait = if self.cached_map().is_some() {
                 interval
             } else {
                 DISCOVERY_INTERVAL.min(interval)
@@ -98,8 +98,7 @@ impl ClusterCache {
     }
 
     /// Returns the cached map, without fetching one.
-    // RENAME: cached_map
-    pub(crate) fn known_map(&self) -> Option<Arc<ClusterMap>> {
+    pub(crate) fn cached_map(&self) -> Option<Arc<ClusterMap>> {
         self.map.borrow().clone()
     }
 
@@ -122,7 +121,7 @@ impl ClusterCache {
         }
         self.traits
             .lock()
-            .get(own_space_id(field.space_id()))
+            .get(base_space_id(field.space_id()))
             .copied()
             .filter(|_| field.has_model())
     }
@@ -143,7 +142,7 @@ impl ClusterCache {
     ) -> Result<GetMetadataResponse, ApiError> {
         let request = GetMetadataRequest {
             linearizable: true,
-            backup_of,
+            backup_collection_uid: backup_of,
             ..Default::default()
         };
         send_to_leader(self, METADATA_GROUP, deadline, request).await
@@ -151,11 +150,11 @@ impl ClusterCache {
 
     /// Returns the cached map, and fetches it first if there is none.
     pub(crate) async fn map(&self) -> Result<Arc<ClusterMap>, ApiError> {
-        if let Some(map) = self.known_map() {
+        if let Some(map) = self.cached_map() {
             return Ok(map);
         }
         self.refresh().await;
-        self.known_map().ok_or_else(|| {
+        self.cached_map().ok_or_else(|| {
             let message = format!(
                 "none of the shard nodes {} has sent a cluster map yet",
                 self.seeds.join(", ")
@@ -234,7 +233,7 @@ impl ClusterCache {
 
     fn metadata_request(&self, linearizable: bool) -> GetMetadataRequest {
         let (known_version, known_cluster_id) = self
-            .known_map()
+            .cached_map()
             .map_or_else(Default::default, |map| (map.version, map.cluster_id.clone()));
         GetMetadataRequest {
             linearizable,
@@ -245,7 +244,7 @@ impl ClusterCache {
     }
 
     async fn poll_all(&self) {
-        let map = self.known_map();
+        let map = self.cached_map();
         let addresses = map
             .iter()
             .flat_map(|map| map.nodes.values())
@@ -264,7 +263,7 @@ impl ClusterCache {
         let deadline = Deadline::after(POLL_TIMEOUT);
         let clients = addresses.into_iter().filter_map(|address| self.nodes.get(address).ok());
         let poll_node =
-            |client: Arc<NodeClient>| async move { client.call(deadline, self.metadata_request(false)).await };
+            |client: Arc<NodeClient>| async move { client.send(deadline, self.metadata_request(false)).await };
         let mut responses: FuturesUnordered<_> = clients.map(poll_node).collect();
 
         let mut wait_until = deadline;
@@ -348,7 +347,7 @@ impl ClusterCache {
             return true;
         };
         let Some(cached) = self
-            .known_map()
+            .cached_map()
             .filter(|cached| cached.cluster_id != metadata.cluster_id)
         else {
             return true;

@@ -9,8 +9,7 @@ use omma_proto::internal::v1::GroupRequestHeader;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Collection {
     pub(crate) entry: omma_proto::v1::Collection,
-    // RENAME: is_deleting
-    pub(crate) deleting: bool,
+    pub(crate) is_deleting: bool,
     /// The highest field ID that has ever been assigned in this collection.
     pub(crate) last_field_id: FieldId,
     /// Collection UIDs are only unique within this cluster.
@@ -24,7 +23,7 @@ impl Collection {
 
     /// Looks up a field that is not built in. `path` is the location of `name` in the request, for error messages.
     pub(crate) fn field(&self, path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
-        self.schema().named(name).ok_or_else(|| {
+        self.schema().field_by_name(name).ok_or_else(|| {
             let problem = format!(
                 "refers to the unknown field {name:.64?}; the collection has {}",
                 self.field_names()
@@ -34,8 +33,7 @@ impl Collection {
     }
 
     /// Looks up a field that stores one embedding per image.
-    // RENAME: vector_field
-    pub(crate) fn vector(&self, path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
+    pub(crate) fn vector_field(&self, path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
         match self.field(path, name)? {
             field if field.is_vector() => Ok(field),
             field if field.is_regions() => Err(ApiError::field(
@@ -54,7 +52,7 @@ impl Collection {
 
     /// Returns the vector field to use if the request does not specify one at `path`.
     pub(crate) fn default_field(&self, path: &str) -> Result<FieldView<'_>, ApiError> {
-        self.vector(path, &self.entry.default_field)
+        self.vector_field(path, &self.entry.default_field)
     }
 
     /// Returns the field of a client-supplied embedding that does not specify one.

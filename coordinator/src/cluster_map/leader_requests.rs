@@ -48,7 +48,7 @@ impl Attempts {
         group: GroupId,
     ) -> Step {
         let step = match &error.retry {
-            RetryAction::Stop | RetryAction::Moved => Step::Fail,
+            RetryAction::Stop | RetryAction::RefreshMap => Step::Fail,
             RetryAction::Leader(Some(leader)) if leader.node_id != node && !self.followed_hint => {
                 self.followed_hint = true;
                 self.failed_nodes.retain(|id| *id != leader.node_id);
@@ -57,7 +57,7 @@ impl Attempts {
                     .send_modify(|leaders| leaders.set_leader_hint(group, leader));
                 Step::RetryNow
             }
-            RetryAction::Leader(_) | RetryAction::OtherReplica | RetryAction::Unknown => {
+            RetryAction::Leader(_) | RetryAction::OtherReplica | RetryAction::OutcomeUnknown => {
                 cluster
                     .leaders
                     .send_modify(|leaders| leaders.invalidate_leader(group, node));
@@ -65,7 +65,7 @@ impl Attempts {
             }
         };
 
-        self.maybe_applied |= error.retry == RetryAction::Unknown;
+        self.maybe_applied |= error.retry == RetryAction::OutcomeUnknown;
         self.failed_nodes.push(node);
         self.last_error = Some(error);
         step
@@ -88,7 +88,7 @@ impl Attempts {
         let mut slots_moved = false;
         let mut cause = "no replica is known".to_owned();
         if let Some(NodeRequestError { retry, error }) = self.last_error {
-            let is_final = matches!(retry, RetryAction::Moved | RetryAction::Stop);
+            let is_final = matches!(retry, RetryAction::RefreshMap | RetryAction::Stop);
             if is_final && !(maybe_written && is_transient(&error)) {
                 return error;
             }
@@ -131,14 +131,14 @@ pub(crate) async fn send_to_leader<R: NodeRequest>(
             return Err(attempts.into_error(group, R::KIND));
         }
 
-        let leader = cluster.leaders.borrow().of(group);
+        let leader = cluster.leaders.borrow().get(group);
         let mut step = Step::RetryLater;
         if let Some(node) = next_node(leader.node_id, replicas, &attempts.failed_nodes) {
             let result = match client_for_node(cluster, &map, node, &leader) {
                 // An unresponsive leader delays the request only until a new one is elected.
                 Ok(client) => tokio::select! {
                     biased;
-                    result = client.call(deadline, map.prepare_request(&request)) => result,
+                    result = client.send(deadline, map.prepare_request(&request)) => result,
                     error = wait_for_new_leader(cluster, group, node, leader.term) => Err(error.into()),
                 },
                 Err(error) => Err(error.into()),
@@ -180,7 +180,7 @@ pub(crate) fn client_for_node(
 /// request.
 pub(crate) async fn wait_for_new_leader(cluster: &ClusterCache, group: GroupId, node: NodeId, term: u64) -> ApiError {
     let is_replaced = |leaders: &Leaders| {
-        let leader = leaders.of(group);
+        let leader = leaders.get(group);
         leader.term > term && leader.node_id.is_some_and(|id| id != node)
     };
     // This cannot fail, because `cluster` has the sender.

@@ -22,8 +22,7 @@ pub(crate) struct Leader {
 pub(crate) struct Leaders(BTreeMap<GroupId, Leader>);
 
 impl Leaders {
-    // RENAME: get
-    pub(crate) fn of(&self, group: GroupId) -> Leader {
+    pub(crate) fn get(&self, group: GroupId) -> Leader {
         self.0.get(&group).cloned().unwrap_or_default()
     }
 
@@ -73,7 +72,7 @@ mod tests {
     use super::*;
 
     fn leader_id(leaders: &Leaders) -> Option<NodeId> {
-        leaders.of(1).node_id
+        leaders.get(1).node_id
     }
 
     #[test]
@@ -99,7 +98,7 @@ mod tests {
                 address: Some("c:1".into()),
             },
         );
-        assert_eq!(leaders.of(1).address.as_deref(), Some("c:1"));
+        assert_eq!(leaders.get(1).address.as_deref(), Some("c:1"));
         assert!(!leaders.observe_term(1, 10, 5));
         assert_eq!(leader_id(&leaders), Some(12));
         assert!(leaders.observe_term(1, 10, 6));

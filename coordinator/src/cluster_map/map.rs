@@ -125,7 +125,7 @@ impl ClusterMap {
             let Some(entry) = record.collection else { continue };
             let collection = Collection {
                 entry,
-                deleting: record.deleting,
+                is_deleting: record.deleting,
                 last_field_id: record.last_field_id,
                 cluster_id: metadata.cluster_id.clone(),
             };
@@ -192,7 +192,7 @@ impl ClusterMap {
             .binary_search_by_key(&(collection_uid, subscription_id), |entry| {
                 (entry.collection_uid, entry.id)
             });
-        position.is_ok() && self.pinned_collection(collection_uid).is_some()
+        position.is_ok() && self.collection_by_uid(collection_uid).is_some()
     }
 
     /// Returns the shard group that owns an image ID.
@@ -224,8 +224,7 @@ impl ClusterMap {
     }
 
     /// Finds a node by its decimal ID or its address.
-    // RENAME: find_node
-    pub(crate) fn find(&self, node: &str) -> Option<NodeId> {
+    pub(crate) fn find_node(&self, node: &str) -> Option<NodeId> {
         let by_id = node.parse().ok().filter(|id| self.nodes.contains_key(id));
         by_id.or_else(|| {
             let has_address = |candidate: &Node| candidate.address == node && candidate.state() != NodeState::Replaced;
@@ -249,15 +248,14 @@ impl ClusterMap {
     pub(crate) fn collection(&self, name: &str) -> Option<&Arc<Collection>> {
         self.collections
             .get(self.resolve(name))
-            .filter(|collection| !collection.deleting)
+            .filter(|collection| !collection.is_deleting)
     }
 
     /// Looks up a collection by UID, ignoring collections that are being deleted.
-    // RENAME: collection_by_uid
-    pub(crate) fn pinned_collection(&self, uid: u64) -> Option<&Arc<Collection>> {
+    pub(crate) fn collection_by_uid(&self, uid: u64) -> Option<&Arc<Collection>> {
         self.collections_by_uid
             .get(&uid)
-            .filter(|collection| !collection.deleting)
+            .filter(|collection| !collection.is_deleting)
     }
 }
 

@@ -89,8 +89,7 @@ impl Endpoint {
 
     /// Creates an endpoint that maps JSON directly to an RPC. Request fields that are not in the path or in headers
     /// come from the query string for GET and DELETE, and from the body for other methods.
-    // RENAME: from_rpc
-    pub(crate) fn plain<Req, Res>(method: &Method) -> Self
+    pub(crate) fn from_rpc<Req, Res>(method: &Method) -> Self
     where
         Req: Message + Default + DeserializeOwned + 'static,
         Res: Message + Default + Serialize + JsonSchema + 'static,

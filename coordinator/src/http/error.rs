@@ -77,7 +77,7 @@ impl RestError {
     pub(super) fn to_json(&self, field_prefix: &str) -> Failure {
         let failure = Failure::from(&self.rpc_status);
         if self.is_from_rpc {
-            failure.with_json_names().within(field_prefix)
+            failure.with_json_names().without_path_prefix(field_prefix)
         } else {
             failure
         }

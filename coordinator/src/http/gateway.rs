@@ -27,7 +27,7 @@ use super::form::{self, Form};
 use super::originals::OriginalRenderer;
 use super::request::RestRequest;
 use super::response::{RestResult, json_response};
-use crate::access::{Access, Caller, ClientId, Limiters, Work, gzip, out_of_memory};
+use crate::access::{Access, Caller, ClientId, Limiters, WorkKind, gzip, out_of_memory};
 use crate::router::outcome_unknown;
 
 /// The gRPC services, wrapped in the same middleware as on the gRPC port.
@@ -84,9 +84,9 @@ impl Gateway {
     pub(super) fn client_id(&self, headers: &HeaderMap, connection: Option<&ConnectInfo>) -> ClientId {
         let caller = self
             .access
-            .caller(headers)
-            .unwrap_or_else(|_| Arc::new(Caller::without_rights()));
-        ClientId::of(&caller, connection.map(|connection| connection.address))
+            .authenticate(headers)
+            .unwrap_or_else(|_| Arc::new(Caller::anonymous()));
+        ClientId::new(&caller, connection.map(|connection| connection.address))
     }
 
     /// Reserves `bytes` of the request memory budget for `client`.
@@ -121,7 +121,7 @@ impl Gateway {
         // Parsing needs a separate permit, because an invalid body never reaches the RPC's concurrency limit.
         Ok(self
             .limits
-            .turns
+            .scheduler
             .run(client.0, Work::Parsing, || async { parse() })
             .await)
     }

@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn no_route_is_mistaken_for_an_id() {
-        for route in &crate::api::CALLS.routes {
+        for route in &crate::api::RPC_TABLE.routes {
             let path = route.path.replace(['{', '}'], "");
             assert_eq!(escape(&path), path);
         }

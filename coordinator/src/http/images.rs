@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_BOXES, MAX_FIELDS, MAX_LIST_STRINGS, MAX_UPSERT_IMAGES};
-use omma_common::words::is_one_error;
+use omma_common::words::is_one_edit_apart;
 use omma_proto::attributes::{parse_timestamp, string, strings, timestamp};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::new_image::Data;
@@ -166,7 +166,8 @@ fn check_not_an_option(name: &str) -> Result<(), ApiError> {
     let normalized_name = normalize(name);
     let option = WRITE_OPTIONS.into_iter().find(|option| {
         let option = normalize(option);
-        option == normalized_name || (option.len() >= MIN_LENGTH_FOR_TYPOS && is_one_error(&option, &normalized_name))
+        option == normalized_name
+            || (option.len() >= MIN_LENGTH_FOR_TYPOS && is_one_edit_apart(&option, &normalized_name))
     });
     let Some(option) = option else { return Ok(()) };
 
@@ -291,8 +292,7 @@ pub(super) struct UpsertImageResponse {
     session_token: Option<pb::SessionToken>,
 }
 
-// RENAME: upsert
-pub(crate) fn put() -> Endpoint {
+pub(crate) fn upsert() -> Endpoint {
     let endpoint = Endpoint::new::<UpsertImageResponse>("UpsertImage", |call| Box::pin(serve_upsert(call)))
         .with_description("Stores one image, replacing any existing image with the same ID.");
     Endpoint {
@@ -345,8 +345,7 @@ struct NewImages {
     images: Vec<NewImage>,
 }
 
-// RENAME: upsert_many
-pub(crate) fn put_many() -> Endpoint {
+pub(crate) fn upsert_many() -> Endpoint {
     let endpoint = Endpoint::new::<pb::UpsertImagesResponse>("", |call| Box::pin(serve_upsert_many(call)));
     Endpoint {
         file_part: UPLOAD_FILE_PART,

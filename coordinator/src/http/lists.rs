@@ -110,6 +110,6 @@ pub(crate) fn by_body() -> Endpoint {
 pub(crate) fn count_by_body() -> Endpoint {
     Endpoint {
         name: "CountImagesByBody",
-        ..Endpoint::plain::<pb::CountImagesRequest, pb::CountImagesResponse>(&Method::POST)
+        ..Endpoint::from_rpc::<pb::CountImagesRequest, pb::CountImagesResponse>(&Method::POST)
     }
 }

@@ -178,7 +178,7 @@ mod tests {
     fn allowed_origins_can_use_every_route() {
         let headers = cors_headers(Some(HeaderValue::from_static("https://app.example")));
         let methods = headers[header::ACCESS_CONTROL_ALLOW_METHODS].to_str().unwrap();
-        for route in &crate::api::CALLS.routes {
+        for route in &crate::api::RPC_TABLE.routes {
             assert!(
                 methods.split(", ").any(|method| route.method == method),
                 "{} {}",

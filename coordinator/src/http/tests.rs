@@ -25,7 +25,7 @@ use super::router::router;
 use super::web_ui::WebUiConfig;
 use crate::access::keys::{NewKey, new_key};
 use crate::access::{Access, AdmissionLayer, Limiters, Role};
-use crate::api::CALLS;
+use crate::api::RPC_TABLE;
 use crate::config::AccessArgs;
 
 /// The gRPC path and body of each request that passed authorization.
@@ -62,7 +62,7 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
     let services = AdmissionLayer {
         access: access.clone(),
         limits: limits.clone(),
-        roles_of: |path| CALLS.roles(path),
+        roles_for_path: |path| RPC_TABLE.roles(path),
     }
     .layer(service);
     let web_ui_config = WebUiConfig {
@@ -71,7 +71,7 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
     };
     (
         router(
-            &CALLS.routes,
+            &RPC_TABLE.routes,
             &Gateway::new(services, 1 << 20, limits, access),
             web_ui_config,
         ),
@@ -105,8 +105,8 @@ async fn status_and_reason(response: Response<Body>) -> (StatusCode, Value) {
 async fn each_route_requires_the_roles_of_its_rpc() {
     let roles = [Role::Read, Role::Write, Role::Admin];
     let all_collections = ["*".to_owned()];
-    for route in &CALLS.routes {
-        let required_roles = CALLS.roles(route.rpc).unwrap();
+    for route in &RPC_TABLE.routes {
+        let required_roles = RPC_TABLE.roles(route.rpc).unwrap();
         let authorized_key = new_key("with", &required_roles[..1], &all_collections, None).unwrap();
         let other_roles: Vec<_> = roles
             .into_iter()
@@ -153,10 +153,10 @@ async fn each_route_requires_the_roles_of_its_rpc() {
 
 #[test]
 fn every_route_is_described_and_documented() {
-    let document = super::openapi::document(&CALLS.routes);
+    let document = super::openapi::document(&RPC_TABLE.routes);
     let table = include_str!("../../../docs/guides/rest-api.md");
     let mut names = std::collections::BTreeSet::new();
-    for route in &CALLS.routes {
+    for route in &RPC_TABLE.routes {
         let operation = &document["paths"][route.path][route.method.as_str().to_lowercase()];
         assert!(
             operation["description"]
@@ -273,7 +273,7 @@ async fn fields_and_jobs_can_be_specified_in_urls() {
 async fn rejects_unexpected_bodies_and_oversized_form_attributes() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
     let (api, request_log) = test_router(&[&key]);
-    let without_body = CALLS
+    let without_body = RPC_TABLE
         .routes
         .iter()
         .filter(|route| ["GET", "DELETE"].contains(&route.method.as_str()));
@@ -375,7 +375,7 @@ async fn errors_name_what_is_wrong_in_a_body() {
 async fn gzip_bodies_are_decompressed_up_to_the_size_limit() {
     let key = new_key("key", &[Role::Read], &["*".to_owned()], None).unwrap();
     let (api, request_log) = test_router(&[&key]);
-    let route = CALLS
+    let route = RPC_TABLE
         .routes
         .iter()
         .find(|route| route.rpc.ends_with("/Search") && route.method == "POST")

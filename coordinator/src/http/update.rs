@@ -11,8 +11,7 @@ use super::images::{UpsertImageResponse, single_write_response};
 use super::request::RestRequest;
 use super::response::RestResult;
 
-// RENAME: update_image
-pub(crate) fn one() -> Endpoint {
+pub(crate) fn update_image() -> Endpoint {
     let endpoint = Endpoint::new::<UpsertImageResponse>("UpdateImage", |call| Box::pin(serve(call)))
         .with_description("Sets and removes attributes of one image.");
     Endpoint {

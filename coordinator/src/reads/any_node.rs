@@ -20,8 +20,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends `request` to the least busy node. Tries another node if the first one fails or stalls, or if `check` rejects
 /// its response. `check` also receives the node's address. `task` describes the request in error messages.
-// RENAME: send
-pub(crate) async fn ask<R: NodeRequest, T>(
+pub(crate) async fn send<R: NodeRequest, T>(
     context: &Context,
     task: &str,
     request: R,
@@ -47,7 +46,7 @@ pub(crate) async fn ask<R: NodeRequest, T>(
             }
         }
         match untried_nodes.next() {
-            Some(node) => attempts.push(node.call(context.deadline, request.clone()).map_ok(move |response| {
+            Some(node) => attempts.push(node.send(context.deadline, request.clone()).map_ok(move |response| {
                 node.tasks_done.fetch_add(1, Ordering::Relaxed);
                 (node, response)
             })),

@@ -66,7 +66,7 @@ async fn count_stored(
         period: period.into(),
         ..Default::default()
     };
-    let counts = reader.all_or_fail(&request).await?;
+    let counts = reader.scatter_or_fail(&request).await?;
 
     let mut missing = MissingCounts::default();
     for group in &counts {

@@ -89,7 +89,7 @@ pub(crate) async fn images(
                         min_applied_index: freshness.min_applied_index(group),
                         client: context.client.0,
                     };
-                    reader.one(group, RetryBudget::independent(context.deadline), request)
+                    reader.send_to_group(group, RetryBudget::independent(context.deadline), request)
                 }),
         )
     };

@@ -56,7 +56,7 @@ async fn has_marked_images(reader: GroupReader<'_>) -> Result<bool, ApiError> {
 }
 
 async fn find_orphans(reader: GroupReader<'_>, request: &GetKeptCopiesRequest) -> Result<Orphans, ApiError> {
-    let responses = reader.all_or_fail(request).await?;
+    let responses = reader.scatter_or_fail(request).await?;
     reader
         .context
         .compute(move || Orphans::from_responses(&responses))

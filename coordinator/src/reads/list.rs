@@ -40,15 +40,14 @@ pub(crate) struct Page {
 }
 
 /// Validates a request, and reads one page. `select_fields` chooses the fields to read from the collection's schema.
-// RENAME: read_page
-pub(crate) async fn page(
+pub(crate) async fn read_page(
     context: &Context,
     collection: Arc<Collection>,
     request: &pb::ListImagesRequest,
     select_fields: impl Fn(Schema) -> Vec<FieldId>,
 ) -> Result<Page, ApiError> {
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
-    let filter = filter::read("filter", request.filter.as_ref())?;
+    let filter = filter::validate("filter", request.filter.as_ref())?;
     if !request.id_prefix.is_empty() {
         validate::image_id("id_prefix", &request.id_prefix)?;
     }
@@ -92,7 +91,7 @@ pub(crate) async fn page(
         field_ids: select_fields(collection.schema()),
         ..Default::default()
     };
-    let group_pages = reader.all_or_fail(&group_request).await?;
+    let group_pages = reader.scatter_or_fail(&group_request).await?;
 
     let mut missing = MissingCounts::default();
     for page in &group_pages {
@@ -186,7 +185,7 @@ pub(crate) async fn read(
     reader: GroupReader<'_>,
     request: &node::ListGroupRequest,
 ) -> Result<(Vec<GroupImage>, Option<Bytes>), ApiError> {
-    let pages = reader.all_or_fail(request).await?;
+    let pages = reader.scatter_or_fail(request).await?;
     Ok(merge_pages(pages, request.count as usize))
 }
 
@@ -216,7 +215,7 @@ fn request_hash(request: &pb::ListImagesRequest) -> [u8; 4] {
 fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupImage>, Option<Bytes>) {
     let last_entries = pages
         .iter()
-        .filter(|page| page.more)
+        .filter(|page| page.has_more)
         .filter_map(|page| page.images.last());
     let end = last_entries.map(|image| image.sort_key.clone()).min();
     let mut entries: Vec<_> = pages.into_iter().flat_map(|page| page.images).collect();
@@ -280,7 +279,7 @@ mod tests {
                         sort_key: id.to_be_bytes().to_vec().into(),
                     });
                     let more = page_len < remaining.len();
-                    node::ListGroupResponse { images: images.collect(), more, ..Default::default() }
+                    node::ListGroupResponse { images: images.collect(), has_more: more, ..Default::default() }
                 });
                 let (images, next) = merge_pages(pages.collect(), count);
                 prop_assert!(images.len() <= count);

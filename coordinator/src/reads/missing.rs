@@ -41,5 +41,8 @@ pub(crate) fn fields_used_by<'a, 'b>(
         names.extend(attributes(filter, false));
         names.extend(attributes(filter, true));
     }
-    names.iter().filter_map(|name| schema.with_attribute(name)).collect()
+    names
+        .iter()
+        .filter_map(|name| schema.field_by_attribute(name))
+        .collect()
 }

@@ -62,14 +62,18 @@ async fn find_mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<Stri
 }
 
 fn hint_context(context: &Context) -> Context {
-    context.with_deadline(context.deadline.within(HINT_TIMEOUT.min(context.deadline.left() / 2)))
+    context.with_deadline(
+        context
+            .deadline
+            .within(HINT_TIMEOUT.min(context.deadline.remaining() / 2)),
+    )
 }
 
 /// Returns the attributes that `filters` require but no image has. Returns nothing if the lookup times out, or if the
 /// collection is empty.
 pub(crate) async fn find_unknown(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let names: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
-    let is_attribute = |name: &String| name != HIDDEN && reader.collection.schema().with_attribute(name).is_none();
+    let is_attribute = |name: &String| name != HIDDEN && reader.collection.schema().field_by_attribute(name).is_none();
     let names: Vec<_> = names
         .into_iter()
         .filter(is_attribute)

@@ -28,7 +28,7 @@ pub(super) fn group_by_node<'a, T>(
     let mut batches = Vec::<NodeBatch<T>>::new();
     for (group, payload) in groups {
         let node = if reader.freshness.needs_leader() {
-            let leader = cluster.leaders.borrow().of(group.group_id);
+            let leader = cluster.leaders.borrow().get(group.group_id);
             leader
                 .node_id
                 .and_then(|node| client_for_node(cluster, map, node, &leader).ok())
@@ -80,11 +80,11 @@ pub(super) async fn search(
     let has_other_replicas = groups.iter().any(|group| group.replicas.len() > 1);
     let response = tokio::select! {
         biased;
-        response = node.call(context.deadline, request) => Some(response.ok()?),
-        () = wait_for_fallback(reader, groups, 2 * hedge.now()), if has_other_replicas => None,
+        response = node.send(context.deadline, request) => Some(response.ok()?),
+        () = wait_for_fallback(reader, groups, 2 * hedge.current()), if has_other_replicas => None,
     };
     if !freshness.needs_leader() {
-        hedge.learn(started.elapsed());
+        hedge.observe(started.elapsed());
     }
 
     let response = response?;
@@ -97,7 +97,7 @@ async fn wait_for_fallback(reader: GroupReader<'_>, groups: &[&Group], delay: st
     let cluster = reader.context.cluster();
     let leaders: Vec<_> = groups
         .iter()
-        .map(|group| (group.group_id, cluster.leaders.borrow().of(group.group_id)))
+        .map(|group| (group.group_id, cluster.leaders.borrow().get(group.group_id)))
         .collect();
     // Most requests complete within the delay, and never have to watch the leaders.
     tokio::time::sleep(delay).await;

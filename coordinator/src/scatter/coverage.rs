@@ -38,8 +38,7 @@ pub(crate) fn coverage(total_groups: usize, failures: &[(GroupId, ApiError)]) ->
 }
 
 /// Succeeds if all groups responded, or if `allow_partial` is set and at least one did.
-// RENAME: check_coverage
-pub(crate) fn accept(
+pub(crate) fn check_coverage(
     total_groups: usize,
     failures: &[(GroupId, ApiError)],
     allow_partial: bool,
@@ -112,21 +111,26 @@ mod tests {
     fn partial_result_needs_allow_partial_and_one_group() {
         let one_failed = group_failures(&[2], Reason::GroupUnavailable);
         let all_failed = group_failures(&[1, 2, 3], Reason::GroupUnavailable);
-        assert!(accept(3, &[], false).is_ok());
-        assert!(accept(3, &one_failed, true).is_ok());
+        assert!(check_coverage(3, &[], false).is_ok());
+        assert!(check_coverage(3, &one_failed, true).is_ok());
         for (failures, allow) in [(&one_failed, false), (&all_failed, true), (&all_failed, false)] {
-            let error = accept(3, failures, allow).unwrap_err();
+            let error = check_coverage(3, failures, allow).unwrap_err();
             assert_eq!(error.reason, Reason::PartialResult);
             assert!(error.message.contains("group 2: down"), "{error}");
         }
         for reason in [Reason::CollectionNotFound, Reason::MessageTooLarge, Reason::Overloaded] {
             assert_eq!(
-                accept(3, &group_failures(&[1], reason), false).unwrap_err().reason,
+                check_coverage(3, &group_failures(&[1], reason), false)
+                    .unwrap_err()
+                    .reason,
                 reason
             );
         }
         let mixed = [group_failures(&[1], Reason::Overloaded), one_failed].concat();
-        assert_eq!(accept(3, &mixed, false).unwrap_err().reason, Reason::PartialResult);
+        assert_eq!(
+            check_coverage(3, &mixed, false).unwrap_err().reason,
+            Reason::PartialResult
+        );
     }
 
     #[test]

@@ -43,7 +43,7 @@ impl EventPoll {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             self.0.lock().retain(|_, readers| !readers.is_closed());
-            let Some(map) = cluster.known_map().filter(|_| !self.0.lock().is_empty()) else {
+            let Some(map) = cluster.cached_map().filter(|_| !self.0.lock().is_empty()) else {
                 continue;
             };
 

@@ -29,14 +29,12 @@ impl Default for HedgeDelay {
 
 impl HedgeDelay {
     /// Returns the current delay, between 2 and 200 ms.
-    // RENAME: current
-    pub(crate) fn now(&self) -> Duration {
+    pub(crate) fn current(&self) -> Duration {
         Duration::from_secs_f64(*self.0.lock())
     }
 
     /// Updates the estimate with the latency of one response.
-    // RENAME: observe
-    pub(crate) fn learn(&self, elapsed: Duration) {
+    pub(crate) fn observe(&self, elapsed: Duration) {
         let mut estimate = self.0.lock();
         *estimate = update_estimate(*estimate, elapsed.as_secs_f64());
     }
@@ -69,14 +67,14 @@ mod tests {
     #[test]
     fn the_delay_has_a_minimum_and_a_maximum() {
         let delay = HedgeDelay::default();
-        assert_eq!(delay.now(), INITIAL_DELAY);
+        assert_eq!(delay.current(), INITIAL_DELAY);
         for _ in 0..10_000 {
-            delay.learn(Duration::ZERO);
+            delay.observe(Duration::ZERO);
         }
-        assert_eq!(delay.now(), MIN_DELAY);
+        assert_eq!(delay.current(), MIN_DELAY);
         for _ in 0..10_000 {
-            delay.learn(Duration::from_secs(9));
+            delay.observe(Duration::from_secs(9));
         }
-        assert_eq!(delay.now(), MAX_DELAY);
+        assert_eq!(delay.current(), MAX_DELAY);
     }
 }

@@ -40,12 +40,12 @@ pub(crate) async fn send_to_replica<R: NodeRequest>(
         let request = &request;
         let attempts = nodes
             .iter()
-            .map(|node| node.call(deadline, map.prepare_request(request)));
+            .map(|node| node.send(deadline, map.prepare_request(request)));
         let last_error = match race(attempts, deadline, hedge).await {
             Ok(response) => return Ok(response),
             // Retrying in this group cannot help: the error is permanent, or the slots are elsewhere.
             Err(Some(NodeRequestError {
-                retry: RetryAction::Stop | RetryAction::Moved,
+                retry: RetryAction::Stop | RetryAction::RefreshMap,
                 error,
             })) => return Err(error),
             Err(error) => error,
@@ -70,7 +70,7 @@ async fn race<T>(
     hedge: &HedgeDelay,
 ) -> Result<T, Option<NodeRequestError>> {
     let mut in_flight: FuturesUnordered<_> = attempts.next().map(timed).into_iter().collect();
-    let mut delay = pin!(tokio::time::sleep_until(deadline.within(hedge.now()).instant()).fuse());
+    let mut delay = pin!(tokio::time::sleep_until(deadline.within(hedge.current()).instant()).fuse());
     let mut last_error: Option<NodeRequestError> = None;
     loop {
         tokio::select! {
@@ -78,7 +78,7 @@ async fn race<T>(
             outcome = in_flight.next() => match outcome {
                 None => return Err(last_error),
                 Some((started, Ok(response))) => {
-                    hedge.learn(started.elapsed());
+                    hedge.observe(started.elapsed());
                     return Ok(response);
                 }
                 // The request itself is invalid, so other replicas would reject it too.
@@ -89,7 +89,7 @@ async fn race<T>(
                 }
                 Some((_, Err(error))) => {
                     // Keep a SLOTS_MOVED error, because a newer map resolves it even if other nodes are unreachable.
-                    last_error = last_error.filter(|error| error.retry == RetryAction::Moved).or(Some(error));
+                    last_error = last_error.filter(|error| error.retry == RetryAction::RefreshMap).or(Some(error));
                     in_flight.extend(attempts.next().map(timed));
                 }
             },
@@ -174,14 +174,14 @@ mod tests {
         ])
         .await;
         assert_eq!(result, Ok(2));
-        assert_eq!(elapsed, HedgeDelay::default().now() + Duration::from_millis(5));
+        assert_eq!(elapsed, HedgeDelay::default().current() + Duration::from_millis(5));
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_next_replica_is_tried_immediately_after_a_failure() {
         let nodes = vec![
             (Duration::ZERO, Err(RetryAction::OtherReplica)),
-            (Duration::ZERO, Err(RetryAction::Unknown)),
+            (Duration::ZERO, Err(RetryAction::OutcomeUnknown)),
             (Duration::ZERO, Ok(3)),
         ];
         assert_eq!(run_race(nodes).await, (Ok(3), Duration::ZERO));
@@ -190,13 +190,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn moved_slots_take_precedence_over_unreachable_nodes() {
         for nodes in [
-            [RetryAction::Moved, RetryAction::Unknown],
-            [RetryAction::OtherReplica, RetryAction::Moved],
+            [RetryAction::RefreshMap, RetryAction::OutcomeUnknown],
+            [RetryAction::OtherReplica, RetryAction::RefreshMap],
         ] {
             let nodes = nodes.map(|next| (Duration::ZERO, Err(next))).to_vec();
-            assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::Moved)));
+            assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::RefreshMap)));
         }
-        let nodes = vec![(Duration::ZERO, Err(RetryAction::Moved)), (Duration::ZERO, Ok(2))];
+        let nodes = vec![(Duration::ZERO, Err(RetryAction::RefreshMap)), (Duration::ZERO, Ok(2))];
         assert_eq!(run_race(nodes).await.0, Ok(2), "a lagging replica is skipped");
     }
 
@@ -206,7 +206,7 @@ mod tests {
         assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::Stop)));
         assert_eq!(run_race(vec![]).await.0, Err(None));
         let nodes = vec![
-            (Duration::ZERO, Err(RetryAction::Unknown)),
+            (Duration::ZERO, Err(RetryAction::OutcomeUnknown)),
             (Duration::ZERO, Err(RetryAction::OtherReplica)),
         ];
         assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::OtherReplica)));

@@ -77,7 +77,7 @@ mod tests {
         let retry_deadline = budget.retry_deadline;
         let backoff = || async move {
             tokio::time::sleep(Duration::from_millis(10)).await;
-            !retry_deadline.passed()
+            !retry_deadline.has_passed()
         };
         while budget.after_failure(backoff()).await {}
         started.elapsed()

@@ -42,7 +42,7 @@ pub(crate) async fn embed(
             .base()
     } else {
         validate::collection_name("field", &request.field)?;
-        reader.collection.vector("field", &request.field)?
+        reader.collection.vector_field("field", &request.field)?
     };
 
     let encoder = QueryEncoder {
@@ -107,7 +107,7 @@ async fn embed_input(
     let encoding = encoder
         .encode("inputs", &targets)
         .await
-        .map_err(ApiError::unfinished_if_late)?;
+        .map_err(ApiError::retryable_if_timed_out)?;
     let values = encoding.embedding.map(|bytes| vector::from_bytes(&bytes)).transpose();
     let values = values.map_err(|problem| ApiError::new(Reason::Internal, problem.to_string()))?;
     Ok(pb::EmbedResult {

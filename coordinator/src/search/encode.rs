@@ -191,7 +191,7 @@ impl<'a> QueryEncoder<'a> {
             embedding,
             client: self.reader.context.client.0,
         };
-        Box::pin(any_node::ask(
+        Box::pin(any_node::send(
             self.reader.context,
             "project the query",
             request,
@@ -321,7 +321,7 @@ impl<'a> QueryEncoder<'a> {
             encoding => Ok(encoding),
         };
 
-        let mut encoding = any_node::ask(self.reader.context, task, request, check_dimension)
+        let mut encoding = any_node::send(self.reader.context, task, request, check_dimension)
             .await
             .map_err(|mut error| {
                 // The node does not know where the target is in the client's request.

@@ -6,7 +6,7 @@ use std::time::Instant;
 use futures::{StreamExt, TryStreamExt};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
-use omma_common::schema::image::Parts;
+use omma_common::schema::image::ImageSelection;
 use omma_proto::internal::v1::{GroupHits, GroupQuery, SearchGroupRequest};
 
 use super::merge::Merge;
@@ -110,7 +110,7 @@ async fn retrieve(
 ) -> Result<Vec<Ranking>, ApiError> {
     let mut field_ids = BTreeSet::<FieldId>::new();
     if options.include_attributes {
-        field_ids.extend(Parts::default().field_ids(reader.collection.schema()));
+        field_ids.extend(ImageSelection::default().field_ids(reader.collection.schema()));
     }
     let mut merges = Vec::new();
     for (plan, retrieval) in retrievals {
@@ -136,7 +136,7 @@ async fn retrieve(
             context: &context,
             ..reader
         };
-        let results = groups.all(&request, options.allow_partial).await?;
+        let results = groups.scatter(&request, options.allow_partial).await?;
         report.fan_out_time += started.elapsed();
 
         let started = Instant::now();

@@ -48,7 +48,7 @@ pub(super) fn select_fields<'a>(
         } else {
             let newest_fields = collection
                 .schema()
-                .added()
+                .user_fields()
                 .rev()
                 .filter(|field| field.is_vector() && field.is_ready());
             // If no field can encode the query, encoding it for the default field will report why.
@@ -109,7 +109,7 @@ fn resolve_fields<'a>(
             );
             return Err(ApiError::field(format!("{path}[{i}].weight"), problem));
         }
-        Ok((collection.vector(&name_path, name)?, weight))
+        Ok((collection.vector_field(&name_path, name)?, weight))
     };
     requested_fields.iter().enumerate().map(resolve_field).collect()
 }

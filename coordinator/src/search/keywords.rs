@@ -2,7 +2,7 @@
 
 use omma_common::limits::MAX_WORDS;
 use omma_common::plan;
-use omma_common::words::{self, SEARCHED, asked};
+use omma_common::words::{self, DEFAULT_ATTRIBUTES, tokenize_query};
 use omma_proto::internal::v1::{Bonus, GroupHit, ScoreScale, Word, Words};
 use omma_proto::v1::TextMatch;
 use omma_proto::v1::weighted_target::Target;
@@ -42,7 +42,7 @@ impl KeywordQuery {
             let Target::Text(text) = &target.input else { continue };
             text_weight += target.weight;
             for (part, is_quoted) in query_parser::quoted_parts(text) {
-                for text in asked(part) {
+                for text in tokenize_query(part) {
                     if words.len() < MAX_WORDS && words.iter().all(|word| word.text != text) {
                         words.push(Word {
                             is_common: common_words.contains(&text),
@@ -70,7 +70,7 @@ impl KeywordQuery {
         let span = plan
             .scale
             .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated);
-        let span = if plan.compared().next().is_some() {
+        let span = if plan.vector_signals().next().is_some() {
             span
         } else {
             COLOR_SPAN
@@ -101,10 +101,10 @@ impl KeywordQuery {
 pub(super) fn searched_attributes(collection: &Collection) -> Vec<String> {
     let fields = collection
         .schema()
-        .added()
+        .user_fields()
         .filter(|field| field.is_text())
         .map(|field| field.name.clone());
-    let mut attributes = Vec::from(SEARCHED.map(str::to_owned));
+    let mut attributes = Vec::from(DEFAULT_ATTRIBUTES.map(str::to_owned));
     for name in collection.entry.text_attributes.iter().cloned().chain(fields) {
         if !attributes.contains(&name) {
             attributes.push(name);
@@ -127,13 +127,13 @@ pub(super) fn unmatched_unknown_words(plan: &Plan, hits: &[GroupHit]) -> Vec<Str
     let mut hit_words = std::collections::BTreeSet::new();
     let matches = hits.iter().flat_map(|hit| &hit.matches);
     for text in matches.flat_map(|TextMatch { words, .. }| words) {
-        words::written(text, |word| {
+        words::tokenize_document(text, |word| {
             hit_words.insert(word.to_owned());
         });
     }
 
     let keywords = from_plan(plan).map_or(&[][..], |keywords| &keywords.words);
-    let occurs_in_hits = |keyword: &Word| hit_words.iter().any(|word| words::fit(keyword, word).is_some());
+    let occurs_in_hits = |keyword: &Word| hit_words.iter().any(|word| words::match_word(keyword, word).is_some());
     let is_matched = |text: String| {
         keywords
             .iter()
@@ -141,7 +141,7 @@ pub(super) fn unmatched_unknown_words(plan: &Plan, hits: &[GroupHit]) -> Vec<Str
     };
     plan.unknown_words
         .iter()
-        .filter(|word| !asked(word).into_iter().all(is_matched))
+        .filter(|word| !tokenize_query(word).into_iter().all(is_matched))
         .cloned()
         .collect()
 }

@@ -25,7 +25,7 @@ impl Merge {
             .collapse
             .as_ref()
             .map_or(usize::MAX, |collapse| collapse.max_hits as usize);
-        let collapser = Collapser::new(max_hits_per_value).after(query.shown.as_ref());
+        let collapser = Collapser::new(max_hits_per_value).after(query.previous_pages.as_ref());
         Self {
             is_complete: query.limit == 0,
             query,
@@ -42,7 +42,7 @@ impl Merge {
     pub(super) fn next_query(&self) -> GroupQuery {
         let mut query = self.query.clone();
         if !self.ranking.hits.is_empty() {
-            let shown = query.shown.get_or_insert_default();
+            let shown = query.previous_pages.get_or_insert_default();
             let accepted_values = self.ranking.hits.iter().flat_map(|hit| &hit.collapsed_by);
             shown.values = shown.values.iter().chain(accepted_values).copied().collect();
         }
@@ -63,14 +63,18 @@ impl Merge {
 
         let mut candidates = Vec::new();
         let reserves = &mut self.ranking.reserves;
-        for GroupHits { hits, own_hits } in groups {
+        for GroupHits {
+            hits,
+            extra_hits: own_hits,
+        } in groups
+        {
             candidates.extend(hits);
             reserves.extend(own_hits);
         }
 
         if self.query.collapse.is_none() {
             // Candidates beyond the limit are kept in reserve, because they may be among one retriever's top hits.
-            let needs_reserves = self.query.retrievers.iter().any(|retriever| retriever.own_hits > 0);
+            let needs_reserves = self.query.retrievers.iter().any(|retriever| retriever.extra_hits > 0);
             self.ranking.hits = plan::merge(candidates, if needs_reserves { usize::MAX } else { limit });
             reserves.extend(self.ranking.hits.drain(limit.min(self.ranking.hits.len())..));
         } else {

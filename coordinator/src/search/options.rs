@@ -62,7 +62,7 @@ impl<'a> Options<'a> {
     /// Returns the context for one round of requests to the shard groups. Its deadline leaves time to merge and
     /// respond.
     pub(super) fn fan_out_context(self, context: &Context) -> Context {
-        let timeout = fan_out_timeout(context.deadline.left(), self.allow_partial);
+        let timeout = fan_out_timeout(context.deadline.remaining(), self.allow_partial);
         context.with_deadline(context.deadline.within(timeout))
     }
 }

@@ -60,8 +60,7 @@ impl Plan {
     }
 
     /// Returns each signal of the fusion, with the k-NN retriever of its vector field.
-    // RENAME: vector_signals
-    pub(crate) fn compared(&self) -> impl Iterator<Item = (&Signal, &Knn)> {
+    pub(crate) fn vector_signals(&self) -> impl Iterator<Item = (&Signal, &Knn)> {
         let signals = self.query.fusion.iter().flat_map(|fusion| &fusion.signals);
         signals.filter_map(|signal| Some((signal, self.knn(signal.inputs.first()?.retriever)?)))
     }
@@ -71,7 +70,7 @@ impl Plan {
     pub(super) fn kept_copy_requirements(&self) -> GetKeptCopiesRequest {
         GetKeptCopiesRequest {
             words: keywords::from_plan(self).cloned(),
-            field_ids: self.compared().map(|(_, knn)| knn.field_id).collect(),
+            field_ids: self.vector_signals().map(|(_, knn)| knn.field_id).collect(),
             ..Default::default()
         }
     }
@@ -142,7 +141,7 @@ impl StageContext<'_> {
             context: &context,
             ..self.reader
         };
-        let results = groups.all(request, self.options.allow_partial).await?;
+        let results = groups.scatter(request, self.options.allow_partial).await?;
         self.report.record(results)
     }
 }

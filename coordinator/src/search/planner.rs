@@ -166,7 +166,7 @@ async fn build_plan(
 }
 
 fn validate_filter(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> Result<Option<pb::Filter>, ApiError> {
-    let Some(filter) = filter::read(path, query.filter.as_ref())? else {
+    let Some(filter) = filter::validate(path, query.filter.as_ref())? else {
         return Ok(None);
     };
     // Substituting parameters can make the filter much larger than the request.

@@ -50,16 +50,16 @@ pub(crate) async fn recommend(
         &request.field
     };
     validate::collection_name("field", name)?;
-    let field = reader.collection.vector("field", name)?;
+    let field = reader.collection.vector_field("field", name)?;
     let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
-    let filter = filter::read("filter", request.filter.as_ref())?;
+    let filter = filter::validate("filter", request.filter.as_ref())?;
     let diversity = validate::diversity("diversity", request.diversity)?;
     let token_query = pb::Query {
         filter: filter.clone(),
         collapse_duplicates: request.collapse_duplicates,
         ..Default::default()
     };
-    let token = PageToken::first(&request.collection, reader.collection, &token_query)
+    let token = PageToken::first_page(&request.collection, reader.collection, &token_query)
         .resume(&request.page_token, &reader.context.coordinator.limits)?;
 
     let kept_copy_requirements = GetKeptCopiesRequest {
@@ -82,7 +82,7 @@ pub(crate) async fn recommend(
             filter: filter.clone(),
             collapse: request.collapse_duplicates.then(collapse_by_duplicate_group),
             excluded_ids: request.likes.iter().chain(&request.dislikes).cloned().collect(),
-            shown: token.shown.clone(),
+            previous_pages: token.shown.clone(),
             ..plan::single(plan::knn(field.id, to_bytes(&embedding)), 0)
         };
         // Interests may have hits in common, so each one retrieves at least `k` hits.

@@ -10,7 +10,7 @@ use omma_proto::v1::Coverage;
 use crate::metrics::PARTIAL_SEARCHES;
 use crate::reads::missing::MissingCounts;
 use crate::router::GroupResults;
-use crate::scatter::coverage::{accept, coverage};
+use crate::scatter::coverage::{check_coverage, coverage};
 
 /// Every fan-out of a search passes its results through one report, so a group that fails in any round appears in the
 /// coverage.
@@ -55,7 +55,7 @@ impl Report {
         if self.failures.is_empty() && !failures.is_empty() {
             PARTIAL_SEARCHES.inc();
         }
-        accept(group_count, &failures, self.allow_partial)?;
+        check_coverage(group_count, &failures, self.allow_partial)?;
 
         failures.retain(|(group, _)| self.failures.iter().all(|(failed_group, _)| failed_group != group));
         self.failures.extend(failures);

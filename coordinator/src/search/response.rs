@@ -19,7 +19,7 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
     let vector_fields: BTreeMap<u32, FieldView> = (0..plan.query.retrievers.len() as u32)
         .filter_map(|position| Some((position, schema.get(plan.knn(position)?.field_id)?)))
         .collect();
-    let compared_fields = plan.compared().filter_map(|(_, knn)| schema.get(knn.field_id));
+    let compared_fields = plan.vector_signals().filter_map(|(_, knn)| schema.get(knn.field_id));
 
     let response = pb::SearchResponse {
         coverage: Some(report.coverage()),
@@ -34,7 +34,7 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
     };
 
     let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
-    let found_nothing = ranking.hits.is_empty() && plan.query.shown.is_none();
+    let found_nothing = ranking.hits.is_empty() && plan.query.previous_pages.is_none();
     let rejection = plan.rejection.clone().filter(|_| found_nothing);
     let to_page_hit = |hit: GroupHit| {
         let is_verified = ranking.verified.contains(&hit.id);
@@ -58,7 +58,7 @@ fn fields_used<'a>(
     let mut fields = missing::fields_used_by(schema, plan.query.filter.as_ref(), grouped_by);
     fields.extend(vector_fields.values());
     if keywords::from_plan(plan).is_some() {
-        fields.extend(schema.added().filter(|field| field.is_text()));
+        fields.extend(schema.user_fields().filter(|field| field.is_text()));
     }
     fields
 }
@@ -112,7 +112,7 @@ pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], resul
     for (plan, result) in plans.iter().zip(results) {
         if let Some(filter) = &plan.query.filter
             && result.hits.is_empty()
-            && plan.query.shown.is_none()
+            && plan.query.previous_pages.is_none()
         {
             empty_results.push((filter, &mut result.response));
         }

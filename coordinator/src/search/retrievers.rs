@@ -51,9 +51,13 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
     let mut query = GroupQuery::default();
     let mut fusion = Fusion::default();
     for ((encoding, embedding), weight) in embeddings.into_iter().zip(weights) {
-        let mut inputs = vec![fusion::whole(add_knn(&mut query, encoding.field, embedding))];
+        let mut inputs = vec![fusion::whole_image_input(add_knn(
+            &mut query,
+            encoding.field,
+            embedding,
+        ))];
         if with_regions && let Some(regions) = encoding.field.regions_field() {
-            inputs.push(fusion::of_regions(add_knn(&mut query, regions, embedding)));
+            inputs.push(fusion::region_input(add_knn(&mut query, regions, embedding)));
         }
         fusion.signals.push(Signal {
             weight,

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::plan::shown::{fingerprint, unpack};
-use omma_proto::internal::v1::Shown;
+use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1 as pb;
 use prost::Message;
 
@@ -37,7 +37,7 @@ pub(crate) struct PageToken {
     request_hash: Vec<u8>,
     /// The hits of earlier pages. `None` for the first page, or if there were too many group values.
     #[prost(message, optional, tag = 3)]
-    pub(crate) shown: Option<Shown>,
+    pub(crate) shown: Option<PreviousPages>,
 }
 
 impl PageToken {
@@ -55,8 +55,7 @@ impl PageToken {
     }
 
     /// Returns the token of the first page. `name` is the collection name or alias in the request.
-    // RENAME: first_page
-    pub(crate) fn first(name: &str, collection: &Collection, query: &pb::Query) -> Self {
+    pub(crate) fn first_page(name: &str, collection: &Collection, query: &pb::Query) -> Self {
         let mut query = pb::Query {
             k: 0,
             accuracy: None,
@@ -117,7 +116,7 @@ impl PageToken {
     /// Returns the encoded token of the page after `hits`. At the pagination limit, it returns a token that will be
     /// rejected, because an empty one would wrongly signal the end of the results.
     pub(super) fn next_token(self, hits: &[PageHit]) -> String {
-        let Shown { ids, values } = self.shown.unwrap_or_default();
+        let PreviousPages { ids, values } = self.shown.unwrap_or_default();
         let mut ids = Vec::from(ids);
         let mut values = Vec::from(values);
         for PageHit { hit, collapsed_by, .. } in hits {
@@ -125,7 +124,7 @@ impl PageToken {
             values.extend(collapsed_by);
         }
 
-        let shown = (unpack(&values).len() <= MAX_GROUP_VALUES).then(|| Shown {
+        let shown = (unpack(&values).len() <= MAX_GROUP_VALUES).then(|| PreviousPages {
             ids: ids.into(),
             values: values.into(),
         });

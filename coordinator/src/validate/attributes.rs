@@ -160,7 +160,7 @@ pub(super) fn check_reserved_name(path: &str, name: &str, schema: Schema) -> Res
             format!("has the name {name:?}, which is reserved"),
         ));
     }
-    if schema.with_attribute(name).is_some() {
+    if schema.field_by_attribute(name).is_some() {
         return Err(ApiError::field(
             path,
             format!("has the name {name:?}, which belongs to a field that Omma computes"),
@@ -212,8 +212,8 @@ mod tests {
 
         [
             images::image("image", &mut image, collection, &limits),
-            updates::read(std::slice::from_ref(&update), collection, &limits).map(drop),
-            updates::change(&update, collection, &limits),
+            updates::validate(std::slice::from_ref(&update), collection, &limits).map(drop),
+            updates::check_changes(&update, collection, &limits),
         ]
     }
 
@@ -251,7 +251,7 @@ mod tests {
                 id: "a".into(),
                 values: vec![BackupValue {
                     field: "omma.attributes".into(),
-                    value: omma_common::schema::values::of_attributes(attributes, bytes::Bytes::new()),
+                    value: omma_common::schema::values::encode_attributes(attributes, bytes::Bytes::new()),
                 }],
                 ..BackupImage::default()
             };

@@ -6,20 +6,19 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::ids::{InvalidName, check_request_id};
 use omma_common::limits::{MAX_COLLECTION_NAME_BYTES, MAX_DIMENSION};
-use omma_common::models::{has_views, own_space_id, reads_text, whole_space};
+use omma_common::models::{base_space_id, has_views, is_ocr_model, whole_space};
 use omma_common::schema::{FieldView, Schema, built_in, source};
 use omma_proto::internal::v1::{FieldSource, Origin};
 use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, Quantization, VectorSpace};
 
-use super::{collection_name, derived, named, projection};
+use super::{collection_name, derived, map_name_error, projection};
 
 /// The default name of a field with supplied embeddings.
 const DEFAULT_NAME: &str = "default";
 
 /// The state that a new field is validated against.
 #[derive(Clone, Copy)]
-// RENAME: FieldContext
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct FieldContext<'a> {
     pub(crate) collection: &'a pb::Collection,
     pub(crate) models: &'a [Model],
     /// The field sources that the shard nodes support.
@@ -28,7 +27,7 @@ pub(crate) struct Surroundings<'a> {
 
 /// Validates a new field, and returns its complete definition without an ID. Its state is `READY`, unless the request
 /// says `BACKFILLING`, as a restore may.
-pub(crate) fn new_field(path: &str, requested: Field, context: Surroundings) -> Result<Field, ApiError> {
+pub(crate) fn new_field(path: &str, requested: Field, context: FieldContext) -> Result<Field, ApiError> {
     let schema = Schema::from(context.collection);
     check_syntax(path, &requested)?;
 
@@ -85,12 +84,12 @@ fn check_syntax(path: &str, requested: &Field) -> Result<(), ApiError> {
 }
 
 /// Determines the field's source, and returns a definition with only the settings that this source uses.
-fn resolve_source(path: &str, requested: Field, context: Surroundings) -> Result<Field, ApiError> {
+fn resolve_source(path: &str, requested: Field, context: FieldContext) -> Result<Field, ApiError> {
     let schema = Schema::from(context.collection);
     let ocr_model = context
         .models
         .iter()
-        .find(|model| model.name == requested.model && reads_text(model));
+        .find(|model| model.name == requested.model && is_ocr_model(model));
     let ocr_source = context.sources.iter().find(|source| source.kind() == FieldKind::Text);
 
     if let Some(ocr_source) = ocr_source
@@ -193,9 +192,9 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
                 model
                     .vector_space
                     .as_ref()
-                    .is_some_and(|model_space| model_space.id == own_space_id(&space.id))
+                    .is_some_and(|model_space| model_space.id == base_space_id(&space.id))
             };
-            models.iter().filter(|model| !reads_text(model)).find(has_space)
+            models.iter().filter(|model| !is_ocr_model(model)).find(has_space)
         }
         (name, _) => Some(models.iter().find(|model| model.name == name).ok_or_else(|| {
             let problem =
@@ -208,7 +207,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
         model.and_then(|model| model.vector_space.as_ref()),
         &requested.vector_space,
     ) {
-        if model_space.id != own_space_id(&requested_space.id) {
+        if model_space.id != base_space_id(&requested_space.id) {
             let problem = format!(
                 "is {:?}, but the vector space of the model {} is {:?}",
                 requested_space.id, requested.model, model_space.id
@@ -243,7 +242,7 @@ fn regions_field(path: &str, requested: Field, schema: Schema) -> Result<Field, 
         .default_field()
         .map(FieldView::base)
         .into_iter()
-        .chain(schema.added());
+        .chain(schema.user_fields());
     let input = inputs
         .filter(|input| input.is_vector() && input.input().is_none())
         .find(is_requested);
@@ -319,12 +318,12 @@ fn registry_field(path: &str, requested: Field, sources: &[FieldSource], schema:
 fn default_name(field: &Field, schema: Schema) -> String {
     let fields_with_model = || {
         schema
-            .added()
+            .user_fields()
             .filter(|existing| (&existing.source, &existing.model) == (&field.source, &field.model))
     };
     let suffix = match field.source.as_str() {
         source::SUPPLIED => return DEFAULT_NAME.to_owned(),
-        source::PROJECTION => return String::field(),
+        source::PROJECTION => return String::new(),
         other if schema.view(field).is_derived_attribute() => return other.to_owned(),
         _ if let Some(same) = fields_with_model().find(|existing| existing.vector_space == field.vector_space) => {
             return same.name.clone();
@@ -364,7 +363,7 @@ fn check_name(path: &str, field: FieldView, expiry_attribute: &str) -> Result<()
 
 /// Checks the ID and the dimension of a vector space.
 pub(crate) fn vector_space(field: &str, space: &VectorSpace) -> Result<(), ApiError> {
-    named(
+    map_name_error(
         &format!("{field}.id"),
         "vector space id bytes",
         check_request_id(&space.id),

@@ -25,8 +25,7 @@ const MAX_PARAMETERS: usize = 1000;
 const MAX_HIDDEN_CONDITIONS: usize = 2;
 
 /// Validates a filter, and parses the text expressions in it. `field` is its path in the request.
-// RENAME: validate
-pub(crate) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+pub(crate) fn validate(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     FilterValidator {
         root: field,
         max_bytes: MAX_FILTER_BYTES,
@@ -36,8 +35,7 @@ pub(crate) fn read(field: &str, filter: Option<&Filter>) -> Result<Option<Filter
 }
 
 /// Validates the filter of an update or deletion. Empty parts are rejected, because they could accidentally widen it.
-// RENAME: validate_for_write
-pub(crate) fn read_for_write(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+pub(crate) fn validate_for_write(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     FilterValidator {
         root: field,
         max_bytes: MAX_JOB_FILTER_BYTES,
@@ -375,7 +373,7 @@ fn check_has_words(field: &str, TextCondition { attribute, text }: &TextConditio
         "filter text bytes",
         MAX_WORDS * words::MAX_WORD_BYTES,
     )?;
-    match words::asked(text).len() {
+    match words::tokenize_query(text).len() {
         0 => Err(ApiError::field(
             field,
             "has no word: only letters and digits are compared",

@@ -12,7 +12,7 @@ use omma_proto::v1::new_image::Data;
 
 use super::attributes::{check_file_attributes, check_user_attributes};
 use super::values::check_rename_token;
-use super::{at_most, bytes_at_most, collect_errors, collection_name, count, encodable, image_id, named};
+use super::{at_most, bytes_at_most, collect_errors, collection_name, count, encodable, image_id, map_name_error};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -82,7 +82,7 @@ pub(crate) fn image(
         Some(Data::Content(bytes)) => {
             let field = format!("{path}.content");
             image_file(&field, bytes, limits)?;
-            encodable(&field, collection.schema().added())
+            encodable(&field, collection.schema().user_fields())
         }
         Some(Data::Embedding(supplied_embedding)) => {
             let field = format!("{path}.embedding");
@@ -102,7 +102,7 @@ fn check_boxes(field: &str, image: &NewImage, collection: &Collection) -> Result
     }
     match image.data {
         _ if image.boxes.is_empty() => Ok(()),
-        Some(Data::Content(_)) if collection.schema().added().any(FieldView::is_regions) => Ok(()),
+        Some(Data::Content(_)) if collection.schema().user_fields().any(FieldView::is_regions) => Ok(()),
         Some(Data::Content(_)) => {
             let name = &collection.entry.name;
             Err(ApiError::field(
@@ -119,7 +119,7 @@ fn check_named_embeddings(path: &str, image: &mut NewImage, collection: &Collect
     at_most(path, ["has", "entries"], image.embeddings.len(), "fields", MAX_FIELDS)?;
     for (name, supplied_embedding) in &mut image.embeddings {
         collection_name(path, name)?;
-        let field = collection.vector(path, name)?;
+        let field = collection.vector_field(path, name)?;
         let path = format!("{path}[{name:?}]");
         if let Some(input) = field.computed_from() {
             return Err(ApiError::field(
@@ -200,7 +200,7 @@ pub(crate) fn new_id(field: &str, id: &str, limits: &Limits) -> Result<(), ApiEr
     let actual = id.len();
     let limit = limits.max_id_bytes;
     if actual > limit {
-        return named(field, "max-id-bytes", Err(InvalidName::TooLong { actual, limit }));
+        return map_name_error(field, "max-id-bytes", Err(InvalidName::TooLong { actual, limit }));
     }
     image_id(field, id)
 }

@@ -20,7 +20,7 @@ use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES, MAX_TEXT_ATTRIBUTE_NAME_
 use omma_proto::v1 as pb;
 
 pub(crate) use self::derived::weights_input;
-pub(crate) use self::fields::{Surroundings, encodable, new_field, quantization, vector_space};
+pub(crate) use self::fields::{FieldContext, encodable, new_field, quantization, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, image_file, images};
 pub(crate) use self::reads::{
     accuracy, diversity, freshness, group_by, k, min_relevance, min_score, query_count, text_weight,
@@ -35,8 +35,7 @@ const MAX_PROBLEMS: usize = 16;
 const MAX_TOKEN_BYTES: usize = 2048;
 
 /// Converts the result of a name check into an API error for `field`. `limit` is the name of the length limit.
-// RENAME: map_name_error
-fn named(field: &str, limit: &'static str, check: Result<(), InvalidName>) -> Result<(), ApiError> {
+fn map_name_error(field: &str, limit: &'static str, check: Result<(), InvalidName>) -> Result<(), ApiError> {
     check.map_err(|problem| {
         let error = ApiError::field(field, &problem);
         match problem {
@@ -48,12 +47,12 @@ fn named(field: &str, limit: &'static str, check: Result<(), InvalidName>) -> Re
 
 /// Checks a collection's name.
 pub(crate) fn collection_name(field: &str, name: &str) -> Result<(), ApiError> {
-    named(field, "collection name bytes", check_collection_name(name))
+    map_name_error(field, "collection name bytes", check_collection_name(name))
 }
 
 /// Checks a request ID, which may be empty.
 pub(crate) fn request_id(id: &str) -> Result<(), ApiError> {
-    named("request_id", "request id bytes", check_request_id(id))
+    map_name_error("request_id", "request id bytes", check_request_id(id))
 }
 
 /// Checks a collection's image URL template, which may be empty. The web UI links to it, so only HTTP(S) is allowed.
@@ -121,7 +120,7 @@ pub(crate) fn expiry_attribute(field: &str, name: &str) -> Result<(), ApiError> 
 
 /// Checks an attribute's name.
 pub(crate) fn attribute_name(field: &str, name: &str) -> Result<(), ApiError> {
-    named(field, "attribute name bytes", check_attribute_name(name))
+    map_name_error(field, "attribute name bytes", check_attribute_name(name))
 }
 
 /// Checks the length of a token from an earlier response, before it is decoded.
@@ -131,7 +130,7 @@ pub(crate) fn token(field: &str, token: &str) -> Result<(), ApiError> {
 
 /// Checks an image ID.
 pub(crate) fn image_id(field: &str, id: &str) -> Result<(), ApiError> {
-    named(field, "id bytes", check_image_id(id))
+    map_name_error(field, "id bytes", check_image_id(id))
 }
 
 /// Checks that `actual` does not exceed `max`. `wording` is the verb and the unit for the error message, as in "has 7
@@ -168,8 +167,7 @@ pub(crate) fn count(field: &str, count: usize, limit_name: &'static str, max: us
 
 /// Checks the number of items in a batch request. This runs before the request waits for anything, because decoded
 /// items take far more memory than their encoding.
-// RENAME: batch_size
-pub(crate) fn part_count(request: &dyn Any, limits: &Limits) -> Result<(), ApiError> {
+pub(crate) fn batch_size(request: &dyn Any, limits: &Limits) -> Result<(), ApiError> {
     if let Some(batch) = request.downcast_ref::<pb::BatchSearchRequest>() {
         return query_count(batch.queries.len(), limits);
     }
@@ -239,7 +237,7 @@ pub(crate) mod tests {
         };
         Collection {
             entry,
-            deleting: false,
+            is_deleting: false,
             last_field_id: 16,
             cluster_id: "x".into(),
         }

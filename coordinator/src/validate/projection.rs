@@ -107,7 +107,7 @@ pub(super) fn check_weight_sizes(path: &str, requested: &Field) -> Result<(), Ap
 /// Returns the field called `name`, if other fields can be derived from it.
 pub(super) fn input_field<'a>(path: &str, name: &str, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
     let Some(input) = schema
-        .named(name)
+        .field_by_name(name)
         .filter(|input| input.is_vector() && input.input().is_none())
     else {
         let problem = "must name an existing vector field that is neither regions nor a projection";

@@ -31,8 +31,7 @@ pub(crate) fn attribute_limits(limits: &Limits) -> AttributeLimits {
 }
 
 /// Checks the updates of one request, and returns them with their conditions parsed.
-// RENAME: validate
-pub(crate) fn read(
+pub(crate) fn validate(
     raw_updates: &[AttributeUpdate],
     collection: &Collection,
     limits: &Limits,
@@ -88,7 +87,7 @@ fn validate_update(
     }
 
     let condition = validate_condition(update.condition.as_ref())?;
-    change(update, collection, limits)?;
+    check_changes(update, collection, limits)?;
     Ok(AttributeUpdate {
         condition,
         ..update.clone()
@@ -105,7 +104,7 @@ fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiE
         )
     };
     check_size(condition)?;
-    let parsed_condition = filter::read_for_write("condition", condition)?;
+    let parsed_condition = filter::validate_for_write("condition", condition)?;
     check_size(parsed_condition.as_ref())?;
 
     if condition.is_some() && parsed_condition.is_none() {
@@ -124,8 +123,11 @@ fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiE
 }
 
 /// Checks the attributes that an update sets and removes.
-// RENAME: check_changes
-pub(crate) fn change(update: &AttributeUpdate, collection: &Collection, limits: &Limits) -> Result<(), ApiError> {
+pub(crate) fn check_changes(
+    update: &AttributeUpdate,
+    collection: &Collection,
+    limits: &Limits,
+) -> Result<(), ApiError> {
     let AttributeUpdate {
         set,
         remove,

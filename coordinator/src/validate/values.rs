@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use omma_common::boxes;
-use omma_common::check_embeddings::Embeddings;
+use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_FIELDS};
 use omma_common::schema::image::micros;
@@ -168,7 +168,7 @@ fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limi
                 kind: field.kind,
                 ..Default::default()
             };
-            if values::fits(&stored_field, value) {
+            if values::is_valid(&stored_field, value) {
                 Ok(())
             } else {
                 Err(invalid_value())
@@ -177,7 +177,7 @@ fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limi
         FieldKind::Text => {
             bytes_at_most(path, value.len(), "value bytes", MAX_TEXT_VALUE_BYTES)?;
             // Only accept the canonical encoding, which is what OCR produces.
-            let canonical_value = values::of_lines(values::lines(&[(field.id, value.clone())].into(), field.id));
+            let canonical_value = values::encode_lines(values::lines(&[(field.id, value.clone())].into(), field.id));
             if canonical_value == value {
                 Ok(())
             } else {
@@ -331,7 +331,7 @@ mod tests {
         let with_attribute = |field, name: &str, value| {
             image(
                 field,
-                values::of_attributes([(name.to_owned(), value)].into(), Bytes::new()),
+                values::encode_attributes([(name.to_owned(), value)].into(), Bytes::new()),
             )
         };
         let too_many_attributes = (0..65).map(|n| (n.to_string(), boolean(true))).collect();
@@ -356,10 +356,10 @@ mod tests {
                 ..valid_image
             },
             image("other", Bytes::new()),
-            image("omma.colors", values::of_scalar(&boolean(true))),
+            image("omma.colors", values::encode_scalar(&boolean(true))),
             image(
                 "omma.attributes",
-                values::of_attributes(too_many_attributes, Bytes::new()),
+                values::encode_attributes(too_many_attributes, Bytes::new()),
             ),
             with_attribute("omma.attributes", "omma.duplicates.hidden", boolean(true)),
             with_attribute("omma.duplicates", "price", boolean(true)),

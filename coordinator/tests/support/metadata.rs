@@ -44,7 +44,7 @@ impl MetadataService for FakeNode {
             leaders: leaders.collect(),
             traits: Default::default(),
             sources: Vec::new(),
-            answer: None,
+            saved_response: None,
         }))
     }
 

@@ -20,7 +20,7 @@ use super::{FIELD_ID, GROUPS, NODES};
 
 /// Returns a record's values for the fields in `field_ids`.
 fn select_values(field_ids: &[u32], embedding: &[f32], attributes: &Attributes) -> Values {
-    let attributes = values::of_attributes(attributes.clone(), Default::default());
+    let attributes = values::encode_attributes(attributes.clone(), Default::default());
     let fields = [
         (FIELD_ID, Embeddings::from(embedding.to_vec()).to_value()),
         (ATTRIBUTES, attributes),
@@ -153,7 +153,7 @@ impl ShardService for FakeNode {
             hits.truncate(*limit as usize);
             node::GroupHits {
                 hits,
-                own_hits: Vec::new(),
+                extra_hits: Vec::new(),
             }
         };
         let hits = request.queries.iter().map(search).collect();

@@ -17,7 +17,7 @@ use omma_common::embeddings::Embeddings;
 use omma_proto::v1::*;
 use rand::RngExt;
 
-use super::schedule::draw;
+use super::schedule::random_faults;
 use super::{ChaosOptions, encoder_faults, inject, values};
 use crate::client::{Client, image_with_content, request_id, retrying};
 use crate::cluster::{Cluster, ClusterOptions};
@@ -41,7 +41,7 @@ type ExpectedFiles = BTreeMap<String, usize>;
 /// Runs the chaos test, and returns the numbers of completed backfills and of writes. Errors include the seed and the
 /// fault schedule.
 pub async fn run(options: ClusterOptions, chaos: &ChaosOptions) -> Result<(usize, usize)> {
-    let events = draw(chaos.seed, options.shard_nodes, options.groups, chaos.lasts);
+    let events = random_faults(chaos.seed, options.shard_nodes, options.groups, chaos.duration);
     let schedule: String = events.iter().map(|event| format!("\n  {event}")).collect();
     let cluster = Cluster::start(options.shard_flags(&["--model", &models::tiny(MODELS[0]).to_string_lossy()])).await?;
     let test = async {
@@ -55,7 +55,7 @@ pub async fn run(options: ClusterOptions, chaos: &ChaosOptions) -> Result<(usize
             &cluster,
             &encoder,
             chaos.seed,
-            chaos.lasts.as_secs() as usize / 4,
+            chaos.duration.as_secs() as usize / 4,
             pause,
         );
         let faults = async {
@@ -96,9 +96,9 @@ struct Scenario {
 impl Scenario {
     async fn prepare(cluster: &Cluster, chaos: &ChaosOptions) -> Result<Self> {
         let seed = chaos.seed;
-        let image_count = IMAGES_PER_SECOND * chaos.lasts.as_secs() as usize;
+        let image_count = IMAGES_PER_SECOND * chaos.duration.as_secs() as usize;
         let clients = (0..cluster.coordinators())
-            .map(|i| cluster.client_of(i))
+            .map(|i| cluster.coordinator_client(i))
             .collect::<Result<Vec<_>>>()?;
         let omma = Omma::connect(cluster.address()?).await?;
         let client = &clients[0];
@@ -258,7 +258,7 @@ impl Scenario {
         set_groups(cluster.shape().groups + 1).await?;
         tokio::time::sleep(
             chaos
-                .lasts
+                .duration
                 .mul_f64(generator(self.seed, u64::MAX).random_range(0.0..0.4)),
         )
         .await;
@@ -281,7 +281,7 @@ impl Scenario {
             job.state() == JobState::Done && job.done_count <= IMAGES_TO_DELETE as u64,
             "{job:?}"
         );
-        tokio::time::sleep(chaos.lasts / 4).await;
+        tokio::time::sleep(chaos.duration / 4).await;
         set_groups(cluster.shape().groups).await.map(drop)
     }
 
@@ -369,7 +369,7 @@ impl Scenario {
 
 /// Returns the flattened coordinates and embeddings of each image's regions. Only the backup API exposes them.
 async fn regions(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Vec<f32>>> {
-    let mut backups = backup_service_client::BackupServiceClient::new(cluster.client()?.link());
+    let mut backups = backup_service_client::BackupServiceClient::new(cluster.client()?.authenticated_channel());
     let mut regions_by_id = BTreeMap::new();
     let backup = backups
         .begin_backup(BeginBackupRequest {

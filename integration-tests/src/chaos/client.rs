@@ -358,7 +358,7 @@ impl Worker {
     fn state(&self, id: &str, read: RequestOutcome<Option<Image>>) -> Option<State> {
         match read {
             RequestOutcome::Success(None) => Some(None),
-            RequestOutcome::Success(Some(image)) => match values::of_image(self.records.seed, &image) {
+            RequestOutcome::Success(Some(image)) => match values::from_image(self.records.seed, &image) {
                 Ok(value) => Some(Some(value)),
                 Err(error) => {
                     self.records.record_violation(error);

@@ -18,7 +18,7 @@ use rand::rngs::StdRng;
 use tokio::time::{sleep, timeout};
 
 use super::attempts::{RequestOutcome, check_single_upsert, request, retry, update_one};
-use super::schedule::draw;
+use super::schedule::random_faults;
 use super::{ChaosOptions, inject, values};
 use crate::client::{Client, request_id, retrying, vector_image};
 use crate::cluster::{Cluster, ClusterOptions};
@@ -41,7 +41,7 @@ struct Write {
 
 /// Runs the chaos test, and returns the numbers of writes and events. Errors include the seed and the fault schedule.
 pub async fn run(options: ClusterOptions, chaos: &ChaosOptions) -> Result<(usize, usize)> {
-    let events = draw(chaos.seed, options.shard_nodes, options.groups, chaos.lasts);
+    let events = random_faults(chaos.seed, options.shard_nodes, options.groups, chaos.duration);
     let schedule: String = events.iter().map(|event| format!("\n  {event}")).collect();
     let cluster = Cluster::start(options).await?;
     let test = async {
@@ -53,7 +53,7 @@ pub async fn run(options: ClusterOptions, chaos: &ChaosOptions) -> Result<(usize
         };
         let work = async {
             let changes = async {
-                tokio::try_join!(faults, scenario.move_slots(&cluster, chaos.lasts))?;
+                tokio::try_join!(faults, scenario.move_slots(&cluster, chaos.duration))?;
                 cluster
                     .wait_until("two groups are gone", TIMEOUT, async |cluster, status| {
                         check_groups_removed(cluster, &status)
@@ -114,7 +114,7 @@ struct Scenario {
 impl Scenario {
     async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
         let clients = (0..cluster.coordinators())
-            .map(|i| cluster.client_of(i))
+            .map(|i| cluster.coordinator_client(i))
             .collect::<Result<Vec<_>>>()?;
         clients[0].create(COLLECTION, Some(DIMENSION as u32)).await?;
         let mut rng = generator(seed, u64::MAX);

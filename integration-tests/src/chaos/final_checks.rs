@@ -46,7 +46,7 @@ pub async fn read_all(client: &Client, collection: &str, records: &Records) -> R
         let images = response.await?.into_inner().images;
         let end = records.history.now();
         for image in &images {
-            let value = values::of_image(records.seed, image).map_err(|error| anyhow!(error))?;
+            let value = values::from_image(records.seed, image).map_err(|error| anyhow!(error))?;
             present.insert(image.id.clone(), value);
         }
         for id in ids {
@@ -68,8 +68,7 @@ pub async fn read_all(client: &Client, collection: &str, records: &Records) -> R
 
 /// Checks that searches at consistency level ANY find the existing images and none of the deleted ones. The replicas
 /// must have converged.
-// RENAME: check_searches_on_any_replica
-pub async fn any_replica_agrees(
+pub async fn check_searches_on_any_replica(
     client: &Client,
     collection: &str,
     records: &Records,

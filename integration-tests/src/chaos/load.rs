@@ -32,8 +32,7 @@ pub struct LoadOptions {
     /// The number of clients that write. Read-only clients are started in addition.
     pub clients: usize,
     /// A collection with an embedding model. If set, one client searches it by image.
-    // RENAME: image_collection
-    pub pictures: Option<String>,
+    pub image_collection: Option<String>,
 }
 
 /// Counts of operations that are not in the history.
@@ -42,23 +41,17 @@ pub struct Counts {
     /// Acknowledged writes.
     pub writes: u64,
     /// Writes that were sent again with their request ID after their acknowledgment.
-    // RENAME: replays
-    pub repeats: u64,
+    pub replays: u64,
     /// Successful reads at level SESSION.
-    // RENAME: session_reads
-    pub sessions: u64,
+    pub session_reads: u64,
     /// Successful searches at level ANY.
-    // RENAME: any_searches
-    pub any: u64,
+    pub any_searches: u64,
     /// Failed searches at level ANY.
-    // RENAME: failed_any_searches
-    pub any_failed: u64,
+    pub failed_any_searches: u64,
     /// Successful searches by image.
-    // RENAME: image_searches
-    pub pictures: u64,
+    pub image_searches: u64,
     /// Failed searches by image.
-    // RENAME: failed_image_searches
-    pub pictures_failed: u64,
+    pub failed_image_searches: u64,
 }
 
 /// The operations and violations that the clients have recorded.
@@ -137,12 +130,12 @@ impl Records {
         let read = |number: &AtomicU64| number.load(Ordering::Relaxed);
         Counts {
             writes: read(&self.acknowledged),
-            repeats: read(&self.repeats),
-            sessions: read(&self.sessions),
-            any: read(&self.any_searches),
-            any_failed: read(&self.failed_any_searches),
-            pictures: read(&self.image_searches),
-            pictures_failed: read(&self.failed_image_searches),
+            replays: read(&self.repeats),
+            session_reads: read(&self.sessions),
+            any_searches: read(&self.any_searches),
+            failed_any_searches: read(&self.failed_any_searches),
+            image_searches: read(&self.image_searches),
+            failed_image_searches: read(&self.failed_image_searches),
         }
     }
 }
@@ -156,8 +149,7 @@ pub struct Load {
 
 impl Load {
     /// Starts the clients. Each request goes to a random coordinator.
-    // RENAME: start
-    pub fn begin(coordinators: &[Client], options: &LoadOptions) -> Self {
+    pub fn start(coordinators: &[Client], options: &LoadOptions) -> Self {
         let records = Arc::new(Records::new(options));
         let mut clients = JoinSet::new();
         for number in 0..options.clients {
@@ -168,7 +160,7 @@ impl Load {
             clients.spawn(client::read_after_writes(number, coordinator.clone(), records.clone()));
         }
         clients.spawn(search_any(coordinators.to_vec(), records.clone()));
-        if let Some(collection) = &options.pictures {
+        if let Some(collection) = &options.image_collection {
             clients.spawn(search_by_image(
                 coordinators.to_vec(),
                 collection.clone(),
@@ -231,7 +223,7 @@ pub(super) fn hits(records: &Records, query_value: u64, response: &SearchRespons
     let query = values::vector(records.seed, query_value);
     let mut results = Vec::new();
     for hit in &response.hits {
-        let Some(value) = values::of_attributes(&hit.attributes) else {
+        let Some(value) = values::from_attributes(&hit.attributes) else {
             continue;
         };
         let expected = values::dot(&query, &values::vector(records.seed, value));

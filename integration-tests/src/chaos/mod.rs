@@ -27,7 +27,7 @@ use crate::convergence::image_count;
 use crate::history::Tally;
 use final_checks::Recall;
 use load::{Counts, Load, LoadOptions};
-use schedule::{Event, draw, draw_kills};
+use schedule::{Event, random_faults, random_kills};
 
 /// The maximum time for the replicas to converge after the last fault.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -45,8 +45,7 @@ pub struct ChaosOptions {
     /// Seed of the faults and operations.
     pub seed: u64,
     /// Time during which faults begin.
-    // RENAME: duration
-    pub lasts: Duration,
+    pub duration: Duration,
     /// Number of clients.
     pub clients: usize,
     /// Whether to inject only kills, at a higher rate.
@@ -65,8 +64,7 @@ pub struct Report {
     /// Counts of other operations.
     pub counts: Counts,
     /// Time from the end of the last fault until all replicas were equal.
-    // RENAME: convergence_time
-    pub converged: Duration,
+    pub convergence_time: Duration,
     /// Recall@10 before and after the chaos test.
     pub recall: (f64, f64),
 }
@@ -92,8 +90,8 @@ pub fn cluster_options(name: &str) -> ClusterOptions {
 
 /// Starts a cluster, injects faults under load, and runs all checks. Errors include the seed and the fault schedule.
 pub async fn run(cluster: ClusterOptions, chaos: &ChaosOptions) -> Result<Report> {
-    let draw = if chaos.only_kills { draw_kills } else { draw };
-    let events = draw(chaos.seed, cluster.shard_nodes, cluster.groups, chaos.lasts);
+    let draw = if chaos.only_kills { random_kills } else { random_faults };
+    let events = draw(chaos.seed, cluster.shard_nodes, cluster.groups, chaos.duration);
     let schedule: String = events.iter().map(|event| format!("\n  {event}")).collect();
     let cluster = Cluster::start(cluster).await?;
     let outcome = run_and_check(&cluster, chaos, &events).await;
@@ -102,7 +100,7 @@ pub async fn run(cluster: ClusterOptions, chaos: &ChaosOptions) -> Result<Report
 
 async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]) -> Result<Report> {
     let clients = (0..cluster.coordinators())
-        .map(|i| cluster.client_of(i))
+        .map(|i| cluster.coordinator_client(i))
         .collect::<Result<Vec<_>>>()?;
     clients[0].create(COLLECTION, Some(values::DIMENSION as u32)).await?;
     let target = UpdateCollectionRequest {
@@ -119,9 +117,9 @@ async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]
         collection: COLLECTION.to_owned(),
         seed: chaos.seed,
         clients: chaos.clients,
-        pictures: Some(IMAGE_COLLECTION.to_owned()),
+        image_collection: Some(IMAGE_COLLECTION.to_owned()),
     };
-    let load = Load::begin(&clients, &options);
+    let load = Load::start(&clients, &options);
     let faults = inject::run_faults(cluster, events).await?;
     let started_at = Instant::now();
     inject::end_all(cluster)?;
@@ -146,7 +144,7 @@ async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]
     if actual != expected {
         bail!("{actual} images in the cluster, but reads find {expected}");
     }
-    final_checks::any_replica_agrees(&clients[0], COLLECTION, &records, &present).await?;
+    final_checks::check_searches_on_any_replica(&clients[0], COLLECTION, &records, &present).await?;
 
     let recall_after = recall.measure(cluster, &present).await?;
     if recall_after < recall_before.min(TARGET_RECALL) - MAX_RECALL_LOSS {
@@ -159,7 +157,7 @@ async fn run_and_check(cluster: &Cluster, chaos: &ChaosOptions, events: &[Event]
         kills: cluster.kills(),
         tally,
         counts,
-        converged,
+        convergence_time: converged,
         recall: (recall_before, recall_after),
     })
 }

@@ -88,8 +88,7 @@ impl fmt::Display for Event {
 }
 
 /// Generates faults for a cluster with the given numbers of nodes and shard groups, in order of start time.
-// RENAME: random_faults
-pub fn draw(seed: u64, nodes: usize, groups: usize, length: Duration) -> Vec<Event> {
+pub fn random_faults(seed: u64, nodes: usize, groups: usize, length: Duration) -> Vec<Event> {
     let mut rng = generator(seed, RNG_STREAM);
     let mut events = Vec::new();
     let mut at = Duration::from_secs_f64(rng.random_range(0.3..1.0));
@@ -110,8 +109,7 @@ pub fn draw(seed: u64, nodes: usize, groups: usize, length: Duration) -> Vec<Eve
 }
 
 /// Generates a rapid sequence of kills. A node may be killed again while it is still restarting.
-// RENAME: random_kills
-pub fn draw_kills(seed: u64, nodes: usize, groups: usize, length: Duration) -> Vec<Event> {
+pub fn random_kills(seed: u64, nodes: usize, groups: usize, length: Duration) -> Vec<Event> {
     let mut rng = generator(seed, RNG_STREAM);
     let mut events = Vec::new();
     let mut at = Duration::from_secs(1);
@@ -165,14 +163,14 @@ mod tests {
 
     #[test]
     fn schedule_is_determined_by_seed() {
-        assert_eq!(draw(7, 3, 3, MINUTE), draw(7, 3, 3, MINUTE));
-        assert_ne!(draw(7, 3, 3, MINUTE), draw(8, 3, 3, MINUTE));
-        assert!(draw(7, 3, 3, MINUTE).is_sorted_by_key(|event| event.at));
+        assert_eq!(random_faults(7, 3, 3, MINUTE), random_faults(7, 3, 3, MINUTE));
+        assert_ne!(random_faults(7, 3, 3, MINUTE), random_faults(8, 3, 3, MINUTE));
+        assert!(random_faults(7, 3, 3, MINUTE).is_sorted_by_key(|event| event.at));
     }
 
     #[test]
     fn kills_do_not_overlap() {
-        let kills = draw_kills(7, 3, 3, MINUTE);
+        let kills = random_kills(7, 3, 3, MINUTE);
         assert!(
             kills
                 .iter()
@@ -184,7 +182,7 @@ mod tests {
 
     #[test]
     fn all_fault_kinds_occur_and_target_valid_nodes() {
-        let all: Vec<Event> = (0..50).flat_map(|seed| draw(seed, 3, 3, MINUTE)).collect();
+        let all: Vec<Event> = (0..50).flat_map(|seed| random_faults(seed, 3, 3, MINUTE)).collect();
         let names: BTreeSet<_> = all.iter().map(|event| event.fault.name()).collect();
         assert_eq!(names.len(), 10, "{names:?}");
         for event in all {

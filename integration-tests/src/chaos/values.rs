@@ -14,8 +14,7 @@ use crate::vectors::{generator, unit_vector};
 /// bytes.
 pub const DIMENSION: usize = 128;
 /// The minimum similarity of identical embeddings. Different embeddings never reach it by chance.
-// RENAME: MIN_IDENTICAL_SCORE
-pub const SAME: f32 = 0.999;
+pub const MIN_IDENTICAL_SCORE: f32 = 0.999;
 const ATTRIBUTE: &str = "value";
 const MARKS: [&str; 2] = ["first", "second"];
 /// The base of the random number streams for embeddings.
@@ -51,8 +50,7 @@ pub fn update(id: &str, is_second: bool, mark: u8, condition: Option<u64>) -> At
 }
 
 /// Reads the value from an image's attributes, without its marks.
-// RENAME: from_attributes
-pub fn of_attributes<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>) -> Option<u64> {
+pub fn from_attributes<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a AttributeValue)>) -> Option<u64> {
     let (_, attribute) = attributes.into_iter().find(|(name, _)| *name == ATTRIBUTE)?;
     match attribute.kind {
         Some(Kind::IntegerValue(value)) => u64::try_from(value).ok(),
@@ -61,9 +59,8 @@ pub fn of_attributes<'a>(attributes: impl IntoIterator<Item = (&'a String, &'a A
 }
 
 /// Reads the value of a stored image. Fails if its attributes and its embedding belong to different values.
-// RENAME: from_image
-pub fn of_image(seed: u64, image: &Image) -> Result<u64, String> {
-    let value = of_attributes(&image.attributes).ok_or_else(|| format!("{image:?} has no value"))?;
+pub fn from_image(seed: u64, image: &Image) -> Result<u64, String> {
+    let value = from_attributes(&image.attributes).ok_or_else(|| format!("{image:?} has no value"))?;
     let stored = image
         .embeddings
         .values()
@@ -76,7 +73,7 @@ pub fn of_image(seed: u64, image: &Image) -> Result<u64, String> {
             _ => 0,
         },
     );
-    if dot(&vector(seed, value), stored) >= SAME {
+    if dot(&vector(seed, value), stored) >= MIN_IDENTICAL_SCORE {
         Ok(marked(marked(value, false, first), true, second))
     } else {
         Err(format!("{image:?} has another value's embedding"))
@@ -103,8 +100,8 @@ mod tests {
             embeddings: [("default".to_owned(), Embedding { values: vector })].into(),
             ..Default::default()
         };
-        assert_eq!(of_image(1, &stored(vector(1, 7))), Ok(7));
-        assert!(of_image(1, &stored(vector(1, 8))).is_err());
-        assert!(of_image(1, &Image::default()).is_err());
+        assert_eq!(from_image(1, &stored(vector(1, 7))), Ok(7));
+        assert!(from_image(1, &stored(vector(1, 8))).is_err());
+        assert!(from_image(1, &Image::default()).is_err());
     }
 }

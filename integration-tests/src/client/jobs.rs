@@ -7,15 +7,15 @@ use omma_proto::v1::job_service_client::JobServiceClient;
 use omma_proto::v1::*;
 use tokio::time::Instant;
 
-use super::{Client, Link, RETRY_INTERVAL, request_id, retrying};
+use super::{AuthenticatedChannel, Client, RETRY_INTERVAL, request_id, retrying};
 
 /// The retry timeout, which outlasts any fault of a chaos test.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Client {
     /// Returns a client for the job service.
-    pub fn jobs(&self) -> JobServiceClient<Link> {
-        JobServiceClient::new(self.link())
+    pub fn jobs(&self) -> JobServiceClient<AuthenticatedChannel> {
+        JobServiceClient::new(self.authenticated_channel())
     }
 
     /// Adds an embedding field for a loaded model. Returns the ID of the backfill job.

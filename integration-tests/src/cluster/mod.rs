@@ -17,7 +17,7 @@ use crate::client::Client;
 use crate::convergence::Shape;
 use crate::network::Network;
 use crate::process::Process;
-use crate::secrets::Secured;
+use crate::secrets::Secrets;
 use crate::watchdog::Watchdog;
 
 /// A running cluster. Dropping it kills its processes and deletes its data, but keeps the logs.
@@ -28,7 +28,7 @@ pub struct Cluster {
     coordinators: Vec<Coordinator>,
     network: Option<Network>,
     paths: ClusterPaths,
-    secrets: Option<Secured>,
+    secrets: Option<Secrets>,
     // Dropped after the processes.
     _watchdog: Watchdog,
 }
@@ -161,19 +161,17 @@ impl Cluster {
     fn connect(&self, address: &str) -> Result<Client> {
         match &self.secrets {
             Some(secrets) => Client::with_key(secrets.channel(address)?, secrets.key()),
-            None => Client::to(address),
+            None => Client::new(address),
         }
     }
 
     /// Returns the certificates and API keys. Requires [`ClusterOptions::secured`].
-    // RENAME: secrets
-    pub fn secured(&self) -> Result<&Secured> {
+    pub fn secrets(&self) -> Result<&Secrets> {
         self.secrets.as_ref().context("the cluster is not secured")
     }
 
     /// Creates a client for coordinator `i`.
-    // RENAME: coordinator_client
-    pub fn client_of(&self, i: usize) -> Result<Client> {
+    pub fn coordinator_client(&self, i: usize) -> Result<Client> {
         self.connect(&self.coordinator(i)?.address)
     }
 

@@ -14,7 +14,7 @@ use crate::network::{Network, Party};
 use crate::ports::free_port;
 use crate::process::Process;
 use crate::runtime::onnxruntime;
-use crate::secrets::Secured;
+use crate::secrets::Secrets;
 use crate::watchdog::Watchdog;
 
 /// The maximum time for a new cluster to become ready.
@@ -85,8 +85,8 @@ impl Cluster {
             .join("cluster-data")
             .join(format!("{}-{}", options.name, std::process::id()));
         std::fs::create_dir_all(&run)?;
-        let watchdog = Watchdog::over(&run)?;
-        let secrets = options.secured.then(|| Secured::new(&run)).transpose()?;
+        let watchdog = Watchdog::start(&run)?;
+        let secrets = options.secured.then(|| Secrets::new(&run)).transpose()?;
 
         let addresses: Vec<String> = addresses(options.shard_nodes)?;
         let peers = addresses.join(",");

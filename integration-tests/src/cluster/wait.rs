@@ -78,7 +78,10 @@ impl Cluster {
                 Ok(value) => return Ok(value),
                 Err(reason) => reason,
             };
-            if let Some((process, status)) = self.processes().find_map(|process| Some((process, process.ended()?))) {
+            if let Some((process, status)) = self
+                .processes()
+                .find_map(|process| Some((process, process.exit_status()?)))
+            {
                 bail!(
                     "{} exited unexpectedly ({status}) while waiting until {condition}{}",
                     process.name(),

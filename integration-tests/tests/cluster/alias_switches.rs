@@ -176,7 +176,7 @@ async fn the_pages_of_a_comparison_keep_both_collections() -> Result<()> {
         page_size: 1,
         ..Default::default()
     };
-    let mut client = DuplicateServiceClient::new(Cluster::shared().await?.client()?.link());
+    let mut client = DuplicateServiceClient::new(Cluster::shared().await?.client()?.authenticated_channel());
     request.page_token = client
         .compare_collections(request.clone())
         .await?

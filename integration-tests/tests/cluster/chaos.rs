@@ -44,13 +44,13 @@ fn report_json(seed: u64, report: &Report) -> serde_json::Value {
         "done": report.tally.done,
         "failed": report.tally.failed,
         "unknown": report.tally.unknown,
-        "repeats": report.counts.repeats,
-        "session_reads": report.counts.sessions,
-        "any_searches": report.counts.any,
-        "any_searches_failed": report.counts.any_failed,
-        "image_searches": report.counts.pictures,
-        "image_searches_failed": report.counts.pictures_failed,
-        "converged_ms": report.converged.as_millis() as u64,
+        "repeats": report.counts.replays,
+        "session_reads": report.counts.session_reads,
+        "any_searches": report.counts.any_searches,
+        "any_searches_failed": report.counts.failed_any_searches,
+        "image_searches": report.counts.image_searches,
+        "image_searches_failed": report.counts.failed_image_searches,
+        "converged_ms": report.convergence_time.as_millis() as u64,
         "recall_before": report.recall.0,
         "recall_after": report.recall.1,
     })
@@ -68,7 +68,7 @@ async fn histories_are_linearizable_and_recall_is_preserved() -> Result<()> {
 fn short_run(test: &str, clients: usize) -> ChaosOptions {
     ChaosOptions {
         seed: seed(test),
-        lasts: Duration::from_secs(10),
+        duration: Duration::from_secs(10),
         clients,
         only_kills: false,
     }
@@ -99,7 +99,7 @@ fn long_runs(test: &str) -> impl Iterator<Item = ChaosOptions> {
     let first_seed = seed(test);
     let options = |seed| ChaosOptions {
         seed,
-        lasts: Duration::from_secs(40),
+        duration: Duration::from_secs(40),
         clients: CLIENTS,
         only_kills: false,
     };
@@ -144,7 +144,7 @@ async fn nightly_many_chaos_runs() -> Result<()> {
     for seed in (0..run_count).map(|i| first_seed.wrapping_add(i)) {
         let options = ChaosOptions {
             seed,
-            lasts: Duration::from_secs(seconds),
+            duration: Duration::from_secs(seconds),
             clients: CLIENTS,
             only_kills: false,
         };
@@ -177,7 +177,7 @@ async fn nightly_many_kills() -> Result<()> {
     while kills < target_kills {
         let options = ChaosOptions {
             seed,
-            lasts: Duration::from_secs(60),
+            duration: Duration::from_secs(60),
             clients: CLIENTS,
             only_kills: true,
         };
@@ -186,7 +186,7 @@ async fn nightly_many_kills() -> Result<()> {
         writes += report.counts.writes;
         note!(
             "{kills} kills, {writes} acknowledged writes, none lost; replicas equal after {:.2?}",
-            report.converged
+            report.convergence_time
         );
         seed = seed.wrapping_add(1);
     }

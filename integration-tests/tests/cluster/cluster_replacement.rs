@@ -14,8 +14,8 @@ async fn stale_coordinator_does_not_write_to_wrong_collection() -> Result<()> {
         ..ClusterOptions::single("cluster_replacement")
     })
     .await?;
-    let stale_client = cluster.client_of(0)?;
-    let fresh_client = cluster.client_of(1)?;
+    let stale_client = cluster.coordinator_client(0)?;
+    let fresh_client = cluster.coordinator_client(1)?;
 
     // Both clusters assign the same UIDs in order of creation, so the two collections swap their UIDs.
     for name in ["a", "b"] {
@@ -30,7 +30,11 @@ async fn stale_coordinator_does_not_write_to_wrong_collection() -> Result<()> {
         fresh_client.create(name, Some(2)).await?;
     }
 
-    let upsert = async || stale_client.put("a", vec![vector_image("mine", vec![1.0, 0.0])]).await;
+    let upsert = async || {
+        stale_client
+            .upsert("a", vec![vector_image("mine", vec![1.0, 0.0])])
+            .await
+    };
     let mut failures = 0;
     while upsert().await.is_err() {
         failures += 1;

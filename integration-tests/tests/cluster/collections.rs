@@ -61,8 +61,8 @@ async fn collections_are_paginated_and_permanently_deleted() -> Result<()> {
             ..Default::default()
         })
         .await?;
-    Rejection::of_call(client.put(&name, vec![vector_image("b", vec![1.0, 0.0])]).await)?
-        .is(Reason::CollectionNotFound, "")?;
+    Rejection::from_result(client.upsert(&name, vec![vector_image("b", vec![1.0, 0.0])]).await)?
+        .check(Reason::CollectionNotFound, "")?;
 
     let recreated = client.create(&name, Some(2)).await?;
     ensure!(
@@ -82,13 +82,13 @@ async fn image_files_require_a_collection_with_a_model() -> Result<()> {
     let client = client().await?;
     client.create("foreign-space", Some(1280)).await?;
     let response = client
-        .put("foreign-space", vec![image_with_content("a", png(&draw(1, 64, 64))?)])
+        .upsert("foreign-space", vec![image_with_content("a", png(&draw(1, 64, 64))?)])
         .await;
     let rejection = match &response {
-        Ok(response) => Rejection::of_part(response.results[0].error.as_ref())?,
-        Err(status) => Rejection::of(status)?,
+        Ok(response) => Rejection::from_item(response.results[0].error.as_ref())?,
+        Err(status) => Rejection::from_status(status)?,
     };
-    rejection.is(Reason::VectorSpaceMismatch, "")?;
+    rejection.check(Reason::VectorSpaceMismatch, "")?;
     let target = Target::Image(png(&draw(1, 64, 64))?);
-    Rejection::of_call(client.search("foreign-space", target, 1).await)?.is(Reason::VectorSpaceMismatch, "")
+    Rejection::from_result(client.search("foreign-space", target, 1).await)?.check(Reason::VectorSpaceMismatch, "")
 }

@@ -43,7 +43,7 @@ async fn a_date_is_a_filter_only_on_request() -> Result<()> {
         let path = home.folder.join(format!("dated/{stem}.jpg"));
         std::fs::write(path, jpeg(&draw(seed, 120, 90), 90)?)?;
     }
-    home.says("index dated", "")?;
+    home.expect_success("index dated", "")?;
     let omma = home.client().await?;
 
     let date_query = |text: &str| Query {
@@ -58,8 +58,8 @@ async fn a_date_is_a_filter_only_on_request() -> Result<()> {
     for (query, expected) in [
         (date_query("dog in March 2019"), "19030 19033"),
         (relevant_only, "19030 19033"),
-        (query::filtered(date_query("dog 2019"), two_files.clone()), "19033"),
-        (query::filtered(date_query("2019"), two_files), "19033"),
+        (query::with_filter(date_query("dog 2019"), two_files.clone()), "19033"),
+        (query::with_filter(date_query("2019"), two_files), "19033"),
         (date_query("dog after 2019"), "21030"),
         (date_query("dog \"2019\""), ALL_DAYS),
         (date_query("dog 1967"), ""),
@@ -75,12 +75,12 @@ async fn a_date_is_a_filter_only_on_request() -> Result<()> {
         .await?;
     ensure!(literal.parsed_query.is_none(), "{literal:?}");
 
-    let output = home.says(
+    let output = home.expect_success(
         "search dated/undated.jpg --text 2021",
         "`taken >= 2021-01-01 and taken <= 2021-12-31`",
     )?;
     ensure!(output.contains("20210301") && !output.contains("201903"), "{output}");
-    home.says("search --text 1967", "add --no-parse-dates")?;
-    home.says("search dated/undated.jpg --text 2021 --no-parse-dates", "201903")?;
+    home.expect_success("search --text 1967", "add --no-parse-dates")?;
+    home.expect_success("search dated/undated.jpg --text 2021 --no-parse-dates", "201903")?;
     Ok(())
 }

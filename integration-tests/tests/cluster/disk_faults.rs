@@ -12,7 +12,7 @@ use omma_integration_tests::convergence::{digests, image_count};
 use omma_integration_tests::ingest::{Ingest, IngestOptions};
 use omma_integration_tests::note;
 use omma_integration_tests::process::Process;
-use omma_integration_tests::replicas::missing;
+use omma_integration_tests::replicas::find_missing;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_shard::images::offline;
 use omma_shard::store::{Batch, Store};
@@ -80,7 +80,7 @@ async fn ingest(cluster: &Cluster, client: &Client, seed: u64) -> Result<Ingest>
         writers: 4,
         seed,
     };
-    let ingest = Ingest::begin(client, &options);
+    let ingest = Ingest::start(client, &options);
     ingest.wait_for(300, TIMEOUT).await?;
     ensure!(cluster.nodes() == 3);
     Ok(ingest)
@@ -96,7 +96,7 @@ fn node_id_at(status: &omma_proto::v1::GetClusterStatusResponse, address: &str) 
 
 /// Checks that a process has exited with code 1, and that its log contains `expected`.
 fn check_exited_with_error(process: &Process, expected: &str) -> Result<()> {
-    let status = process.ended().context("the process is still running")?;
+    let status = process.exit_status().context("the process is still running")?;
     let log_tail = process.log_tail(4_000);
     ensure!(
         status.code() == Some(1) && log_tail.contains(expected),
@@ -113,7 +113,7 @@ async fn restart_until_rebuilt(cluster: &Cluster, node: usize, old_node_id: u64)
     cluster.restart(node)?;
     loop {
         let process = cluster.shard_process(node)?;
-        if process.ended().is_some() {
+        if process.exit_status().is_some() {
             check_exited_with_error(process, "damaged")?;
             exit_count += 1;
             process.kill();
@@ -182,7 +182,7 @@ async fn node_with_corrupt_storage_rejoins_and_is_rebuilt() -> Result<()> {
     );
 
     let acknowledged_ids: Vec<_> = acknowledged.iter().map(|write| write.id.clone()).collect();
-    let lost = missing(&cluster, COLLECTION, &acknowledged_ids).await?;
+    let lost = find_missing(&cluster, COLLECTION, &acknowledged_ids).await?;
     ensure!(
         lost.is_empty(),
         "{} acknowledged images are missing: {:?}",
@@ -212,7 +212,7 @@ async fn node_with_corrupt_metadata_log_rejoins() -> Result<()> {
         if kind == raft_log::ENTRY {
             cluster.restart(node)?;
             let started_at = Instant::now();
-            while process.ended().is_none() {
+            while process.exit_status().is_none() {
                 ensure!(
                     started_at.elapsed() < TIMEOUT,
                     "it runs without its log: {}",
@@ -277,14 +277,14 @@ async fn node_whose_files_are_truncated_exits_and_rejoins() -> Result<()> {
     }
 
     let started_at = Instant::now();
-    while process.ended().is_none() {
+    while process.exit_status().is_none() {
         ensure!(
             started_at.elapsed() < TIMEOUT,
             "the damage is not noticed: {}",
             process.log_tail(4_000)
         );
         // Read from every replica. This is expected to fail because of the corruption.
-        drop(missing(&cluster, LARGE_COLLECTION, &large_ids).await);
+        drop(find_missing(&cluster, LARGE_COLLECTION, &large_ids).await);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     note!("noticed after {:.1?}", started_at.elapsed());
@@ -340,7 +340,7 @@ async fn only_corrupt_replicas_are_rebuilt() -> Result<()> {
     let discard_count = || Ok::<_, anyhow::Error>(process.log()?.matches("is discarded and rebuilt").count());
     while discard_count()? < 3 {
         ensure!(
-            started_at.elapsed() < TIMEOUT && process.ended().is_none(),
+            started_at.elapsed() < TIMEOUT && process.exit_status().is_none(),
             "{}",
             process.log_tail(8_000)
         );
@@ -367,7 +367,7 @@ async fn only_corrupt_replicas_are_rebuilt() -> Result<()> {
     );
 
     let acknowledged_ids: Vec<_> = acknowledged.iter().map(|write| write.id.clone()).collect();
-    let lost = missing(&cluster, COLLECTION, &acknowledged_ids).await?;
+    let lost = find_missing(&cluster, COLLECTION, &acknowledged_ids).await?;
     ensure!(lost.is_empty(), "{} acknowledged images are missing", lost.len());
     Ok(())
 }
@@ -383,7 +383,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
     for (n, batch) in vectors.chunks(256).enumerate() {
         let image = |(i, v): (usize, &Vec<f32>)| vector_image(&format!("i{}", n * 256 + i), v.clone());
         client
-            .put(COLLECTION, batch.iter().enumerate().map(image).collect())
+            .upsert(COLLECTION, batch.iter().enumerate().map(image).collect())
             .await?;
     }
 
@@ -421,7 +421,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
     let (log, original_bytes) = raft_log::flip_header(&cluster.data_folder(0)?.join("raft"))?;
     process.start()?;
     let started_at = Instant::now();
-    while process.ended().is_none() {
+    while process.exit_status().is_none() {
         ensure!(
             started_at.elapsed() < TIMEOUT,
             "a node with a damaged log and no peers kept running"

@@ -22,7 +22,7 @@ async fn pages_are_searchable_by_text_and_only_identical_documents_are_redundant
     let logo = svg("<circle cx='50' cy='50' r='40' fill='teal'/><text x='100' y='50'>Vlorp</text>");
     std::fs::write(folder.join("logo.svg"), &logo)?;
     std::fs::write(folder.join("with notes.svg"), format!("<!-- my notes -->{logo}"))?;
-    home.says("index papers", "")?;
+    home.expect_success("index papers", "")?;
     for (text, id) in [
         ("zorbix", "bills.pdf"),
         ("47,11", "bills.pdf#page=2"),
@@ -35,7 +35,7 @@ async fn pages_are_searchable_by_text_and_only_identical_documents_are_redundant
         );
     }
 
-    home.says("duplicates", "")?;
+    home.expect_success("duplicates", "")?;
     let groups = home.json("duplicates list")?.to_string();
     ensure!(
         groups.contains("with notes.svg") && !groups.contains("\"verdict\":\"redundant\""),

@@ -13,7 +13,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use omma_integration_tests::client::{Client, by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{draw, png};
-use omma_integration_tests::metric_names::{documented, whole};
+use omma_integration_tests::metric_names::{documented_names, family_name};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_integration_tests::{admin, note};
 use omma_proto::v1::duplicate_service_client::DuplicateServiceClient;
@@ -71,7 +71,7 @@ impl Watcher {
                     for samples in join_all(ports.iter().map(|port| admin::metrics(port))).await {
                         // Ignores errors, because processes are killed and paused.
                         let positive = samples.into_iter().flatten().filter(|sample| sample.value > 0.0);
-                        let names = positive.map(|sample| whole(&sample.name).to_owned());
+                        let names = positive.map(|sample| family_name(&sample.name).to_owned());
                         seen.lock().unwrap_or_else(PoisonError::into_inner).extend(names);
                     }
                     tokio::time::sleep(Duration::from_millis(30)).await;
@@ -222,7 +222,9 @@ async fn stall_a_job(client: &Client, watcher: &Watcher, rng: &mut StdRng) -> Re
         collection: "late".into(),
         ..Default::default()
     };
-    DuplicateServiceClient::new(client.link()).find_duplicates(find).await?;
+    DuplicateServiceClient::new(client.authenticated_channel())
+        .find_duplicates(find)
+        .await?;
 
     let names = [
         "omma_jobs",
@@ -359,7 +361,7 @@ async fn every_documented_metric_becomes_positive() -> Result<()> {
         .until_seen("an encoder node connects", &["omma_encoder_nodes"], async || Ok(()))
         .await?;
 
-    std::fs::write(cluster.secured()?.file("keys"), "no keys")?;
+    std::fs::write(cluster.secrets()?.file("keys"), "no keys")?;
     watcher
         .until_seen(
             "an invalid API key file",
@@ -368,7 +370,7 @@ async fn every_documented_metric_becomes_positive() -> Result<()> {
         )
         .await?;
 
-    let documented = documented()?;
+    let documented = documented_names()?;
     let missing = watcher.missing(documented.iter().map(String::as_str));
     ensure!(
         documented.len() > 50 && missing.is_empty(),

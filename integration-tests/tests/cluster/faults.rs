@@ -10,10 +10,10 @@ use anyhow::{Context, Result, ensure};
 use omma_integration_tests::client::{Client, by_vector, ids, request_id, retrying, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::image_count;
-use omma_integration_tests::ingest::{Acknowledged, Ingest, IngestOptions, longest_gap};
+use omma_integration_tests::ingest::{AcknowledgedWrite, Ingest, IngestOptions, longest_gap};
 use omma_integration_tests::note;
 use omma_integration_tests::placement::group_of;
-use omma_integration_tests::replicas::{metadata_of, missing};
+use omma_integration_tests::replicas::{find_missing, node_metadata};
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::internal::v1::Metadata;
 use omma_proto::v1::{Consistency, GetClusterStatusResponse, GroupStatus, Query, SearchRequest, UpsertImagesRequest};
@@ -45,12 +45,12 @@ async fn start(name: &str, flags: &[&str]) -> Result<(Cluster, Client, IngestOpt
 }
 
 /// Checks that all replicas converge on exactly the acknowledged images, and that searches find them.
-async fn check_no_data_loss(cluster: &Cluster, acknowledged: &[Acknowledged]) -> Result<()> {
+async fn check_no_data_loss(cluster: &Cluster, acknowledged: &[AcknowledgedWrite]) -> Result<()> {
     let started_at = Instant::now();
     let status = cluster.wait_converged(CATCH_UP_TIMEOUT).await?;
     note!("replicas converged {:.1?} after the last restart", started_at.elapsed());
     let acknowledged_ids: Vec<_> = acknowledged.iter().map(|write| write.id.clone()).collect();
-    let lost = missing(cluster, COLLECTION, &acknowledged_ids).await?;
+    let lost = find_missing(cluster, COLLECTION, &acknowledged_ids).await?;
     ensure!(
         lost.is_empty(),
         "{} acknowledged images are missing: {:?}",
@@ -121,10 +121,10 @@ async fn time_to_first_write(client: &Client, metadata: &Metadata, group_id: u32
 #[tokio::test(flavor = "multi_thread")]
 async fn each_node_in_turn_is_killed_during_ingest() -> Result<()> {
     let (cluster, client, options) = start("kill_each_node", &[]).await?;
-    let metadata = metadata_of(&cluster, 0).await?;
+    let metadata = node_metadata(&cluster, 0).await?;
     let mut order: Vec<usize> = (0..cluster.nodes()).collect();
     order.shuffle(&mut generator(options.seed, 1000));
-    let ingest = Ingest::begin(&client, &options);
+    let ingest = Ingest::start(&client, &options);
     for node in order {
         ingest.wait_for(50, RESUME_TIMEOUT).await?;
         let status = cluster.status().await?;
@@ -151,7 +151,7 @@ async fn each_node_in_turn_is_killed_during_ingest() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_nodes_are_killed_at_once_during_ingest() -> Result<()> {
     let (cluster, client, options) = start("kill_all_nodes", &[]).await?;
-    let ingest = Ingest::begin(&client, &options);
+    let ingest = Ingest::start(&client, &options);
     for _ in 0..2 {
         ingest.wait_for(100, RESUME_TIMEOUT).await?;
         cluster.kill_all()?;
@@ -170,7 +170,7 @@ async fn all_nodes_are_killed_at_once_during_ingest() -> Result<()> {
 async fn node_behind_the_retained_log_gets_a_snapshot() -> Result<()> {
     let flags = ["--snapshot-every", "30", "--keep-logs", "10"];
     let (cluster, client, options) = start("snapshot", &flags).await?;
-    let ingest = Ingest::begin(&client, &options);
+    let ingest = Ingest::start(&client, &options);
     ingest.wait_for(100, RESUME_TIMEOUT).await?;
     let offline_node = 2;
     cluster.kill(offline_node)?;
@@ -185,8 +185,8 @@ async fn node_behind_the_retained_log_gets_a_snapshot() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
     let (cluster, client, options) = start("pause_leader", &[]).await?;
-    let metadata = metadata_of(&cluster, 0).await?;
-    let ingest = Ingest::begin(&client, &options);
+    let metadata = node_metadata(&cluster, 0).await?;
+    let ingest = Ingest::start(&client, &options);
     ingest.wait_for(100, RESUME_TIMEOUT).await?;
     let status = cluster.status().await?;
     let leadership = (0..cluster.nodes()).find_map(|n| Some((n, group_led_by(&cluster, &status, n)?.group_id)));
@@ -205,7 +205,7 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
         client
             .store(COLLECTION, vec![vector_image(id, vector.clone())], RESUME_TIMEOUT)
             .await?;
-        fresh_writes.push(Acknowledged {
+        fresh_writes.push(AcknowledgedWrite {
             id: id.clone(),
             vector,
             at: Instant::now(),
@@ -233,7 +233,7 @@ async fn a_paused_leader_is_replaced_and_serves_nothing_stale() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn searches_continue_while_a_node_is_down() -> Result<()> {
     let (cluster, client, options) = start("search_while_down", &[]).await?;
-    let ingest = Ingest::begin(&client, &options);
+    let ingest = Ingest::start(&client, &options);
     ingest.wait_for(40, RESUME_TIMEOUT).await?;
     let acknowledged = ingest.finish().await?;
     cluster.wait_converged(CATCH_UP_TIMEOUT).await?;

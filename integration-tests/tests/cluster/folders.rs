@@ -79,7 +79,7 @@ async fn indexes_typical_folders_and_tables() -> Result<()> {
         .join("cluster-data")
         .join(format!("folders-{}", std::process::id()));
     std::fs::create_dir_all(&working_dir)?;
-    let _watchdog = Watchdog::over(&working_dir)?;
+    let _watchdog = Watchdog::start(&working_dir)?;
     let shell = Shell {
         endpoint: format!("http://{}", cluster.address()?),
         working_dir,

@@ -53,7 +53,7 @@ impl Images {
     async fn upsert(&mut self, client: &Client, count: usize) -> Result<(), tonic::Status> {
         let image = |i: usize| vector_image(&format!("i{i}"), self.vectors[i].clone());
         let images = (self.stored_count..self.stored_count + count).map(image).collect();
-        let response = client.put(COLLECTION, images).await?;
+        let response = client.upsert(COLLECTION, images).await?;
         match response.results.iter().find_map(|r| r.error.clone()) {
             Some(error) => Err(tonic::Status::new(error.code.into(), error.message)),
             None => {
@@ -101,11 +101,11 @@ async fn nearly_full_disk_rejects_writes_and_recovers() -> Result<()> {
     images.upsert(&client, 200).await?;
     fill_disk(&disk, &folder, 12 << 20)?;
 
-    let rejection = Rejection::of_call(images.upsert(&client, 10).await);
+    let rejection = Rejection::from_result(images.upsert(&client, 10).await);
     let result = client
-        .put(COLLECTION, vec![vector_image("x", images.vectors[0].clone())])
+        .upsert(COLLECTION, vec![vector_image("x", images.vectors[0].clone())])
         .await;
-    let rejection = rejection.or_else(|_| Rejection::of_call(result))?;
+    let rejection = rejection.or_else(|_| Rejection::from_result(result))?;
     ensure!(rejection.reason == Reason::DiskFull.name(), "{rejection:?}");
     ensure!(
         rejection.message.contains("Free some space") && rejection.message.contains("--min-free-disk"),
@@ -130,7 +130,7 @@ async fn nearly_full_disk_rejects_writes_and_recovers() -> Result<()> {
         .log()?
         .contains("the node starts when there is room")
     {
-        ensure!(started_at.elapsed() < TIMEOUT && cluster.shard_process(0)?.ended().is_none());
+        ensure!(started_at.elapsed() < TIMEOUT && cluster.shard_process(0)?.exit_status().is_none());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 
@@ -167,7 +167,7 @@ async fn completely_full_disk_loses_no_acknowledged_writes() -> Result<()> {
 
     let process = cluster.shard_process(0)?;
     let started_at = Instant::now();
-    while process.ended().is_none() {
+    while process.exit_status().is_none() {
         ensure!(
             started_at.elapsed() < TIMEOUT,
             "the disk is not full after {} images",
@@ -296,7 +296,7 @@ async fn follower_with_full_disk_lags_and_catches_up() -> Result<()> {
         images.upsert(&client, 20).await?;
     }
     ensure!(
-        cluster.shard_process(follower)?.ended().is_none(),
+        cluster.shard_process(follower)?.exit_status().is_none(),
         "the node with the full disk has ended"
     );
 

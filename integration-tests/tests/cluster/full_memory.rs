@@ -58,7 +58,7 @@ async fn replica_with_full_memory_blocks_upserts_until_it_recovers() -> Result<(
     // The leaders learn of the follower's memory pressure within seconds.
     let started_at = Instant::now();
     let rejection = loop {
-        match Rejection::of_call(client.put(COLLECTION, images()).await) {
+        match Rejection::from_result(client.upsert(COLLECTION, images()).await) {
             Ok(rejection) if rejection.reason == Reason::MemoryFull.name() => break rejection,
             other => ensure!(started_at.elapsed() < TIMEOUT, "{other:?}"),
         }

@@ -15,11 +15,9 @@ use omma_integration_tests::watchdog::Watchdog;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-// RENAME: TIMEOUT
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of sample images in the working directory.
-// RENAME: SAMPLE_IMAGE_COUNT
-pub(crate) const PICTURES: u64 = 6;
+pub(crate) const SAMPLE_IMAGE_COUNT: u64 = 6;
 
 /// A server and a working directory. The directory has sample images in `pictures`, and tiny models in `tiny`.
 pub(crate) struct Home {
@@ -40,7 +38,7 @@ impl Home {
             .join("cluster-data")
             .join(format!("commands-{name}-{}", std::process::id()));
         std::fs::create_dir_all(folder.join("pictures"))?;
-        let watchdog = Watchdog::over(&folder)?;
+        let watchdog = Watchdog::start(&folder)?;
         for name in ["siglip", "clip", "dinov2"] {
             copy_model(name, &folder.join("tiny").join(name))?;
         }
@@ -65,7 +63,7 @@ impl Home {
         );
         let server = server.environment(environment);
         server.start()?;
-        said(&server, "Omma is listening at").await?;
+        wait_for_log(&server, "Omma is listening at").await?;
 
         let home = Self {
             folder,
@@ -73,15 +71,14 @@ impl Home {
             server,
             _watchdog: watchdog,
         };
-        for n in 0..PICTURES {
-            home.draw(n)?;
+        for n in 0..SAMPLE_IMAGE_COUNT {
+            home.write_image(n)?;
         }
         Ok(home)
     }
 
     /// Writes sample image number `n`.
-    // RENAME: write_image
-    pub(crate) fn draw(&self, n: u64) -> Result<()> {
+    pub(crate) fn write_image(&self, n: u64) -> Result<()> {
         Ok(std::fs::write(
             self.folder.join(format!("pictures/{n}.jpg")),
             jpeg(&draw(n, 120, 90), 90)?,
@@ -133,14 +130,12 @@ impl Home {
     }
 
     /// Runs a command that must succeed and print `expected`.
-    // RENAME: expect_success
-    pub(crate) fn says(&self, command_line: &str, expected: &str) -> Result<String> {
+    pub(crate) fn expect_success(&self, command_line: &str, expected: &str) -> Result<String> {
         self.expect(true, command_line, expected)
     }
 
     /// Runs a command that must fail and print `expected`.
-    // RENAME: expect_failure
-    pub(crate) fn fails(&self, command_line: &str, expected: &str) -> Result<String> {
+    pub(crate) fn expect_failure(&self, command_line: &str, expected: &str) -> Result<String> {
         self.expect(false, command_line, expected)
     }
 
@@ -185,16 +180,15 @@ pub(crate) fn copy_model(name: &str, to: &Path) -> Result<()> {
 }
 
 /// Waits until the log of `process` contains `expected`.
-// RENAME: wait_for_log
-pub(crate) async fn said(process: &Process, expected: &str) -> Result<()> {
+pub(crate) async fn wait_for_log(process: &Process, expected: &str) -> Result<()> {
     let started_at = Instant::now();
     loop {
-        let has_ended = process.ended().is_some();
+        let has_ended = process.exit_status().is_some();
         if process.log()?.contains(expected) {
             return Ok(());
         }
         ensure!(
-            !has_ended && started_at.elapsed() < PATIENCE,
+            !has_ended && started_at.elapsed() < TIMEOUT,
             "the log never contained {expected:?}: {}",
             process.log_tail(2_000)
         );

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use omma_common::error::Reason;
-use omma_integration_tests::client::{CALL_TIMEOUT, Client, image_with_content};
+use omma_integration_tests::client::{Client, REQUEST_TIMEOUT, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::shared_data;
 use omma_integration_tests::images::{draw, jpeg};
@@ -60,11 +60,14 @@ async fn upsert_files(name: &str, step: usize) -> Result<()> {
     let memory = cluster.shard_process(0)?.memory()?;
     note!(
         "resident memory of the shard node: {} MiB, at its peak {} MiB",
-        memory.now >> 20,
+        memory.current >> 20,
         memory.peak >> 20
     );
     ensure!(memory.peak < MAX_MEMORY_BYTES, "{memory:?}");
-    ensure!(cluster.shard_process(0)?.ended().is_none(), "the shard node ended");
+    ensure!(
+        cluster.shard_process(0)?.exit_status().is_none(),
+        "the shard node ended"
+    );
 
     // The node still serves.
     let content = jpeg(&draw(999, 200, 200), 90)?;
@@ -72,7 +75,7 @@ async fn upsert_files(name: &str, step: usize) -> Result<()> {
         .store(
             COLLECTION,
             vec![image_with_content("after", content.clone())],
-            CALL_TIMEOUT,
+            REQUEST_TIMEOUT,
         )
         .await?;
 
@@ -98,18 +101,18 @@ async fn send_all(client: &Client, folder: &Path, files: &[PathBuf], valid_names
         let name = path.strip_prefix(folder)?.display().to_string();
         let bytes = std::fs::read(path)?.into();
         let started_at = Instant::now();
-        let response = client.put(COLLECTION, vec![image_with_content(&name, bytes)]).await;
+        let response = client.upsert(COLLECTION, vec![image_with_content(&name, bytes)]).await;
         let elapsed = started_at.elapsed();
         let rejection = match response {
             Ok(response) => {
                 let result = response.results.first().with_context(|| format!("{name}: no result"))?;
                 let error = result.error.as_ref().filter(|error| error.code != 0);
                 error
-                    .map(|error| Rejection::of_part(Some(error)))
+                    .map(|error| Rejection::from_item(Some(error)))
                     .transpose()
                     .with_context(|| name.clone())?
             }
-            Err(status) => Some(Rejection::of(&status).with_context(|| name.clone())?),
+            Err(status) => Some(Rejection::from_status(&status).with_context(|| name.clone())?),
         };
         match rejection {
             None => report.stored += 1,
@@ -131,7 +134,7 @@ fn check_rejection(name: &str, rejection: &Rejection, valid_names: &[String]) ->
     let Some(reason) = reasons.into_iter().find(|reason| reason.name() == rejection.reason) else {
         bail!("{name}: {rejection:?}");
     };
-    rejection.is(reason, "").with_context(|| name.to_owned())?;
+    rejection.check(reason, "").with_context(|| name.to_owned())?;
     let lacks_library = format!("{rejection:?}").contains("libheif: install it");
     ensure!(
         lacks_library || !valid_names.iter().any(|valid_name| valid_name == name),
@@ -148,7 +151,7 @@ async fn upsert_valid_images(client: &Client, stop: &AtomicBool) -> Result<(u64,
         let started_at = Instant::now();
         let content = jpeg(&draw(n, 200, 200), 90)?;
         let response = client
-            .put(COLLECTION, vec![image_with_content(&format!("good-{n}"), content)])
+            .upsert(COLLECTION, vec![image_with_content(&format!("good-{n}"), content)])
             .await?;
         ensure!(
             response

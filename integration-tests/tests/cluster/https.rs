@@ -15,7 +15,7 @@ async fn web_ui_and_rest_use_the_certificate_and_keys_of_the_public_port() -> Re
             .coordinator_flags(&["--http", &address]),
     )
     .await?;
-    let secrets = cluster.secured()?;
+    let secrets = cluster.secrets()?;
     for (scheme, path, key, expected) in [
         ("https", "/", "", "200"),
         ("https", "/v1/collections", secrets.key(), "200"),

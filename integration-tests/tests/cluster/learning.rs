@@ -14,7 +14,7 @@ use omma_integration_tests::vectors::{generator, unit_vector};
 use omma_proto::v1::query::Target;
 use serde_json::Value;
 
-use crate::home::{Home, PATIENCE};
+use crate::home::{Home, TIMEOUT};
 use crate::slots::{set_groups, shared};
 
 const DIMENSION: usize = 24;
@@ -69,24 +69,24 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
             .collect::<String>()
     };
     std::fs::write(home.folder.join("few.csv"), format!("id,class\n{}gone,c1\n", table(19)))?;
-    home.fails("learn few.csv", "18 usable images in 9 classes")?;
-    home.fails("learn --label color", "which no image has")?;
+    home.expect_failure("learn few.csv", "18 usable images in 9 classes")?;
+    home.expect_failure("learn --label color", "which no image has")?;
     std::fs::write(
         home.folder.join("all.csv"),
         format!("id,class\n{}gone,c1\n199,alone\n", table(199)),
     )?;
 
-    let output = home.says("learn all.csv --dry-run", "Nothing was added")?;
+    let output = home.expect_success("learn all.csv --dry-run", "Nothing was added")?;
     ensure!(
         output.contains("1 id of no image, such as gone") && output.contains("1 class with only one image"),
         "{output}"
     );
 
     let eval = "eval --label kind --queries 8 --worst 0";
-    ensure!(!home.says(eval, "RECALL")?.contains("(!)"));
-    home.fails("eval --label color", "no image has")?;
-    home.says("learn --label kind", "It is the default now")?;
-    let output = home.says(eval, "its figures are far too high")?;
+    ensure!(!home.expect_success(eval, "RECALL")?.contains("(!)"));
+    home.expect_failure("eval --label color", "no image has")?;
+    home.expect_success("learn --label kind", "It is the default now")?;
+    let output = home.expect_success(eval, "its figures are far too high")?;
     ensure!(
         output.contains("learned (!)") && !output.contains("default (!)"),
         "{output}"
@@ -99,7 +99,7 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
     );
     omma.upsert_images("photos", images(200..210)).await?;
     ensure!([search_classes("--id 3")?, search_classes("--id 203")?] == ["3".repeat(10), "3".repeat(10)]);
-    home.fails("collection drop-field photos default", "drop that first")?;
+    home.expect_failure("collection drop-field photos default", "drop that first")?;
 
     let recommendations = home.json("recommend 1 11 21 2 12 7 --dislike 31 -k 6")?;
     let hit_classes = classes(&recommendations, "id");
@@ -110,17 +110,17 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
         "{recommendations}"
     );
 
-    home.says("recommend 1 gone", "Ignored 1 id")?;
-    home.says("recommend 1 --where knid=1", "No image has an attribute")?;
-    home.fails("recommend gone", "none of the likes")?;
+    home.expect_success("recommend 1 gone", "Ignored 1 id")?;
+    home.expect_success("recommend 1 --where knid=1", "No image has an attribute")?;
+    home.expect_failure("recommend gone", "none of the likes")?;
     ensure!(search_classes("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
 
-    home.says("backup photos --to backups", "")?;
-    home.says("collection delete photos", "")?;
-    home.says("restore --from backups", "")?;
+    home.expect_success("backup photos --to backups", "")?;
+    home.expect_success("collection delete photos", "")?;
+    home.expect_success("restore --from backups", "")?;
     omma.upsert_images("photos", images(210..220)).await?;
     ensure!(search_classes("--id 213")? == "3".repeat(10));
-    home.says("collection drop-field photos learned", "The default is default")?;
+    home.expect_success("collection drop-field photos learned", "The default is default")?;
     Ok(())
 }
 
@@ -175,7 +175,7 @@ async fn recommendations_fill_the_page_despite_a_long_history() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> Result<()> {
     let home = Home::start("projected_images").await?;
-    home.says("index pictures", "")?;
+    home.expect_success("index pictures", "")?;
     let omma = home.client().await?;
     let source = omma.get_collection("photos").await?.fields.remove(0);
     let dimension = source.vector_space.context("no vector space")?.dimension as usize;
@@ -214,9 +214,9 @@ async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> 
         )
         .await?
         .job_id;
-    home.says(&format!("jobs wait {job}"), "")?;
-    home.draw(9)?;
-    home.says("index pictures", "")?;
+    home.expect_success(&format!("jobs wait {job}"), "")?;
+    home.write_image(9)?;
+    home.expect_success("index pictures", "")?;
     for name in ["2.jpg", "9.jpg"] {
         let response = home.json(&format!("search pictures/{name}"))?;
         let top_hit = &response["hits"][0];
@@ -226,7 +226,7 @@ async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> 
         );
     }
     ensure!(home.json("search --text dog")?["fields"][0] == source.name.as_str());
-    home.says("duplicates", "Looked at 7 images")?;
+    home.expect_success("duplicates", "Looked at 7 images")?;
     Ok(())
 }
 
@@ -235,9 +235,9 @@ async fn offline_node_receives_the_projection_and_learning_is_idempotent() -> Re
     let cluster = Cluster::start(ClusterOptions::named("learning")).await?;
     let client = cluster.client()?;
     client.create("things", Some(DIMENSION as u32)).await?;
-    client.store("things", images(0..200), PATIENCE).await?;
+    client.store("things", images(0..200), TIMEOUT).await?;
     cluster.kill(0)?;
-    client.store("things", images(200..210), PATIENCE).await?;
+    client.store("things", images(200..210), TIMEOUT).await?;
     let collection = "things".into();
     let label_attribute = "kind".into();
     let request = LearnProjectionRequest {
@@ -251,16 +251,16 @@ async fn offline_node_receives_the_projection_and_learning_is_idempotent() -> Re
         .learn_projection(request.clone())
         .await?
         .into_inner();
-    client.store("things", images(210..220), PATIENCE).await?;
+    client.store("things", images(210..220), TIMEOUT).await?;
     let replay = client.collections().learn_projection(request).await?.into_inner();
     ensure!(replay == first, "{first:?}, then {replay:?}");
-    client.wait_for_job(first.job_id, PATIENCE).await?;
+    client.wait_for_job(first.job_id, TIMEOUT).await?;
 
     cluster.restart(0)?;
     set_groups(&client, 2).await?;
     shared(&cluster, 2).await?;
     cluster.kill(1)?;
-    client.store("things", images(220..240), PATIENCE).await?;
+    client.store("things", images(220..240), TIMEOUT).await?;
     let response = client.search("things", Target::ImageId("233".into()), 23).await?;
     ensure!(
         response.fields == ["learned"] && ids(&response).iter().all(|id| id.ends_with('3')),

@@ -22,8 +22,8 @@ fn mark_request(condition: &str) -> Result<UpdateMatchingImagesRequest> {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()> {
     let home = Home::start("missing_counts").await?;
-    home.says("index pictures", "")?;
-    home.says("collection add-field photos sharpness", "")?;
+    home.expect_success("index pictures", "")?;
+    home.expect_success("collection add-field photos sharpness", "")?;
     let omma = home.client().await?;
 
     // Without its file, this image can never get a sharpness.
@@ -41,7 +41,7 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
     let options = SearchOptions::default();
     for condition in ["sharpness >= 0", "not sharpness > 2", "width > 0 or exists(sharpness)"] {
         let parsed = filter::parse(condition)?;
-        let query = query::filtered(query::stored("1.jpg", 3), parsed.clone());
+        let query = query::with_filter(query::image_id("1.jpg", 3), parsed.clone());
         let list = ListOptions {
             filter: Some(parsed.clone()),
             ..Default::default()
@@ -74,7 +74,7 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
         ..Default::default()
     };
 
-    let grouped = query::grouped(query::stored("1.jpg", 3), "sharpness", 1);
+    let grouped = query::with_group_by(query::image_id("1.jpg", 3), "sharpness", 1);
     let reported = [
         omma.list_images(COLLECTION, &ordered, "").await?.missing_counts,
         omma.count_images(COLLECTION, None, vec!["sharpness".into()], 0)
@@ -103,7 +103,7 @@ async fn every_request_that_names_an_unfinished_field_reports_it() -> Result<()>
         "count --by sharpness",
         "delete --where sharpness>2",
     ] {
-        home.says(command, "sharpness has no value for 1 image")?;
+        home.expect_success(command, "sharpness has no value for 1 image")?;
     }
     Ok(())
 }

@@ -161,7 +161,7 @@ async fn every_node_gets_a_model_and_frees_its_disk_afterwards() -> Result<()> {
         .await
         .err()
         .context("the model is still loaded")?;
-    Rejection::of(error.downcast_ref().context("no status")?)?.is(Reason::ModelNotReady, "")?;
+    Rejection::from_status(error.downcast_ref().context("no status")?)?.check(Reason::ModelNotReady, "")?;
     encode(&cluster, new_node, &other, false).await.map(drop)
 }
 

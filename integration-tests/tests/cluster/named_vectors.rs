@@ -27,7 +27,7 @@ async fn start(options: ClusterOptions) -> Result<Cluster> {
 }
 
 fn image_file(n: u64) -> Result<Bytes> {
-    pictures::jpeg(&pictures::draw(n, 64, 48), 80)
+    images::jpeg(&images::draw(n, 64, 48), 80)
 }
 
 async fn store(client: &Client, numbers: std::ops::Range<u64>) -> Result<()> {
@@ -70,8 +70,8 @@ async fn no_request_fails_during_a_model_migration() -> Result<()> {
         ..ClusterOptions::named("named_vectors")
     })
     .await?;
-    let admin = cluster.client_of(0)?;
-    let user = cluster.client_of(1)?;
+    let admin = cluster.coordinator_client(0)?;
+    let user = cluster.coordinator_client(1)?;
     let is_done = AtomicBool::new(false);
     admin.create(COLLECTION, None).await?;
     for first in [0, 200, 400] {
@@ -96,7 +96,7 @@ async fn no_request_fails_during_a_model_migration() -> Result<()> {
             let was_done = is_done.load(Ordering::Relaxed);
             let id = n.to_string();
             let upsert_response = user
-                .put(COLLECTION, vec![image_with_content(&id, image_file(n)?)])
+                .upsert(COLLECTION, vec![image_with_content(&id, image_file(n)?)])
                 .await?;
             ensure!(upsert_response.results[0].error.is_none(), "{upsert_response:?}");
             search(&user, Target::ImageId(id.clone()), &[]).await?;
@@ -275,7 +275,7 @@ async fn an_unnamed_embedding_is_never_used_in_another_vector_space() -> Result<
     };
 
     let results = client
-        .put(COLLECTION, vec![update("2"), update("absent")])
+        .upsert(COLLECTION, vec![update("2"), update("absent")])
         .await?
         .results;
     ensure!(

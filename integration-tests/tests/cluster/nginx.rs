@@ -65,7 +65,7 @@ pub(crate) async fn check(omma_port: u16, run_folder: &Path) -> Result<()> {
     let started_at = Instant::now();
     while TcpStream::connect(("127.0.0.1", port)).await.is_err() {
         ensure!(
-            nginx.ended().is_none() && started_at.elapsed() < TIMEOUT,
+            nginx.exit_status().is_none() && started_at.elapsed() < TIMEOUT,
             "{}",
             nginx.log_tail(2_000)
         );

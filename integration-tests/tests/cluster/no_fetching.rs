@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 
 use anyhow::{Result, ensure};
-use omma_integration_tests::client::{CALL_TIMEOUT, image_with_content};
+use omma_integration_tests::client::{REQUEST_TIMEOUT, image_with_content};
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::images::{draw, png};
 use omma_proto::attributes::string;
@@ -31,7 +31,7 @@ async fn no_server_connects_to_a_url_in_a_request() -> Result<()> {
 
     let mut image = image_with_content(&url, png(&draw(1, 64, 64))?);
     image.attributes.insert("url".to_owned(), string(&url));
-    client.store(COLLECTION, vec![image], CALL_TIMEOUT).await?;
+    client.store(COLLECTION, vec![image], REQUEST_TIMEOUT).await?;
     ensure!(client.get(COLLECTION, &url).await?.is_some());
 
     // A URL is rejected in an SVG, and in place of an image file or a model.
@@ -41,7 +41,7 @@ async fn no_server_connects_to_a_url_in_a_request() -> Result<()> {
 
     for content in [svg, url.clone()] {
         let image = image_with_content("rejected", content.clone().into());
-        let result = client.store(COLLECTION, vec![image], CALL_TIMEOUT).await;
+        let result = client.store(COLLECTION, vec![image], REQUEST_TIMEOUT).await;
         ensure!(result.is_err(), "{content} was stored");
     }
 

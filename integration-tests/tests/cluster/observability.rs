@@ -9,7 +9,7 @@ use omma_integration_tests::client::{by_vector, image_with_content, vector_image
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::folders::repository;
 use omma_integration_tests::images::{draw, png};
-use omma_integration_tests::metric_names::{documented, exposed, mentioned_names};
+use omma_integration_tests::metric_names::{documented_names, exposed_names, mentioned_names};
 use omma_integration_tests::note;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::query::Target;
@@ -134,10 +134,10 @@ fn check_metric_values(samples: &[Sample], images: f64) -> Result<()> {
 async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
     let mut exposed_names = BTreeSet::new();
     for port in cluster.admin_ports() {
-        exposed_names.extend(exposed(port).await?);
+        exposed_names.extend(exposed_names(port).await?);
     }
 
-    let documented = documented()?;
+    let documented = documented_names()?;
     let undocumented: Vec<_> = exposed_names.difference(&documented).collect();
     ensure!(
         undocumented.is_empty(),
@@ -289,7 +289,7 @@ async fn probes_report_process_health_independently_of_cluster_health() -> Resul
             last = statuses;
         }
         let exit_status = until("ended", async || {
-            process.ended().context("the process is still running")
+            process.exit_status().context("the process is still running")
         })
         .await?;
         if last == [200, 200, 503] {

@@ -52,13 +52,13 @@ async fn ocr_text_is_searchable_after_a_backfill_and_a_restore() -> Result<()> {
         render_sign("<text x='10' y='30'>Zorbix Bakery</text><text x='10' y='80'>Total 47.11</text>")?,
     )?;
     save("b.jpg", jpeg(&scene(1), 90)?)?;
-    home.says("index signs", "")?;
-    home.fails("collection add-field photos ocr", "add-model")?;
-    home.says(
+    home.expect_success("index signs", "")?;
+    home.expect_failure("collection add-field photos ocr", "add-model")?;
+    home.expect_success(
         &format!("collection add-model photos {} --prefilter", model.display()),
         "2 images need their pictures",
     )?;
-    home.says("search --text bakery", "ocr has no value for 2 images")?;
+    home.expect_success("search --text bakery", "ocr has no value for 2 images")?;
 
     save(
         "c.jpg",
@@ -68,7 +68,7 @@ async fn ocr_text_is_searchable_after_a_backfill_and_a_restore() -> Result<()> {
         "d.jpg",
         render_sign("<text x='60' y='50' transform='rotate(90 100 50)'>Vlorping</text>")?,
     )?;
-    home.says("index signs", "")?;
+    home.expect_success("index signs", "")?;
     for (words, id) in [
         ("zorbix", "a.jpg"),
         ("47.11", "a.jpg"),
@@ -90,19 +90,19 @@ async fn ocr_text_is_searchable_after_a_backfill_and_a_restore() -> Result<()> {
         "{ocr_lines}"
     );
 
-    home.says("backup photos --to saved", "")?;
-    home.says("collection drop-model photos ocr", "")?;
+    home.expect_success("backup photos --to saved", "")?;
+    home.expect_success("collection drop-model photos ocr", "")?;
     ensure!(
         home.json("search --text zorbix")?["hits"][0].is_null(),
         "a dropped field is searched"
     );
-    home.fails("restore --from saved --as again", "a model that reads text")?;
-    home.says(
+    home.expect_failure("restore --from saved --as again", "a model that reads text")?;
+    home.expect_success(
         "restore --from saved --as again --without-models",
         "the text in further pictures is not read",
     )?;
     assert_eq!(lines(&home, "again", "a.jpg")?, ocr_lines);
-    home.says("search --text zorbix --collection again", "ocr: Zorbix")?;
-    home.says("index pictures --collection again", "")?;
+    home.expect_success("search --text zorbix --collection again", "ocr: Zorbix")?;
+    home.expect_success("index pictures --collection again", "")?;
     Ok(())
 }

@@ -185,11 +185,11 @@ fn reads() -> Result<Vec<Read>> {
     let on_shelf = filter::parse("shelf = 1")?;
     let visible_on_shelf = filter::parse(&format!("not {HIDDEN} = true and shelf = 1"))?;
     let text = query::text("fruit zanzibar", 5);
-    let filtered = query::filtered(query::stored("original-1", 3), on_shelf.clone());
-    let grouped = query::grouped(query::stored("original-2", 4), "shelf", 2);
+    let filtered = query::with_filter(query::image_id("original-1", 3), on_shelf.clone());
+    let grouped = query::with_group_by(query::image_id("original-2", 4), "shelf", 2);
     let diverse = Query {
         diversity: Some(0.5),
-        ..query::stored("original-3", 3)
+        ..query::image_id("original-3", 3)
     };
 
     let mut reads = vec![

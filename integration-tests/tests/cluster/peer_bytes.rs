@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::random::message;
-use crate::raw::Raw;
+use crate::raw::RawCodec;
 use anyhow::{Result, ensure};
 use omma_integration_tests::client::{channel, image_with_content};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
@@ -68,7 +68,7 @@ async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
             request.set_timeout(Duration::from_secs(10));
             let exchange = async {
                 let mut responses = grpc
-                    .streaming(request, path.parse().map_err(internal_error)?, Raw)
+                    .streaming(request, path.parse().map_err(internal_error)?, RawCodec)
                     .await?
                     .into_inner();
                 let max_responses = if *is_streaming { 1 } else { 2 };
@@ -90,7 +90,7 @@ async fn random_bytes_never_make_a_shard_node_panic() -> Result<()> {
 
     let node = cluster.shard_process(0)?;
     ensure!(
-        node.ended().is_none(),
+        node.exit_status().is_none(),
         "seed {seed}: the node ended\n{}",
         node.log_tail(4096)
     );

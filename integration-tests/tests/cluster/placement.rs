@@ -9,10 +9,10 @@ use omma_common::error::Reason;
 use omma_integration_tests::client::{Client, by_vector, ids};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::image_count;
-use omma_integration_tests::ingest::{Acknowledged, Ingest, IngestOptions, longest_gap};
+use omma_integration_tests::ingest::{AcknowledgedWrite, Ingest, IngestOptions, longest_gap};
 use omma_integration_tests::note;
 use omma_integration_tests::rejection::Rejection;
-use omma_integration_tests::replicas::{metadata_of, missing, node_status, observed};
+use omma_integration_tests::replicas::{find_missing, node_metadata, node_status, observe_node};
 use omma_integration_tests::vectors::seed;
 use omma_proto::v1::{
     DrainNodeRequest, ListMovesRequest, NodeState, PauseMovesRequest, RemoveNodeRequest, ReplicaRole,
@@ -45,7 +45,7 @@ async fn start(name: &str, nodes: usize, flags: &[&str]) -> Result<(Cluster, Cli
         seed: seed(name),
     };
 
-    let ingest = Ingest::begin(&client, &options);
+    let ingest = Ingest::start(&client, &options);
     ingest.wait_for(200, WRITE_TIMEOUT).await?;
     Ok((cluster, client, ingest))
 }
@@ -67,7 +67,7 @@ async fn wait_until_balanced(cluster: &Cluster, nodes: &[usize]) -> Result<()> {
             let mut counts = BTreeSet::new();
             for &node in nodes {
                 let expected = node_status(cluster, &status, node)?;
-                let node_report = observed(cluster, node).await?;
+                let node_report = observe_node(cluster, node).await?;
                 ensure!(
                     node_report.node_id == expected.node_id,
                     "shard node {node} is known under another id"
@@ -82,7 +82,7 @@ async fn wait_until_balanced(cluster: &Cluster, nodes: &[usize]) -> Result<()> {
             let min_count = counts.first().context("no nodes")?;
             let max_count = counts.last().context("no nodes")?;
             ensure!(max_count - min_count <= 1, "uneven: {counts:?}");
-            let metadata = metadata_of(cluster, nodes[0]).await?;
+            let metadata = node_metadata(cluster, nodes[0]).await?;
             for group in &metadata.groups {
                 let current = status
                     .groups
@@ -108,7 +108,7 @@ async fn wait_until_balanced(cluster: &Cluster, nodes: &[usize]) -> Result<()> {
 }
 
 /// Checks that all replicas are equal and have exactly the acknowledged images, and that searches find these.
-async fn check_no_data_loss(cluster: &Cluster, acknowledged: &[Acknowledged]) -> Result<()> {
+async fn check_no_data_loss(cluster: &Cluster, acknowledged: &[AcknowledgedWrite]) -> Result<()> {
     cluster
         .wait_until("equal", REBALANCE_TIMEOUT, async |_: &Cluster, status| {
             for group in status.groups.iter().filter(|g| g.group_id != 0) {
@@ -132,7 +132,7 @@ async fn check_no_data_loss(cluster: &Cluster, acknowledged: &[Acknowledged]) ->
         })
         .await?;
     let all: Vec<_> = acknowledged.iter().map(|write| write.id.clone()).collect();
-    let lost = missing(cluster, COLLECTION, &all).await?;
+    let lost = find_missing(cluster, COLLECTION, &all).await?;
     ensure!(
         lost.is_empty(),
         "{} acknowledged images are missing: {:?}",
@@ -173,7 +173,7 @@ async fn a_node_joins_and_another_is_drained_and_removed() -> Result<()> {
         .await
         .err()
         .context("drained below 3")?;
-    let rejection = Rejection::of(&rejection)?;
+    let rejection = Rejection::from_status(&rejection)?;
     ensure!(rejection.reason == Reason::TooFewNodes.name() && rejection.message.contains("3 nodes are needed"));
 
     let new_node = cluster.add_node()?;
@@ -225,7 +225,7 @@ async fn a_node_joins_and_another_is_drained_and_removed() -> Result<()> {
         started_at.elapsed()
     );
 
-    let node_report = observed(&cluster, 0).await?;
+    let node_report = observe_node(&cluster, 0).await?;
     ensure!(
         node_report.group_ids_on_disk.is_empty(),
         "a drained node holds {:?}",

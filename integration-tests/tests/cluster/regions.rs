@@ -54,18 +54,18 @@ async fn the_ends_of_wide_images_are_searchable_after_a_migration() -> Result<()
     let omma = home.client().await?;
     let published = omma.list_models().await?.models.remove(0).vector_space;
     omma.create_collection("photos", published).await?;
-    home.says("index strips", "")?;
+    home.expect_success("index strips", "")?;
     let top_score = || anyhow::Ok(hits(&home, "--id 1.jpg")?[0]["score"].as_f64().unwrap_or_default());
     ensure!(
         top_score()? > 0.9999,
         "the center crops of the strips must be identical"
     );
 
-    home.says(
+    home.expect_success(
         "collection add-model photos efficientnet-lite0",
         "It is the default now",
     )?;
-    home.says(
+    home.expect_success(
         "collection drop-model photos efficientnet-lite0",
         "The default is efficientnet-lite0-whole",
     )?;
@@ -90,10 +90,10 @@ async fn an_object_is_located_in_its_scene() -> Result<()> {
     replace(&mut pasted, &object, 20, 150);
     save(&home, "thing.jpg", &object)?;
     save(&home, "later/pasted.jpg", &pasted)?;
-    home.says("index scenes", "")?;
+    home.expect_success("index scenes", "")?;
     ensure!(hits(&home, "thing.jpg")?.iter().all(|hit| hit["box"].is_null()));
-    home.says("collection update photos --regions on", "also find things inside")?;
-    home.says("index later", "")?;
+    home.expect_success("collection update photos --regions on", "also find things inside")?;
+    home.expect_success("index later", "")?;
 
     let check_both_located = || {
         let actual = hits(&home, "thing.jpg --min-relevance 0.999")?;
@@ -131,16 +131,16 @@ async fn an_object_is_located_in_its_scene() -> Result<()> {
         by_box.len() == 4 && by_box[0]["id"] == "pasted.jpg" && by_box[0]["verified"] == true,
         "{by_box:?}"
     );
-    home.says("search scenes/2.jpg --box 0.6,0.05,0.35,0.4", "exactly 0.")?;
-    home.fails("search thing.jpg --box 10,20,100,80", "not pixels")?;
-    home.fails("search --text dog --box 0,0,1,1", "one picture")?;
-    home.fails("search thing.jpg --model efficientnet-lite0-regions", "name that")?;
+    home.expect_success("search scenes/2.jpg --box 0.6,0.05,0.35,0.4", "exactly 0.")?;
+    home.expect_failure("search thing.jpg --box 10,20,100,80", "not pixels")?;
+    home.expect_failure("search --text dog --box 0,0,1,1", "one picture")?;
+    home.expect_failure("search thing.jpg --model efficientnet-lite0-regions", "name that")?;
 
-    home.says("backup photos --to backups", "")?;
-    home.says("collection delete photos", "")?;
-    home.says("restore --from backups", "")?;
+    home.expect_success("backup photos --to backups", "")?;
+    home.expect_success("collection delete photos", "")?;
+    home.expect_success("restore --from backups", "")?;
     check_both_located()?;
-    home.says("duplicates", "Looked at 5 images")?;
+    home.expect_success("duplicates", "Looked at 5 images")?;
     ensure!(
         home.json("collection update photos --regions off")?["fields"]
             .as_array()
@@ -173,13 +173,13 @@ async fn supplied_boxes_are_kept_with_their_image() -> Result<()> {
     };
     save(&home, "things/thing.jpg", &crop(&scene(2), OBJECT_BOX))?;
     save(&home, "things/other.jpg", &crop(&scene(2), other))?;
-    home.says("index things", "")?;
+    home.expect_success("index things", "")?;
     ensure!(
         upsert(&[OBJECT_BOX])
             .await
             .is_err_and(|error| error.to_string().contains("--regions on"))
     );
-    home.says("collection update photos --regions on", "")?;
+    home.expect_success("collection update photos --regions on", "")?;
     ensure!(
         [
             upsert(&[OBJECT_BOX]).await?,
@@ -188,8 +188,8 @@ async fn supplied_boxes_are_kept_with_their_image() -> Result<()> {
         ] == [WriteEffect::Created, WriteEffect::Unchanged, WriteEffect::Unchanged]
     );
     ensure!(is_found_at("thing", OBJECT_BOX)?);
-    home.says("collection update photos --regions off", "")?;
-    home.says("collection update photos --regions background", "")?;
+    home.expect_success("collection update photos --regions off", "")?;
+    home.expect_success("collection update photos --regions background", "")?;
     ensure!(
         is_found_at("thing", OBJECT_BOX)?,
         "the backfill ignored the supplied boxes"

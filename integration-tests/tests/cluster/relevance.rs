@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use omma_client::query::{self, ALIKE};
+use omma_client::query::{self, MIN_MATCH_RELEVANCE};
 use omma_common::error::Reason;
 use omma_integration_tests::client::{Client, image_with_content, vector_image};
 use omma_integration_tests::images::{draw, jpeg};
@@ -27,7 +27,7 @@ async fn search(client: &Client, collection: &str, query: Query) -> Result<Vec<H
 
 /// Runs a search and returns the logit of each hit's relevance.
 async fn logits(client: &Client, parts: &[&Part]) -> Result<BTreeMap<String, f32>> {
-    let query = query::terms(parts.iter().map(|part| ((*part).clone(), 1.0)), 10);
+    let query = query::targets(parts.iter().map(|part| ((*part).clone(), 1.0)), 10);
     let logit = |hit: Hit| {
         Ok((
             hit.id,
@@ -76,8 +76,8 @@ async fn every_kind_of_query_has_a_relevance() -> Result<()> {
     }
 
     let relevant_only = |part: &Part| Query {
-        min_relevance: Some(ALIKE),
-        ..query::terms([(part.clone(), 1.0)], 10)
+        min_relevance: Some(MIN_MATCH_RELEVANCE),
+        ..query::targets([(part.clone(), 1.0)], 10)
     };
     ensure!(
         search(&client, "relevance", relevant_only(&text)).await?.is_empty(),
@@ -119,10 +119,10 @@ async fn embeddings_of_another_model_have_no_relevance() -> Result<()> {
         &client,
         "no-relevance",
         Query {
-            min_relevance: Some(ALIKE),
+            min_relevance: Some(MIN_MATCH_RELEVANCE),
             ..query
         },
     )
     .await;
-    Rejection::of_call(result)?.is(Reason::NotCalibrated, "query.min_relevance")
+    Rejection::from_result(result)?.check(Reason::NotCalibrated, "query.min_relevance")
 }

@@ -13,7 +13,7 @@ use omma_integration_tests::client::{Client, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{draw, png};
 use omma_integration_tests::note;
-use omma_integration_tests::secrets::Secured;
+use omma_integration_tests::secrets::Secrets;
 use omma_proto::internal::v1::GetMetadataRequest;
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
 use omma_proto::v1::query::Target;
@@ -108,8 +108,8 @@ async fn wait_for_reloads(cluster: &Cluster, by_node: usize, by_coordinator: usi
 /// Replaces the authority and all certificates, in an order in which all processes trust each other at any time.
 /// `between` runs after each step.
 async fn rotate_certificates(cluster: &Cluster, between: impl AsyncFn() -> Result<()>) -> Result<()> {
-    let secured = cluster.secured()?;
-    let new = Secured::new_authority()?;
+    let secured = cluster.secrets()?;
+    let new = Secrets::new_authority()?;
     secured.trust_authority(true, &new)?;
     wait_for_reloads(cluster, 2, 1).await?;
     between().await?;
@@ -135,7 +135,9 @@ async fn send_requests(client: Client, worker: usize, deadline: Instant) -> Resu
     let mut pair_count = 0;
     while Instant::now() < deadline {
         let id = format!("{worker}-{pair_count}");
-        let upsert = client.put("c", vec![image_with_content(&id, image_file.clone())]).await;
+        let upsert = client
+            .upsert("c", vec![image_with_content(&id, image_file.clone())])
+            .await;
         let upsert = upsert.with_context(|| format!("the upsert of {id} failed"))?;
         ensure!(
             upsert
@@ -180,7 +182,7 @@ async fn certificate_rotation_rejects_only_a_stolen_certificate() -> Result<()> 
         .flags(&["--max-connection-age-seconds", MAX_CONNECTION_AGE]);
     let cluster = Cluster::start(options).await?;
     let client = cluster.client()?;
-    let secured = cluster.secured()?;
+    let secured = cluster.secrets()?;
     client.create("c", Some(2)).await?;
     client
         .store("c", vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
@@ -210,7 +212,7 @@ async fn certificate_rotation_rejects_only_a_stolen_certificate() -> Result<()> 
     );
 
     // This connection is opened before the rotation and stays in use.
-    let attacker = Secured::peer_channel_with(&secured.stolen("shard")?, cluster.shard_address(0)?)?;
+    let attacker = Secrets::peer_channel_with(&secured.leak_credentials("shard")?, cluster.shard_address(0)?)?;
     let mut attacker = MetadataServiceClient::new(attacker);
     attacker
         .get_metadata(GetMetadataRequest::default())

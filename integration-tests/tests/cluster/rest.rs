@@ -99,7 +99,7 @@ impl RestClient {
         let is_template = |template: &str| {
             let parts = path.split('/').collect::<Vec<_>>();
             let template = template.split('/').collect::<Vec<_>>();
-            parts.len() == template.len() && parts.iter().zip(template).batch(|(a, b)| *a == b || b.starts_with('{'))
+            parts.len() == template.len() && parts.iter().zip(template).all(|(a, b)| *a == b || b.starts_with('{'))
         };
 
         let paths = self.openapi["paths"].as_object().context("no paths")?;
@@ -172,7 +172,7 @@ async fn images_can_be_stored_and_searched_over_http() -> Result<()> {
         .join("cluster-data")
         .join(format!("rest-{}", std::process::id()));
     std::fs::create_dir_all(&run_folder)?;
-    let _watchdog = Watchdog::over(&run_folder)?;
+    let _watchdog = Watchdog::start(&run_folder)?;
     let port = free_port()?;
     let grpc_port = free_port()?;
     let arguments = [
@@ -199,7 +199,7 @@ async fn images_can_be_stored_and_searched_over_http() -> Result<()> {
     let start = Instant::now();
     while !process.log()?.contains(&format!("browsers at http://127.0.0.1:{port}")) {
         ensure!(
-            process.ended().is_none() && start.elapsed() < TIMEOUT,
+            process.exit_status().is_none() && start.elapsed() < TIMEOUT,
             "{}",
             process.log_tail(2_000)
         );

@@ -83,9 +83,9 @@ fn counts(ids: &[String]) -> [usize; 2] {
 async fn small_pages_have_the_hits_of_one_large_page() -> Result<()> {
     const COLLECTION: &str = "pages";
     let omma = create_collection(COLLECTION, (0..IMAGE_COUNT).map(image)).await?;
-    let plain = query::stored("0", 0);
+    let plain = query::image_id("0", 0);
     let grouped = [("product", 1), ("product", 3), ("tags", 1), ("tags", 2)]
-        .map(|(attribute, group_size)| query::grouped(plain.clone(), attribute, group_size));
+        .map(|(attribute, group_size)| query::with_group_by(plain.clone(), attribute, group_size));
     for query in grouped.into_iter().chain([
         plain.clone(),
         Query {
@@ -146,7 +146,7 @@ async fn later_pages_include_missed_hits_and_ignore_alias_switches() -> Result<(
         .await?
         .set_alias(ALIAS, COLLECTION)
         .await?;
-    let grouped = query::grouped(plain.clone(), "product", 1);
+    let grouped = query::with_group_by(plain.clone(), "product", 1);
     let options = SearchOptions::default();
     let mut first_pages = omma
         .batch_search(ALIAS, vec![plain.clone(), grouped.clone()], &options)
@@ -200,8 +200,8 @@ async fn verified_hits_and_duplicate_groups_appear_once_with_thumbnails() -> Res
     client
         .store(COLLECTION, images.collect::<Result<_>>()?, TIMEOUT)
         .await?;
-    let boxed = query::cropped(
-        query::stored("0", 1),
+    let boxed = query::with_box(
+        query::image_id("0", 1),
         BoundingBox {
             left: 0.1,
             top: 0.1,
@@ -256,7 +256,7 @@ async fn verified_hits_and_duplicate_groups_appear_once_with_thumbnails() -> Res
 
     let collapsed = Query {
         collapse_duplicates: true,
-        ..query::stored("0", 1)
+        ..query::image_id("0", 1)
     };
 
     for found in [

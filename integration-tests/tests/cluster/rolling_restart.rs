@@ -11,7 +11,7 @@ use omma_client::{ClientError, Omma, SearchOptions, image_from_embedding, query}
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::convergence::image_count;
 use omma_integration_tests::note;
-use omma_integration_tests::replicas::missing;
+use omma_integration_tests::replicas::find_missing;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -174,7 +174,7 @@ async fn no_search_or_write_fails_during_a_rolling_restart() -> Result<()> {
     );
 
     let status = cluster.wait_converged(CATCH_UP_TIMEOUT).await?;
-    let lost = missing(&cluster, COLLECTION, &writes.done).await?;
+    let lost = find_missing(&cluster, COLLECTION, &writes.done).await?;
     ensure!(
         lost.is_empty(),
         "{} acknowledged images are missing: {:?}",

@@ -37,9 +37,9 @@ async fn a_secured_cluster_serves_only_authenticated_clients() -> Result<()> {
 }
 
 async fn check_public_port_authentication(cluster: &Cluster) -> Result<()> {
-    let secured = cluster.secured()?;
+    let secured = cluster.secrets()?;
     let address = cluster.address()?;
-    let plain = Client::to(address)?
+    let plain = Client::new(address)?
         .status()
         .await
         .err()
@@ -70,7 +70,7 @@ fn check_audit_log(cluster: &Cluster) -> Result<()> {
 }
 
 async fn check_peer_port_authentication(cluster: &Cluster) -> Result<()> {
-    let secured = cluster.secured()?;
+    let secured = cluster.secrets()?;
     let shard = cluster.shard_address(0)?;
 
     // Plaintext is rejected.
@@ -142,7 +142,7 @@ async fn rejections_are_logged_up_to_a_limit(
 }
 
 async fn check_restart_with_new_certificate(cluster: &Cluster) -> Result<()> {
-    cluster.secured()?.issue("shard", Some(PeerKind::Shard))?;
+    cluster.secrets()?.issue("shard", Some(PeerKind::Shard))?;
     cluster.kill(1)?;
     cluster.restart(1)?;
     let status = cluster.wait_converged(Duration::from_secs(60)).await?;

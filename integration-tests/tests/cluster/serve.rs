@@ -37,7 +37,7 @@ async fn wait_for_log(process: &Process, message: &str, times: usize) -> Result<
     let started_at = Instant::now();
     while process.log()?.matches(message).count() < times {
         ensure!(
-            process.ended().is_none(),
+            process.exit_status().is_none(),
             "the process exited: {}",
             process.log_tail(2_000)
         );
@@ -57,7 +57,7 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
         .join("cluster-data")
         .join(format!("serve-{}", std::process::id()));
     std::fs::create_dir_all(&run_folder)?;
-    let _watchdog = Watchdog::over(&run_folder)?;
+    let _watchdog = Watchdog::start(&run_folder)?;
     let public_port = free_port()?;
     let shard_port = free_port()?;
     let arguments = [
@@ -83,7 +83,7 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
 
     process.start()?;
     wait_for_log(&process, "Omma answers at", 1).await?;
-    let client = Client::to(&format!("127.0.0.1:{public_port}"))?;
+    let client = Client::new(&format!("127.0.0.1:{public_port}"))?;
     client.create("pictures", None).await?;
     client.create("vectors", Some(DIMENSION as u32)).await?;
     let image_file = jpeg(&draw(1, 300, 200), 90)?;

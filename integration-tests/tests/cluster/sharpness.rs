@@ -101,12 +101,12 @@ async fn sharpness_is_computed_filtered_sorted_and_restored() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     backups
-        .succeed(&cluster, &["backup", "photos", "--to", &backups.place("one")?])
+        .expect_success(&cluster, &["backup", "photos", "--to", &backups.location("one")?])
         .await?;
     backups
-        .succeed(
+        .expect_success(
             &cluster,
-            &["restore", "--from", &backups.place("one")?, "--as", "again"],
+            &["restore", "--from", &backups.location("one")?, "--as", "again"],
         )
         .await?;
     assert_eq!(read_via_rest("again").await?, values);

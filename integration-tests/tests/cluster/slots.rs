@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_common::limits::DEFAULT_TARGET_RECALL;
-use omma_integration_tests::chaos::final_checks::{Recall, any_replica_agrees, read_all};
+use omma_integration_tests::chaos::final_checks::{Recall, check_searches_on_any_replica, read_all};
 use omma_integration_tests::chaos::load::{Load, LoadOptions};
 use omma_integration_tests::chaos::values;
 use omma_integration_tests::client::{Client, by_vector, request_id, retrying};
@@ -305,7 +305,7 @@ async fn start(name: &str) -> Result<(Cluster, Vec<Client>, u64)> {
     ]))
     .await?;
     let clients = (0..cluster.coordinators())
-        .map(|i| cluster.client_of(i))
+        .map(|i| cluster.coordinator_client(i))
         .collect::<Result<Vec<_>>>()?;
     clients[0].create(COLLECTION, Some(values::DIMENSION as u32)).await?;
     Ok((cluster, clients, seed(name)))
@@ -321,7 +321,7 @@ struct Baseline {
 
 impl Baseline {
     async fn prepare(cluster: &Cluster, seed: u64) -> Result<Self> {
-        let client = &cluster.client_of(0)?;
+        let client = &cluster.coordinator_client(0)?;
         let recall = Recall::prepare(client, COLLECTION, seed).await?;
         let measured = recall.measure(cluster, &BTreeMap::new()).await?;
         let static_images: Vec<_> = (0..300u64).map(|i| (format!("still-{i}"), (1 << 41) + i)).collect();
@@ -365,7 +365,7 @@ impl Baseline {
             "{} images of {expected}",
             image_count(&status)
         );
-        any_replica_agrees(&clients[0], COLLECTION, &observations, &present).await?;
+        check_searches_on_any_replica(&clients[0], COLLECTION, &observations, &present).await?;
         let mut others = present;
         others.extend(self.static_images.iter().cloned());
         others.extend(self.repeats.remaining.iter().cloned());
@@ -429,13 +429,13 @@ async fn remove_nodes(cluster: &Cluster, client: &Client, nodes: [usize; 2]) -> 
 async fn groups_and_nodes_are_added_and_removed_under_load() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots").await?;
     let baseline = Baseline::prepare(&cluster, seed).await?;
-    let load = Load::begin(
+    let load = Load::start(
         &clients,
         &LoadOptions {
             collection: COLLECTION.to_owned(),
             seed,
             clients: 2,
-            pictures: None,
+            image_collection: None,
         },
     );
 
@@ -460,13 +460,13 @@ async fn groups_and_nodes_are_added_and_removed_under_load() -> Result<()> {
 async fn resharding_survives_crashes_of_the_metadata_leader() -> Result<()> {
     let (mut cluster, clients, seed) = start("slots_and_nodes").await?;
     let baseline = Baseline::prepare(&cluster, seed).await?;
-    let load = Load::begin(
+    let load = Load::start(
         &clients,
         &LoadOptions {
             collection: COLLECTION.to_owned(),
             seed,
             clients: 2,
-            pictures: None,
+            image_collection: None,
         },
     );
     cluster.add_node()?;

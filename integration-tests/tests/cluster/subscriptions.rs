@@ -8,19 +8,19 @@ use omma_client::proto::NewImage;
 use omma_integration_tests::images::{jpeg, scene};
 use serde_json::Value;
 
-use crate::home::{Home, PATIENCE, said};
+use crate::home::{Home, TIMEOUT, wait_for_log};
 
 async fn wait_until(condition: impl Fn() -> Result<bool>) -> Result<()> {
     let started_at = tokio::time::Instant::now();
     while !condition()? {
-        ensure!(started_at.elapsed() < PATIENCE, "the server has not started or ended");
+        ensure!(started_at.elapsed() < TIMEOUT, "the server has not started or ended");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     Ok(())
 }
 
 fn events(home: &Home, extra_flags: &str) -> Result<Vec<Value>> {
-    let output = home.says(&format!("subscription follow twos --no-wait{extra_flags}"), "")?;
+    let output = home.expect_success(&format!("subscription follow twos --no-wait{extra_flags}"), "")?;
     Ok(output.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
 }
 
@@ -32,34 +32,34 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
             home.folder.join("pictures/2.jpg"),
             home.folder.join("pictures").join(name),
         )?;
-        home.says("index pictures", "")
+        home.expect_success("index pictures", "")
     };
-    home.says("index pictures", "")?;
-    home.says(
+    home.expect_success("index pictures", "")?;
+    home.expect_success(
         "subscription create twos pictures/2.jpg --min-score 0.99",
         "From now on",
     )?;
-    home.fails("subscription create twos --id 1.jpg", "already")?;
-    home.fails("subscription create other --id gone.jpg", "gone.jpg")?;
-    home.says("subscription create dogs --text dog --where width>9 --retention 1h", "")?;
-    home.says("subscription list", "width>9")?;
+    home.expect_failure("subscription create twos --id 1.jpg", "already")?;
+    home.expect_failure("subscription create other --id gone.jpg", "gone.jpg")?;
+    home.expect_success("subscription create dogs --text dog --where width>9 --retention 1h", "")?;
+    home.expect_success("subscription list", "width>9")?;
     ensure!(events(&home, "")?.is_empty(), "existing images must not produce events");
 
     let reader = home.spawn("reader", &["subscription", "follow", "twos"])?;
-    home.draw(9)?;
+    home.write_image(9)?;
     add("first.jpg")?;
-    said(&reader, "first.jpg").await?;
+    wait_for_log(&reader, "first.jpg").await?;
     home.server.kill();
     home.server.start()?;
     wait_until(|| Ok(home.server.log()?.matches("Omma answers at").count() == 2)).await?;
     add("second.jpg")?;
-    said(&reader, "second.jpg").await?;
+    wait_for_log(&reader, "second.jpg").await?;
     ensure!(reader.log()?.matches("\"cursor\"").count() == 2, "{}", reader.log()?);
 
     // None of these stores a new image.
-    home.says("collection add-model photos tiny/dinov2", "")?;
-    home.says("duplicates", "")?;
-    home.says("backup photos --to backups", "")?;
+    home.expect_success("collection add-model photos tiny/dinov2", "")?;
+    home.expect_success("duplicates", "")?;
+    home.expect_success("backup photos --to backups", "")?;
     let all_events = events(&home, "")?;
     let cursor = all_events[0]["cursor"].as_str().context("no cursor")?;
     ensure!(
@@ -67,12 +67,12 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
         "{all_events:?}"
     );
     ensure!(events(&home, " --only-new")?.is_empty());
-    home.fails("collection drop-model photos efficientnet-lite0", "drop that first")?;
+    home.expect_failure("collection drop-model photos efficientnet-lite0", "drop that first")?;
 
-    home.says("subscription delete twos", "Deleted")?;
-    said(&reader, "no subscription").await?;
-    home.says("subscription create twos --id 2.jpg", "")?;
-    home.fails(
+    home.expect_success("subscription delete twos", "Deleted")?;
+    wait_for_log(&reader, "no subscription").await?;
+    home.expect_success("subscription create twos --id 2.jpg", "")?;
+    home.expect_failure(
         &format!("subscription follow twos --cursor {cursor}"),
         "begin without it",
     )?;
@@ -85,9 +85,9 @@ async fn subscriptions_use_regions_added_later_and_do_not_delay_shutdown() -> Re
     let mut canvas = image::RgbImage::from_fn(1600, 1200, |x, _| [(x / 40 % 2 * 200) as u8; 3].into());
     image::imageops::replace(&mut canvas, &scene(2), 0, 0);
     std::fs::write(home.folder.join("thing.jpg"), jpeg(&scene(2), 90)?)?;
-    home.says("collection create photos", "")?;
-    home.says("subscription create twos thing.jpg --min-score -1", "")?;
-    home.says("collection update photos --regions on", "")?;
+    home.expect_success("collection create photos", "")?;
+    home.expect_success("subscription create twos thing.jpg --min-score -1", "")?;
+    home.expect_success("collection update photos --regions on", "")?;
     let boxes = vec![omma_common::boxes::from_array([0.0, 0.0, 0.25, 0.25])];
     let image = NewImage {
         boxes,
@@ -101,9 +101,9 @@ async fn subscriptions_use_regions_added_later_and_do_not_delay_shutdown() -> Re
     );
 
     let reader = home.spawn("reader", &["subscription", "follow", "twos"])?;
-    said(&reader, "scene").await?;
+    wait_for_log(&reader, "scene").await?;
     home.server.signal("TERM")?;
-    wait_until(|| Ok(home.server.ended().is_some())).await?;
+    wait_until(|| Ok(home.server.exit_status().is_some())).await?;
     ensure!(
         !home.server.log()?.contains("still running"),
         "{}",

@@ -107,16 +107,16 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
     let search_plan = plan::single(
         plan::words(Words {
             words,
-            attributes: words::SEARCHED.map(Into::into).into(),
+            attributes: words::DEFAULT_ATTRIBUTES.map(Into::into).into(),
         }),
         99,
     );
 
-    let first = replicas::answers(&replicated, 0, "photos", &search_plan).await?;
+    let first = replicas::search_replicas(&replicated, 0, "photos", &search_plan).await?;
     assert_eq!(first.iter().map(|group| group.hits.len()).sum::<usize>(), 15);
     for node in [1, 2] {
         assert_eq!(
-            replicas::answers(&replicated, node, "photos", &search_plan).await?,
+            replicas::search_replicas(&replicated, node, "photos", &search_plan).await?,
             first
         );
     }
@@ -124,10 +124,10 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     backups
-        .succeed(&replicated, &["backup", "photos", "--to", &backups.place("one")?])
+        .expect_success(&replicated, &["backup", "photos", "--to", &backups.location("one")?])
         .await?;
     backups
-        .succeed(&single_node, &["restore", "--from", &backups.place("one")?])
+        .expect_success(&single_node, &["restore", "--from", &backups.location("one")?])
         .await?;
     assert_eq!(pages(&omma, "photos").await?, pages(&other, "photos").await?);
     Ok(())
@@ -274,9 +274,9 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
         home.folder.join("pictures/1.jpg"),
         home.folder.join("pictures/Zorbix.jpg"),
     )?;
-    home.says("index pictures", "")?;
-    home.says("duplicates", "")?;
-    home.says("duplicates hide Zorbix.jpg", "")?;
+    home.expect_success("index pictures", "")?;
+    home.expect_success("duplicates", "")?;
+    home.expect_success("duplicates hide Zorbix.jpg", "")?;
     let omma = home.client().await?;
     let filtered = Query {
         filter: Some(filter::parse("id has words 'zorbix'")?),
@@ -292,7 +292,9 @@ async fn a_hidden_copy_is_found_by_a_name_that_only_it_has() -> Result<()> {
         );
     }
     ensure!(
-        !home.says("search --text jpg -k 99", "1.jpg")?.contains("Zorbix"),
+        !home
+            .expect_success("search --text jpg -k 99", "1.jpg")?
+            .contains("Zorbix"),
         "a name that both have shows the copy"
     );
     Ok(())

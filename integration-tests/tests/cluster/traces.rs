@@ -222,7 +222,7 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
     let error = omma
         .search(
             "nowhere",
-            query::picture(image_file.clone(), 3),
+            query::image(image_file.clone(), 3),
             &SearchOptions::default(),
         )
         .await
@@ -244,7 +244,7 @@ async fn one_trace_reaches_from_the_client_to_the_disk() -> Result<()> {
         let found = omma
             .search(
                 COLLECTION,
-                query::picture(image_file.clone(), 3),
+                query::image(image_file.clone(), 3),
                 &SearchOptions::default(),
             )
             .await?;

@@ -29,7 +29,7 @@ async fn a_wiped_node_rejoins_with_a_new_id_without_data_loss() -> Result<()> {
         seed,
     };
 
-    let ingest = Ingest::begin(&client, &options);
+    let ingest = Ingest::start(&client, &options);
     ingest.wait_for(100, TIMEOUT).await?;
     let victim = usize::try_from(seed % 3)?;
     cluster.kill(victim)?;

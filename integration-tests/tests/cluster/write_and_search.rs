@@ -114,8 +114,8 @@ async fn a_search_by_id_excludes_the_query_image() -> Result<()> {
     ensure!(stored.content_digest.len() == 32, "{:?}", stored.content_digest);
     ensure!(ids(&client.search("by-id", by_vector(&values), 1).await?) == ["a"]);
 
-    let rejection = Rejection::of_call(client.search("by-id", Target::ImageId("nobody".to_owned()), 1).await)?;
-    rejection.is(Reason::ImageNotFound, "")
+    let rejection = Rejection::from_result(client.search("by-id", Target::ImageId("nobody".to_owned()), 1).await)?;
+    rejection.check(Reason::ImageNotFound, "")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -270,7 +270,7 @@ async fn a_retry_returns_the_original_response() -> Result<()> {
             ..request
         })
         .await;
-    let rejection = Rejection::of(&result.err().context("another write under the same request id")?)?;
+    let rejection = Rejection::from_status(&result.err().context("another write under the same request id")?)?;
     ensure!(
         rejection.reason == Reason::InvalidArgument.name() && rejection.fields == ["request_id"],
         "{rejection:?}"
@@ -355,7 +355,7 @@ async fn an_ingest_stream_responds_to_every_image_and_survives_invalid_ones() ->
         let response = response?;
         let result = response.result.context("an answer without a result")?;
         if response.sequence >= 1000 {
-            Rejection::of_part(result.error.as_ref())?.is(Reason::InvalidImage, "")?;
+            Rejection::from_item(result.error.as_ref())?.check(Reason::InvalidImage, "")?;
         } else {
             ensure!(result.id == format!("s{}", response.sequence), "{result:?}");
             ensure!(result.error.as_ref().is_none_or(|e| e.code == 0), "{result:?}");
@@ -494,7 +494,7 @@ async fn responses_are_exact_ordered_and_cover_all_groups() -> Result<()> {
 
     let last = responses.last().context("last")?;
     ensure!(last.response.is_none());
-    Rejection::of_part(last.error.as_ref())?.is(Reason::InvalidEmbedding, "embedding")
+    Rejection::from_item(last.error.as_ref())?.check(Reason::InvalidEmbedding, "embedding")
 }
 
 fn score_of(stored: &[(String, Vec<f32>)], query: &[f32], id: &str) -> Result<f32> {

@@ -30,7 +30,7 @@ pub struct GroupQuery {
     pub max_ties: ::core::option::Option<u32>,
     /// Absent for a first page.
     #[prost(message, optional, tag = "10")]
-    pub shown: ::core::option::Option<Shown>,
+    pub previous_pages: ::core::option::Option<PreviousPages>,
     /// Applies omma.v1.Query.treat_as_unseen to the first entry of excluded_ids.
     #[prost(bool, tag = "11")]
     pub treat_as_unseen: bool,
@@ -47,7 +47,7 @@ impl ::prost::Name for GroupQuery {
 }
 /// The hits of a search's earlier pages, as concatenated fingerprints of 6 bytes each.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Shown {
+pub struct PreviousPages {
     /// The fingerprints of their IDs. These images are not returned again.
     #[prost(bytes = "bytes", tag = "1")]
     pub ids: ::prost::bytes::Bytes,
@@ -55,14 +55,14 @@ pub struct Shown {
     #[prost(bytes = "bytes", tag = "2")]
     pub values: ::prost::bytes::Bytes,
 }
-impl ::prost::Name for Shown {
-    const NAME: &'static str = "Shown";
+impl ::prost::Name for PreviousPages {
+    const NAME: &'static str = "PreviousPages";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.Shown".into()
+        "omma.internal.v1.PreviousPages".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.Shown".into()
+        "/omma.internal.v1.PreviousPages".into()
     }
 }
 /// Finds images, and scores them in a way that does not depend on their shard group.
@@ -70,7 +70,7 @@ impl ::prost::Name for Shown {
 pub struct Retriever {
     /// The number of this retriever's best images to return in addition to the hits, regardless of their fused scores.
     #[prost(uint32, tag = "3")]
-    pub own_hits: u32,
+    pub extra_hits: u32,
     #[prost(oneof = "retriever::Kind", tags = "1, 2, 4")]
     pub kind: ::core::option::Option<retriever::Kind>,
 }
@@ -270,7 +270,7 @@ pub struct GroupHits {
     pub hits: ::prost::alloc::vec::Vec<GroupHit>,
     /// The images requested by Retriever.extra_hits, unless they are already in hits.
     #[prost(message, repeated, tag = "2")]
-    pub own_hits: ::prost::alloc::vec::Vec<GroupHit>,
+    pub extra_hits: ::prost::alloc::vec::Vec<GroupHit>,
 }
 impl ::prost::Name for GroupHits {
     const NAME: &'static str = "GroupHits";
@@ -359,7 +359,7 @@ pub struct SubscriptionEntry {
     pub filter: ::prost::bytes::Bytes,
     /// The encoded Subscription.filter, as the client sent it.
     #[prost(bytes = "bytes", tag = "8")]
-    pub given_filter: ::prost::bytes::Bytes,
+    pub original_filter: ::prost::bytes::Bytes,
     /// Absent if its events have no relevance.
     #[prost(message, optional, tag = "9")]
     pub scale: ::core::option::Option<ScoreScale>,
@@ -396,7 +396,7 @@ impl ::prost::Name for SubscriptionMatch {
 }
 /// The position of an event. The events of one subscription that originate in one group form a log.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EventPlace {
+pub struct EventPosition {
     #[prost(uint64, tag = "1")]
     pub subscription_id: u64,
     /// The group that stored the image. Events stay there when slots move, until the group is retired and another one
@@ -407,21 +407,21 @@ pub struct EventPlace {
     #[prost(uint64, tag = "3")]
     pub key: u64,
 }
-impl ::prost::Name for EventPlace {
-    const NAME: &'static str = "EventPlace";
+impl ::prost::Name for EventPosition {
+    const NAME: &'static str = "EventPosition";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.EventPlace".into()
+        "omma.internal.v1.EventPosition".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.EventPlace".into()
+        "/omma.internal.v1.EventPosition".into()
     }
 }
 /// An event, or the header of an event log.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredEvent {
     #[prost(message, optional, tag = "1")]
-    pub place: ::core::option::Option<EventPlace>,
+    pub position: ::core::option::Option<EventPosition>,
     #[prost(string, tag = "2")]
     pub image_id: ::prost::alloc::string::String,
     #[prost(float, tag = "3")]
@@ -433,7 +433,7 @@ pub struct StoredEvent {
     pub write_micros: i64,
     /// For a header: the key of the last event that was removed from the log.
     #[prost(uint64, tag = "6")]
-    pub forgotten_key: u64,
+    pub last_removed_key: u64,
 }
 impl ::prost::Name for StoredEvent {
     const NAME: &'static str = "StoredEvent";
@@ -450,10 +450,10 @@ impl ::prost::Name for StoredEvent {
 pub struct ForgetEvents {
     /// Events that are older than their retention period. Their removal is recorded in the log's header.
     #[prost(message, repeated, tag = "1")]
-    pub expired: ::prost::alloc::vec::Vec<EventPlace>,
+    pub expired: ::prost::alloc::vec::Vec<EventPosition>,
     /// Events of deleted subscriptions.
     #[prost(message, repeated, tag = "2")]
-    pub orphaned: ::prost::alloc::vec::Vec<EventPlace>,
+    pub orphaned: ::prost::alloc::vec::Vec<EventPosition>,
 }
 impl ::prost::Name for ForgetEvents {
     const NAME: &'static str = "ForgetEvents";
@@ -2097,7 +2097,7 @@ impl ::prost::Name for StoredOutcome {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredSlots {
     #[prost(message, repeated, tag = "1")]
-    pub holds: ::prost::alloc::vec::Vec<SlotHold>,
+    pub holds: ::prost::alloc::vec::Vec<SlotOwnership>,
     /// The move that the group takes part in.
     #[prost(message, optional, tag = "2")]
     pub r#move: ::core::option::Option<StoredSlotMove>,
@@ -2117,20 +2117,20 @@ impl ::prost::Name for StoredSlots {
 }
 /// Slots and their state in the group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SlotHold {
+pub struct SlotOwnership {
     #[prost(message, optional, tag = "1")]
     pub slots: ::core::option::Option<SlotRange>,
     #[prost(enumeration = "SlotState", tag = "2")]
     pub state: i32,
 }
-impl ::prost::Name for SlotHold {
-    const NAME: &'static str = "SlotHold";
+impl ::prost::Name for SlotOwnership {
+    const NAME: &'static str = "SlotOwnership";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.SlotHold".into()
+        "omma.internal.v1.SlotOwnership".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.SlotHold".into()
+        "/omma.internal.v1.SlotOwnership".into()
     }
 }
 /// State of a slot move in one of its two groups.
@@ -2284,7 +2284,7 @@ pub struct StoredAttributes {
     pub format: u32,
     /// For each row, the difference between its key and the previous one.
     #[prost(uint64, repeated, tag = "2")]
-    pub key_steps: ::prost::alloc::vec::Vec<u64>,
+    pub key_deltas: ::prost::alloc::vec::Vec<u64>,
     #[prost(message, repeated, tag = "3")]
     pub columns: ::prost::alloc::vec::Vec<StoredColumn>,
     /// The IDs of the images, one after the other, and the length of each in bytes.
@@ -2728,7 +2728,7 @@ pub struct UpsertRecord {
     pub matches: ::prost::alloc::vec::Vec<SubscriptionMatch>,
     /// The client's request for this image, or its digest. If set, retries are recognized by it instead of by the values.
     #[prost(bytes = "bytes", tag = "9")]
-    pub intent: ::prost::bytes::Bytes,
+    pub request_fingerprint: ::prost::bytes::Bytes,
     /// The duplicates to report to the client. They are stored with the outcome.
     #[prost(message, repeated, tag = "10")]
     pub duplicates: ::prost::alloc::vec::Vec<super::super::v1::Duplicate>,
@@ -2976,9 +2976,9 @@ pub struct ImageOutcome {
     pub duplicates: ::prost::alloc::vec::Vec<super::super::v1::DuplicatesOfImage>,
     /// For an upsert: additional results by image ID. Most images have none.
     #[prost(btree_map = "string, message", tag = "7")]
-    pub remarks: ::prost::alloc::collections::BTreeMap<
+    pub details: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
-        RecordRemark,
+        RecordDetails,
     >,
 }
 impl ::prost::Name for ImageOutcome {
@@ -2993,21 +2993,21 @@ impl ::prost::Name for ImageOutcome {
 }
 /// The result of a record, in addition to its effect.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RecordRemark {
+pub struct RecordDetails {
     #[prost(enumeration = "RecordProblem", tag = "1")]
     pub problem: i32,
     /// See omma.v1.WriteResult.dropped_fields.
     #[prost(uint32, repeated, tag = "2")]
     pub dropped_field_ids: ::prost::alloc::vec::Vec<u32>,
 }
-impl ::prost::Name for RecordRemark {
-    const NAME: &'static str = "RecordRemark";
+impl ::prost::Name for RecordDetails {
+    const NAME: &'static str = "RecordDetails";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.RecordRemark".into()
+        "omma.internal.v1.RecordDetails".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.RecordRemark".into()
+        "/omma.internal.v1.RecordDetails".into()
     }
 }
 /// How a record relates to the image that is stored under its ID.
@@ -3157,11 +3157,11 @@ pub enum ImageRejection {
     /// The group does not own all slots of the command, or has frozen them for a move.
     SlotsMoved = 5,
     /// The step or batch is not the next one of the move.
-    OutOfStep = 6,
+    OutOfOrder = 6,
     /// The collection has a field or a subscription that the proposer did not know.
     StaleSchema = 7,
     /// See UpsertRecord.expected_versions.
-    Raced = 8,
+    VersionConflict = 8,
 }
 impl ImageRejection {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3176,9 +3176,9 @@ impl ImageRejection {
             Self::Invalid => "IMAGE_REJECTION_INVALID",
             Self::RequestIdReused => "IMAGE_REJECTION_REQUEST_ID_REUSED",
             Self::SlotsMoved => "IMAGE_REJECTION_SLOTS_MOVED",
-            Self::OutOfStep => "IMAGE_REJECTION_OUT_OF_STEP",
+            Self::OutOfOrder => "IMAGE_REJECTION_OUT_OF_ORDER",
             Self::StaleSchema => "IMAGE_REJECTION_STALE_SCHEMA",
-            Self::Raced => "IMAGE_REJECTION_RACED",
+            Self::VersionConflict => "IMAGE_REJECTION_VERSION_CONFLICT",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3190,9 +3190,9 @@ impl ImageRejection {
             "IMAGE_REJECTION_INVALID" => Some(Self::Invalid),
             "IMAGE_REJECTION_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
             "IMAGE_REJECTION_SLOTS_MOVED" => Some(Self::SlotsMoved),
-            "IMAGE_REJECTION_OUT_OF_STEP" => Some(Self::OutOfStep),
+            "IMAGE_REJECTION_OUT_OF_ORDER" => Some(Self::OutOfOrder),
             "IMAGE_REJECTION_STALE_SCHEMA" => Some(Self::StaleSchema),
-            "IMAGE_REJECTION_RACED" => Some(Self::Raced),
+            "IMAGE_REJECTION_VERSION_CONFLICT" => Some(Self::VersionConflict),
             _ => None,
         }
     }
@@ -3316,14 +3316,14 @@ pub struct Membership {
     pub kinds: ::prost::alloc::vec::Vec<i32>,
     /// A preferred member of the group has the same bytes, so this image counts as identical.
     #[prost(bool, tag = "5")]
-    pub is_twin: bool,
+    pub has_identical_copy: bool,
     /// The first 8 bytes of this image's Match.identity. Never 0. Hidden images refer to their kept copy by this key, so
     /// that the reference survives a rename.
     #[prost(sfixed64, tag = "6")]
-    pub picture: i64,
+    pub content_key: i64,
     /// The content keys of the best few members that differ from this image only in size and compression.
     #[prost(sfixed64, repeated, tag = "7")]
-    pub plain_copies: ::prost::alloc::vec::Vec<i64>,
+    pub unedited_copies: ::prost::alloc::vec::Vec<i64>,
 }
 impl ::prost::Name for Membership {
     const NAME: &'static str = "Membership";
@@ -3347,7 +3347,7 @@ pub struct GetMetadataRequest {
     pub known_cluster_id: ::prost::alloc::string::String,
     /// Includes the query embeddings of this collection's subscriptions, for a backup.
     #[prost(uint64, tag = "4")]
-    pub backup_of: u64,
+    pub backup_collection_uid: u64,
     /// Also returns the saved response to this request.
     #[prost(message, optional, tag = "5")]
     pub saved_response_for: ::core::option::Option<RequestIdentity>,
@@ -3382,7 +3382,7 @@ pub struct GetMetadataResponse {
     pub sources: ::prost::alloc::vec::Vec<FieldSource>,
     /// See GetMetadataRequest.saved_response_for. Absent if there is none.
     #[prost(bytes = "bytes", optional, tag = "5")]
-    pub answer: ::core::option::Option<::prost::bytes::Bytes>,
+    pub saved_response: ::core::option::Option<::prost::bytes::Bytes>,
 }
 impl ::prost::Name for GetMetadataResponse {
     const NAME: &'static str = "GetMetadataResponse";
@@ -4284,7 +4284,7 @@ pub struct EncoderLoad {
     pub interval_micros: u32,
     /// The number of images that must complete before a new one can start.
     #[prost(uint32, tag = "3")]
-    pub ahead: u32,
+    pub queue_length: u32,
 }
 impl ::prost::Name for EncoderLoad {
     const NAME: &'static str = "EncoderLoad";
@@ -4305,10 +4305,10 @@ pub struct TaskResult {
     pub embedding: ::prost::bytes::Bytes,
     /// The time that the task spent on the remote encoder.
     #[prost(uint32, tag = "3")]
-    pub held_micros: u32,
+    pub elapsed_micros: u32,
     /// See EncoderLoad.queue_length.
     #[prost(uint32, tag = "4")]
-    pub ahead: u32,
+    pub queue_length: u32,
 }
 impl ::prost::Name for TaskResult {
     const NAME: &'static str = "TaskResult";
@@ -4480,7 +4480,7 @@ pub mod offload_service_client {
         }
         /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
         /// with FAILED_PRECONDITION if it computes a wrong embedding for a test image.
-        pub async fn help(
+        pub async fn run_tasks(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::RunTasksRequest>,
         ) -> std::result::Result<
@@ -4497,11 +4497,11 @@ pub mod offload_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.OffloadService/Help",
+                "/omma.internal.v1.OffloadService/RunTasks",
             );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.OffloadService", "Help"));
+                .insert(GrpcMethod::new("omma.internal.v1.OffloadService", "RunTasks"));
             self.inner.streaming(req, path, codec).await
         }
     }
@@ -4528,18 +4528,18 @@ pub mod offload_service_server {
             tonic::Response<super::GetEncoderConfigResponse>,
             tonic::Status,
         >;
-        /// Server streaming response type for the Help method.
-        type HelpStream: tonic::codegen::tokio_stream::Stream<
+        /// Server streaming response type for the RunTasks method.
+        type RunTasksStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::RunTasksResponse, tonic::Status>,
             >
             + std::marker::Send
             + 'static;
         /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
         /// with FAILED_PRECONDITION if it computes a wrong embedding for a test image.
-        async fn help(
+        async fn run_tasks(
             &self,
             request: tonic::Request<tonic::Streaming<super::RunTasksRequest>>,
-        ) -> std::result::Result<tonic::Response<Self::HelpStream>, tonic::Status>;
+        ) -> std::result::Result<tonic::Response<Self::RunTasksStream>, tonic::Status>;
     }
     /// Lets a remote encoder run inference for a shard node. The remote encoder opens the connection, so it needs no
     /// listening port. An encoder node may only use this service and ShardService.ReadModelFile.
@@ -4665,15 +4665,15 @@ pub mod offload_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.OffloadService/Help" => {
+                "/omma.internal.v1.OffloadService/RunTasks" => {
                     #[allow(non_camel_case_types)]
-                    struct HelpSvc<T: OffloadService>(pub Arc<T>);
+                    struct RunTasksSvc<T: OffloadService>(pub Arc<T>);
                     impl<
                         T: OffloadService,
                     > tonic::server::StreamingService<super::RunTasksRequest>
-                    for HelpSvc<T> {
+                    for RunTasksSvc<T> {
                         type Response = super::RunTasksResponse;
-                        type ResponseStream = T::HelpStream;
+                        type ResponseStream = T::RunTasksStream;
                         type Future = BoxFuture<
                             tonic::Response<Self::ResponseStream>,
                             tonic::Status,
@@ -4686,7 +4686,7 @@ pub mod offload_service_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as OffloadService>::help(&inner, request).await
+                                <T as OffloadService>::run_tasks(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -4697,7 +4697,7 @@ pub mod offload_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = HelpSvc(inner);
+                        let method = RunTasksSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5870,7 +5870,7 @@ pub struct ObservedReplica {
     pub term: u64,
     /// The replica is the leader, and a majority has recently confirmed it.
     #[prost(bool, tag = "3")]
-    pub leads: bool,
+    pub is_leader: bool,
     /// Log index of the newest membership that the replica knows.
     #[prost(uint64, tag = "4")]
     pub members_index: u64,
@@ -6114,7 +6114,7 @@ pub struct ExportEventsRequest {
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
     #[prost(message, optional, tag = "3")]
-    pub after: ::core::option::Option<EventPlace>,
+    pub after: ::core::option::Option<EventPosition>,
 }
 impl ::prost::Name for ExportEventsRequest {
     const NAME: &'static str = "ExportEventsRequest";
@@ -6182,7 +6182,7 @@ pub enum DiskSpaceLevel {
     Unspecified = 0,
     Ample = 1,
     /// Low, but still sufficient. This level provides hysteresis, so that leadership does not flap.
-    Little = 2,
+    Low = 2,
     /// The node rejects new images.
     None = 3,
 }
@@ -6195,7 +6195,7 @@ impl DiskSpaceLevel {
         match self {
             Self::Unspecified => "DISK_SPACE_LEVEL_UNSPECIFIED",
             Self::Ample => "DISK_SPACE_LEVEL_AMPLE",
-            Self::Little => "DISK_SPACE_LEVEL_LITTLE",
+            Self::Low => "DISK_SPACE_LEVEL_LOW",
             Self::None => "DISK_SPACE_LEVEL_NONE",
         }
     }
@@ -6204,7 +6204,7 @@ impl DiskSpaceLevel {
         match value {
             "DISK_SPACE_LEVEL_UNSPECIFIED" => Some(Self::Unspecified),
             "DISK_SPACE_LEVEL_AMPLE" => Some(Self::Ample),
-            "DISK_SPACE_LEVEL_LITTLE" => Some(Self::Little),
+            "DISK_SPACE_LEVEL_LOW" => Some(Self::Low),
             "DISK_SPACE_LEVEL_NONE" => Some(Self::None),
             _ => None,
         }
@@ -7446,7 +7446,7 @@ pub struct UpsertImagesRequest {
     pub client: u64,
     /// One for each image, if the client may retry the request: see UpsertRecord.request_fingerprint.
     #[prost(bytes = "bytes", repeated, tag = "5")]
-    pub intents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    pub request_fingerprints: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// An alternative to images. Their conditions are already parsed.
     #[prost(message, repeated, tag = "6")]
     pub updates: ::prost::alloc::vec::Vec<super::super::v1::AttributeUpdate>,
@@ -7923,7 +7923,7 @@ impl ::prost::Name for MatchImagesRequest {
 pub struct MatchImagesResponse {
     /// One result for content, or one for each of the images.
     #[prost(message, repeated, tag = "1")]
-    pub found: ::prost::alloc::vec::Vec<super::super::v1::DuplicatesOfImage>,
+    pub results: ::prost::alloc::vec::Vec<super::super::v1::DuplicatesOfImage>,
 }
 impl ::prost::Name for MatchImagesResponse {
     const NAME: &'static str = "MatchImagesResponse";
@@ -8129,7 +8129,7 @@ pub struct ListGroupResponse {
     pub images: ::prost::alloc::vec::Vec<ListedImage>,
     /// There are more images.
     #[prost(bool, tag = "2")]
-    pub more: bool,
+    pub has_more: bool,
     /// See SearchGroupResponse.missing_counts.
     #[prost(btree_map = "uint32, uint64", tag = "3")]
     pub missing_counts: ::prost::alloc::collections::BTreeMap<u32, u64>,
@@ -8471,7 +8471,7 @@ impl ::prost::Name for GetDigestsRequest {
 pub struct GetDigestsResponse {
     /// Oldest first. Empty while the replica catches up.
     #[prost(message, repeated, tag = "1")]
-    pub marks: ::prost::alloc::vec::Vec<DigestMark>,
+    pub marks: ::prost::alloc::vec::Vec<DigestAtIndex>,
     /// The node's disk is nearly full, and it rejects new images.
     #[prost(bool, tag = "2")]
     pub disk_nearly_full: bool,
@@ -8530,21 +8530,21 @@ impl ::prost::Name for QuotaViolation {
 }
 /// Digest of all records after an entry was applied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DigestMark {
+pub struct DigestAtIndex {
     /// For the metadata group: version of the metadata.
     #[prost(uint64, tag = "1")]
     pub applied_index: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub digest: ::prost::bytes::Bytes,
 }
-impl ::prost::Name for DigestMark {
-    const NAME: &'static str = "DigestMark";
+impl ::prost::Name for DigestAtIndex {
+    const NAME: &'static str = "DigestAtIndex";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.DigestMark".into()
+        "omma.internal.v1.DigestAtIndex".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.DigestMark".into()
+        "/omma.internal.v1.DigestAtIndex".into()
     }
 }
 /// The parts of an image to embed separately.

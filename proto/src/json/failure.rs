@@ -57,8 +57,7 @@ impl Failure {
     }
 
     /// Removes a `prefix` such as `images[0].` from the field paths, for a REST request whose body is only that item.
-    // RENAME: without_path_prefix
-    pub fn within(self, prefix: &str) -> Self {
+    pub fn without_path_prefix(self, prefix: &str) -> Self {
         self.map_paths(|path| path.strip_prefix(prefix).unwrap_or(path).to_owned())
     }
 

@@ -21,7 +21,7 @@ pub(crate) fn one_vector(dimension: usize) -> StoredSchema {
         }),
         ..Field::default()
     };
-    stored::of(&GroupRequestHeader {
+    stored::from_header(&GroupRequestHeader {
         fields: vec![field],
         last_field_id: FIELD,
         ..GroupRequestHeader::default()

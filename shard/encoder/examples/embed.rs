@@ -40,7 +40,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 images.extend(list.lines().map(str::to_owned));
             }
             "--texts" => texts = Some(fs::read_to_string(arguments.next().ok_or(USAGE)?)?),
-            "--model" => config.model = ModelSource::named(arguments.next().ok_or(USAGE)?.into()),
+            "--model" => config.model = ModelSource::resolve(arguments.next().ok_or(USAGE)?.into()),
             _ => images.push(argument),
         }
     }

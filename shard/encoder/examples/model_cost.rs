@@ -33,7 +33,7 @@ async fn main() -> Result<()> {
 
     let start = Instant::now();
     let cpu = cpu_seconds();
-    let encoder = Encoder::startup(config)?;
+    let encoder = Encoder::start(config)?;
     let startup = json!({ "seconds": start.elapsed().as_secs_f64(), "cpu_seconds": cpu_seconds() - cpu });
 
     let deadline = || Deadline::after(Duration::from_secs(60));

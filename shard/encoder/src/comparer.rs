@@ -45,8 +45,7 @@ pub struct Comparison {
     /// How the first image relates to the second: the same image, a part of it, or a similar shot.
     pub relation: Relation,
     /// The similarity after alignment, from 0 to 1.
-    // RENAME: similarity
-    pub agreement: f32,
+    pub similarity: f32,
 }
 
 /// A pair could not be compared, because a thumbnail is unreadable, or the child process crashed or timed out on any
@@ -55,10 +54,9 @@ pub struct Comparison {
 pub struct NotCompared;
 
 /// The result for one pair. `Ok(None)` means that the images are unrelated.
-// RENAME: ComparisonResult
-pub type Compared = Result<Option<Comparison>, NotCompared>;
+pub type ComparisonResult = Result<Option<Comparison>, NotCompared>;
 
-type BatchResult = Result<Vec<Compared>, ApiError>;
+type BatchResult = Result<Vec<ComparisonResult>, ApiError>;
 
 struct Batch {
     thumbnail: Bytes,

@@ -26,8 +26,7 @@ fn decode(bytes: &[u8], min_side: u32) -> Option<DecodedImage> {
 ///
 /// # Panics
 /// Panics if the input contains a value that is not finite.
-// RENAME: image_file
-pub fn picture(bytes: &[u8]) {
+pub fn image_file(bytes: &[u8]) {
     static MODEL: LazyLock<Option<Model>> = LazyLock::new(|| Model::read(&ModelSource::BuiltIn).ok());
     let Some(model) = MODEL.as_ref() else {
         panic!("the built-in model cannot be read")

@@ -68,11 +68,11 @@ mod prepare;
 mod text;
 mod transformer;
 
-pub use comparer::{Candidate, Compared, Comparer, Comparison, NotCompared};
+pub use comparer::{Candidate, Comparer, Comparison, ComparisonResult, NotCompared};
 pub use image::RgbImage;
 pub use inference::device::Device;
 pub use inference::gpu::GpuTest;
-pub use inference::graph::{Graph, Graphs};
+pub use inference::graph::{Graph, GraphLoader};
 pub use loaded::{EncoderInfo, LoadedModel};
 pub use metrics::init as init_metrics;
 pub use model::calibration::{Calibration, ScoreScale};
@@ -83,11 +83,11 @@ pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use os::return_free_memory;
 pub use pipeline::budget::max_image_memory;
 pub use pipeline::fair_queue::Flow;
-pub use pipeline::offloaded_task::{Inference, OffloadedTask};
+pub use pipeline::offloaded_task::{InferenceRequest, OffloadedTask};
 pub use pipeline::placement::Load;
-pub use pipeline::remote_encoders::Helper;
+pub use pipeline::remote_encoders::RemoteEncoderHandle;
 pub use pipeline::speed::Speed;
-pub use pipeline::{Encoded, EncoderCounters};
+pub use pipeline::{EncodedImage, EncoderCounters};
 pub use prepare::framing::Framing;
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
 pub use transformer::{Precision, check_architecture};
@@ -274,16 +274,16 @@ impl Encoder {
         flow: Flow,
         deadline: Deadline,
         thumbnail: bool,
-    ) -> Result<Encoded, ApiError> {
-        self.encode_part(content, None, models, flow, deadline, thumbnail).await
+    ) -> Result<EncodedImage, ApiError> {
+        self.encode_cropped(content, None, models, flow, deadline, thumbnail)
+            .await
     }
 
     /// Like [`Encoder::encode`], but first crops the image to `crop`, which must have passed [`boxes::check`].
     ///
     /// # Errors
     /// Fails like [`Encoder::encode`].
-    // RENAME: encode_cropped
-    pub async fn encode_part(
+    pub async fn encode_cropped(
         &self,
         content: Bytes,
         crop: Option<BoundingBox>,
@@ -291,7 +291,7 @@ impl Encoder {
         flow: Flow,
         deadline: Deadline,
         thumbnail: bool,
-    ) -> Result<Encoded, ApiError> {
+    ) -> Result<EncodedImage, ApiError> {
         let span = telemetry::child(|| tracing::debug_span!("encode", bytes = content.len()));
         let (models, framings) = models
             .iter()
@@ -343,8 +343,7 @@ impl Encoder {
     ///
     /// # Errors
     /// Fails like [`Encoder::encode`], or if the image has too many pixels to be a thumbnail.
-    // RENAME: decode_thumbnail
-    pub async fn pixels(
+    pub async fn decode_thumbnail(
         &self,
         thumbnail: Bytes,
         flow: Flow,
@@ -387,9 +386,8 @@ impl Encoder {
     }
 
     /// Returns a loader for auxiliary models, such as OCR models, that shares this encoder's ONNX Runtime.
-    // RENAME: graph_loader
-    pub fn graphs(&self) -> Graphs {
-        Graphs(self.0.runtime.clone())
+    pub fn graph_loader(&self) -> GraphLoader {
+        GraphLoader(self.0.runtime.clone())
     }
 }
 

@@ -44,11 +44,9 @@ pub struct EncoderInfo {
     pub runtime: String,
     /// The ID of the text encoder: a digest of its graph, tokenizer and settings. Empty if the model has none. It does
     /// not affect the vector space.
-    // RENAME: text_encoder
     pub text_encoder: String,
     /// Whether the model can embed text, with a text encoder or a word table.
-    // RENAME: supports_text
-    pub takes_words: bool,
+    pub supports_text: bool,
     /// The score ranges of the model. They do not affect the vector space.
     pub calibration: Calibration,
 }
@@ -148,7 +146,7 @@ impl LoadedModel {
             } else {
                 String::new()
             },
-            takes_words: !matches!(texts, TextEmbedder::Missing(_)),
+            supports_text: !matches!(texts, TextEmbedder::Missing(_)),
             model: model.name.clone(),
             calibration: Calibration::for_model(&model).map_err(|error| unusable_model(&model.name, error))?,
         };
@@ -227,7 +225,7 @@ impl LoadedModel {
                 reference,
                 speed_on_cpu,
             }),
-            Framing::Published,
+            Framing::Standard,
         ))
     }
 
@@ -247,8 +245,7 @@ impl LoadedModel {
 
     /// Returns a handle to the same model that embeds images with `framing`, instead of the model's standard crop.
     #[must_use]
-    // RENAME: with_framing
-    pub fn framed(&self, framing: Framing) -> Self {
+    pub fn with_framing(&self, framing: Framing) -> Self {
         Self(Arc::clone(&self.0), framing)
     }
 
@@ -386,7 +383,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         model,
         space_id: space,
         runtime,
-        text_encoder,
+        text_encoder: text_encoder,
         ..
     } = info;
     match (&info.gpu, requested) {

@@ -2,7 +2,7 @@
 
 omma_common::metrics! {
     /// Images by outcome.
-    IMAGES: Counters = Counters::of(
+    IMAGES: Counters = Counters::with_label(
         "omma_encoder_images_total",
         "Images processed by the encoder, by outcome: ok, invalid (or unsupported), late (deadline exceeded), failed.",
         "outcome",
@@ -11,7 +11,7 @@ omma_common::metrics! {
     /// Images that were encoded.
     IMAGES_OK: Counter = IMAGES.with(&["ok"]);
     /// Image views that were offloaded to remote encoders, by outcome.
-    OFFLOADED: Counters = Counters::of(
+    OFFLOADED: Counters = Counters::with_label(
         "omma_encoder_offloaded_total",
         "Images sent to remote encoders, by outcome: done, taken_back (rejected or too slow, so run locally), failed (no response).",
         "outcome",

@@ -54,8 +54,7 @@ impl ModelSource {
 
     /// Parses `--model`: the name of a built-in model, a folder, or the name of a model that `omma model get` has
     /// fetched.
-    // RENAME: resolve
-    pub fn named(model: PathBuf) -> Self {
+    pub fn resolve(model: PathBuf) -> Self {
         let downloaded_folder = |name: &str| models::folder(name).filter(|folder| !model.exists() && folder.is_dir());
         let name = model.to_str();
         name.and_then(Self::built_in)
@@ -221,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_model_is_resolved_by_name_or_folder() {
-        let named = |model: &str| ModelSource::named(model.into());
+        let named = |model: &str| ModelSource::resolve(model.into());
         assert_eq!(
             (named("efficientnet-lite0"), named("efficientnet-lite0-512")),
             (ModelSource::BuiltIn, ModelSource::BuiltInCompact)

@@ -12,7 +12,7 @@ use crate::inference::gpu::{cosine, synthetic_image};
 use crate::pipeline::Infer;
 use crate::pipeline::model_queue::ModelQueue;
 use crate::prepare::preprocess::Preprocessing;
-use crate::{Encoder, Flow, Framing, Helper, Inference, Load, LoadedModel, OffloadedTask};
+use crate::{Encoder, Flow, Framing, InferenceRequest, Load, LoadedModel, OffloadedTask, RemoteEncoderHandle};
 
 /// The minimum cosine similarity between two nodes' embeddings of the test image. It allows for one node computing in 8
 /// bits and the other in 16.
@@ -53,9 +53,9 @@ impl LoadedModel {
     }
 
     /// Returns a request with a test image, which verifies that a remote encoder computes correct embeddings.
-    pub fn self_test_request(&self, deadline: Deadline) -> Inference {
+    pub fn self_test_request(&self, deadline: Deadline) -> InferenceRequest {
         let pixels = self.0.reference.pixels.clone();
-        Inference {
+        InferenceRequest {
             pixels,
             flow: Flow::COMMON,
             is_background: false,
@@ -84,12 +84,12 @@ impl LoadedModel {
         is_background: bool,
         load: Load,
         send: impl Fn(OffloadedTask) + Send + Sync + 'static,
-    ) -> Helper {
-        Helper::new(self.queue(is_background), load, Box::new(send))
+    ) -> RemoteEncoderHandle {
+        RemoteEncoderHandle::new(self.queue(is_background), load, Box::new(send))
     }
 
     /// Whether `remote` is registered with this instance of the model, rather than one that was loaded earlier.
-    pub fn has_remote_encoder(&self, remote: &Helper) -> bool {
+    pub fn has_remote_encoder(&self, remote: &RemoteEncoderHandle) -> bool {
         [false, true]
             .into_iter()
             .any(|is_background| remote.serves(self.queue(is_background)))
@@ -126,7 +126,7 @@ impl Encoder {
     ///
     /// # Errors
     /// Fails like [`Encoder::encode`], or if the pixels do not match the model's input size.
-    pub async fn infer(&self, inference: Inference, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
+    pub async fn infer(&self, inference: InferenceRequest, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
         let pipeline = if inference.is_background {
             &self.0.jobs
         } else {

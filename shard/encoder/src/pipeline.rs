@@ -42,7 +42,7 @@ use tokio::sync::oneshot;
 use self::capacity::QueueCapacity;
 use self::decode::{PipelineState, spawn};
 use self::latest_start::LatestStart;
-use self::offloaded_task::Inference;
+use self::offloaded_task::InferenceRequest;
 pub(crate) use self::task::EncodeSpec;
 use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
@@ -75,8 +75,7 @@ pub(super) enum Purpose {
 
 /// The result of encoding an image.
 #[derive(Debug, Clone, Default, PartialEq)]
-// RENAME: EncodedImage
-pub struct Encoded {
+pub struct EncodedImage {
     /// The embeddings from each model, in the order in which the models were given.
     pub embeddings: Vec<Embeddings>,
     /// A small JPEG of the image; empty unless requested.
@@ -186,7 +185,7 @@ impl Pipeline {
         flow: Flow,
         deadline: Deadline,
         spec: EncodeSpec,
-    ) -> Result<Encoded, ApiError> {
+    ) -> Result<EncodedImage, ApiError> {
         let encoded = self.enqueue_and_wait(content, models, flow, deadline, spec).await;
         match encoded.as_ref().map_err(|error| error.reason) {
             Ok(_) => IMAGES_OK.inc(),
@@ -208,7 +207,7 @@ impl Pipeline {
         flow: Flow,
         deadline: Deadline,
         spec: EncodeSpec,
-    ) -> Result<Encoded, ApiError> {
+    ) -> Result<EncodedImage, ApiError> {
         let lane = Lane {
             flow,
             models: models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)),
@@ -223,7 +222,7 @@ impl Pipeline {
                 );
                 return Err(ApiError::new(Reason::ImageTooLarge, message).with_limit("max-image-bytes", limit));
             }
-            _ if deadline.passed() => return Err(deadline_exceeded()),
+            _ if deadline.has_passed() => return Err(deadline_exceeded()),
             _ => {}
         }
 
@@ -271,8 +270,12 @@ impl Pipeline {
     }
 
     /// Runs `model` locally on one view that another node has already decoded.
-    pub(super) async fn infer(&self, inference: Inference, model: &Arc<ModelQueue>) -> Result<Vec<f32>, ApiError> {
-        let Inference {
+    pub(super) async fn infer(
+        &self,
+        inference: InferenceRequest,
+        model: &Arc<ModelQueue>,
+    ) -> Result<Vec<f32>, ApiError> {
+        let InferenceRequest {
             pixels,
             flow,
             is_last_view,
@@ -303,9 +306,9 @@ impl Pipeline {
             }]
             .into(),
             inference_time: Duration::ZERO,
-            encoded: Encoded {
+            encoded: EncodedImage {
                 embeddings: vec![Embeddings::default()],
-                ..Encoded::default()
+                ..EncodedImage::default()
             },
             context: RequestContext {
                 lane,
@@ -331,9 +334,9 @@ impl Pipeline {
 }
 
 async fn await_result(
-    receiver: oneshot::Receiver<Result<Encoded, ApiError>>,
+    receiver: oneshot::Receiver<Result<EncodedImage, ApiError>>,
     deadline: Deadline,
-) -> Result<Encoded, ApiError> {
+) -> Result<EncodedImage, ApiError> {
     let result = tokio::time::timeout_at(deadline.instant(), receiver)
         .await
         .map_err(|_| deadline_exceeded())?;

@@ -42,8 +42,8 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::fair::{FairSemaphore, Permits};
 use omma_common::limits::MAX_TEXT_LINES;
-use omma_common::models::reader_space;
-use omma_encoder::{Graph, Graphs, RgbImage};
+use omma_common::models::ocr_space;
+use omma_encoder::{Graph, GraphLoader, RgbImage};
 use omma_proto::v1::{TextLine, VectorSpace};
 use parking_lot::Mutex;
 
@@ -63,7 +63,7 @@ const MAX_RECOGNIZED_WIDTH: usize = 96_000;
 
 /// A loaded OCR model. It can be used from several threads at once.
 pub struct OcrEngine {
-    runtime: Graphs,
+    runtime: GraphLoader,
     files: ModelFiles,
     space: VectorSpace,
     semaphore: FairSemaphore,
@@ -115,14 +115,14 @@ impl OcrEngine {
     /// # Errors
     /// Fails if a file cannot be read, if a model is not a PP-OCR model, or if the alphabet does not match the
     /// recognizer.
-    pub fn load(runtime: Graphs, files: ModelFiles) -> Result<Self, ApiError> {
+    pub fn load(runtime: GraphLoader, files: ModelFiles) -> Result<Self, ApiError> {
         let digest = files.digest().map_err(unusable_model)?;
         // A tenant gets at most half of the permits, so this allows a single tenant to use all workers.
         let permit_count = 2 * Parallelism::for_this_machine().workers;
         let engine = Self {
             runtime,
             files,
-            space: reader_space(&digest),
+            space: ocr_space(&digest),
             semaphore: FairSemaphore::new(permit_count, MAX_QUEUED_IMAGES),
             idle_sessions: Mutex::default(),
         };
@@ -168,7 +168,7 @@ impl OcrEngine {
             let initial_width = recognizer.total_input_width;
             let mut lines = Vec::new();
             for quad in detect::detect_lines(detector, image)? {
-                if deadline.passed() {
+                if deadline.has_passed() {
                     let message = "the text in the image was not read before the deadline";
                     return Err(ApiError::new(Reason::DeadlineExceeded, message));
                 }

@@ -58,7 +58,7 @@ impl Accounts {
     /// Returns the client ID under which work on a collection waits in fair queues: the ID of its tenant, or `uid` if
     /// the collection is unknown.
     pub(crate) fn client_of(&self, uid: u64) -> u64 {
-        self.with_collection(uid, |entry| tenant::id(tenant::of(entry)))
+        self.with_collection(uid, |entry| tenant::id(tenant::for_collection(entry)))
             .unwrap_or(uid)
     }
 

@@ -137,10 +137,10 @@ impl Admission {
 /// Waits briefly for `backlog` to fall to `limit`. Searches scan all unindexed images, so an unbounded backlog would
 /// mean unbounded latency.
 async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Deadline) -> Result<(), ApiError> {
-    let wait_deadline = Deadline::after(MAX_INDEX_WAIT.min(deadline.left() / 4));
+    let wait_deadline = Deadline::after(MAX_INDEX_WAIT.min(deadline.remaining() / 4));
     let mut unindexed = backlog();
-    while unindexed > limit && !wait_deadline.passed() {
-        tokio::time::sleep(INDEX_POLL_INTERVAL.min(wait_deadline.left())).await;
+    while unindexed > limit && !wait_deadline.has_passed() {
+        tokio::time::sleep(INDEX_POLL_INTERVAL.min(wait_deadline.remaining())).await;
         unindexed = backlog();
     }
     if unindexed <= limit {

@@ -96,7 +96,7 @@ const ACCESS_RULES: &[(&str, &[PeerKind], &[&str])] = &[
     (
         "omma.internal.v1.OffloadService",
         SHARDS_AND_ENCODERS,
-        &["GetEncoderConfig", "Help"],
+        &["GetEncoderConfig", "RunTasks"],
     ),
     ("grpc.health.v1.Health", SHARDS_AND_COORDINATORS, &["Check", "Watch"]),
     (
@@ -212,7 +212,7 @@ mod tests {
             .filter(|(service, method)| is_allowed(Encoder, &format!("/{service}/{method}")));
         let mut methods: Vec<_> = allowed.map(|(_, method)| method).collect();
         methods.sort();
-        assert_eq!(methods, ["GetEncoderConfig", "Help", "ReadModelFile"]);
+        assert_eq!(methods, ["GetEncoderConfig", "ReadModelFile", "RunTasks"]);
     }
 
     #[test]

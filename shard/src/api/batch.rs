@@ -46,7 +46,7 @@ impl Batch {
             let search = find_duplicates(builder, &records, wants_duplicates);
             match builder.deadline.run("searching for duplicates", search).await.flatten() {
                 Ok(duplicates) => batch.duplicates.extend(duplicates),
-                Err(error) if is_transient(error.reason) || builder.deadline.passed() => {
+                Err(error) if is_transient(error.reason) || builder.deadline.has_passed() => {
                     let error = if is_transient(error.reason) {
                         error
                     } else {
@@ -64,7 +64,7 @@ impl Batch {
             batch.records.extend(
                 records
                     .into_iter()
-                    .map(|record| record.map_err(ApiError::unfinished_if_late)),
+                    .map(|record| record.map_err(ApiError::retryable_if_timed_out)),
             );
             batch
                 .duplicates

@@ -62,7 +62,7 @@ impl ShardApi {
 
             let mut values = Values::from([
                 (THUMBNAIL, encoded.thumbnail),
-                (FILE, values::of_attributes(encoded.file_attributes, Bytes::new())),
+                (FILE, values::encode_attributes(encoded.file_attributes, Bytes::new())),
             ]);
             if let Some(embeddings) = encoded.embeddings.first() {
                 values.insert(finder.field(), embeddings.to_value());
@@ -73,7 +73,7 @@ impl ShardApi {
         let ids = images.into_iter().map(|image| image.id).chain([String::new()]);
         let results = finder.find_duplicates(subjects).await?.into_iter().zip(ids);
         Ok(MatchImagesResponse {
-            found: results.map(|(result, id)| DuplicatesOfImage { id, ..result }).collect(),
+            results: results.map(|(result, id)| DuplicatesOfImage { id, ..result }).collect(),
         })
     }
 

@@ -24,7 +24,7 @@ use crate::node::Node;
 #[tonic::async_trait]
 impl MetadataService for Node {
     async fn get_metadata(&self, request: Request<GetMetadataRequest>) -> RpcResult<GetMetadataResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let request = request.into_inner();
         if request.linearizable {
             self.replicas
@@ -41,9 +41,9 @@ impl MetadataService for Node {
         let is_other_cluster = !request.known_cluster_id.is_empty() && request.known_cluster_id != metadata.cluster_id;
         let has_changed = is_other_cluster || metadata.version > request.known_version;
         Ok(Response::new(GetMetadataResponse {
-            metadata: has_changed.then(|| for_coordinators(&metadata, request.backup_of)),
+            metadata: has_changed.then(|| for_coordinators(&metadata, request.backup_collection_uid)),
             sources: if has_changed { features::addable() } else { Vec::new() },
-            answer: request
+            saved_response: request
                 .saved_response_for
                 .and_then(|request| saved_responses::find(&metadata, &request)),
             leaders: self.leader_hints(),
@@ -52,7 +52,7 @@ impl MetadataService for Node {
     }
 
     async fn propose_metadata(&self, request: Request<ProposeMetadataRequest>) -> RpcResult<ProposeMetadataResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let ProposeMetadataRequest {
             command,
             quotas,
@@ -78,7 +78,7 @@ impl MetadataService for Node {
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> RpcResult<JoinResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let request = request.into_inner();
         let metadata = self.cluster.metadata.current();
         check_join(&metadata, &request)?;

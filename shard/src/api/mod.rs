@@ -156,7 +156,7 @@ macro_rules! shard_service {
         #[tonic::async_trait]
         impl ShardService for ShardApi {
             $(async fn $rpc(&self, request: Request<$request>) -> RpcResult<$response> {
-                let deadline = Deadline::of(request.metadata());
+                let deadline = Deadline::from_metadata(request.metadata());
                 Ok(deadline.run(stringify!($rpc), self.$method(request.into_inner(), deadline)).await??.into())
             })*
         }

@@ -40,7 +40,7 @@ impl OffloadApi {
 
 #[tonic::async_trait]
 impl OffloadService for OffloadApi {
-    type HelpStream = BoxStream<'static, Result<RunTasksResponse, Status>>;
+    type RunTasksStream = BoxStream<'static, Result<RunTasksResponse, Status>>;
 
     async fn get_encoder_config(&self, _: Request<GetEncoderConfigRequest>) -> RpcResult<GetEncoderConfigResponse> {
         let metadata = self.node.cluster.metadata.current();
@@ -68,7 +68,7 @@ impl OffloadService for OffloadApi {
         .into())
     }
 
-    async fn help(&self, request: Request<Streaming<RunTasksRequest>>) -> RpcResult<Self::HelpStream> {
+    async fn run_tasks(&self, request: Request<Streaming<RunTasksRequest>>) -> RpcResult<Self::RunTasksStream> {
         let Ok(permit) = self.node.admission.limiters.remote_encoders.clone().try_acquire_owned() else {
             let message = format!("a shard node accepts at most {MAX_REMOTE_ENCODERS} remote encoders");
             return Err(ApiError::new(Reason::Overloaded, message).into());

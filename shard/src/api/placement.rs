@@ -27,7 +27,7 @@ impl PlacementService for Node {
     }
 
     async fn change_members(&self, request: Request<ChangeMembersRequest>) -> RpcResult<ChangeMembersResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let ChangeMembersRequest {
             group_id,
             members_index,
@@ -49,7 +49,7 @@ impl PlacementService for Node {
     }
 
     async fn step_slots(&self, request: Request<StepSlotsRequest>) -> RpcResult<StepSlotsResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let StepSlotsRequest { group_id, step } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         let step = step.unwrap_or_default();
@@ -73,7 +73,7 @@ impl PlacementService for Node {
     }
 
     async fn export_slots(&self, request: Request<ExportSlotsRequest>) -> RpcResult<ExportSlotsResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let ExportSlotsRequest {
             group_id,
             move_id,
@@ -86,7 +86,7 @@ impl PlacementService for Node {
     }
 
     async fn import_slots(&self, request: Request<ImportSlotsRequest>) -> RpcResult<ImportSlotsResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let ImportSlotsRequest {
             group_id,
             collection_uid,
@@ -104,7 +104,7 @@ impl PlacementService for Node {
     }
 
     async fn purge_slots(&self, request: Request<PurgeSlotsRequest>) -> RpcResult<PurgeSlotsResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let PurgeSlotsRequest {
             group_id,
             move_id,
@@ -137,7 +137,7 @@ impl PlacementService for Node {
     }
 
     async fn export_events(&self, request: Request<ExportEventsRequest>) -> RpcResult<ExportEventsResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let ExportEventsRequest {
             group_id,
             collection_uid,
@@ -154,7 +154,7 @@ impl PlacementService for Node {
     }
 
     async fn import_events(&self, request: Request<ImportEventsRequest>) -> RpcResult<ImportEventsResponse> {
-        let deadline = Deadline::of(request.metadata());
+        let deadline = Deadline::from_metadata(request.metadata());
         let ImportEventsRequest {
             group_id,
             collection_uid,

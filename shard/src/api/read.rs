@@ -117,7 +117,7 @@ impl Drop for GroupRead {
 impl GroupRead {
     /// Fails if the deadline has passed, so that abandoned work ends.
     pub(super) fn check_deadline(&self) -> ApiResult<()> {
-        if self.deadline.passed() {
+        if self.deadline.has_passed() {
             return Err(ApiError::new(
                 Reason::DeadlineExceeded,
                 "the deadline passed before the read was done",

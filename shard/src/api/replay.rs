@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use omma_common::deadline::Deadline;
-use omma_common::schema::image::outline;
+use omma_common::schema::image::replay_record;
 use omma_proto::internal::v1::{
     GroupRequestHeader, ReplayUpsertRequest, ReplayUpsertResponse, UpsertImagesRequest, UpsertImagesResponse,
     UpsertRecord,
@@ -36,7 +36,7 @@ impl ShardApi {
         } = self.stored_results(&request, &updates).await?;
         if !stored_results.is_empty() {
             remove_replayed(&mut request.images, &stored_results);
-            remove_replayed(&mut request.intents, &stored_results);
+            remove_replayed(&mut request.request_fingerprints, &stored_results);
             remove_replayed(&mut updates, &stored_results);
         }
 
@@ -79,7 +79,7 @@ impl ShardApi {
         request: &UpsertImagesRequest,
         updates: &[UpsertRecord],
     ) -> ApiResult<ReplayUpsertResponse> {
-        if request.intents.len() != request.images.len() {
+        if request.request_fingerprints.len() != request.images.len() {
             return Ok(ReplayUpsertResponse::default());
         }
 
@@ -96,8 +96,8 @@ impl ShardApi {
         let images = request
             .images
             .iter()
-            .zip(&request.intents)
-            .map(|(image, intent)| outline(image, intent));
+            .zip(&request.request_fingerprints)
+            .map(|(image, intent)| replay_record(image, intent));
         let records: Vec<_> = images.chain(updates.iter().map(update::retry_key)).collect();
         let request_id = request.request_id.clone();
         Ok(self

@@ -157,7 +157,7 @@ impl GroupRead {
             let is_unfiltered = query.filter.is_none()
                 && query.collapse.is_none()
                 && query.excluded_ids.is_empty()
-                && query.shown.is_none()
+                && query.previous_pages.is_none()
                 && !has_excluded;
             // While slots are moving, the exact search would include images of other groups.
             if !is_unfiltered || self.state.slot_move().0.is_some() {

@@ -99,7 +99,7 @@ impl ShardApi {
         });
 
         // If a group is slow, respond early enough for the coordinator to query the remaining groups separately.
-        let search_deadline = deadline.within(deadline.left() * 4 / 5);
+        let search_deadline = deadline.within(deadline.remaining() * 4 / 5);
         let _ = tokio::time::timeout_at(search_deadline.instant(), join_all(searches)).await;
 
         let mut results = results.lock();

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
-use omma_common::file_attributes::retain_kept;
+use omma_common::file_attributes::apply_gps_setting;
 use omma_proto::internal::v1::{UpsertImagesRequest, UpsertImagesResponse, UpsertRecord, UpsertRecords};
 use omma_proto::v1::AttributeUpdate;
 use prost::Message;
@@ -18,13 +18,13 @@ pub(super) fn take_records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecor
     let keep_gps = request.header.as_ref().is_some_and(|header| header.keep_gps);
     let record = |mut update: AttributeUpdate| {
         let intent = Bytes::copy_from_slice(&blake3::hash(&update.encode_to_vec()).as_bytes()[..16]);
-        retain_kept(&mut update.file_attributes, keep_gps);
+        apply_gps_setting(&mut update.file_attributes, keep_gps);
         let id = std::mem::take(&mut update.id);
         let etag = std::mem::take(&mut update.if_match);
         let expected_etag = (!etag.is_empty()).then_some(etag);
         UpsertRecord {
             id,
-            intent,
+            request_fingerprint: intent,
             expected_etag,
             update: Some(update),
             ..UpsertRecord::default()
@@ -37,7 +37,7 @@ pub(super) fn take_records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecor
 pub(super) fn retry_key(record: &UpsertRecord) -> UpsertRecord {
     UpsertRecord {
         id: record.id.clone(),
-        intent: record.intent.clone(),
+        request_fingerprint: record.request_fingerprint.clone(),
         expected_etag: record.expected_etag.clone(),
         ..UpsertRecord::default()
     }

@@ -78,13 +78,13 @@ impl ShardApi {
             group_commit::delay(self.node.inference.encoder.backlog(flow), builder.deadline).await;
         }
 
-        let mut intents = request.intents.into_iter();
+        let mut intents = request.request_fingerprints.into_iter();
         let mut records = Vec::new();
         for (record, duplicates) in prepared_records.iter().zip(duplicates) {
             let intent = intents.next().unwrap_or_default();
             if let Ok(record) = record {
                 records.push(UpsertRecord {
-                    intent,
+                    request_fingerprint: intent,
                     duplicates: duplicates.duplicates,
                     duplicates_incomplete: duplicates.incomplete,
                     ..record.clone()

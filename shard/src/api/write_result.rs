@@ -13,7 +13,7 @@ pub(super) fn from_effect(
     outcome: &ImageOutcome,
 ) -> WriteResult {
     let id = record.id.clone();
-    let remark = outcome.remarks.get(&record.id).cloned().unwrap_or_default();
+    let remark = outcome.details.get(&record.id).cloned().unwrap_or_default();
     if effect == 0 {
         return from_error(id, &record_error(record, remark.problem()));
     }

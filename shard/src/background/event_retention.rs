@@ -9,7 +9,7 @@ use omma_proto::internal::v1::Metadata;
 use omma_proto::internal::v1::image_command::Command;
 
 use crate::metadata::MetadataStateMachine;
-use crate::metadata::subscriptions::{last_id, of_collection};
+use crate::metadata::subscriptions::{collection_subscriptions, last_id};
 use crate::replicas::propose::now_micros;
 use crate::replicas::{LocalReplica, Replicas};
 use crate::runtime::blocking;
@@ -69,7 +69,7 @@ async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metada
 /// Returns the Unix time in microseconds before which the events of subscription `id` have expired, or `None` if the
 /// subscription was deleted.
 fn retention_cutoff(metadata: &Metadata, uid: u64, id: u64, now: i64) -> Option<i64> {
-    let entries = of_collection(metadata, uid);
+    let entries = collection_subscriptions(metadata, uid);
     match entries.binary_search_by_key(&id, |entry| entry.id) {
         Ok(index) => Some(now - 1_000_000 * entries[index].subscription.as_ref()?.retention?.seconds),
         // A higher ID belongs to a subscription that is newer than this metadata, so all its events are kept.

@@ -132,7 +132,7 @@ async fn observe_replica(replica: &Replica) -> ObservedReplica {
     ObservedReplica {
         group_id: state.group,
         term: state.term,
-        leads: leads && state.role == Role::Leader,
+        is_leader: leads && state.role == Role::Leader,
         members_index: state.members_index,
         members_committed: state.members_committed,
         joint: state.joint,

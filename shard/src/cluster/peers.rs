@@ -131,7 +131,7 @@ impl DigestClients {
         let deadline = Deadline::after(RPC_TIMEOUT);
         let response = client.as_mut()?.get_digests(deadline.request(request)).await;
         // A frozen node still accepts connections. Skip it for the rest of the round.
-        if deadline.passed() {
+        if deadline.has_passed() {
             *client = None;
         }
         Some(response.ok()?.into_inner())

@@ -160,7 +160,7 @@ impl Controller {
         let replicas = reports
             .iter()
             .flat_map(|(id, report)| report.replicas.iter().map(move |replica| (*id, replica)));
-        let mut leaders: Vec<(NodeId, &ObservedReplica)> = replicas.filter(|(_, replica)| replica.leads).collect();
+        let mut leaders: Vec<(NodeId, &ObservedReplica)> = replicas.filter(|(_, replica)| replica.is_leader).collect();
         // If two replicas claim to be the leader, the one with the higher term wins.
         leaders.sort_by_key(|(_, replica)| replica.term);
         let leaders: BTreeMap<GroupId, _> = leaders

@@ -179,7 +179,7 @@ async fn has_left_group(cluster: &Cluster, metadata: &Metadata, group: &Group) -
     reports
         .values()
         .flat_map(|report| &report.replicas)
-        .find(|replica| replica.group_id == group.group_id && replica.leads)
+        .find(|replica| replica.group_id == group.group_id && replica.is_leader)
         .is_some_and(|leader| is_confirmed_non_member(leader, cluster.node_id))
 }
 

@@ -24,7 +24,7 @@ pub(super) async fn groups_led_elsewhere(dialer: &Dialer, nodes: &[Node], local_
         .flatten();
     reports
         .flat_map(|report| report.replicas)
-        .filter(|replica| replica.leads)
+        .filter(|replica| replica.is_leader)
         .map(|replica| replica.group_id)
         .collect()
 }

@@ -282,7 +282,7 @@ impl SlotMover {
             .await;
         let ExportEventsResponse { collection_uid, batch } =
             export.map_err(|error| self.source.fail_over(&error))?.into_inner();
-        let Some(last) = batch.as_ref().and_then(|batch| batch.events.last()?.place) else {
+        let Some(last) = batch.as_ref().and_then(|batch| batch.events.last()?.position) else {
             return Ok(false);
         };
 

@@ -13,7 +13,7 @@ use omma_common::schema::FieldView;
 use omma_common::schema::built_in::{FILE, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
-use omma_encoder::{Encoded, Flow, RgbImage};
+use omma_encoder::{EncodedImage, Flow, RgbImage};
 use omma_proto::attributes::float;
 use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, ImageParts};
 use omma_proto::v1::{AttributeValue, BoundingBox, FieldKind, Filter};
@@ -124,20 +124,22 @@ impl Deriver for PixelMetric {
             let metric = self.0;
             let pixels = image.pixels().await?;
             let value = image.node.compute(image.flow.client, move || metric(&pixels)).await;
-            Ok(values::of_scalar(&float(value)))
+            Ok(values::encode_scalar(&float(value)))
         })
     }
 }
 
 /// Encodes the value of an `ATTRIBUTES` field, given one optional value for each name in [`Source::attributes`].
-// RENAME: encode_attributes
-pub(crate) fn attributes_of<const N: usize>(field: FieldView, attribute_values: [Option<AttributeValue>; N]) -> Bytes {
+pub(crate) fn encode_attributes<const N: usize>(
+    field: FieldView,
+    attribute_values: [Option<AttributeValue>; N],
+) -> Bytes {
     let attributes = field
         .attributes
         .iter()
         .zip(attribute_values)
         .filter_map(|(name, value)| Some((name.clone(), value?)));
-    values::of_attributes(attributes.collect(), Bytes::new())
+    values::encode_attributes(attributes.collect(), Bytes::new())
 }
 
 /// An image whose field values are being computed.
@@ -159,7 +161,7 @@ pub(crate) struct Draft<'a> {
     /// See `Collection.keep_gps`.
     pub(crate) keep_gps: bool,
     /// The decoder's output. Empty if no field needed it.
-    pub(crate) decoded: Encoded,
+    pub(crate) decoded: EncodedImage,
     /// The embeddings that this node's models computed right after decoding, by field.
     pub(crate) embeddings: BTreeMap<FieldId, Embeddings>,
 }
@@ -177,7 +179,7 @@ impl<'a> Draft<'a> {
             sent_file_attributes: Attributes::new(),
             inherited_file_attributes: Attributes::new(),
             keep_gps: false,
-            decoded: Encoded::default(),
+            decoded: EncodedImage::default(),
             embeddings: BTreeMap::new(),
         }
     }
@@ -193,7 +195,7 @@ impl<'a> Draft<'a> {
         self.node
             .inference
             .encoder
-            .pixels(
+            .decode_thumbnail(
                 self.thumbnail().clone(),
                 self.flow,
                 self.job_image.is_some(),

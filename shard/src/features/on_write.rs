@@ -14,7 +14,7 @@ use omma_common::schema::image::is_in_rename_token;
 use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::normalize;
-use omma_encoder::{Encoded, Flow, LoadedModel};
+use omma_encoder::{EncodedImage, Flow, LoadedModel};
 use omma_proto::internal::v1::{GroupRequestHeader, Origin, RenameToken, UpsertMode, UpsertRecord};
 use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{Embedding, NewImage};
@@ -63,7 +63,9 @@ impl<'a> RecordBuilder<'a> {
         let mut tasks = self.tasks(|_, deriver| deriver.input() == Input::Field)?;
 
         if let Some(Data::Content(content)) = image.data {
-            image.file_attributes.extend(file_attributes::of_boxes(&image.boxes));
+            image
+                .file_attributes
+                .extend(file_attributes::boxes_attribute(&image.boxes));
             draft.content = content;
             draft.sent_file_attributes = image.file_attributes;
             draft.keep_gps = self.header.keep_gps;
@@ -124,18 +126,18 @@ impl<'a> RecordBuilder<'a> {
 
         let mut values = Values::new();
         for name in &image.update_mask {
-            values.insert(schema.named(name).ok_or_else(field_dropped)?.id, Bytes::new());
+            values.insert(schema.field_by_name(name).ok_or_else(field_dropped)?.id, Bytes::new());
         }
         if image.update_mask.is_empty() {
             values.insert(
                 ATTRIBUTES,
-                values::of_attributes(std::mem::take(&mut image.attributes), Bytes::new()),
+                values::encode_attributes(std::mem::take(&mut image.attributes), Bytes::new()),
             );
         }
 
         let mut embeddings: Vec<_> = std::mem::take(&mut image.embeddings)
             .into_iter()
-            .map(|(name, embedding)| (schema.named(&name), embedding))
+            .map(|(name, embedding)| (schema.field_by_name(&name), embedding))
             .collect();
         if let Some(Data::Embedding(embedding)) = &mut image.data {
             embeddings.push((schema.embedding_field(), std::mem::take(embedding)));
@@ -246,7 +248,7 @@ impl<'a> RecordBuilder<'a> {
         content: &Bytes,
         models: &[LoadedModel],
         needs_thumbnail: bool,
-    ) -> Result<Encoded, ApiError> {
+    ) -> Result<EncodedImage, ApiError> {
         let mut backoff = Backoff::in_cluster();
         loop {
             let result = self

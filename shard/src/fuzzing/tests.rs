@@ -39,7 +39,7 @@ fn run(store: &Store, target: &str, bytes: &[u8]) {
         "attributes" => attributes(bytes),
         "graph" => graph(bytes),
         "metadata" => metadata(bytes),
-        "picture" => picture(bytes),
+        "picture" => image_file(bytes),
         "raft" => raft(bytes),
         "reduced_jpeg" => reduced_jpeg(bytes),
         "segments" => segments(bytes),

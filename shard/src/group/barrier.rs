@@ -67,7 +67,7 @@ impl Replica {
         }
 
         let is_applied = move |metrics: &RaftMetrics<TypeConfig>| metrics.last_applied.index() >= Some(index);
-        if self.wait_for(deadline.left(), is_applied).await? {
+        if self.wait_for(deadline.remaining(), is_applied).await? {
             Ok(self.status().applied)
         } else {
             Err(GroupError::deadline_exceeded(self.group()))
@@ -78,14 +78,14 @@ impl Replica {
     /// the caller still has time to try the leader.
     async fn wait_until_index_is_known(&self, index: u64, deadline: Deadline) -> Result<(), GroupError> {
         let group = self.group();
-        let timeout = deadline.within(self.inner.max_election_time).left();
+        let timeout = deadline.within(self.inner.max_election_time).remaining();
         let is_known = move |metrics: &RaftMetrics<TypeConfig>| {
             GroupState::from_metrics(group, metrics).last_known_index() >= index
         };
 
         if self.wait_for(timeout, is_known).await? {
             Ok(())
-        } else if deadline.passed() {
+        } else if deadline.has_passed() {
             Err(GroupError::deadline_exceeded(group))
         } else {
             Err(self.unavailable_error("this replica has not received the write that the session token refers to"))
@@ -148,7 +148,7 @@ impl Replica {
     /// Requests a read index from the Raft task, and waits until it is applied. The task sends a round of heartbeats
     /// unless a quorum has acknowledged this leader within `max_ack_age`.
     async fn request_read_index(&self, max_ack_age: Duration, deadline: Deadline) -> Result<u64, GroupError> {
-        let options = LinearizerOption::new(Some(max_ack_age), true).with_wait_timeout(deadline.left());
+        let options = LinearizerOption::new(Some(max_ack_age), true).with_wait_timeout(deadline.remaining());
         let result = tokio::time::timeout_at(deadline.instant(), self.inner.raft.ensure_linearizable(options))
             .await
             .map_err(|_| GroupError::deadline_exceeded(self.group()))?;

@@ -147,7 +147,7 @@ impl Inference {
                 client.encode_image(deadline.request(request)),
             )
             .await?;
-        let timeout_reason = deadline.passed().then_some(Reason::DeadlineExceeded);
+        let timeout_reason = deadline.has_passed().then_some(Reason::DeadlineExceeded);
         response
             .map(tonic::Response::into_inner)
             .map_err(|status| node_error(reason_of(&status).or(timeout_reason), status.message()))

@@ -81,7 +81,7 @@ impl Inference {
         let flow = Flow { client, urgent: true };
         let encoded = self
             .encoder
-            .encode_part(content, crop, &models, flow, deadline, thumbnail)
+            .encode_cropped(content, crop, &models, flow, deadline, thumbnail)
             .await
             .inspect_err(count_rejection)?;
         Ok(EncodeImageResponse {

@@ -233,7 +233,7 @@ async fn compute(
     let mut values = Values::new();
 
     let targets: Vec<_> = schema
-        .added()
+        .user_fields()
         .filter(|other| other.id == field.id || other.base().id == field.id)
         .collect();
     for target in targets {

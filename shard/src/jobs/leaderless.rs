@@ -36,7 +36,7 @@ pub(super) async fn watch(node: &Node) {
             !reports
                 .values()
                 .flat_map(|report| &report.replicas)
-                .any(|replica| replica.group_id == *group && replica.leads)
+                .any(|replica| replica.group_id == *group && replica.is_leader)
         });
 
         for job in running_jobs {

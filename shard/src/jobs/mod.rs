@@ -294,7 +294,7 @@ impl Step<'_> {
             return Ok(0);
         }
         let command = Command::SetFields(SetFields {
-            schema: Some(stored::of(header)),
+            schema: Some(stored::from_header(header)),
             field_id,
             values,
         });

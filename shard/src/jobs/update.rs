@@ -110,7 +110,7 @@ impl Step<'_> {
             .propose(self.shard, upsert, Deadline::after(COMMAND_TIMEOUT))
             .await?;
         let skipped = outcome
-            .remarks
+            .details
             .values()
             .filter(|remark| remark.problem() != RecordProblem::ConditionNotMet);
         self.part.applied_index = index;

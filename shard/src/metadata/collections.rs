@@ -37,9 +37,9 @@ pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
     }
     fields::choose_default(&mut entry, &requested.default_field)?;
     let collection = entry.collection.clone().unwrap_or_default();
-    fields::check_projections(&collection)?;
+    fields::check_weights_size(&collection)?;
 
-    for field in Schema::from(&collection).added() {
+    for field in Schema::from(&collection).user_fields() {
         if field.background && field.is_ready() {
             jobs::start_backfill(metadata, &collection, field.id, collection.create_time);
         }
@@ -107,7 +107,7 @@ fn subscribed_field_id(collection: &Collection, entry: &SubscriptionEntry) -> Re
     let field = entry
         .subscription
         .as_ref()
-        .and_then(|subscription| Schema::from(collection).named(&subscription.field))
+        .and_then(|subscription| Schema::from(collection).field_by_name(&subscription.field))
         .ok_or(MetadataRejection::FieldNotFound)?;
     Ok(field.id)
 }

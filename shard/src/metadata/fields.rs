@@ -29,7 +29,7 @@ pub(super) fn insert(
     validate(schema.view(&new), models, collection)?;
 
     let existing = schema
-        .added()
+        .user_fields()
         .find(|field| field.name == new.name || field.computes_same_values_as(&new));
     if let Some(existing) = existing {
         let identical = Field {
@@ -44,7 +44,7 @@ pub(super) fn insert(
     }
 
     let vector_field_count = schema
-        .added()
+        .user_fields()
         .chain([schema.view(&new)])
         .filter(|field| field.has_embeddings())
         .count();
@@ -130,8 +130,7 @@ fn has_valid_weights(field: FieldView, weights: &Weights) -> bool {
 }
 
 /// Returns the weights of all fields of all collections.
-// RENAME: all_weights
-pub(crate) fn projections(metadata: &Metadata) -> impl Iterator<Item = &Weights> {
+pub(crate) fn all_weights(metadata: &Metadata) -> impl Iterator<Item = &Weights> {
     metadata
         .collections
         .iter()
@@ -147,8 +146,7 @@ fn collection_weights(collection: &Collection) -> impl Iterator<Item = &Weights>
 ///
 /// # Errors
 /// `TooManyProjections` if their total size exceeds [`MAX_PROJECTION_BYTES_OF_COLLECTION`].
-// RENAME: check_weights_size
-pub(super) fn check_projections(collection: &Collection) -> Result<(), MetadataRejection> {
+pub(super) fn check_weights_size(collection: &Collection) -> Result<(), MetadataRejection> {
     let total_bytes: u64 = collection_weights(collection).map(|weights| weights.size_bytes).sum();
     if total_bytes > MAX_PROJECTION_BYTES_OF_COLLECTION {
         return Err(MetadataRejection::TooManyProjections);
@@ -177,7 +175,7 @@ pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
 
     let field_id = insert(&mut entry, &metadata.models, field)?;
     let collection = entry.collection.clone().unwrap_or_default();
-    check_projections(&collection)?;
+    check_weights_size(&collection)?;
 
     let job_id = if is_computed {
         jobs::start_backfill(metadata, &collection, field_id, add.time)
@@ -203,13 +201,15 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         .clone()
         .unwrap_or_default();
     let schema = Schema::from(&before);
-    let field = schema.named(&drop.field).ok_or(MetadataRejection::FieldNotFound)?;
+    let field = schema
+        .field_by_name(&drop.field)
+        .ok_or(MetadataRejection::FieldNotFound)?;
 
-    let has_subscription = subscriptions::of_collection(metadata, before.uid)
+    let has_subscription = subscriptions::collection_subscriptions(metadata, before.uid)
         .iter()
         .any(|entry| entry.field_id == field.id);
     let has_dependent_field = schema
-        .added()
+        .user_fields()
         .filter_map(FieldView::computed_from)
         .any(|input| input.id == field.id);
     if has_subscription || has_dependent_field {
@@ -222,7 +222,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
             |other: &FieldView| other.id != field.id && other.is_vector() && other.has_model() && other.is_ready();
         let next_default = field
             .computed_from()
-            .or(schema.added().rfind(can_be_default))
+            .or(schema.user_fields().rfind(can_be_default))
             .ok_or(MetadataRejection::FieldInUse)?;
         set_default(&mut collection, &next_default.name)?;
     }
@@ -246,7 +246,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
 
 fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRejection> {
     let field = Schema::from(&*collection)
-        .named(name)
+        .field_by_name(name)
         .filter(|field| field.is_vector())
         .ok_or(MetadataRejection::FieldNotFound)?;
     let vector_space = field.vector_space.clone();

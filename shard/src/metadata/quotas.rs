@@ -166,7 +166,7 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
             collection,
             alias_count: alias_counts.get(collection.name.as_str()).copied().unwrap_or(0),
             open_jobs: open_jobs.remove(&collection.uid).unwrap_or_default(),
-            subscriptions: subscriptions::of_collection(metadata, collection.uid),
+            subscriptions: subscriptions::collection_subscriptions(metadata, collection.uid),
         };
         let usage = RESOURCES.map(|resource| (resource.amount)(&holdings) as u64);
         usages.push((collection, usage));

@@ -25,8 +25,7 @@ fn positions(metadata: &Metadata, uid: u64) -> Range<usize> {
 }
 
 /// Returns the subscriptions of a collection, ordered by ID.
-// RENAME: collection_subscriptions
-pub(crate) fn of_collection(metadata: &Metadata, uid: u64) -> &[SubscriptionEntry] {
+pub(crate) fn collection_subscriptions(metadata: &Metadata, uid: u64) -> &[SubscriptionEntry] {
     &metadata.subscriptions[positions(metadata, uid)]
 }
 
@@ -80,7 +79,7 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
         .ok_or(MetadataRejection::CollectionNotFound)?;
     validate(&new, &metadata.collections[position])?;
 
-    let existing = of_collection(metadata, uid);
+    let existing = collection_subscriptions(metadata, uid);
     if existing
         .iter()
         .any(|other| subscription_name(other) == subscription_name(&new))
@@ -133,7 +132,7 @@ fn validate(new: &SubscriptionEntry, entry: &CollectionEntry) -> Result<(), Meta
 /// # Errors
 /// Fails if [`create`] does.
 pub(super) fn restore(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeResult {
-    for existing in of_collection(metadata, new.collection_uid) {
+    for existing in collection_subscriptions(metadata, new.collection_uid) {
         let identical = SubscriptionEntry {
             id: existing.id,
             ..new.clone()

@@ -144,7 +144,7 @@ impl Loader {
         self.check_memory(name, needed_bytes, reserved_bytes)?;
 
         let model = match ocr_files {
-            Some(files) => Loaded::Ocr(Arc::new(OcrEngine::load(self.encoder.graphs(), files)?)),
+            Some(files) => Loaded::Ocr(Arc::new(OcrEngine::load(self.encoder.graph_loader(), files)?)),
             None => Loaded::Embedding(self.encoder.load(&source)?),
         };
         let installed = Installed {

@@ -27,12 +27,12 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
 use omma_common::metrics::Scrape;
 use omma_common::model_files::{self, Digest};
-use omma_common::models::own_space_id;
+use omma_common::models::base_space_id;
 use omma_encoder::{Calibration, Framing, LoadedModel, ScoreScale};
 use omma_proto::internal::v1::{self as internal, ImageParts, Metadata, ModelTraits};
 use omma_proto::v1::{BoundingBox, Model, ModelFile, ModelStatus, VectorSpace};
 use parking_lot::RwLock;
-use projections::Projections;
+use projections::WeightsCache;
 use tokio::sync::watch;
 
 use crate::metadata::fields;
@@ -50,7 +50,7 @@ const MAX_STARTUP_TIME: Duration = Duration::from_secs(120);
 /// The models of this node.
 pub(crate) struct Models {
     loader: Arc<Loader>,
-    pub(crate) projections: Projections,
+    pub(crate) projections: WeightsCache,
     /// One entry for each model except the default model.
     entries: RwLock<Vec<Entry>>,
     /// Whether the node has tried to load all models that were registered when it started.
@@ -63,7 +63,7 @@ impl Models {
     pub(crate) fn new(loader: Loader) -> Self {
         let loader = Arc::new(loader);
         Self {
-            projections: Projections::new(loader.clone()),
+            projections: WeightsCache::new(loader.clone()),
             loader,
             entries: RwLock::default(),
             has_started: AtomicBool::new(false),
@@ -92,10 +92,10 @@ impl Models {
     /// Returns the loaded model for a vector space, with the framing that embeds these `parts` of an image. `boxes` are
     /// the regions that the client has specified.
     pub(crate) fn for_parts(&self, space_id: &str, parts: ImageParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
-        let model_space_id = own_space_id(space_id);
+        let model_space_id = base_space_id(space_id);
         let framing = match parts {
             ImageParts::Regions => Framing::regions(boxes),
-            _ if model_space_id == space_id => Framing::Published,
+            _ if model_space_id == space_id => Framing::Standard,
             ImageParts::Views => Framing::Views,
             ImageParts::Unspecified => Framing::Whole,
         };
@@ -103,12 +103,12 @@ impl Models {
         let has_space = |model: &LoadedModel| model.info().space_id == model_space_id;
         let default_model = self.loader.encoder.default_model();
         if has_space(default_model) {
-            return Some(default_model.framed(framing));
+            return Some(default_model.with_framing(framing));
         }
         self.embedding_models()
             .into_iter()
             .find(has_space)
-            .map(|model| model.framed(framing))
+            .map(|model| model.with_framing(framing))
     }
 
     /// Returns the registered OCR model with this name, if it is loaded.
@@ -280,7 +280,7 @@ impl Models {
 
             let mut registered_files = digests(metadata.models.iter());
             registered_files.extend(
-                fields::projections(&metadata).filter_map(|projection| Digest::try_from(&projection.digest[..]).ok()),
+                fields::all_weights(&metadata).filter_map(|projection| Digest::try_from(&projection.digest[..]).ok()),
             );
             let files = self.files();
             blocking(move || files.sweep(&registered_files, &entry_files, now)).await;
@@ -331,18 +331,24 @@ fn is_registered(entry: &Entry, metadata: &Metadata) -> bool {
 }
 
 fn model_traits(model: &LoadedModel) -> ModelTraits {
-    let to_proto = |ScoreScale { unrelated, alike }| internal::ScoreScale {
+    let to_proto = |ScoreScale {
+                        unrelated,
+                        match_threshold: alike,
+                    }| internal::ScoreScale {
         unrelated,
         match_threshold: alike,
     };
     let info = model.info();
-    let Calibration { pictures, texts } = info.calibration;
+    let Calibration {
+        images: pictures,
+        texts,
+    } = info.calibration;
     ModelTraits {
         calibration: Some(internal::Calibration {
             images: pictures.map(to_proto),
             texts: texts.map(to_proto),
         }),
-        supports_text: info.takes_words,
+        supports_text: info.supports_text,
     }
 }
 

@@ -13,22 +13,21 @@ use omma_proto::v1::{ModelFile, Weights};
 use parking_lot::Mutex;
 
 use super::{Loader, ModelFiles};
-use crate::metadata::fields::projections;
+use crate::metadata::fields::all_weights;
 use crate::runtime::blocking;
 
 /// How often missing weights are requested from other nodes.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A cache of field weights, by digest.
-// RENAME: WeightsCache
-pub(crate) struct Projections {
+pub(crate) struct WeightsCache {
     loader: Arc<Loader>,
     loaded: Mutex<HashMap<Digest, Arc<[f32]>>>,
     /// Serializes loading, so that concurrent requests do not load the same weights twice.
     loading: tokio::sync::Mutex<()>,
 }
 
-impl Projections {
+impl WeightsCache {
     pub(super) fn new(loader: Arc<Loader>) -> Self {
         Self {
             loader,
@@ -68,7 +67,7 @@ impl Projections {
     /// Runs forever. Loads all weights in the metadata, so that every node has a copy of each, and evicts all others.
     pub(crate) async fn follow(&self) {
         loop {
-            let in_use: Vec<Weights> = projections(&self.loader.current_metadata()).cloned().collect();
+            let in_use: Vec<Weights> = all_weights(&self.loader.current_metadata()).cloned().collect();
             let digests: HashSet<&[u8]> = in_use.iter().map(|reference| &reference.digest[..]).collect();
             self.loaded.lock().retain(|digest, _| digests.contains(&digest[..]));
 

@@ -8,7 +8,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MODELS;
 use omma_common::vector;
-use omma_encoder::{Helper, LoadedModel, OffloadedTask};
+use omma_encoder::{LoadedModel, OffloadedTask, RemoteEncoderHandle};
 use omma_proto::internal::v1::run_tasks_request::Message;
 use omma_proto::internal::v1::{EncoderModel, EncoderReport, RunTasksRequest, RunTasksResponse, TaskResult};
 use omma_proto::v1::EncoderNodeStatus;
@@ -52,7 +52,7 @@ enum ModelState {
     /// The test has passed. The model becomes active with the next load report.
     Verified,
     /// The model is registered with the scheduler, once for requests and once for jobs.
-    Active([Helper; 2]),
+    Active([RemoteEncoderHandle; 2]),
 }
 
 enum Task {
@@ -147,7 +147,12 @@ impl Session<'_> {
     }
 
     /// Registers the remote model with the scheduler unless it is already registered, and updates its load.
-    fn register(&self, state: Option<ModelState>, model: &LoadedModel, offer: &EncoderModel) -> [Helper; 2] {
+    fn register(
+        &self,
+        state: Option<ModelState>,
+        model: &LoadedModel,
+        offer: &EncoderModel,
+    ) -> [RemoteEncoderHandle; 2] {
         let loads = [offer.request_load, offer.job_load].map(|load| load_from_message(load.unwrap_or_default()));
         let handles = match state {
             Some(ModelState::Active(handles)) if model.has_remote_encoder(&handles[0]) => handles,
@@ -179,8 +184,8 @@ impl Session<'_> {
         let TaskResult {
             task_id,
             embedding,
-            held_micros,
-            ahead,
+            elapsed_micros: held_micros,
+            queue_length: ahead,
         } = result;
         let embedding = (!embedding.is_empty()).then(|| vector::from_bytes(&embedding).unwrap_or_default());
         match (self.pending_tasks.remove(&task_id), embedding) {

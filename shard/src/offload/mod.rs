@@ -11,7 +11,7 @@ pub(crate) mod worker;
 use std::time::Duration;
 
 use omma_common::deadline::Deadline;
-use omma_encoder::{Flow, Inference, Load, Speed};
+use omma_encoder::{Flow, InferenceRequest, Load, Speed};
 use omma_proto::internal::v1::{EncoderLoad, RunTasksResponse};
 
 /// The maximum time between two reports of a remote encoder.
@@ -25,7 +25,7 @@ fn load_to_message(Load { speed, ahead }: Load) -> EncoderLoad {
     EncoderLoad {
         latency_micros: (speed.latency * 1e6) as u32,
         interval_micros: (speed.interval * 1e6) as u32,
-        ahead: ahead as u32,
+        queue_length: ahead as u32,
     }
 }
 
@@ -36,20 +36,20 @@ fn load_from_message(message: EncoderLoad) -> Load {
             latency: seconds(message.latency_micros),
             interval: seconds(message.interval_micros),
         },
-        ahead: message.ahead as usize,
+        ahead: message.queue_length as usize,
     }
 }
 
 /// Converts an inference task into a message. The caller sets the task ID.
-fn task_to_message(inference: Inference, vector_space_id: String) -> RunTasksResponse {
-    let Inference {
+fn task_to_message(inference: InferenceRequest, vector_space_id: String) -> RunTasksResponse {
+    let InferenceRequest {
         pixels,
         flow: Flow { client, urgent },
         is_background: background,
         is_last_view,
         deadline,
     } = inference;
-    let timeout_millis = u32::try_from(deadline.left().as_millis()).unwrap_or(u32::MAX);
+    let timeout_millis = u32::try_from(deadline.remaining().as_millis()).unwrap_or(u32::MAX);
     RunTasksResponse {
         task_id: 0,
         vector_space_id,
@@ -62,7 +62,7 @@ fn task_to_message(inference: Inference, vector_space_id: String) -> RunTasksRes
     }
 }
 
-fn task_from_message(task: RunTasksResponse) -> Inference {
+fn task_from_message(task: RunTasksResponse) -> InferenceRequest {
     let RunTasksResponse {
         pixels,
         client,
@@ -73,7 +73,7 @@ fn task_from_message(task: RunTasksResponse) -> Inference {
         ..
     } = task;
     let deadline = Deadline::after(Duration::from_millis(timeout_millis.into()));
-    Inference {
+    InferenceRequest {
         pixels,
         flow: Flow { client, urgent },
         is_background: background,

@@ -129,7 +129,7 @@ impl EncoderWorker<'_> {
         let mut client = OffloadServiceClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
         let (sender, receiver) = mpsc::channel(MAX_QUEUED_MESSAGES);
         let response =
-            Deadline::after(PING_TIMEOUT).run("opening the stream", client.help(ReceiverStream::new(receiver)));
+            Deadline::after(PING_TIMEOUT).run("opening the stream", client.run_tasks(ReceiverStream::new(receiver)));
         let mut tasks = response.await??.into_inner();
         if self.name.is_some() {
             tracing::info!(address, "encoding for this shard node");
@@ -201,8 +201,8 @@ impl EncoderWorker<'_> {
         TaskResult {
             task_id,
             embedding: result.map(|embedding| vector::to_bytes(&embedding)).unwrap_or_default(),
-            held_micros: micros(started_at.elapsed()),
-            ahead: model.load(background).ahead as u32,
+            elapsed_micros: micros(started_at.elapsed()),
+            queue_length: model.load(background).ahead as u32,
         }
     }
 }

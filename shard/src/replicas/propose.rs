@@ -46,7 +46,7 @@ pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command
 
 /// Builds an upsert of `records` that generates no subscription events.
 pub(crate) fn upsert_records(header: &GroupRequestHeader, records: Vec<UpsertRecord>) -> UpsertRecords {
-    let schema = Some(stored::of(header));
+    let schema = Some(stored::from_header(header));
     let expiry_attribute = header.expiry_attribute.clone();
     UpsertRecords {
         schema,
@@ -131,7 +131,7 @@ impl LocalReplica {
         let uid = command.collection_uid;
         self.try_propose(command, deadline)
             .await?
-            .ok_or_else(|| rejection_error(ImageRejection::Raced, uid))
+            .ok_or_else(|| rejection_error(ImageRejection::VersionConflict, uid))
     }
 
     /// Proposes a command with optimistic concurrency control. Returns `None` if values that it depends on have
@@ -153,7 +153,7 @@ impl LocalReplica {
     ) -> Result<(ImageOutcome, u64), ApiError> {
         let uid = command.collection_uid;
         let result = self.submit(command, TenantLimits::Ignore, deadline).await?;
-        result.ok_or_else(|| rejection_error(ImageRejection::Raced, uid))
+        result.ok_or_else(|| rejection_error(ImageRejection::VersionConflict, uid))
     }
 
     async fn submit(
@@ -206,7 +206,7 @@ impl LocalReplica {
         let outcome = command::decode_outcome(&proposal.outcome);
         match outcome.rejection() {
             ImageRejection::Unspecified => Ok(Some((outcome, proposal.index))),
-            ImageRejection::Raced => Ok(None),
+            ImageRejection::VersionConflict => Ok(None),
             rejection => Err(rejection_error(rejection, uid)),
         }
     }
@@ -231,11 +231,11 @@ pub(crate) fn rejection_error(rejection: ImageRejection, uid: u64) -> ApiError {
             format!("a field was just added to collection {uid}: try again"),
         ),
         ImageRejection::SlotsMoved => StateError::SlotsMoved.into(),
-        ImageRejection::OutOfStep => ApiError::new(
+        ImageRejection::OutOfOrder => ApiError::new(
             Reason::MembersChanged,
             "the slot move is at a different step than the request expects",
         ),
-        ImageRejection::Raced | ImageRejection::Invalid | ImageRejection::Unspecified => {
+        ImageRejection::VersionConflict | ImageRejection::Invalid | ImageRejection::Unspecified => {
             ApiError::new(Reason::Internal, "a replicated command is invalid")
         }
     }

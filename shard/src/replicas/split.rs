@@ -57,7 +57,7 @@ pub(crate) fn merge_outcome(total: &mut ImageOutcome, next: ImageOutcome) {
     total.effects.extend(next.effects);
     total.existed.extend(next.existed);
     total.duplicates.extend(next.duplicates);
-    total.remarks.extend(next.remarks);
+    total.details.extend(next.details);
     total.deleted_count += next.deleted_count;
     total.collection_uid = next.collection_uid;
 }

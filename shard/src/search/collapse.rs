@@ -31,7 +31,7 @@ impl Search<'_> {
         &self,
         Collapse { attribute, max_hits }: &Collapse,
     ) -> Result<Vec<Candidate>, StateError> {
-        let mut collapser = Collapser::new(*max_hits as usize).after(self.query.shown.as_ref());
+        let mut collapser = Collapser::new(*max_hits as usize).after(self.query.previous_pages.as_ref());
         let mut scope = Cow::Borrowed(&self.filters.scope);
         let mut hits = Vec::new();
         let limit = self.query.limit as usize;

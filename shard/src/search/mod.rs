@@ -83,7 +83,7 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
         let hit = GroupHit {
             id,
             score: fused.value,
-            r#box: fused.place,
+            r#box: fused.region,
             scores: retriever_scores.collect(),
             values: snapshot.values(doc, options.fields)?,
             collapsed_by,
@@ -102,7 +102,7 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
     let hits = candidates.into_iter().map(&mut build_hit).collect::<Result<_, _>>()?;
     Ok(GroupHits {
         hits,
-        own_hits: extra_candidates.into_iter().map(build_hit).collect::<Result<_, _>>()?,
+        extra_hits: extra_candidates.into_iter().map(build_hit).collect::<Result<_, _>>()?,
     })
 }
 

@@ -60,7 +60,7 @@ impl<'a> Search<'a> {
             _ => None,
         });
         let fusion = query.fusion.as_ref().map(Cow::Borrowed).unwrap_or_default();
-        let previous_hits = ShownIds::of(query.shown.as_ref());
+        let previous_hits = ShownIds::new(query.previous_pages.as_ref());
         Self {
             snapshot,
             filters,
@@ -238,14 +238,14 @@ impl<'a> Search<'a> {
         by_doc: &mut BTreeMap<DocId, Candidate>,
     ) -> Result<(), StateError> {
         for input in &signal.inputs {
-            let min_input_score = min_score.map_or(f32::MIN, |score| fusion::needed(signal, input, score));
+            let min_input_score = min_score.map_or(f32::MIN, |score| fusion::to_retriever_score(signal, input, score));
             let candidates = self.retrieve(input.retriever as usize, scope, depth, min_input_score)?;
 
             // Later inputs only need to find images that beat the last of these candidates.
             if min_score.is_none()
                 && let Some(last) = candidates.get(depth.max(1) - 1)
             {
-                min_score = Some(fusion::counted(signal, input, last.fused.value));
+                min_score = Some(fusion::to_signal_score(signal, input, last.fused.value));
             }
             for candidate in candidates {
                 insert_candidate(by_doc, candidate);
@@ -259,12 +259,12 @@ impl<'a> Search<'a> {
     pub(super) fn per_retriever_hits(&self, hits: &mut [Candidate]) -> Result<Vec<Candidate>, StateError> {
         let mut by_doc = BTreeMap::new();
         for (index, retriever) in self.query.retrievers.iter().enumerate() {
-            if retriever.own_hits == 0 {
+            if retriever.extra_hits == 0 {
                 continue;
             }
-            let depth = retriever.own_hits as usize + self.previous_hits.count();
+            let depth = retriever.extra_hits as usize + self.previous_hits.count();
             let candidates = self.retrieve(index, &self.filters.scope, depth, f32::MIN)?;
-            for candidate in self.next_page(candidates, retriever.own_hits) {
+            for candidate in self.next_page(candidates, retriever.extra_hits) {
                 insert_candidate(&mut by_doc, candidate);
             }
         }
@@ -333,7 +333,7 @@ impl<'a> Search<'a> {
         let mut candidates = Vec::new();
         for doc in docs {
             if let Some(id) = self.snapshot.id_of(doc)? {
-                candidates.push(self.new_candidate(retriever, doc, id, Score { value, place: None }));
+                candidates.push(self.new_candidate(retriever, doc, id, Score { value, region: None }));
             }
         }
         Ok(candidates)
@@ -363,7 +363,7 @@ impl<'a> Search<'a> {
                 None => self
                     .filters
                     .score(retriever, candidate.doc)
-                    .map(|value| Score { value, place: None }),
+                    .map(|value| Score { value, region: None }),
             };
         }
         Ok(Candidate {

@@ -132,7 +132,7 @@ fn assert_matches_brute_force(state: &ImageState, seeds_by_id: &BTreeMap<String,
         let signal = Signal {
             weight: 1.0,
             baseline: UNRELATED_SCORE,
-            inputs: vec![fusion::whole(0), fusion::of_regions(1)],
+            inputs: vec![fusion::whole_image_input(0), fusion::region_input(1)],
         };
         let query = fused_query(
             [FIRST, PARTS].map(|field| plan::knn(field, to_bytes(&embedding))),
@@ -259,7 +259,7 @@ fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
     let signal = |(retriever, weight)| Signal {
         weight,
         baseline: MISSING_SCORE,
-        inputs: vec![fusion::whole(retriever)],
+        inputs: vec![fusion::whole_image_input(retriever)],
     };
     let retrievers = [plan::knn(FIRST, to_bytes(&first)), plan::knn(SECOND, to_bytes(&second))];
     let hits = state
@@ -292,7 +292,7 @@ fn hybrid_search_matches_brute_force_for_any_keyword_weight() {
         ),
     );
 
-    let keywords = words::asked("red kettle").into_iter().map(|text| Word {
+    let keywords = words::tokenize_query("red kettle").into_iter().map(|text| Word {
         text,
         ..Word::default()
     });
@@ -308,7 +308,7 @@ fn hybrid_search_matches_brute_force_for_any_keyword_weight() {
         let signal = Signal {
             weight: 1.0,
             baseline: 0.0,
-            inputs: vec![fusion::whole(0)],
+            inputs: vec![fusion::whole_image_input(0)],
         };
         let mut query = fused_query(
             [plan::knn(FIRST, to_bytes(&embedding)), plan::words(keywords.clone())],

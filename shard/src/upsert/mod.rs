@@ -13,7 +13,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::image::timestamp;
 use omma_common::schema::succession::successor;
-use omma_common::schema::update::updated;
+use omma_common::schema::update::apply_update;
 use omma_common::schema::{stored, values};
 use omma_index::attributes::matches;
 use omma_proto::internal::v1::image_command::Command;
@@ -188,7 +188,7 @@ impl Evaluation {
     /// Drops the remaining records once the event limit or the time limit is exceeded. Blocks on disk I/O.
     fn run(&self, state: &ImageState, mut upsert: UpsertRecords) -> Result<UpsertRecords, StateError> {
         let snapshot = state.snapshot_of(self.header.collection_uid)?;
-        let schema = stored::of(&self.header);
+        let schema = stored::from_header(&self.header);
         let expiry = Expiry {
             attribute: upsert.expiry_attribute.clone(),
             until: timestamp(upsert.write_micros),
@@ -239,9 +239,8 @@ impl Evaluation {
                 .filter(|previous| !expiry.includes(&previous.values))
                 .map(Document::as_predecessor);
             let new_image = match &record.update {
-                Some(update) => {
-                    predecessor.and_then(|previous| updated(previous, update, upsert.limits.unwrap_or_default()).ok())
-                }
+                Some(update) => predecessor
+                    .and_then(|previous| apply_update(previous, update, upsert.limits.unwrap_or_default()).ok()),
                 None => successor(&schema, predecessor, record).map(|new_image| new_image.values),
             };
             record.matches = new_image

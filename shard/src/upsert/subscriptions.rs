@@ -23,7 +23,7 @@ use tokio::sync::RwLock;
 
 use crate::images::best_part;
 use crate::metadata::MetadataStateMachine;
-use crate::metadata::subscriptions::{last_id, of_collection};
+use crate::metadata::subscriptions::{collection_subscriptions, last_id};
 
 /// The subscriptions of a collection.
 #[derive(Default)]
@@ -63,7 +63,7 @@ impl Subscriptions {
     ) -> Vec<SubscriptionMatch> {
         let decode_field = |field: FieldView| Some((field.id, Embeddings::from_value(values.get(&field.id)?).ok()?));
         let embeddings: BTreeMap<_, _> = schema
-            .added()
+            .user_fields()
             .filter(|field| field.has_embeddings())
             .filter_map(decode_field)
             .collect();
@@ -90,13 +90,13 @@ impl Subscriptions {
             let signal = Signal {
                 weight: 1.0,
                 baseline: entry.baseline,
-                inputs: vec![fusion::whole(0), fusion::of_regions(1)],
+                inputs: vec![fusion::whole_image_input(0), fusion::region_input(1)],
             };
-            let best = fusion::of_signal(&signal, &scores).filter(|best| best.value >= subscription.min_score)?;
+            let best = fusion::evaluate_signal(&signal, &scores).filter(|best| best.value >= subscription.min_score)?;
             passes_filter().then_some(SubscriptionMatch {
                 subscription_id: entry.id,
                 score: best.value,
-                r#box: best.place,
+                r#box: best.region,
             })
         };
 
@@ -129,7 +129,7 @@ impl SubscriptionCache {
     pub(crate) fn evict_unused(&self, metadata: &Metadata) {
         self.by_collection
             .lock()
-            .retain(|uid, _| !of_collection(metadata, *uid).is_empty());
+            .retain(|uid, _| !collection_subscriptions(metadata, *uid).is_empty());
     }
 
     /// Returns the subscriptions of a collection. First waits until the local metadata includes subscription `min_id`.
@@ -144,7 +144,7 @@ impl SubscriptionCache {
 
         let metadata = self.metadata.current();
         let last_id = last_id(&metadata, uid).unwrap_or(min_id);
-        let entries = of_collection(&metadata, uid);
+        let entries = collection_subscriptions(&metadata, uid);
         let mut cache = self.by_collection.lock();
         let subscriptions = cache.entry(uid).or_default();
         // Subscriptions never change, and their IDs are not reused.

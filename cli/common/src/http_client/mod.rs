@@ -24,7 +24,7 @@ use reqwest::header::{COOKIE, HeaderMap, LOCATION, SET_COOKIE};
 use reqwest::{Client, Proxy, Response};
 use url::{Origin, Url};
 
-use crate::causes::{find, innermost};
+use crate::causes::{find, root_cause};
 use address_space::{AddressBlocked, AddressSpace, Resolver};
 pub use proxies::Proxies;
 
@@ -229,14 +229,14 @@ impl HttpClient {
             Err(error) => error.without_url(),
         };
         if error.is_builder() {
-            return Err(unusable(format!("the URL cannot be used: {}", innermost(&error))));
+            return Err(unusable(format!("the URL cannot be used: {}", root_cause(&error))));
         }
 
         let reason = format!(
             "{} cannot be reached{}: {}",
             host(url),
             self.route(url),
-            innermost(&error)
+            root_cause(&error)
         );
         if error.is_connect() {
             let mut failures = self.failures.lock();

@@ -46,7 +46,7 @@ impl Store {
     /// # Errors
     /// Fails if the file exists and cannot be deleted.
     pub async fn delete(&self, name: &str) -> Result<(), StoreError> {
-        let action = format!("delete {}", self.location.of(name));
+        let action = format!("delete {}", self.location.display_path(name));
         if let BackupLocation::Folder(root) = &self.location {
             let file = root.join(name);
             return run_blocking(&action, root, move |root| delete_file(root, &file)).await;

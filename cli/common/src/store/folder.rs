@@ -10,7 +10,7 @@ use object_store::local::LocalFileSystem;
 
 use super::Purpose;
 use super::layout;
-use crate::causes::innermost;
+use crate::causes::root_cause;
 
 /// Opens a folder. Files are written under a temporary name, synced and renamed; then the folder is synced.
 pub(super) fn open(folder: &Path, purpose: Purpose) -> Result<Arc<dyn ObjectStore>> {
@@ -18,7 +18,7 @@ pub(super) fn open(folder: &Path, purpose: Purpose) -> Result<Arc<dyn ObjectStor
         create_durably(folder)?;
         remove_temporary_files(folder)?;
     }
-    let opened = LocalFileSystem::new_with_prefix(folder).map_err(|e| Error::other(innermost(&e)))?;
+    let opened = LocalFileSystem::new_with_prefix(folder).map_err(|e| Error::other(root_cause(&e)))?;
     Ok(Arc::new(opened.with_fsync(true)))
 }
 

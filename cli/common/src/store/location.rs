@@ -75,8 +75,7 @@ impl BackupLocation {
     }
 
     /// Returns the full name of a file at this location, for messages.
-    // RENAME: display_path
-    pub fn of(&self, name: &str) -> String {
+    pub fn display_path(&self, name: &str) -> String {
         match self {
             Self::Folder(folder) => folder.join(name).display().to_string(),
             Self::Bucket { .. } => format!("{self}/{name}"),
@@ -126,10 +125,10 @@ mod tests {
                 },
                 "{text}"
             );
-            assert_eq!(location.of("x"), child);
+            assert_eq!(location.display_path("x"), child);
             assert_eq!(location.join("x"), parse(child).unwrap());
         }
-        assert_eq!(BackupLocation::Folder("/a".into()).of("x"), "/a/x");
+        assert_eq!(BackupLocation::Folder("/a".into()).display_path("x"), "/a/x");
     }
 
     #[test]

@@ -21,7 +21,7 @@ use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, Writ
 
 use layout::MANIFEST;
 pub use location::{BackupLocation, is_bucket};
-pub use s3::other_endpoint;
+pub use s3::custom_endpoint;
 pub use store_error::StoreError;
 use store_error::{BucketDetails, ErrorKind, explain};
 
@@ -40,8 +40,7 @@ pub enum Purpose {
     /// `omma restore`.
     Reading,
     /// `omma index`.
-    // RENAME: Indexing
-    Pictures,
+    Indexing,
 }
 
 /// An open folder or bucket. Writes are atomic, and durable when the call returns.
@@ -70,8 +69,7 @@ pub struct ObjectInfo {
 impl ObjectInfo {
     /// Returns whether the object cannot be requested, because a segment of its key is empty, `.` or `..`, or contains
     /// a control character.
-    // RENAME: has_unsupported_key
-    pub fn has_odd_key(&self) -> bool {
+    pub fn has_unsupported_key(&self) -> bool {
         !self.name.is_empty() && self.name.split('/').any(unsupported_keys::is_unsupported_segment)
     }
 }
@@ -133,7 +131,7 @@ impl Store {
     async fn check_access(&self, purpose: Purpose) -> Result<(), StoreError> {
         let action = match purpose {
             // A bucket of images has no manifest, so the message should not mention one.
-            Purpose::Pictures => format!("read {}", self.location),
+            Purpose::Indexing => format!("read {}", self.location),
             Purpose::Writing | Purpose::Reading => self.describe_read(MANIFEST),
         };
 
@@ -312,11 +310,11 @@ impl Store {
     }
 
     fn describe_read(&self, name: &str) -> String {
-        format!("read {}", self.location.of(name))
+        format!("read {}", self.location.display_path(name))
     }
 
     fn describe_write(&self, name: &str) -> String {
-        format!("write {}", self.location.of(name))
+        format!("write {}", self.location.display_path(name))
     }
 }
 

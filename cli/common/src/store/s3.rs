@@ -13,7 +13,7 @@ use url::Url;
 
 use super::http::LimitedConnector;
 use super::store_error::{BucketDetails, StoreError};
-use crate::causes::innermost;
+use crate::causes::root_cause;
 use crate::http_client::{Settings, without_password};
 
 /// Timeout for a request of at most 5 MiB and its response. With four concurrent requests, this needs more than 350
@@ -60,8 +60,7 @@ fn endpoint(builder: &AmazonS3Builder) -> Option<String> {
 }
 
 /// Returns the custom S3 endpoint from the environment, without credentials, or `None` if none is set.
-// RENAME: custom_endpoint
-pub fn other_endpoint() -> Option<String> {
+pub fn custom_endpoint() -> Option<String> {
     let (builder, _) = configure(std::env::vars());
     let url = endpoint(&builder)?;
     Some(without_password(&url).trim_end_matches('/').to_owned())
@@ -119,7 +118,7 @@ pub(super) fn open(
                 retry_timeout,
             })
             .build();
-        let store = built.map_err(|error| StoreError::settings(innermost(&error)))?;
+        let store = built.map_err(|error| StoreError::settings(root_cause(&error)))?;
         Ok::<Arc<dyn ObjectStore>, StoreError>(Arc::new(PrefixStore::new(store, prefix.clone())))
     };
     Ok(OpenBucket {

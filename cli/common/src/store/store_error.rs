@@ -5,7 +5,7 @@ use std::fmt::Display;
 use object_store::Error;
 use object_store::client::HttpError;
 
-use crate::causes::{find, innermost};
+use crate::causes::{find, root_cause};
 use crate::http_client::RequestError;
 
 /// Why a folder or bucket cannot be read or written.
@@ -89,7 +89,7 @@ const CREDENTIAL_ERROR_CODES: [&str; 7] = [
 /// `details` is `None` for a folder.
 pub(super) fn explain(action: &str, details: Option<&BucketDetails>, error: &Error) -> StoreError {
     let Some(details) = details else {
-        return StoreError::cannot(action, innermost(error));
+        return StoreError::cannot(action, root_cause(error));
     };
     let BucketDetails { endpoint, route, .. } = details;
 
@@ -103,7 +103,7 @@ pub(super) fn explain(action: &str, details: Option<&BucketDetails>, error: &Err
     }
 
     if let Some(failure) = find::<HttpError>(error) {
-        let reason = innermost(failure);
+        let reason = root_cause(failure);
         return match find::<RequestError>(failure) {
             Some(RequestError::Plaintext(_)) => StoreError::rejected(format!(
                 "{reason}: use https, or set AWS_ALLOW_HTTP=true, which lets everybody on the network read what is sent"

@@ -5,7 +5,7 @@ use omma_client::Omma;
 use omma_client::proto::{Collection, Field, MapSettings, MislabeledSettings, OcrSettings, TagSettings, VectorSpace};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTOR_FIELDS;
-use omma_common::models::{name_in_cluster, reads_text, whole_space};
+use omma_common::models::{is_ocr_model, name_in_cluster, whole_space};
 use omma_common::schema::Schema;
 use serde_json::json;
 
@@ -109,7 +109,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let collection = omma.get_collection(&args.collection).await?;
     check_can_add_model(&collection, &args).map_err(CliError::Failed)?;
     let model = model_upload::ensure_model(omma, &args.model, args.name.as_deref()).await?;
-    if reads_text(&model) {
+    if is_ocr_model(&model) {
         let field = Field {
             name: args.name.unwrap_or_default(),
             model: model.name,
@@ -129,7 +129,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
 
     // If the field already exists, resume its backfill, even if --background is not repeated.
     let existing_field = Schema::from(&collection)
-        .added()
+        .user_fields()
         .find(|field| field.is_vector() && field.vector_space.as_ref() == Some(&space));
     let background = args.background || existing_field.is_some_and(|field| field.background);
     let missing_count = collection
@@ -201,7 +201,7 @@ fn check_can_add_model(collection: &Collection, args: &AddModelArgs) -> Result<(
     }
 
     let vector_field_count = Schema::from(collection)
-        .added()
+        .user_fields()
         .filter(|field| field.has_embeddings())
         .count();
     if vector_field_count >= MAX_VECTOR_FIELDS && collection.fields.iter().all(|field| field.model != model) {

@@ -50,7 +50,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
         None => sample_ids(omma, &args.name, max_queries)
             .await?
             .into_iter()
-            .map(|id| query::stored(id, args.k))
+            .map(|id| query::image_id(id, args.k))
             .collect(),
     };
 

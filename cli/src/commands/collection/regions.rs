@@ -44,7 +44,7 @@ pub(super) async fn set(
 ) -> Result<(), CliError> {
     if setting == Regions::Off {
         for field in Schema::from(&collection.clone())
-            .added()
+            .user_fields()
             .filter(|field| field.is_regions())
         {
             collection = omma.drop_field(&collection.name, &field.name).await?;

@@ -95,7 +95,7 @@ fn render_fields(collections: &[Collection], show_collection: bool) -> String {
         // The collection's name and total memory usage only appear in its first row.
         let mut name = collection.name.clone();
         let mut memory = collection.memory_bytes;
-        for field in Schema::from(collection).added() {
+        for field in Schema::from(collection).user_fields() {
             let space = field.vector_space.clone().unwrap_or_default();
             let cells = [
                 std::mem::take(&mut name),

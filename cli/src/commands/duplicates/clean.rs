@@ -161,7 +161,7 @@ fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &CleanArg
     } else {
         is_redundant
     };
-    if !is_selected || File(&image.file_attributes).is_further_part() {
+    if !is_selected || File(&image.file_attributes).is_later_page() {
         return None;
     }
 

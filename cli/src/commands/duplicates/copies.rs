@@ -30,10 +30,10 @@ pub(in crate::commands) async fn search_duplicates(
             context
                 .connect()
                 .await?
-                .duplicates_of_picture(collection, content.clone())
+                .search_duplicates_by_content(collection, content.clone())
                 .await?
         }
-        [(Target::ImageId(id), 1.0)] => context.connect().await?.duplicates_of_image(collection, id).await?,
+        [(Target::ImageId(id), 1.0)] => context.connect().await?.search_duplicates_by_id(collection, id).await?,
         _ => return Err(CliError::Usage("--copies takes one image file or one --id".into())),
     };
     if response.incomplete {

@@ -4,7 +4,7 @@ use clap::Args;
 use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds, Verdict};
 use omma_client::{ListOptions, Omma, filter};
 use omma_common::duplicates::relation::is_copy;
-use omma_common::duplicates::state::STAND_IN;
+use omma_common::duplicates::state::KEPT_COPY;
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
@@ -99,7 +99,7 @@ pub(super) async fn set_hidden(
     if all && !should_hide {
         // List by attribute, to include hidden images whose kept copy was deleted or that are in no listed group.
         let options = ListOptions {
-            filter: Some(filter::exists(STAND_IN)),
+            filter: Some(filter::exists(KEPT_COPY)),
             page_size: MAX_IDS as u32,
             ..ListOptions::default()
         };
@@ -107,7 +107,7 @@ pub(super) async fn set_hidden(
             ids.push(image.id);
             true
         };
-        omma.each_image(&scope.collection, &options, collect_id).await?;
+        omma.for_each_image(&scope.collection, &options, collect_id).await?;
     } else if all || kind.is_some() {
         for group in groups::list_groups(omma, &scope.collection, to_proto_kind(kind)).await? {
             ids.extend(

@@ -94,7 +94,7 @@ impl Listing {
     fn add(&mut self, group: DuplicateGroup, limit: usize) {
         for image in &group.images {
             let file = File(&image.file_attributes);
-            if image.verdict() == Verdict::Redundant && !file.is_further_part() && !file.flag(MISSING) {
+            if image.verdict() == Verdict::Redundant && !file.is_later_page() && !file.flag(MISSING) {
                 self.redundant_files += 1;
                 self.redundant_bytes = self
                     .redundant_bytes

@@ -38,8 +38,8 @@ impl Observer for Output {
             }
             Event::Indexed { collection, tally } => report::show(*self, collection, tally)?,
             Event::Watching => self.message("Watching the folder. Press Ctrl-C to stop.")?,
-            Event::Watched {
-                took,
+            Event::WatchStopped {
+                elapsed: took,
                 created,
                 replaced,
                 deleted,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use omma_sync::{ContainerKind, Examples, Failure, ReviewReason, SkipReason, Tally};
+use omma_sync::{ContainerKind, Examples, Failure, KeepReason, SkipReason, Tally};
 use serde_json::{Value, json};
 
 use crate::exit::CliError;
@@ -19,7 +19,7 @@ pub(super) fn show(output: Output, collection: &str, tally: &Tally) -> Result<()
 }
 
 fn render_json(collection: &str, tally: &Tally) -> Value {
-    let seconds = tally.took.as_secs_f64().max(1e-6);
+    let seconds = tally.elapsed.as_secs_f64().max(1e-6);
     let skipped_json = |(reason, files): (&SkipReason, &Examples)| {
         json!({
             "reason": reason,
@@ -27,7 +27,7 @@ fn render_json(collection: &str, tally: &Tally) -> Value {
             "example": files.example,
         })
     };
-    let skipped: Vec<_> = tally.left_out.0.iter().map(skipped_json).collect();
+    let skipped: Vec<_> = tally.skipped.0.iter().map(skipped_json).collect();
     let failed: Vec<_> = tally
         .failures
         .iter()
@@ -61,21 +61,21 @@ fn render_json(collection: &str, tally: &Tally) -> Value {
         "expired": tally.expired.count,
         "failed": failed,
         "unreadable": unreadable,
-        "non_images": tally.left_out.count(SkipReason::NoPicture),
+        "non_images": tally.skipped.count(SkipReason::NotAnImage),
         "skipped": skipped,
         "scaled_down": tally.scaled.len(),
         "videos": videos.count,
         "frames": frames,
         "archives": archives.count,
         "members": members,
-        "missing_members": tally.gone_members.count,
+        "missing_members": tally.missing_members.count,
         "extra_pages": extra_pages,
         "missing": tally.missing_images.ids,
         "kept": tally.missing_images.kept_count(),
         "conflicts": tally.conflicts,
         "deleted": tally.deleted.unwrap_or(0),
-        "old_frames": tally.old_parts.len(),
-        "invalid_values": tally.odd_values.count,
+        "old_frames": tally.deleted_parts.len(),
+        "invalid_values": tally.invalid_values.count,
         "unmatched": tally.unmatched.count,
         "interrupted": tally.interrupted,
         "bytes_sent": tally.bytes_sent,
@@ -133,8 +133,8 @@ impl Report {
             self.add("unsupported format:", files, &format!("{format} image"), "");
         }
 
-        self.lines.extend(tally.left_out.lines());
-        self.add("skipped:", &tally.odd_values, "attribute", "");
+        self.lines.extend(tally.skipped.lines());
+        self.add("skipped:", &tally.invalid_values, "attribute", "");
         self.add("failed: attributes for", &tally.unmatched, "ID", ": no such image");
     }
 
@@ -173,9 +173,9 @@ impl Report {
         self.add(&label, &documents, "file", "");
 
         let label = "deleted, because their file no longer has them:";
-        self.add(label, &examples(tally.old_parts.iter()), "image", "");
+        self.add(label, &examples(tally.deleted_parts.iter()), "image", "");
         let label = "no longer in their archives, but still stored:";
-        self.add(label, &tally.gone_members, "image", PRUNE_HINT);
+        self.add(label, &tally.missing_members, "image", PRUNE_HINT);
     }
 
     /// Reports the files that were not uploaded because their images have expired or their IDs are in use.
@@ -228,7 +228,7 @@ fn render_text(collection: &str, tally: &Tally) -> String {
 }
 
 /// Returns why images were kept although their files are missing, and a hint on how to delete them.
-fn explain(reason: ReviewReason) -> (&'static str, &'static str) {
+fn explain(reason: KeepReason) -> (&'static str, &'static str) {
     match reason {
         ReviewReason::EmptyFolder => (
             "their folder exists but has no images",
@@ -238,11 +238,11 @@ fn explain(reason: ReviewReason) -> (&'static str, &'static str) {
             "their files may have new names that are not stored yet",
             " (--prune keeps them until then)",
         ),
-        ReviewReason::OutOfSight => (
+        ReviewReason::PartialListing => (
             "they have attributes, and their files may be in a folder that this run could not see",
             " (index the whole folder; make each subfolder readable, or name it in --exclude)",
         ),
-        ReviewReason::OnlyAttributes => (
+        ReviewReason::UniqueAttributes => (
             "they have attributes that other copies of the same files lack",
             " (give those files attributes with --attributes, or delete the images with `omma delete`)",
         ),
@@ -298,7 +298,7 @@ fn summary(collection: &str, tally: &Tally) -> String {
                 thousands(present_count)
             )
         }
-        (0, 0) if tally.left_out.count(SkipReason::JustChanged) > 0 => {
+        (0, 0) if tally.skipped.count(SkipReason::JustChanged) > 0 => {
             return format!("Nothing was added to {collection} yet.");
         }
         (0, 0) if tally.deleted > Some(0) => return format!("Nothing was added to {collection}."),
@@ -335,7 +335,7 @@ fn summary(collection: &str, tally: &Tally) -> String {
     let throughput = match tally.stored() {
         0 => String::new(),
         stored => {
-            let seconds = tally.took.as_secs_f64().max(1e-6);
+            let seconds = tally.elapsed.as_secs_f64().max(1e-6);
             format!(
                 ", {:.1} images/s, {:.1} MB/s",
                 stored as f64 / seconds,
@@ -349,7 +349,10 @@ fn summary(collection: &str, tally: &Tally) -> String {
     } else {
         ""
     };
-    format!("{headline}{parts}. It took {}{throughput}.{hint}", duration(tally.took))
+    format!(
+        "{headline}{parts}. It took {}{throughput}.{hint}",
+        duration(tally.elapsed)
+    )
 }
 
 #[cfg(test)]
@@ -359,7 +362,7 @@ mod tests {
     use super::*;
 
     fn summarize(mut tally: Tally, total: u64, interrupted: bool) -> String {
-        tally.took = Duration::from_secs(2);
+        tally.elapsed = Duration::from_secs(2);
         tally.interrupted = interrupted;
         tally.total = total;
         summary("photos", &tally)

@@ -15,7 +15,7 @@ use crate::error::SyncError;
 use crate::ids::file_id;
 use crate::lookup::MAX_LOOKUP_IMAGES;
 use crate::record::index_record::IndexRecord;
-use crate::tally::{MissingImages, ReviewReason};
+use crate::tally::{KeepReason, MissingImages};
 
 /// How much `--prune` may delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -74,12 +74,13 @@ pub(crate) async fn find(
         } else if !with_attributes.contains(&digest) || copies_with_attributes.contains(&digest) {
             None
         } else if present.contains(&digest) {
-            Some(ReviewReason::OnlyAttributes)
+            Some(ReviewReason::UniqueAttributes)
         } else {
-            content.is_partial.then_some(ReviewReason::OutOfSight)
+            content.is_partial.then_some(ReviewReason::PartialListing)
         };
-        let has_moved =
-            present.contains(&digest) && !is_pending_rename(stamp) && keep_reason != Some(ReviewReason::OnlyAttributes);
+        let has_moved = present.contains(&digest)
+            && !is_pending_rename(stamp)
+            && keep_reason != Some(ReviewReason::UniqueAttributes);
         if has_moved {
             record.mark_renamed([&id]);
         }
@@ -210,10 +211,10 @@ pub(crate) async fn delete(
             .collect(),
         Prune::All => {
             images.kept.retain(|keep_reason, _| {
-                ![ReviewReason::OtherFolder, ReviewReason::OnlyAttributes].contains(keep_reason)
+                ![ReviewReason::OtherFolder, ReviewReason::UniqueAttributes].contains(keep_reason)
             });
             let renamed =
-                [ReviewReason::Renamed, ReviewReason::OutOfSight].map(|keep_reason| images.kept.get(&keep_reason));
+                [ReviewReason::Renamed, ReviewReason::PartialListing].map(|keep_reason| images.kept.get(&keep_reason));
             let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
             let mut candidates = Vec::new();
             let options = ListOptions {
@@ -227,7 +228,7 @@ pub(crate) async fn delete(
                 }
                 true
             };
-            omma.each_image(collection, &options, visit).await?;
+            omma.for_each_image(collection, &options, visit).await?;
             let kept = candidates.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
             images
                 .kept

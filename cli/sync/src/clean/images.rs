@@ -137,7 +137,7 @@ async fn other_parts(omma: &Omma, collection: &str, id: &str) -> Result<Vec<Imag
         }
         true
     };
-    omma.each_image(collection, &options, collect).await?;
+    omma.for_each_image(collection, &options, collect).await?;
     Ok(parts)
 }
 

@@ -39,7 +39,7 @@ pub(super) async fn ensure_collection(
 pub(super) fn newest_incomplete_field(collection: &Collection) -> Option<FieldId> {
     let is_incomplete = |field: &FieldView| field.needs_content() && field.image_count() < collection.image_count();
     Schema::from(collection)
-        .added()
+        .user_fields()
         .filter(is_incomplete)
         .map(|field| field.id)
         .max()

@@ -84,7 +84,7 @@ impl<'a> Job<'a> {
             None => Table::default(),
         };
         let omma = client.connect().await?;
-        let collection = ensure_collection(&omma, &args.within.collection, &*observer).await?;
+        let collection = ensure_collection(&omma, &args.target.collection, &*observer).await?;
         let origin = source.open().await?;
         let selection = Arc::new(select(args, &collection, &source, &*observer).await?);
         let listing = source.list(&origin, &selection).await?;
@@ -157,7 +157,7 @@ impl<'a> Job<'a> {
     /// Reloads the collection before a `--watch` pass. Returns whether all files must be looked up again, because the
     /// collection has a new model or its name now refers to a different collection. IDs stay the same in either case.
     pub(crate) async fn refresh_collection(&mut self) -> Result<bool, SyncError> {
-        let collection = self.omma.get_collection(&self.args.within.collection).await?;
+        let collection = self.omma.get_collection(&self.args.target.collection).await?;
         let is_new_collection =
             (collection.uid, collection.create_time) != (self.collection.uid, self.collection.create_time);
         if is_new_collection {
@@ -166,7 +166,7 @@ impl<'a> Job<'a> {
             self.may_replace = self.args.replace;
             self.observer.note(&format!(
                 "{} is now the collection {}",
-                self.args.within.collection, collection.name
+                self.args.target.collection, collection.name
             ));
         }
 
@@ -331,12 +331,12 @@ impl<'a> Job<'a> {
 
         tally.failures.splice(0..0, listing.failures);
         tally.unreadable.splice(0..0, listing.unreadable);
-        tally.total = (listed + tally.unlisted).saturating_sub(tally.left_out.count(SkipReason::NoPicture));
-        for (reason, examples) in std::mem::replace(&mut tally.left_out, listing.left_out).0 {
-            tally.left_out.0.entry(reason).or_default().add_all(examples);
+        tally.total = (listed + tally.unlisted).saturating_sub(tally.skipped.count(SkipReason::NotAnImage));
+        for (reason, examples) in std::mem::replace(&mut tally.skipped, listing.left_out).0 {
+            tally.skipped.0.entry(reason).or_default().add_all(examples);
         }
         // With --watch, only the first pass reports invalid values.
-        tally.odd_values = std::mem::take(&mut self.table.invalid_values);
+        tally.invalid_values = std::mem::take(&mut self.table.invalid_values);
         tally.unmatched = unmatched;
         self.has_conflicts |= !tally.conflicts.is_empty();
         tally.deleted = self.args.prune.map(|_| 0);
@@ -345,7 +345,7 @@ impl<'a> Job<'a> {
         let prune_result = self
             .finish(&mut tally, &mut folder_content, trust, is_full_pass, stop)
             .await;
-        tally.took = self.started_at.elapsed();
+        tally.elapsed = self.started_at.elapsed();
         (tally, prune_result)
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use omma_cli_common::text::class;
+use omma_cli_common::text::describe_type;
 use omma_client::proto::attribute_value::Kind;
 use omma_client::proto::{AttributeValue, Collection, Image};
 use omma_client::{ClientError, ListOptions, Omma, filter};
@@ -68,7 +68,9 @@ pub(super) async fn check_types(
     }
 
     for (attribute, value) in table.examples() {
-        let other = conflicts.get(attribute).map(|(_, old)| (old, class(old), class(value)));
+        let other = conflicts
+            .get(attribute)
+            .map(|(_, old)| (old, describe_type(old), describe_type(value)));
         if let Some((old, Some(old_type), Some(new_type))) =
             other.filter(|(_, old_type, new_type)| old_type != new_type)
         {
@@ -97,7 +99,7 @@ async fn find_type_conflicts(
     let mut conflicts = BTreeMap::new();
     let mut user_attributes = None;
     for (attribute, value) in table.examples() {
-        let differs = |old: &AttributeValue| class(old) != class(value);
+        let differs = |old: &AttributeValue| describe_type(old) != describe_type(value);
         let mut options = ListOptions {
             filter: Some(filter::exists(attribute)),
             page_size: 1,
@@ -129,7 +131,7 @@ async fn find_type_conflicts(
             conflicts.insert(attribute.to_owned(), (image.id, old));
             false
         };
-        omma.each_image(collection, &options, visit).await?;
+        omma.for_each_image(collection, &options, visit).await?;
     }
     Ok(conflicts)
 }

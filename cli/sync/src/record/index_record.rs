@@ -284,7 +284,7 @@ impl IndexRecord {
 
     /// Moves the results of a pass into the record.
     pub(crate) fn apply_results(&mut self, tally: &mut Tally) {
-        self.forget(tally.old_parts.iter().chain(&tally.conflicts));
+        self.forget(tally.deleted_parts.iter().chain(&tally.conflicts));
         let now = nanos(SystemTime::now());
         self.set(tally.indexed.drain(..).map(|(id, file)| (id, file.flag_if_recent(now))));
         self.journal.unacknowledged.extend(

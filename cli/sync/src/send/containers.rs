@@ -204,7 +204,7 @@ impl Uploader<'_> {
             }
             true
         };
-        self.omma.each_image(self.collection, &options, visit).await?;
+        self.omma.for_each_image(self.collection, &options, visit).await?;
         Ok(parts)
     }
 
@@ -310,7 +310,7 @@ impl Uploader<'_> {
                 let mut tally = self.tally.lock();
                 tally.unlisted += 1;
                 if reason.contains(NO_VIDEO_STREAM_MESSAGE) {
-                    tally.left_out.add(SkipReason::NoPicture, &open.file.id)
+                    tally.skipped.add(SkipReason::NotAnImage, &open.file.id)
                 } else {
                     tally.failures.push(Failure {
                         id: open.file.id,
@@ -340,7 +340,7 @@ impl Uploader<'_> {
         // Like the files in a folder, archive members are only deleted with --prune.
         if kind == ContainerKind::Archive && !self.settings.prune {
             for image in &obsolete {
-                self.tally.lock().gone_members.add(&image.id);
+                self.tally.lock().missing_members.add(&image.id);
             }
             return Ok(obsolete.is_empty());
         }
@@ -362,7 +362,7 @@ impl Uploader<'_> {
             self.omma.delete_unchanged(self.collection, etags).await?;
             self.tally
                 .lock()
-                .old_parts
+                .deleted_parts
                 .extend(obsolete.iter().map(|image| image.id.clone()));
         }
         Ok(true)
@@ -377,8 +377,8 @@ impl Uploader<'_> {
                 let mut tally = self.tally.lock();
                 if self.retry_ids.is_none() {
                     // Non-images are subtracted from the total later.
-                    tally.unlisted += u64::from(reason == SkipReason::NoPicture);
-                    tally.left_out.add(reason, &id);
+                    tally.unlisted += u64::from(reason == SkipReason::NotAnImage);
+                    tally.skipped.add(reason, &id);
                 }
                 return None;
             }
@@ -416,7 +416,7 @@ impl Uploader<'_> {
                     self.tally.lock().scaled.insert(id.clone());
                 }
                 if image.pages > Some(1) && self.retry_ids.is_none() {
-                    self.tally.lock().left_out.add(SkipReason::FurtherPages, &id);
+                    self.tally.lock().skipped.add(SkipReason::AdditionalPages, &id);
                 }
                 let part_attributes = self.apply_gps_policy(attributes);
                 let mut hashed = HashedFile::from_image(
@@ -437,7 +437,7 @@ impl Uploader<'_> {
                 )
             }
             (Err(reason), _) if reason == NOT_AN_IMAGE_MESSAGE => {
-                self.tally.lock().left_out.add(SkipReason::NoPicture, &id);
+                self.tally.lock().skipped.add(SkipReason::NotAnImage, &id);
                 open.parts.remove(&id);
                 None
             }

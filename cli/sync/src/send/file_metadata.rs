@@ -2,7 +2,7 @@
 
 use omma_client::attributes::{boolean, integer, string};
 use omma_client::proto::Image;
-use omma_common::file_attributes::{FROM_INDEXER, IDENTITY, LINK, MISSING, retain_kept};
+use omma_common::file_attributes::{FROM_INDEXER, IDENTITY, LINK, MISSING, apply_gps_setting};
 
 use super::uploader::{HashedFile, Uploader};
 use crate::attributes::Attributes;
@@ -69,7 +69,7 @@ impl Uploader<'_> {
 
     /// Removes the GPS location, unless the collection has `keep_gps` set.
     pub(super) fn apply_gps_policy(&self, mut file_metadata: Attributes) -> Attributes {
-        retain_kept(&mut file_metadata, self.settings.collection.keep_gps);
+        apply_gps_setting(&mut file_metadata, self.settings.collection.keep_gps);
         file_metadata
     }
 }

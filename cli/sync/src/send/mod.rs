@@ -16,7 +16,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use indicatif::ProgressBar;
 use omma_client::proto::Collection;
-use omma_client::{ClientError, IngestOptions, Ingested, Omma};
+use omma_client::{ClientError, IngestOptions, IngestOutcome, Omma};
 use omma_common::error::Reason;
 use omma_common::retry::Backoff;
 use parking_lot::Mutex;
@@ -185,7 +185,7 @@ pub(crate) async fn index(
         id,
         reason: error.to_string(),
     }));
-    tally.took = started.elapsed();
+    tally.elapsed = started.elapsed();
     tally.interrupted = result.is_none();
     tally.fatal_error = result.and_then(Result::err);
     tally
@@ -268,7 +268,7 @@ async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: Inputs) -> Result<(
 
     let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let options = IngestOptions {
-        answer_timeout: SERVER_TIMEOUT,
+        response_timeout: SERVER_TIMEOUT,
         retry_when_full: false,
         ..IngestOptions::default()
     };
@@ -278,7 +278,7 @@ async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: Inputs) -> Result<(
 
     let collect_results = async {
         while let Some(outcome) = outcomes.next().await {
-            let Ingested {
+            let IngestOutcome {
                 id,
                 result,
                 dropped_fields,

@@ -26,7 +26,7 @@ pub(super) async fn is_near_duplicate(
     let vector = most_complete_field(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
     let query = Query {
         without_regions: true,
-        ..query::using(query::picture(content, SEARCH_LIMIT), vector)
+        ..query::with_fields(query::image(content, SEARCH_LIMIT), vector)
     };
     match omma.search(collection, query, &SearchOptions::default()).await {
         Ok(response) => Ok(response.hits.iter().any(|hit| hit.id == id && is_edited_version(hit))),
@@ -40,7 +40,7 @@ pub(super) async fn is_near_duplicate(
 /// is not enough, because it may have no model or may still be backfilling.
 fn most_complete_field(collection: &Collection) -> Option<String> {
     let model_fields = Schema::from(collection)
-        .added()
+        .user_fields()
         .filter(|field| field.is_vector() && field.has_model());
     model_fields
         .max_by_key(|field| (field.image_count(), field.name == collection.default_field))

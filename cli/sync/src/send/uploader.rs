@@ -11,7 +11,7 @@ use omma_client::attributes::boolean;
 use omma_client::proto::new_image::Data;
 use omma_client::proto::{Image, NewImage};
 use omma_client::{ClientError, Omma, ReadOptions};
-use omma_common::file_attributes::{add, is_known_to};
+use omma_common::file_attributes::{is_up_to_date, merge};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -242,7 +242,7 @@ impl Uploader<'_> {
         let is_kept = image.is_some() && self.settings.if_stored == IfStored::Keep;
         let attributes =
             (has_attributes && !is_kept).then(|| self.merge_attributes(hashed, inherited.unwrap_or_default()));
-        let has_metadata = |image: &Image| is_known_to(&image.file_attributes, &hashed.file_metadata);
+        let has_metadata = |image: &Image| is_up_to_date(&image.file_attributes, &hashed.file_metadata);
         attributes_to_send(hashed.digest.as_bytes(), image, attributes.as_ref(), replace).or_else(|| {
             image
                 .filter(|image| !has_metadata(image))
@@ -410,7 +410,7 @@ impl Uploader<'_> {
         let bytes = content.len() as u64;
         let mut file_attributes = self.apply_gps_policy(hashed.file_metadata);
         let planned_metadata = image.file_attributes.clone();
-        add(&mut file_attributes, image.file_attributes);
+        merge(&mut file_attributes, image.file_attributes);
         file_attributes.extend(
             planned_metadata
                 .into_iter()
@@ -483,7 +483,7 @@ impl Uploader<'_> {
                 }
                 // Additional pages of a URL are skipped, because they would require another download.
                 if image.pages > Some(1) && matches!(self.settings.origin, Origin::Web(_)) {
-                    tally.left_out.add(SkipReason::FurtherPages, &file.id);
+                    tally.skipped.add(SkipReason::AdditionalPages, &file.id);
                 }
                 return Some(HashedFile::from_image(file, image));
             }
@@ -494,7 +494,7 @@ impl Uploader<'_> {
             // Unreachable: only a conditional request returns "not modified".
             (Ok(None), None) => {}
             (Err(ReadError::Unsupported(format)), _) => tally.unreadable.push(Unreadable { id: file.id, format }),
-            (Err(ReadError::NotAnImage), _) => tally.left_out.add(SkipReason::NoPicture, &file.id),
+            (Err(ReadError::NotAnImage), _) => tally.skipped.add(SkipReason::NotAnImage, &file.id),
             (Err(ReadError::Unavailable(reason)), _) => {
                 tally.unavailable.push(file.id.clone());
                 tally.failures.push(Failure { id: file.id, reason });

@@ -4,11 +4,11 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
-use omma_cli_common::causes::innermost;
+use omma_cli_common::causes::root_cause;
 use walkdir::{DirEntry, WalkDir};
 
 use super::failure::{Failure, Unreadable};
-use super::skipped::{Exclude, LeftOut, SkipReason};
+use super::skipped::{Exclude, SkipReason, SkippedFiles};
 use super::stamp::{Stamp, identity};
 use super::{live_photo, sidecars};
 use crate::ids::{archive_id, image_id, path_id, video_id};
@@ -72,7 +72,7 @@ pub(crate) struct Listing {
     /// Files and folders that could not be read.
     pub(crate) failures: Vec<Failure>,
     pub(crate) unreadable: Vec<Unreadable>,
-    pub(crate) left_out: LeftOut,
+    pub(crate) left_out: SkippedFiles,
     /// The ID prefixes of unreadable folders and broken links. Files below them may or may not exist.
     pub(crate) unknown_prefixes: Vec<String>,
     /// Whether any folder is unreadable, in which case missing files may have been moved there.
@@ -127,9 +127,9 @@ impl Listing {
             Kind::Unsupported(format) => self.unreadable.push(Unreadable { id: file.id, format }),
             Kind::Other if kind::is_unsupported_archive(&file.name) => {
                 self.left_out
-                    .add(SkipReason::OtherArchive, &file.name.to_string_lossy());
+                    .add(SkipReason::UnsupportedArchive, &file.name.to_string_lossy());
             }
-            Kind::Other => self.left_out.add(SkipReason::NoPicture, &file.name.to_string_lossy()),
+            Kind::Other => self.left_out.add(SkipReason::NotAnImage, &file.name.to_string_lossy()),
         }
     }
 
@@ -423,7 +423,7 @@ impl<'a> FolderWalk<'a> {
     fn record_failure(&mut self, id: String, relative: &Path, error: &(dyn std::error::Error + 'static)) {
         self.listing.failures.push(Failure {
             id,
-            reason: format!("cannot be read: {}", innermost(error)),
+            reason: format!("cannot be read: {}", root_cause(error)),
         });
         self.mark_unknown(relative);
     }

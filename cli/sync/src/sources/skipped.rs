@@ -48,8 +48,7 @@ pub(crate) const SERVICE_FOLDERS: [&str; 31] = [
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "`descriptions` describes each reason")]
 pub enum SkipReason {
-    // RENAME: NotAnImage
-    NoPicture,
+    NotAnImage,
     ServiceFolder,
     Hidden,
     Excluded,
@@ -57,10 +56,8 @@ pub enum SkipReason {
     BrokenLink,
     LivePhoto,
     InArchive,
-    // RENAME: UnsupportedArchive
-    OtherArchive,
-    // RENAME: AdditionalPages
-    FurtherPages,
+    UnsupportedArchive,
+    AdditionalPages,
     NoFfmpeg,
     NoVideos,
     JustChanged,
@@ -70,7 +67,7 @@ impl SkipReason {
     /// Returns the singular and plural descriptions that follow a count, as in "3 broken links".
     fn descriptions(self) -> (&'static str, &'static str) {
         match self {
-            Self::NoPicture => ("file that is not an image", "files that are not images"),
+            Self::NotAnImage => ("file that is not an image", "files that are not images"),
             Self::ServiceFolder => (
                 "folder of a NAS, sync or system program",
                 "folders of NAS, sync and system programs",
@@ -90,11 +87,11 @@ impl SkipReason {
                 "video or archive inside an archive (unpack it)",
                 "videos and archives inside archives (unpack them)",
             ),
-            Self::OtherArchive => (
+            Self::UnsupportedArchive => (
                 "archive that is neither ZIP nor tar with gzip (unpack it)",
                 "archives that are neither ZIP nor tar with gzip (unpack them)",
             ),
-            Self::FurtherPages => (
+            Self::AdditionalPages => (
                 "file's pages after the first (put the file into a folder)",
                 "files' pages after the first (put the files into a folder)",
             ),
@@ -147,10 +144,9 @@ impl Examples {
 
 /// The skipped files and folders, by reason.
 #[derive(Debug, Default)]
-// RENAME: SkippedFiles
-pub struct LeftOut(pub BTreeMap<SkipReason, Examples>);
+pub struct SkippedFiles(pub BTreeMap<SkipReason, Examples>);
 
-impl LeftOut {
+impl SkippedFiles {
     pub(crate) fn add(&mut self, reason: SkipReason, example: &str) {
         self.0.entry(reason).or_default().add(example);
     }
@@ -325,11 +321,11 @@ mod tests {
 
     #[test]
     fn each_reason_is_a_line_with_an_example() {
-        let mut left_out = LeftOut::default();
+        let mut left_out = SkippedFiles::default();
         for (reason, example) in [
             (SkipReason::ServiceFolder, "@eaDir"),
-            (SkipReason::NoPicture, "a.txt"),
-            (SkipReason::NoPicture, "b.txt"),
+            (SkipReason::NotAnImage, "a.txt"),
+            (SkipReason::NotAnImage, "b.txt"),
         ] {
             left_out.add(reason, example);
         }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use omma_cli_common::http_client::without_password;
-use omma_cli_common::store::{BackupLocation, ObjectInfo, Purpose, Store, is_bucket, other_endpoint};
+use omma_cli_common::store::{BackupLocation, ObjectInfo, Purpose, Store, custom_endpoint, is_bucket};
 
 use super::failure::Failure;
 use super::listing::{FileSelection, Listing, SourceFile, canonical_parent, list_files, list_selected};
@@ -80,7 +80,7 @@ impl Source {
     pub(crate) async fn open(&self) -> Result<Origin, SyncError> {
         Ok(match self {
             Self::Folder(_) | Self::Files(_) => Origin::Disk,
-            Self::Bucket(url) => Origin::Bucket(Box::new(Store::open(url.clone(), Purpose::Pictures).await?)),
+            Self::Bucket(url) => Origin::Bucket(Box::new(Store::open(url.clone(), Purpose::Indexing).await?)),
             Self::Urls(..) => Origin::Web(Box::new(WebClient::new()?)),
         })
     }
@@ -97,7 +97,7 @@ impl Source {
                 folders.all(|other| other == first).then_some(first)
             }
             // Two servers may each have a bucket of this name.
-            Self::Bucket(url) => Some(match other_endpoint() {
+            Self::Bucket(url) => Some(match custom_endpoint() {
                 Some(server) => url.to_string().replacen("s3:/", &server, 1).into(),
                 None => url.to_string().into(),
             }),
@@ -197,7 +197,7 @@ fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, ob
         stamp,
         ..SourceFile::default()
     };
-    if object.has_odd_key() {
+    if object.has_unsupported_key() {
         // `path_id` would normalize `a//b` to `a/b`.
         let id = url_id(&selection.prefix, key);
         listing.ignored.push(id.clone());
@@ -335,7 +335,7 @@ mod tests {
             .map(|file| (file.id.as_str(), file.path.to_str().unwrap()))
             .collect();
         assert_eq!(files, [("p/a/b.jpg", "s3://abc/a/b.jpg"), ("p/0123", "s3://abc/0123")]);
-        let counts = [SkipReason::Excluded, SkipReason::NoPicture].map(|reason| listing.left_out.count(reason));
+        let counts = [SkipReason::Excluded, SkipReason::NotAnImage].map(|reason| listing.left_out.count(reason));
         assert_eq!(
             (counts, listing.containers.len(), listing.unreadable.len()),
             ([1, 1], 1, 1)

@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
-use omma_cli_common::causes::innermost;
+use omma_cli_common::causes::root_cause;
 use omma_cli_common::http_client::{HttpClient, RequestError, Settings};
 use omma_common::tls::Plaintext;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -159,7 +159,7 @@ async fn read_body(response: &mut Response, grace: Duration) -> Result<Bytes, Fe
     let mut body = BytesMut::new();
     let started_at = Instant::now();
     let truncated_error =
-        |e: reqwest::Error| FetchError::Transient(format!("the response was truncated: {}", innermost(&e)));
+        |e: reqwest::Error| FetchError::Transient(format!("the response was truncated: {}", root_cause(&e)));
     while let Some(chunk) = response.chunk().await.map_err(truncated_error)? {
         if body.len() + chunk.len() > MAX_DOWNLOAD_BYTES {
             return Err(FetchError::Permanent(format!(

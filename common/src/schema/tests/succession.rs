@@ -16,7 +16,7 @@ use crate::schema::{header, stored};
 const MODEL: FieldId = LAST_RESERVED + 1;
 
 fn schema() -> StoredSchema {
-    stored::choices(&header(&collection(), 30))
+    stored::from_header(&header(&collection(), 30))
 }
 
 /// Generates field values from a few `choices`, so that two images often have some in common.

@@ -83,11 +83,11 @@ fn a_valid_token_has_a_name_roles_and_collections() {
     let caller = validator.authenticate(&issuer.sign(&claims())).unwrap();
     assert_eq!(caller.name.as_deref(), Some("jwt:ann"));
     assert!(caller.check_role(Role::Read).is_ok() && caller.check_role(Role::Admin).is_err());
-    assert!(caller.may_see("photos") && !caller.may_see("shop"));
+    assert!(caller.can_access("photos") && !caller.can_access("shop"));
     // A token without Omma's claims has no permissions.
     let minimal_claims = json!({ "sub": "ann", "iss": "https://id.example", "aud": "omma", "exp": now() + 60 });
     let caller = validator.authenticate(&issuer.sign(&minimal_claims)).unwrap();
-    assert!(caller.check_role(Role::Read).is_err() && !caller.may_see("photos"));
+    assert!(caller.check_role(Role::Read).is_err() && !caller.can_access("photos"));
 }
 
 /// A test key in base64-encoded PKCS #1, because ring cannot generate RSA keys.

@@ -14,7 +14,7 @@ use omma_proto::v1 as pb;
 use crate::api::collections::define;
 use crate::api::rpc::propose::propose;
 use crate::api::rpc::rejections::creation_error;
-use crate::api::rpc::request_id::{WriteId, identity};
+use crate::api::rpc::request_id::{WriteId, request_identity};
 use crate::api::subscriptions::manage;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
@@ -28,7 +28,7 @@ pub(crate) async fn collection(
     context: Context,
     request: pb::RestoreCollectionRequest,
 ) -> Result<pb::RestoreCollectionResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     let name = request.collection;
     validate::collection_name("collection", &name)?;
     let pb::BackupMetadata {
@@ -54,7 +54,7 @@ pub(crate) async fn collection(
     let backup = pb::Collection {
         name: name.clone(),
         tenant,
-        create_time: Some(SystemTime::current().into()),
+        create_time: Some(SystemTime::now().into()),
         ..backup
     };
     let definition = Collection {
@@ -63,7 +63,7 @@ pub(crate) async fn collection(
     };
     definition.default_field("metadata.collection.default_field")?;
     if !definition.entry.embedding_field.is_empty() {
-        definition.vector("metadata.collection.embedding_field", &definition.entry.embedding_field)?;
+        definition.vector_field("metadata.collection.embedding_field", &definition.entry.embedding_field)?;
     }
 
     let bytes = subscriptions
@@ -102,7 +102,7 @@ pub(crate) async fn collection(
         .map_err(|rejection| restore_error(rejection, &map, &definition))?
         .collection;
 
-    if let Some(current) = map.pinned_collection(collection.uid)
+    if let Some(current) = map.collection_by_uid(collection.uid)
         && let Some(newest) = map.subscriptions(collection.uid).last()
     {
         manage::announce(&context, current, newest.id).await?;

@@ -99,7 +99,7 @@ async fn try_begin(
     context.reserve(&metadata)?;
     drop(permit);
     let map = ClusterMap::from_metadata(metadata).map_err(|problem| ApiError::new(Reason::Internal, problem))?;
-    let collection = map.pinned_collection(uid).ok_or_else(not_found)?;
+    let collection = map.collection_by_uid(uid).ok_or_else(not_found)?;
 
     let groups = map_before
         .groups
@@ -113,7 +113,7 @@ async fn try_begin(
         return Err(resharding_error());
     }
     if !map_after
-        .pinned_collection(uid)
+        .collection_by_uid(uid)
         .ok_or_else(not_found)?
         .has_same_fields(&collection.header(METADATA_GROUP))
     {
@@ -225,7 +225,7 @@ pub(crate) async fn read(
         after_doc,
     };
     let page = client
-        .call(context.deadline, map.prepare_request(&request))
+        .send(context.deadline, map.prepare_request(&request))
         .await
         .map_err(|failure| failure.error)?;
 

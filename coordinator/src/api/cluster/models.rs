@@ -14,7 +14,7 @@ use omma_proto::v1 as pb;
 use crate::api::rpc::model_files::{addresses, call};
 use crate::api::rpc::propose::{propose, refresh_map};
 use crate::api::rpc::rejections::other_rejection;
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::request_id::request_identity;
 use crate::context::Context;
 use crate::error::{NodeRequestError, RetryAction};
 use crate::validate;
@@ -109,7 +109,7 @@ pub(crate) async fn delete(
     context: Context,
     request: pb::DeleteModelRequest,
 ) -> Result<pb::DeleteModelResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     let name = request.model;
     validate::collection_name("model", &name)?;
     let command = Command::DeleteModel(node::DeleteModel { name: name.clone() });
@@ -130,8 +130,7 @@ pub(crate) async fn delete(
 
 /// Deletes the models of dropped `fields`, unless they are still in use. Models belong to the whole cluster, so this
 /// does nothing for a caller that is limited to some collections.
-// RENAME: delete_unused
-pub(crate) async fn release(context: &Context, fields: &[pb::Field]) {
+pub(crate) async fn delete_unused(context: &Context, fields: &[pb::Field]) {
     let names: BTreeSet<&String> = fields.iter().map(|field| &field.model).collect();
     for name in names {
         if context.caller.has_all_collections() && !name.is_empty() {

@@ -14,7 +14,7 @@ use omma_proto::v1::{self as pb, NodeState};
 use super::{moves, status};
 use crate::api::rpc::propose::{propose, refresh_map};
 use crate::api::rpc::rejections::other_rejection;
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 use crate::reads::pages;
@@ -47,7 +47,7 @@ async fn change_node(
     // The node may have joined a moment ago.
     let map = context.cluster().fresh_map(context.deadline).await?;
     // For an unknown node, propose the command with the invalid ID 0: this may be a retry of the node's removal.
-    let node_id = map.find(node).unwrap_or(0);
+    let node_id = map.find_node(node).unwrap_or(0);
 
     let outcome = propose(context, Some(&request), build_command(node_id)).await?;
     let outcome = outcome.map_err(|rejection| node_error(rejection, &map, node_id, node))?;
@@ -99,7 +99,7 @@ fn set_state_command(node_id: NodeId, state: NodeState) -> Command {
 
 pub(crate) async fn drain(context: Context, request: pb::DrainNodeRequest) -> Result<pb::DrainNodeResponse, ApiError> {
     let command = |id| set_state_command(id, NodeState::Draining);
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     Ok(pb::DrainNodeResponse {
         node_id: change_node(&context, identity, &request.node, command).await?,
     })
@@ -110,7 +110,7 @@ pub(crate) async fn undrain(
     request: pb::UndrainNodeRequest,
 ) -> Result<pb::UndrainNodeResponse, ApiError> {
     let command = |id| set_state_command(id, NodeState::Active);
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     Ok(pb::UndrainNodeResponse {
         node_id: change_node(&context, identity, &request.node, command).await?,
     })
@@ -121,7 +121,7 @@ pub(crate) async fn remove(
     request: pb::RemoveNodeRequest,
 ) -> Result<pb::RemoveNodeResponse, ApiError> {
     let command = |node_id| Command::RemoveNode(RemoveNode { node_id });
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     Ok(pb::RemoveNodeResponse {
         node_id: change_node(&context, identity, &request.node, command).await?,
     })
@@ -140,7 +140,7 @@ pub(crate) async fn pause(
     context: Context,
     request: pb::PauseMovesRequest,
 ) -> Result<pb::PauseMovesResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     change_setting(
         &context,
         identity,
@@ -154,7 +154,7 @@ pub(crate) async fn resume(
     context: Context,
     request: pb::ResumeMovesRequest,
 ) -> Result<pb::ResumeMovesResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     change_setting(
         &context,
         identity,
@@ -172,7 +172,7 @@ pub(crate) async fn set_group_count(
     if !(1..=u32::from(SLOTS)).contains(&groups) {
         return Err(ApiError::field("group_count", format!("must be 1 to {SLOTS}")).with_limit("slots", SLOTS));
     }
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     change_setting(&context, identity, Command::SetGroups(SetGroups { groups })).await?;
     Ok(pb::SetGroupCountResponse {})
 }
@@ -250,7 +250,12 @@ mod tests {
     fn nodes_are_found_by_id_or_address() {
         let map = map();
         assert_eq!(
-            (map.find("2"), map.find("n3:1"), map.find("n4:1"), map.find("9")),
+            (
+                map.find_node("2"),
+                map.find_node("n3:1"),
+                map.find_node("n4:1"),
+                map.find_node("9")
+            ),
             (Some(2), Some(3), None, None)
         );
         assert_eq!((map.replica_count(2), map.replica_count(9)), (1, 0));

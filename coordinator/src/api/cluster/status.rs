@@ -29,7 +29,7 @@ pub(crate) async fn fetch_node_statuses(
     let pending = map.nodes.iter().map(|(&id, node)| async move {
         let client = cluster.nodes.get(&node.address).ok()?;
         let response = client
-            .call(deadline, GetNodeStatusRequest { collection_uid })
+            .send(deadline, GetNodeStatusRequest { collection_uid })
             .await
             .ok()?;
         Some((id, response))

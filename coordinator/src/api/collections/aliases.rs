@@ -6,8 +6,8 @@ use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
 use crate::api::rpc::propose::{propose, refresh_map};
-use crate::api::rpc::rejections::refused;
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::rejections::collection_error;
+use crate::api::rpc::request_id::request_identity;
 use crate::context::Context;
 use crate::validate;
 
@@ -22,7 +22,7 @@ async fn resolve_and_authorize(context: &Context, alias: &str) -> Result<String,
 }
 
 pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Result<pb::SetAliasResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     let pb::SetAliasRequest {
         alias: name,
         collection,
@@ -59,8 +59,8 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
             }
             // The alias was changed concurrently, so access must be checked again.
             Err(MetadataRejection::StaleEpoch) => {}
-            Err(rejection @ MetadataRejection::CollectionExists) => return Err(refused(rejection, &name)),
-            Err(rejection) => return Err(refused(rejection, &collection)),
+            Err(rejection @ MetadataRejection::CollectionExists) => return Err(collection_error(rejection, &name)),
+            Err(rejection) => return Err(collection_error(rejection, &collection)),
         }
     }
 }
@@ -85,7 +85,7 @@ pub(crate) async fn list(context: Context, _: pb::ListAliasesRequest) -> Result<
     let visible_aliases = map
         .aliases
         .iter()
-        .filter(|(_, collection)| context.caller.may_see(collection));
+        .filter(|(_, collection)| context.caller.can_access(collection));
     let aliases = visible_aliases.map(|(name, collection)| pb::Alias {
         name: name.clone(),
         collection: collection.clone(),
@@ -99,7 +99,7 @@ pub(crate) async fn delete(
     context: Context,
     request: pb::DeleteAliasRequest,
 ) -> Result<pb::DeleteAliasResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     let name = request.alias;
     validate::collection_name("alias", &name)?;
 
@@ -116,7 +116,7 @@ pub(crate) async fn delete(
             }
             Err(MetadataRejection::StaleEpoch) => {}
             Err(MetadataRejection::AliasNotFound) => return Err(not_found(name)),
-            Err(rejection) => return Err(refused(rejection, &name)),
+            Err(rejection) => return Err(collection_error(rejection, &name)),
         }
     }
 }

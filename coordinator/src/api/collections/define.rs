@@ -11,16 +11,15 @@ use omma_proto::v1 as pb;
 
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
-use crate::validate::{self, Surroundings};
+use crate::validate::{self, FieldContext};
 
 /// The cluster state that is needed to resolve field definitions.
-// RENAME: FieldResolver
-pub(crate) struct Means {
+pub(crate) struct FieldResolver {
     pub(crate) map: Arc<ClusterMap>,
     sources: Vec<FieldSource>,
 }
 
-impl Means {
+impl FieldResolver {
     /// Reads the state from the metadata leader. The source registry is only fetched if one of the `fields` needs it.
     pub(crate) async fn read(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
         let map = context.cluster().fresh_map(context.deadline).await?;
@@ -41,8 +40,7 @@ impl Means {
     }
 
     /// Validates and completes a new field of `collection`. `path` is the prefix for field paths in errors.
-    // RENAME: resolve
-    pub(crate) fn field(
+    pub(crate) fn resolve(
         &self,
         path: &str,
         definition: pb::Field,
@@ -51,7 +49,7 @@ impl Means {
         validate::new_field(
             path,
             definition,
-            Surroundings {
+            FieldContext {
                 collection,
                 models: &self.map.models,
                 sources: &self.sources,
@@ -63,7 +61,7 @@ impl Means {
 fn uses_ocr_model(map: &ClusterMap, field: &pb::Field) -> bool {
     map.models
         .iter()
-        .any(|model| model.name == field.model && omma_common::models::reads_text(model))
+        .any(|model| model.name == field.model && omma_common::models::is_ocr_model(model))
 }
 
 /// Checks that the caller may assign a collection to `tenant`, who is then charged for it.
@@ -105,7 +103,7 @@ pub(crate) async fn collection(
         _ => check_tenant(context, &format!("{path}tenant"), &definition.tenant)?,
     }
 
-    let resolver = Means::read(context, &definition.fields).await?;
+    let resolver = FieldResolver::read(context, &definition.fields).await?;
     let mut requested: Vec<_> = std::mem::take(&mut definition.fields)
         .into_iter()
         .enumerate()
@@ -134,9 +132,9 @@ pub(crate) async fn collection(
     }
 
     for (path, field) in requested {
-        let field = resolver.field(&path, field, &definition)?;
+        let field = resolver.resolve(&path, field, &definition)?;
         if Schema::from(&definition)
-            .added()
+            .user_fields()
             .any(|earlier| earlier.name == field.name || earlier.computes_same_values_as(&field))
         {
             return Err(ApiError::field(

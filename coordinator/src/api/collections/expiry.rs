@@ -30,7 +30,7 @@ pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute
     if collection.entry.expiry_attribute == attribute {
         return Ok(());
     }
-    if collection.schema().with_attribute(attribute).is_some() {
+    if collection.schema().field_by_attribute(attribute).is_some() {
         let problem = "is the name of a field that Omma computes: choose another";
         return Err(ApiError::field("expiry_attribute", problem));
     }

@@ -10,12 +10,12 @@ use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
 
-use super::define::Means;
+use super::define::FieldResolver;
 use super::weights;
 use crate::api::cluster::models;
-use crate::api::rpc::propose::change;
-use crate::api::rpc::rejections::refused;
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::propose::change_collection;
+use crate::api::rpc::rejections::collection_error;
+use crate::api::rpc::request_id::request_identity;
 use crate::api::subscriptions::manage::announce;
 use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{ClusterMap, Collection};
@@ -26,7 +26,7 @@ use crate::scatter::freshness::Freshness;
 use crate::validate::{self, filter};
 
 pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Result<pb::AddFieldResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     add_once(&context, &identity, request).await
 }
 
@@ -40,13 +40,13 @@ pub(super) async fn add_once(
     validate::collection_name("collection", &name)?;
     let field = request.field.ok_or_else(|| ApiError::field("field", "must be set"))?;
 
-    let resolver = Means::read(context, std::slice::from_ref(&field)).await?;
+    let resolver = FieldResolver::read(context, std::slice::from_ref(&field)).await?;
     let collection = resolver
         .map
         .collection(&name)
         .ok_or_else(|| unknown_collection(&name))?;
     let field = Box::pin(weights::complete(context, collection, field)).await?;
-    let field = resolver.field("field.", field, &collection.entry)?;
+    let field = resolver.resolve("field.", field, &collection.entry)?;
     Box::pin(check_attributes(context, collection, &field)).await?;
 
     let add = node::AddField {
@@ -54,7 +54,7 @@ pub(super) async fn add_once(
         field: Some(field),
         time: Some(SystemTime::now().into()),
     };
-    let outcome = change(context, identity, &name, Command::AddField(add)).await?;
+    let outcome = change_collection(context, identity, &name, Command::AddField(add)).await?;
     Ok(pb::AddFieldResponse {
         collection: Some(outcome.collection),
         job_id: outcome.job_id,
@@ -64,7 +64,7 @@ pub(super) async fn add_once(
 /// Rejects a field whose name collides with an existing attribute, or whose label attribute no image has.
 async fn check_attributes(context: &Context, collection: &Collection, field: &pb::Field) -> Result<(), ApiError> {
     let names: Vec<&String> = collection.schema().view(field).attribute_names().collect();
-    if names.is_empty() || collection.schema().named(&field.name).is_some() {
+    if names.is_empty() || collection.schema().field_by_name(&field.name).is_some() {
         return Ok(());
     }
     let reader = GroupReader {
@@ -90,7 +90,7 @@ async fn check_attributes(context: &Context, collection: &Collection, field: &pb
 }
 
 pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Result<pb::DropFieldResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     let pb::DropFieldRequest {
         collection: name,
         field,
@@ -100,11 +100,11 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     validate::collection_name("field", &field)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.collection(&name);
-    let existing = collection.and_then(|collection| collection.schema().named(&field));
+    let existing = collection.and_then(|collection| collection.schema().field_by_name(&field));
     if let (Some(collection), Some(existing)) = (collection, existing)
         && is_used_by_subscription_filter(&context, &map, collection, existing).await?
     {
-        return Err(refused(node::MetadataRejection::FieldNeeded, &name));
+        return Err(collection_error(node::MetadataRejection::FieldNeeded, &name));
     }
 
     let dropped = existing.map(|field| field.settings().clone());
@@ -113,13 +113,13 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
         field,
         time: Some(SystemTime::now().into()),
     };
-    let outcome = change(&context, &identity, &name, Command::DropField(drop)).await?;
-    models::release(&context, dropped.as_slice()).await;
+    let outcome = change_collection(&context, &identity, &name, Command::DropField(drop)).await?;
+    models::delete_unused(&context, dropped.as_slice()).await;
 
     // Filters and etags include the field until the shard groups learn of the new schema. This is best effort, because
     // an unreachable group catches up from the metadata.
-    if let Some(collection) = context.cluster().map().await?.pinned_collection(outcome.collection.uid) {
-        let announce_context = context.with_deadline(context.deadline.within(context.deadline.left() / 2));
+    if let Some(collection) = context.cluster().map().await?.collection_by_uid(outcome.collection.uid) {
+        let announce_context = context.with_deadline(context.deadline.within(context.deadline.remaining() / 2));
         let _ = announce(&announce_context, collection, 0).await;
     }
     Ok(pb::DropFieldResponse {

@@ -10,7 +10,7 @@ use omma_learn::{Method, SelectedModel};
 use omma_proto::v1 as pb;
 
 use super::fields;
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::Collection;
 use crate::cluster_map::cache::unknown_collection;
 use crate::context::Context;
@@ -24,7 +24,7 @@ pub(crate) async fn learn(
     context: Context,
     request: pb::LearnProjectionRequest,
 ) -> Result<pb::LearnProjectionResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     validate::collection_name("collection", &request.collection)?;
     for (field, name) in [("name", &request.name), ("input", &request.input)]
         .into_iter()
@@ -120,7 +120,7 @@ fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<Fie
     let input = if name.is_empty() {
         collection.default_field("input")?.base()
     } else {
-        collection.vector("input", name)?
+        collection.vector_field("input", name)?
     };
 
     if let Some(base) = input.computed_from() {

@@ -15,9 +15,9 @@ use omma_proto::v1 as pb;
 
 use super::{define, expiry};
 use crate::api::cluster::{models, status};
-use crate::api::rpc::propose::{AppliedCommand, change, propose, refresh_map};
-use crate::api::rpc::rejections::{creation_error, refused};
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::propose::{AppliedCommand, change_collection, propose, refresh_map};
+use crate::api::rpc::rejections::{collection_error, creation_error};
+use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{Collection, send_to_leader};
 use crate::context::Context;
@@ -28,7 +28,7 @@ pub(crate) async fn create(
     context: Context,
     request: pb::CreateCollectionRequest,
 ) -> Result<pb::CreateCollectionResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     let pb::CreateCollectionRequest {
         collection: name,
         vector_space,
@@ -94,7 +94,7 @@ pub(crate) async fn get(
         .authorize_collection(&collection.entry.name, &request.collection)?;
 
     let nodes = status::fetch_node_statuses(context.cluster(), &map, Some(collection.entry.uid)).await;
-    let leader = |group| context.cluster().leaders.borrow().of(group).node_id;
+    let leader = |group| context.cluster().leaders.borrow().get(group).node_id;
     let collection = status::with_statistics(collection.entry.clone(), &map, &nodes, leader)?;
     Ok(pb::GetCollectionResponse {
         collection: Some(collection),
@@ -111,9 +111,9 @@ pub(crate) async fn list(
     let map = context.cluster().fresh_map(context.deadline).await?;
 
     let is_listed = |collection: &&Arc<Collection>| {
-        !collection.deleting
+        !collection.is_deleting
             && collection.entry.name.as_bytes() > &after[..]
-            && context.caller.may_see(&collection.entry.name)
+            && context.caller.can_access(&collection.entry.name)
     };
     let mut entries = map
         .collections
@@ -149,7 +149,7 @@ pub(crate) async fn update(
         validate::collection_name("default_field", name)?;
     }
 
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     let pb::UpdateCollectionRequest {
         collection: name,
         expiry_attribute,
@@ -179,7 +179,7 @@ pub(crate) async fn update(
         text_attributes,
         target_recall,
     };
-    let outcome = change(&context, &identity, &name, Command::UpdateCollection(update)).await?;
+    let outcome = change_collection(&context, &identity, &name, Command::UpdateCollection(update)).await?;
     Ok(pb::UpdateCollectionResponse {
         collection: Some(outcome.collection),
     })
@@ -189,7 +189,7 @@ pub(crate) async fn delete(
     context: Context,
     request: pb::DeleteCollectionRequest,
 ) -> Result<pb::DeleteCollectionResponse, ApiError> {
-    let identity = identity(&context, &request, &request.request_id)?;
+    let identity = request_identity(&context, &request, &request.request_id)?;
     let name = request.collection;
     validate::collection_name("collection", &name)?;
 
@@ -202,18 +202,18 @@ pub(crate) async fn delete(
         // On a retry, this is the collection that the first attempt marked.
         Ok(AppliedCommand { collection: entry, .. }) => Collection {
             entry,
-            deleting: true,
+            is_deleting: true,
             cluster_id,
             ..Collection::default()
         },
         // An earlier request started the deletion, but did not finish it.
         Err(MetadataRejection::CollectionDeleting) => {
             let map = context.cluster().fresh_map(context.deadline).await?;
-            let marked_collection = map.collections.get(&name).filter(|collection| collection.deleting);
+            let marked_collection = map.collections.get(&name).filter(|collection| collection.is_deleting);
             Collection::clone(marked_collection.ok_or_else(|| unknown_collection(&name))?)
         }
         Err(MetadataRejection::HasAlias) => return Err(has_alias_error(&context, &name).await),
-        Err(rejection) => return Err(refused(rejection, &name)),
+        Err(rejection) => return Err(collection_error(rejection, &name)),
     };
 
     drop_in_all_groups(&context, &collection).await?;
@@ -226,7 +226,7 @@ pub(crate) async fn delete(
 async fn has_alias_error(context: &Context, name: &str) -> ApiError {
     // The map is only needed to name the alias in the message.
     refresh_map(context).await;
-    let map = context.cluster().known_map();
+    let map = context.cluster().cached_map();
     let alias = map.and_then(|map| {
         let (alias, _) = map.aliases.iter().find(|(_, collection)| *collection == name)?;
         Some(alias.clone())
@@ -276,13 +276,13 @@ async fn drop_in_all_groups(context: &Context, collection: &Collection) -> Resul
         });
         match propose(context, None, remove).await? {
             Ok(removal) => {
-                models::release(context, &removal.collection.fields).await;
+                models::delete_unused(context, &removal.collection.fields).await;
                 return Ok(());
             }
             Err(MetadataRejection::CollectionNotFound) => return Ok(()),
             // Groups were added, so they need another round. The deadline bounds the loop.
             Err(MetadataRejection::StaleEpoch) => {}
-            Err(rejection) => return Err(refused(rejection, &collection.entry.name)),
+            Err(rejection) => return Err(collection_error(rejection, &collection.entry.name)),
         }
     }
 }
@@ -301,7 +301,7 @@ mod tests {
             (MetadataRejection::NoCluster, Reason::ClusterForming),
             (MetadataRejection::Unspecified, Reason::Internal),
         ] {
-            assert_eq!(refused(rejection, "c").reason, reason);
+            assert_eq!(collection_error(rejection, "c").reason, reason);
         }
     }
 }

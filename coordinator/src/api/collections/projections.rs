@@ -37,7 +37,7 @@ pub(super) async fn read(context: &Context, field: FieldView<'_>) -> Result<pb::
         weights: Some(weights.clone()),
         client: context.client.0,
     };
-    let response = any_node::ask(context, "read the weights", request, |_, response| Ok(response)).await?;
+    let response = any_node::send(context, "read the weights", request, |_, response| Ok(response)).await?;
     Ok(pb::Weights {
         data: response.data,
         ..weights

@@ -32,7 +32,7 @@ pub(super) async fn complete(
     } else {
         &field.name
     };
-    if let Some(existing) = collection.schema().named(name)
+    if let Some(existing) = collection.schema().field_by_name(name)
         && matches_existing(&field, &existing)
     {
         field.tags.clone_from(&existing.tags);

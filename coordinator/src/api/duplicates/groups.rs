@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use omma_common::duplicates::relation::is_copy;
-use omma_common::duplicates::state::{HIDDEN, KIND, KINDS, name_of};
+use omma_common::duplicates::state::{HIDDEN, KIND, KINDS, kind_name};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, equals, exists, greater_than, is_in, not};
 use omma_common::limits::MAX_PAGE_BYTES;
@@ -58,7 +58,7 @@ pub(crate) async fn list(
             ALL_KINDS
                 .into_iter()
                 .filter(|kind| is_requested(*kind))
-                .map(|kind| string(name_of(kind))),
+                .map(|kind| string(kind_name(kind))),
         )),
         page_size: page_size(request.page_size, 100, 200)?,
         page_token: request.page_token.clone(),
@@ -69,7 +69,7 @@ pub(crate) async fn list(
         images,
         mut next_page_token,
         ..
-    } = list::page(&context, collection, &list_request, |_| vec![DUPLICATES]).await?;
+    } = list::read_page(&context, collection, &list_request, |_| vec![DUPLICATES]).await?;
     let representatives: Vec<_> = images.into_iter().map(Member::from_image).collect();
 
     let reader = GroupReader {
@@ -133,7 +133,7 @@ async fn count_by_kind(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindC
     // An identical video or document counts once, not once for each frame or page.
     let later_pages = all_of([
         greater_than("page", integer(1)),
-        equals(KIND, string(name_of(DuplicateKind::Identical))),
+        equals(KIND, string(kind_name(DuplicateKind::Identical))),
     ]);
     let filter_for = |attribute| all_of([exists(attribute), not(later_pages.clone())]);
     let all_counts = count(reader, Some(&filter_for(KIND)), &attributes, ALL_KINDS.len()).await?;
@@ -142,7 +142,7 @@ async fn count_by_kind(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindC
     let count_for = |response: &pb::CountImagesResponse, kind| {
         let mut values = response.attributes.iter().flat_map(|counts| &counts.values);
         values
-            .find(|count| count.value == Some(string(name_of(kind))))
+            .find(|count| count.value == Some(string(kind_name(kind))))
             .map_or(0, |count| count.image_count)
     };
     let count = |kind: DuplicateKind| pb::DuplicateKindCount {

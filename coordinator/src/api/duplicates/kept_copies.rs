@@ -30,7 +30,7 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
                 .or_insert_with(|| new_change(&member.id, Decision::Unspecified));
         }
         if let Some(change) = changes.get(&member.id) {
-            member.state = state::changed(std::mem::take(&mut member.state), change);
+            member.state = state::apply_change(std::mem::take(&mut member.state), change);
         }
     }
 
@@ -96,7 +96,7 @@ mod tests {
             let membership = Some(Membership {
                 group_id: "1".into(),
                 relation,
-                picture: content_key,
+                content_key: content_key,
                 ..Default::default()
             });
             let decision = if kept_copy == 0 {
@@ -128,8 +128,9 @@ mod tests {
         };
         let mut changes = decisions.iter().map(change).collect();
         assign(&group, &mut changes)?;
-        let new_kept_copy =
-            |member: Member| state::changed(member.state, &changes.remove(&member.id).unwrap_or_default()).kept_copy;
+        let new_kept_copy = |member: Member| {
+            state::apply_change(member.state, &changes.remove(&member.id).unwrap_or_default()).kept_copy
+        };
         Ok(group.into_iter().map(new_kept_copy).collect())
     }
 

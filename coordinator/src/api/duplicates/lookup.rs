@@ -30,7 +30,7 @@ pub(crate) async fn search_duplicates(
     let match_request = match (content.is_empty(), id.is_empty()) {
         (false, true) => {
             validate::image_file("image", &content, &context.coordinator.limits)?;
-            validate::encodable("image", collection.schema().added())?;
+            validate::encodable("image", collection.schema().user_fields())?;
             MatchImagesRequest {
                 content,
                 ..Default::default()
@@ -92,7 +92,7 @@ pub(crate) async fn compare_collections(
         images,
         next_page_token,
         ..
-    } = list::page(&context, collection, &list_request, compared_fields).await?;
+    } = list::read_page(&context, collection, &list_request, compared_fields).await?;
 
     let checked_count = images.len() as u32;
     let images = images
@@ -146,7 +146,10 @@ fn decode_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String)
 
 /// Returns the fields that are needed to compare an image with others.
 fn compared_fields(schema: Schema) -> Vec<FieldId> {
-    let vectors = schema.added().filter(|field| field.is_vector()).map(|field| field.id);
+    let vectors = schema
+        .user_fields()
+        .filter(|field| field.is_vector())
+        .map(|field| field.id);
     [THUMBNAIL, FILE].into_iter().chain(vectors).collect()
 }
 
@@ -162,9 +165,9 @@ fn remap_fields(target: Schema, mut image: GroupImage, source: Schema) -> GroupI
         } else {
             // Prefer the field with the same name, because several supplied fields may share a vector space.
             source
-                .named(&target_field.name)
+                .field_by_name(&target_field.name)
                 .into_iter()
-                .chain(source.added())
+                .chain(source.user_fields())
                 .find(is_compatible)
                 .map(|field| field.id)
         };
@@ -191,5 +194,5 @@ async fn match_images(
         };
         send_to_leader(context.cluster(), group, context.deadline, request)
     };
-    Ok(retry_if_moved(context, 0, send).await?.found)
+    Ok(retry_if_moved(context, 0, send).await?.results)
 }

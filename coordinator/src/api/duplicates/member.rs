@@ -55,7 +55,7 @@ impl Member {
         // Only a forged value, such as one from a modified backup, can exceed these limits.
         state.separations.truncate(MAX_SEPARATIONS);
         if let Some(membership) = &mut state.membership {
-            membership.plain_copies.truncate(MAX_PLAIN_COPIES);
+            membership.unedited_copies.truncate(MAX_PLAIN_COPIES);
         }
 
         Self {
@@ -73,7 +73,7 @@ impl Member {
 
     /// Returns the key that all images with the same bytes share, or `None` if the image is in no group.
     pub(super) fn content_key(&self) -> Option<i64> {
-        Some(self.state.membership.as_ref()?.picture)
+        Some(self.state.membership.as_ref()?.content_key)
     }
 
     /// Returns the content key if the image is not hidden, and can therefore serve as a kept copy.

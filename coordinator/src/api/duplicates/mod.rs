@@ -22,8 +22,8 @@ pub(crate) use self::groups::list;
 pub(crate) use self::lookup::{compare_collections, search_duplicates};
 use super::jobs;
 use super::rpc::propose::propose;
-use super::rpc::rejections::refused;
-use crate::api::rpc::request_id::identity;
+use super::rpc::rejections::collection_error;
+use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::outcome_unknown;
@@ -33,7 +33,7 @@ pub(crate) async fn find(
     collection: Arc<Collection>,
     request: Arc<pb::FindDuplicatesRequest>,
 ) -> Result<pb::FindDuplicatesResponse, ApiError> {
-    let identity = identity(&context, &*request, &request.request_id)?;
+    let identity = request_identity(&context, &*request, &request.request_id)?;
     let start = StartDuplicates {
         collection_uid: collection.entry.uid,
         time: Some(SystemTime::now().into()),
@@ -41,7 +41,7 @@ pub(crate) async fn find(
 
     let outcome = propose(&context, Some(&identity), Command::StartDuplicates(start)).await?;
     let job_id = outcome
-        .map_err(|rejection| refused(rejection, &request.collection))?
+        .map_err(|rejection| collection_error(rejection, &request.collection))?
         .job_id;
     Ok(pb::FindDuplicatesResponse {
         job: Some(jobs::read(&context, job_id).await.map_err(outcome_unknown)?),

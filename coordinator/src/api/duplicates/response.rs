@@ -24,7 +24,7 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
     for (candidate, _) in &ranked_images {
         if candidate.decision != Decision::Hidden {
             kept_copy_ids
-                .entry(candidate.membership.picture)
+                .entry(candidate.membership.content_key)
                 .or_insert(&candidate.member.id);
         }
     }
@@ -52,7 +52,7 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
         }
         link_identical(
             &mut image,
-            first_id_by_content.entry(membership.picture).or_insert(&member.id),
+            first_id_by_content.entry(membership.content_key).or_insert(&member.id),
         );
 
         image.file_attributes = member.file_attributes.clone();
@@ -110,6 +110,6 @@ pub(super) fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
     group
         .images
         .iter()
-        .all(|image| File(&image.file_attributes).is_further_part() && is_identical(image))
+        .all(|image| File(&image.file_attributes).is_later_page() && is_identical(image))
         && group.images.iter().any(|image| image.verdict() == Verdict::Redundant)
 }

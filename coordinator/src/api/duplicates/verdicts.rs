@@ -11,7 +11,7 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use omma_common::duplicates::relation::is_plain;
+use omma_common::duplicates::relation::is_plain_copy;
 use omma_common::duplicates::{File, FileQuality, description_count};
 use omma_common::file_attributes::{IDENTITY, LINK, MISSING};
 use omma_proto::internal::v1::Membership;
@@ -75,7 +75,7 @@ impl<'a> Candidate<'a> {
 
     /// Identifies the content of the image. Images with the same bytes have the same content ID.
     fn content_id(&self) -> i64 {
-        self.membership.picture
+        self.membership.content_key
     }
 
     /// Returns when the image expires, in seconds since 1970, or `i64::MAX` if it never does.
@@ -115,7 +115,7 @@ impl<'a> Candidate<'a> {
         ];
         // Unaltered copies rank equally, so the one with the most metadata is kept even if it is not the
         // representative.
-        let alteration = if relation.is_none_or(is_plain) {
+        let alteration = if relation.is_none_or(is_plain_copy) {
             DuplicateKind::Identical
         } else {
             kind
@@ -156,8 +156,8 @@ impl UnalteredCopies {
         let mut copies = HashMap::<i64, BTreeSet<i64>>::new();
         for candidate in group {
             let content_id = candidate.content_id();
-            let mut others = candidate.membership.plain_copies.clone();
-            if candidate.membership.relation.as_ref().is_some_and(is_plain) {
+            let mut others = candidate.membership.unedited_copies.clone();
+            if candidate.membership.relation.as_ref().is_some_and(is_plain_copy) {
                 others.extend(representative.map(Candidate::content_id));
             }
 
@@ -297,7 +297,7 @@ fn verdict(
 
 /// Returns why the representative is preferred to an altered copy.
 fn alteration(candidate: &Candidate<'_>) -> KeepReason {
-    if candidate.file().has("damage") {
+    if candidate.file().has_trait("damage") {
         return KeepReason::NotDamaged;
     }
     match &candidate.membership.relation {

@@ -301,14 +301,14 @@ impl Ingest {
     fn collection_exists(&self, collection: &str) -> bool {
         self.context
             .cluster()
-            .known_map()
+            .cached_map()
             .is_some_and(|map| map.collection(collection).is_some())
     }
 
     fn audit(&self, collection: &str, outcome: &str) {
         let address = self.connection.as_ref().map(|info| info.address);
         drop(AuditEvent {
-            who: self.context.caller.name.as_deref(),
+            caller_name: self.context.caller.name.as_deref(),
             address,
             rpc: "IngestImages",
             is_read: false,
@@ -328,7 +328,7 @@ impl Ingest {
         }
 
         self.credentials_checked_at = Instant::now();
-        let caller = access.caller(&self.headers)?;
+        let caller = access.authenticate(&self.headers)?;
         caller.check_role(Role::Write)?;
         self.context.caller = caller;
         self.context.authorize(&self.destination.scope())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use omma_common::duplicates::hidden::negates_hidden;
-use omma_common::duplicates::state::{HIDDEN, is_finding};
+use omma_common::duplicates::state::{HIDDEN, is_job_result};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
 use omma_common::retry::Backoff;
@@ -18,8 +18,8 @@ use prost::Message;
 
 use crate::api::jobs;
 use crate::api::rpc::propose::propose;
-use crate::api::rpc::rejections::refused;
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::rejections::collection_error;
+use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::{count, missing_counts};
@@ -37,9 +37,9 @@ pub(crate) async fn delete_matching_images(
     request: Arc<pb::DeleteMatchingImagesRequest>,
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing_filter = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
-    let job_filter = &filter::read_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter)?;
+    let job_filter = &filter::validate_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter)?;
     check_safe(collection.schema(), job_filter)?;
-    let identity = identity(&context, &*request, &request.request_id)?;
+    let identity = request_identity(&context, &*request, &request.request_id)?;
 
     let freshness = Freshness::linearizable();
     let reader = GroupReader {
@@ -59,7 +59,7 @@ pub(crate) async fn delete_matching_images(
     });
     let outcome = propose(&context, Some(&identity), start)
         .await?
-        .map_err(|rejection| refused(rejection, &request.collection))?;
+        .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
     // The job continues after an error here, so the error must not claim that nothing has happened.
     let job = wait_briefly(&context, outcome.job_id).await.map_err(outcome_unknown)?;
@@ -78,7 +78,7 @@ pub(crate) async fn update_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::UpdateMatchingImagesRequest>,
 ) -> Result<pb::UpdateMatchingImagesResponse, ApiError> {
-    let job_filter = filter::read_for_write("filter", request.filter.as_ref())?;
+    let job_filter = filter::validate_for_write("filter", request.filter.as_ref())?;
     let limits = &context.coordinator.limits;
     if job_filter.is_some() == request.all_images {
         return Err(ApiError::field(
@@ -86,13 +86,13 @@ pub(crate) async fn update_matching_images(
             "or all_images must be set, but only one of them",
         ));
     }
-    let identity = identity(&context, &*request, &request.request_id)?;
+    let identity = request_identity(&context, &*request, &request.request_id)?;
     let mut update = pb::AttributeUpdate {
         set: request.set.clone(),
         remove: request.remove.clone(),
         ..Default::default()
     };
-    updates::change(&update, &collection, limits)?;
+    updates::check_changes(&update, &collection, limits)?;
 
     let reader = GroupReader {
         context: &context,
@@ -119,7 +119,7 @@ pub(crate) async fn update_matching_images(
     });
     let outcome = propose(&context, Some(&identity), start)
         .await?
-        .map_err(|rejection| refused(rejection, &request.collection))?;
+        .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
     let job = wait_briefly(&context, outcome.job_id).await.map_err(outcome_unknown)?;
     let unmatched_filter = job_filter
@@ -135,7 +135,7 @@ pub(crate) async fn update_matching_images(
 }
 
 async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiError> {
-    let deadline = context.deadline.within(MAX_WAIT.min(context.deadline.left() / 2));
+    let deadline = context.deadline.within(MAX_WAIT.min(context.deadline.remaining() / 2));
     let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(100));
     loop {
         let job = jobs::read(context, job_id).await?;
@@ -156,7 +156,7 @@ fn check_safe(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
         );
         return Err(ApiError::field("filter", problem));
     }
-    if let Some(name) = filter::find_attribute(job_filter, is_finding) {
+    if let Some(name) = filter::find_attribute(job_filter, is_job_result) {
         let problem = format!(
             "has {name}, which matches even the last image of a group: hide the copies, and filter by `{HIDDEN} = true`"
         );
@@ -164,7 +164,8 @@ fn check_safe(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
     }
 
     // Omma may not have computed the value yet, and the field may be dropped while the job runs.
-    let may_lack_value = |name: &String| schema.with_attribute(name).is_some() && !requires_attribute(job_filter, name);
+    let may_lack_value =
+        |name: &String| schema.field_by_attribute(name).is_some() && !requires_attribute(job_filter, name);
     if let Some(name) = filter::attributes(job_filter, true).into_iter().find(may_lack_value) {
         let problem = format!(
             "negates a condition on the field {name}, so it matches images that lack a value: add `and exists({name})`"

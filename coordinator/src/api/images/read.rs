@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use omma_common::error::ApiError;
 use omma_common::limits::MAX_PAGE_BYTES;
-use omma_common::schema::image::Parts;
+use omma_common::schema::image::ImageSelection;
 use omma_proto::internal::v1::GroupImage;
 use omma_proto::v1 as pb;
 
@@ -30,7 +30,7 @@ pub(crate) async fn get_image(
     validate::image_id("id", &request.id)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
 
-    let parts = Parts {
+    let parts = ImageSelection {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
         rename_token: false,
@@ -42,7 +42,7 @@ pub(crate) async fn get_image(
     };
     let image = get::image(reader, &request.id, &parts.field_ids(collection.schema())).await?;
     Ok(pb::GetImageResponse {
-        image: Some(parts.image(&collection.entry, image)),
+        image: Some(parts.build_image(&collection.entry, image)),
     })
 }
 
@@ -54,7 +54,7 @@ pub(crate) async fn batch_get_images(
     validate::image_ids(&request.ids)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
 
-    let parts = Parts {
+    let parts = ImageSelection {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
         rename_token: request.include_rename_token,
@@ -101,11 +101,11 @@ pub(crate) async fn batch_get_images(
 fn decode_image(
     context: &Context,
     collection: &Collection,
-    parts: Parts,
+    parts: ImageSelection,
     image: GroupImage,
 ) -> Result<(usize, pb::Image), ApiError> {
     let overhead = pages::reserve_overhead(context, &image.values)?;
-    Ok((overhead, parts.image(&collection.entry, image)))
+    Ok((overhead, parts.build_image(&collection.entry, image)))
 }
 
 pub(crate) async fn list_images(
@@ -113,7 +113,7 @@ pub(crate) async fn list_images(
     collection: Arc<Collection>,
     request: Arc<pb::ListImagesRequest>,
 ) -> Result<pb::ListImagesResponse, ApiError> {
-    let parts = Parts {
+    let parts = ImageSelection {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
         rename_token: false,
@@ -124,7 +124,7 @@ pub(crate) async fn list_images(
         next_page_token,
         hints,
         missing_counts,
-    } = list::page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
+    } = list::read_page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
 
     let images = images
         .into_iter()
@@ -145,7 +145,7 @@ pub(crate) async fn count_images(
     request: Arc<pb::CountImagesRequest>,
 ) -> Result<pb::CountImagesResponse, ApiError> {
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
-    let filter = filter::read("filter", request.filter.as_ref())?;
+    let filter = filter::validate("filter", request.filter.as_ref())?;
     let attribute_count = request.attributes.len();
     validate::at_most(
         "attributes",

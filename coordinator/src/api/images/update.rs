@@ -25,7 +25,7 @@ pub(crate) async fn update_attributes(
     request: Arc<pb::UpdateAttributesRequest>,
 ) -> Result<pb::UpdateAttributesResponse, ApiError> {
     let write_id = WriteId::new(&context, &request.collection, &request.request_id)?;
-    let valid_updates = updates::read(&request.updates, &collection, &context.coordinator.limits)?;
+    let valid_updates = updates::validate(&request.updates, &collection, &context.coordinator.limits)?;
 
     let limits = Some(updates::attribute_limits(&context.coordinator.limits));
     let build_request = |updates| node::UpsertImagesRequest {

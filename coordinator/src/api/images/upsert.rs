@@ -110,7 +110,7 @@ pub(super) async fn scatter<W: ImageWrite>(
                 .collect();
             let request = node::UpsertImagesRequest {
                 header: Some(write_id.header(collection, batch.group)),
-                intents: batch
+                request_fingerprints: batch
                     .positions
                     .iter()
                     .filter_map(|position| write_id.intents.get(*position).cloned())

@@ -109,7 +109,7 @@ fn collection() -> Arc<Collection> {
     };
     Arc::new(Collection {
         entry,
-        deleting: false,
+        is_deleting: false,
         last_field_id: 17,
         cluster_id: "x".into(),
     })

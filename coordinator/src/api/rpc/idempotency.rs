@@ -17,7 +17,7 @@ use omma_proto::v1 as pb;
 use prost::{Message, Name};
 
 use super::propose::propose;
-use super::request_id::identity;
+use super::request_id::request_identity;
 use crate::cluster_map::send_to_leader;
 use crate::context::Context;
 
@@ -61,7 +61,7 @@ where
         return handler(context, request).await;
     }
 
-    let identity = identity(&context, &request, request.request_id())?;
+    let identity = request_identity(&context, &request, request.request_id())?;
     let response_bytes = match Box::pin(load_response(&context, &identity)).await? {
         Some(response_bytes) => response_bytes,
         None => {
@@ -82,13 +82,17 @@ async fn load_response(context: &Context, identity: &RequestIdentity) -> Result<
         ..Default::default()
     };
     let response = send_to_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
-    Ok(response.answer)
+    Ok(response.saved_response)
 }
 
 /// Saves and returns `response`, or returns the response that a concurrent attempt saved first. Errors are ignored,
 /// because the request has already been applied.
 async fn save_response(context: &Context, request: &RequestIdentity, response: Bytes) -> Bytes {
-    let context = &context.with_deadline(context.deadline.within(SAVE_TIMEOUT.min(context.deadline.left() / 2)));
+    let context = &context.with_deadline(
+        context
+            .deadline
+            .within(SAVE_TIMEOUT.min(context.deadline.remaining() / 2)),
+    );
     let saved_response = SavedResponse {
         request: Some(request.clone()),
         response: response.clone(),

@@ -33,7 +33,7 @@ pub(crate) async fn call<R: NodeRequest>(
         .cluster()
         .nodes
         .get(address)?
-        .call(context.deadline.within(NODE_TIMEOUT), request)
+        .send(context.deadline.within(NODE_TIMEOUT), request)
         .await
 }
 

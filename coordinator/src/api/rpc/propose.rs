@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{self as node, MetadataCommand, MetadataRejection,
 use omma_proto::v1 as pb;
 
 use super::model_files;
-use super::rejections::{other_rejection, refused};
+use super::rejections::{collection_error, other_rejection};
 use crate::cluster_map::send_to_leader;
 use crate::context::Context;
 
@@ -132,8 +132,7 @@ pub(crate) async fn refresh_map(context: &Context) {
 }
 
 /// Proposes a change to the collection `name`, refreshes the cluster map, and converts a rejection into an error.
-// RENAME: change_collection
-pub(crate) async fn change(
+pub(crate) async fn change_collection(
     context: &Context,
     identity: &node::RequestIdentity,
     name: &str,
@@ -149,6 +148,6 @@ pub(crate) async fn change(
         } else {
             rejection
         };
-        refused(rejection, name)
+        collection_error(rejection, name)
     })
 }

@@ -7,8 +7,7 @@ use omma_proto::internal::v1::MetadataRejection;
 use crate::cluster_map::cache::unknown_collection;
 
 /// Returns the error for a rejected command on `collection`.
-// RENAME: collection_error
-pub(crate) fn refused(rejection: MetadataRejection, collection: &str) -> ApiError {
+pub(crate) fn collection_error(rejection: MetadataRejection, collection: &str) -> ApiError {
     let (reason, message) = match rejection {
         MetadataRejection::CollectionExists => (Reason::CollectionExists, format!("collection {collection:?} exists")),
         MetadataRejection::CollectionNotFound => return unknown_collection(collection),
@@ -90,6 +89,6 @@ pub(crate) fn creation_error(rejection: MetadataRejection, name: &str) -> ApiErr
             format!("{name:?} is an alias of a collection"),
         )
         .with("collection", name),
-        other => refused(other, name),
+        other => collection_error(other, name),
     }
 }

@@ -97,8 +97,11 @@ fn image_digest(image: &NewImage) -> Bytes {
 }
 
 /// Validates `request_id`, and returns the identity by which the metadata group recognizes retries of `request`.
-// RENAME: request_identity
-pub(crate) fn identity<R: Name>(context: &Context, request: &R, request_id: &str) -> Result<RequestIdentity, ApiError> {
+pub(crate) fn request_identity<R: Name>(
+    context: &Context,
+    request: &R,
+    request_id: &str,
+) -> Result<RequestIdentity, ApiError> {
     validate::request_id(request_id)?;
     let hash = blake3::Hasher::new()
         .update(R::NAME.as_bytes())

@@ -245,7 +245,7 @@ impl<Req: ApiMessage, Res: ApiMessage> RpcEntryBuilder<'_, Req, Res> {
         Req: DeserializeOwned,
         Res: Serialize,
     {
-        let endpoint = Endpoint::plain::<Req, Res>(&method);
+        let endpoint = Endpoint::from_rpc::<Req, Res>(&method);
         self.route(method, path, endpoint)
     }
 }

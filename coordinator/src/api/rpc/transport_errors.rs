@@ -8,8 +8,7 @@ use tonic::body::Body;
 use tonic::codegen::http::Response;
 
 /// Replaces the error in `response` if it came from tonic. Other responses are returned unchanged.
-// RENAME: rewrite
-pub(crate) fn explain(response: Response<Body>, max_bytes: usize) -> Response<Body> {
+pub(crate) fn rewrite(response: Response<Body>, max_bytes: usize) -> Response<Body> {
     let header = |name: &str| {
         response
             .headers()
@@ -58,7 +57,7 @@ mod tests {
     #[test]
     fn only_transport_errors_are_replaced() {
         let reason = |status: Status| {
-            let response = explain(status.into_http(), 8);
+            let response = rewrite(status.into_http(), 8);
             Status::from_header_map(response.headers()).and_then(|status| reason_of(&status))
         };
         let size_error =

@@ -13,7 +13,7 @@ use prost::Message;
 use tonic::{Request, Response};
 
 use super::{Api, RpcResult};
-use crate::access::{AuditEvent, CANCELLED, RejectionCost, RequestMemory, RequestTimeout, Scope, Work};
+use crate::access::{AuditEvent, CANCELLED, RejectionCost, RequestMemory, RequestTimeout, Scope, WorkKind};
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::metrics::count_request;
@@ -52,7 +52,7 @@ where
     let collection = context.audited_name(scope);
     rpc_span::note_collection(&collection);
     let mut event = AuditEvent {
-        who: context.caller.name.as_deref(),
+        caller_name: context.caller.name.as_deref(),
         address,
         rpc,
         is_read,
@@ -63,7 +63,7 @@ where
     let response = match context.authorize(&scope) {
         Ok(()) => {
             let work = if is_read { Work::Read } else { Work::Write };
-            let scheduler = &api.0.limiters.turns;
+            let scheduler = &api.0.limiters.scheduler;
             let task = scheduler.run(context.client.0, work, || handler(context.clone(), message));
             context.deadline.run(rpc, task).await.flatten()
         }
@@ -98,7 +98,7 @@ where
     let message = Arc::new(message);
     let scope = scope(&message);
     validate::collection_name("collection", scope.collection())?;
-    validate::part_count(&*message, &context.coordinator.limits)?;
+    validate::batch_size(&*message, &context.coordinator.limits)?;
 
     let mut collection = context.collection(scope).await?;
     loop {

@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status};
 use tower::service_fn;
 
 use super::manage;
-use crate::access::{Role, Scope, Work};
+use crate::access::{Role, Scope, WorkKind};
 use crate::api::Api;
 use crate::api::rpc::RpcResult;
 use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc};
@@ -50,7 +50,7 @@ pub(crate) async fn list(
     });
     let wait =
         wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
-    let wait_deadline = Deadline::after(wait.min(context.deadline.left() * 3 / 4));
+    let wait_deadline = Deadline::after(wait.min(context.deadline.remaining() * 3 / 4));
     let start = match client_cursor {
         Some(cursor) => page::Start::After(cursor),
         None if request.only_new => page::Start::Now,
@@ -70,7 +70,7 @@ pub(crate) async fn list(
     });
 
     let (mut response, mut next_cursor) = read_page(&context, &collection, &request, &map, start).await?;
-    while response.events.is_empty() && !response.missed && !wait_deadline.passed() {
+    while response.events.is_empty() && !response.missed && !wait_deadline.has_passed() {
         let next_page = async {
             // The sender lives as long as it has readers.
             let _ = notifications.changed().await;
@@ -249,7 +249,7 @@ impl EventStream {
             }
 
             let read_page = || unary::in_collection(context, self.request.clone(), SCOPE, list);
-            let scheduler = &self.context.coordinator.limiters.turns;
+            let scheduler = &self.context.coordinator.limiters.scheduler;
             let page = match scheduler.run(self.context.client.0, Work::Read, read_page).await {
                 // One event wakes all streams of its subscription, which can briefly overload the nodes.
                 Err(error) if error.reason == Reason::Overloaded && backoff.sleep(retry_deadline).await => {
@@ -275,7 +275,7 @@ impl EventStream {
     fn next_page_context(&self) -> Result<Context, ApiError> {
         let mut context = self.context.for_step();
         if context.coordinator.access.requires_credentials() {
-            context.caller = context.coordinator.access.caller(&self.headers)?;
+            context.caller = context.coordinator.access.authenticate(&self.headers)?;
             context.caller.check_role(Role::Read)?;
         }
         context.deadline = Deadline::after(Duration::from_secs(DEFAULT_DEADLINE_SECONDS));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::future::try_join_all;
-use omma_common::duplicates::state::{HIDDEN, is_finding};
+use omma_common::duplicates::state::{HIDDEN, is_job_result};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, decode};
 use omma_common::ids::GroupId;
@@ -19,8 +19,8 @@ use omma_proto::v1::query::Target;
 use prost::Message;
 
 use crate::api::rpc::propose::{propose, refresh_map};
-use crate::api::rpc::rejections::refused;
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::rejections::collection_error;
+use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::node_client::NodeRequest;
@@ -50,7 +50,7 @@ pub(crate) async fn create(
     collection: Arc<Collection>,
     request: Arc<pb::CreateSubscriptionRequest>,
 ) -> Result<pb::CreateSubscriptionResponse, ApiError> {
-    let identity = identity(&context, &*request, &request.request_id)?;
+    let identity = request_identity(&context, &*request, &request.request_id)?;
     let entry = Box::pin(build_entry(&context, &collection, &request)).await?;
     let mut subscription = to_public(&entry);
 
@@ -104,7 +104,7 @@ async fn build_entry(
         freshness: &Freshness::linearizable(),
     };
     let query = to_query(request)?;
-    let client_filter = filter::read("filter", request.filter.as_ref())?;
+    let client_filter = filter::validate("filter", request.filter.as_ref())?;
     let bytes = client_filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most(
         "filter",
@@ -113,8 +113,8 @@ async fn build_entry(
         MAX_PARSED_FILTER_BYTES,
     )?;
     let is_computed_later = |name: &str| {
-        let field = collection.schema().with_attribute(name);
-        name == HIDDEN || is_finding(name) || field.is_some_and(|field| field.is_background())
+        let field = collection.schema().field_by_attribute(name);
+        name == HIDDEN || is_job_result(name) || field.is_some_and(|field| field.is_background())
     };
     if let Some(name) = client_filter
         .as_ref()
@@ -150,7 +150,7 @@ async fn build_entry(
     Ok(SubscriptionEntry {
         collection_uid: collection.entry.uid,
         subscription: Some(subscription),
-        given_filter: client_filter
+        original_filter: client_filter
             .and(request.filter.clone())
             .unwrap_or_default()
             .encode_to_vec()
@@ -180,7 +180,7 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
             "contains nothing but colors: also describe an object or a scene",
         )
     };
-    let (signal, Knn { field_id, embedding }) = plan.compared().next().ok_or_else(only_colors)?;
+    let (signal, Knn { field_id, embedding }) = plan.vector_signals().next().ok_or_else(only_colors)?;
     let field = collection.schema().get(*field_id).ok_or_else(only_colors)?;
     if field.is_background() {
         let problem = format!(
@@ -217,7 +217,7 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
 fn to_public(entry: &SubscriptionEntry) -> pb::Subscription {
     let subscription = entry.subscription.clone().unwrap_or_default();
     pb::Subscription {
-        filter: subscription.filter.or_else(|| decode(&entry.given_filter)),
+        filter: subscription.filter.or_else(|| decode(&entry.original_filter)),
         ..subscription
     }
 }
@@ -319,7 +319,7 @@ pub(crate) async fn list(
     let after = pages::decode_token(&request.page_token)?;
     context.memory.reserve(
         map.subscriptions(uid)
-            .map(|entry| FILTER_EXPANSION_FACTOR * entry.given_filter.len())
+            .map(|entry| FILTER_EXPANSION_FACTOR * entry.original_filter.len())
             .sum(),
     )?;
 
@@ -344,7 +344,7 @@ pub(crate) async fn delete(
     collection: Arc<Collection>,
     request: Arc<pb::DeleteSubscriptionRequest>,
 ) -> Result<pb::DeleteSubscriptionResponse, ApiError> {
-    let identity = identity(&context, &*request, &request.request_id)?;
+    let identity = request_identity(&context, &*request, &request.request_id)?;
     validate::collection_name("subscription", &request.subscription)?;
 
     let delete = node::DeleteSubscription {
@@ -391,7 +391,7 @@ pub(crate) fn subscription_error(rejection: MetadataRejection, collection: &Coll
             );
             return ApiError::new(Reason::QuotaExceeded, message).with_limit("subscriptions", MAX_SUBSCRIPTIONS);
         }
-        other => return refused(other, collection),
+        other => return collection_error(other, collection),
     };
     ApiError::new(reason, format!("collection {collection:?} {problem}")).with("subscription", name)
 }
@@ -432,22 +432,26 @@ pub(crate) fn validate_restored_entry(
     let mut entry = SubscriptionEntry::decode(definition).map_err(|_| invalid_definition())?;
     let subscription = entry.subscription.as_mut().ok_or_else(invalid_definition)?;
     if let Some(filter) = subscription.filter.take() {
-        entry.given_filter = filter.encode_to_vec().into();
+        entry.original_filter = filter.encode_to_vec().into();
     }
 
     validate::bytes_at_most(
         path,
-        entry.given_filter.len(),
+        entry.original_filter.len(),
         "subscription filter bytes",
         MAX_FILTER_BYTES,
     )?;
-    let client_filter = decode(&entry.given_filter);
+    let client_filter = decode(&entry.original_filter);
     let parsed_filter = decode(&entry.filter);
-    filter::read(path, client_filter.as_ref())?;
+    filter::validate(path, client_filter.as_ref())?;
     validate::collection_name(path, &subscription.name)?;
     let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| invalid_definition())?;
     if !embedding.is_empty() || !subscription.field.is_empty() || parsed_filter.is_none() {
-        validate::embedding(path, &mut embedding, collection.vector(path, &subscription.field)?)?;
+        validate::embedding(
+            path,
+            &mut embedding,
+            collection.vector_field(path, &subscription.field)?,
+        )?;
     }
 
     let is_valid = RETENTION_SECONDS.contains(&subscription.retention.unwrap_or_default().seconds)
@@ -458,6 +462,6 @@ pub(crate) fn validate_restored_entry(
             .scale
             .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.match_threshold - scale.unrelated)))
         && parsed_filter.is_none() == entry.filter.is_empty()
-        && filter::read(path, parsed_filter.as_ref())? == parsed_filter;
+        && filter::validate(path, parsed_filter.as_ref())? == parsed_filter;
     if is_valid { Ok(entry) } else { Err(invalid_definition()) }
 }

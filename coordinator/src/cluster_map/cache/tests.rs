@@ -65,7 +65,7 @@ async fn older_maps_and_maps_of_other_clusters_are_ignored() {
     for (version, cluster, expected) in [(0, "", 0), (5, "a", 5), (4, "a", 5), (9, "b", 5), (6, "a", 6)] {
         cache.apply_metadata(response(version, cluster));
         assert_eq!(
-            cache.known_map().map_or(0, |map| map.version),
+            cache.cached_map().map_or(0, |map| map.version),
             expected,
             "{version} {cluster}"
         );
@@ -92,7 +92,7 @@ async fn a_new_cluster_replaces_an_unreachable_one() {
     );
     assert!(cache.apply_metadata(response(2, "b")));
     assert_eq!(cache.metadata_request(false).known_cluster_id, "b");
-    assert_eq!(cache.leaders.borrow().of(1).term, 0, "terms restart");
+    assert_eq!(cache.leaders.borrow().get(1).term, 0, "terms restart");
 }
 
 #[test]

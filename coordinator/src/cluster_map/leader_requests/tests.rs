@@ -30,9 +30,9 @@ async fn only_one_leader_hint_is_followed_per_round() {
     let cluster = cluster();
     let mut attempts = Attempts::default();
     assert_eq!(attempts.record_failure(1, hint(2), &cluster, 1), Step::RetryNow);
-    assert_eq!(cluster.leaders.borrow().of(1).node_id, Some(2));
+    assert_eq!(cluster.leaders.borrow().get(1).node_id, Some(2));
     assert_eq!(attempts.record_failure(2, hint(1), &cluster, 1), Step::RetryLater);
-    assert_eq!(cluster.leaders.borrow().of(1).node_id, None);
+    assert_eq!(cluster.leaders.borrow().get(1).node_id, None);
     attempts.begin_round(&[1, 2]);
     assert_eq!(attempts.failed_nodes, [2]);
     assert_eq!(attempts.record_failure(1, hint(2), &cluster, 1), Step::RetryNow);
@@ -53,7 +53,12 @@ async fn an_unknown_outcome_is_not_forgotten() {
     let cluster = cluster();
     let mut attempts = Attempts::default();
     assert_eq!(
-        attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1),
+        attempts.record_failure(
+            1,
+            error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
+            &cluster,
+            1
+        ),
         Step::RetryLater
     );
     assert_eq!(
@@ -66,14 +71,24 @@ async fn an_unknown_outcome_is_not_forgotten() {
     );
 
     let mut attempts = Attempts::default();
-    attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
+    attempts.record_failure(
+        1,
+        error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
+        &cluster,
+        1,
+    );
     assert_eq!(
         attempts.into_error(1, RequestKind::Read).reason,
         Reason::GroupUnavailable
     );
 
     let mut attempts = Attempts::default();
-    attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
+    attempts.record_failure(
+        1,
+        error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
+        &cluster,
+        1,
+    );
     assert_eq!(
         attempts.record_failure(2, error(RetryAction::Stop, Reason::InvalidImage), &cluster, 1),
         Step::Fail
@@ -82,13 +97,18 @@ async fn an_unknown_outcome_is_not_forgotten() {
 
     let mut attempts = Attempts::default();
     assert_eq!(
-        attempts.record_failure(1, error(RetryAction::Moved, Reason::SlotsMoved), &cluster, 1),
+        attempts.record_failure(1, error(RetryAction::RefreshMap, Reason::SlotsMoved), &cluster, 1),
         Step::Fail
     );
     assert_eq!(attempts.into_error(1, RequestKind::Write).reason, Reason::SlotsMoved);
     let mut attempts = Attempts::default();
-    attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
-    attempts.record_failure(2, error(RetryAction::Moved, Reason::SlotsMoved), &cluster, 1);
+    attempts.record_failure(
+        1,
+        error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
+        &cluster,
+        1,
+    );
+    attempts.record_failure(2, error(RetryAction::RefreshMap, Reason::SlotsMoved), &cluster, 1);
     let final_error = attempts.into_error(1, RequestKind::Write);
     assert_eq!(final_error.reason, Reason::OutcomeUnknown);
     assert!(final_error.metadata.iter().any(|(key, _)| *key == SLOTS_MOVED_KEY));
@@ -104,7 +124,12 @@ async fn an_unknown_outcome_is_not_forgotten() {
             (RequestKind::Read, reason),
         ] {
             let mut attempts = Attempts::default();
-            attempts.record_failure(1, error(RetryAction::Unknown, Reason::NodeUnreachable), &cluster, 1);
+            attempts.record_failure(
+                1,
+                error(RetryAction::OutcomeUnknown, Reason::NodeUnreachable),
+                &cluster,
+                1,
+            );
             assert_eq!(
                 attempts.record_failure(2, error(RetryAction::Stop, reason), &cluster, 1),
                 Step::Fail

@@ -165,7 +165,7 @@ fn remove_set_fields(message: &DynamicMessage, names: &mut BTreeSet<String>) {
 async fn every_field_of_every_request_can_be_set() {
     let key = new_key("all", &[Role::Read, Role::Write, Role::Admin], &["*".to_owned()], None).unwrap();
     let (api, request_log) = test_router(&[&key]);
-    let document = crate::http::openapi::document(&CALLS.routes);
+    let document = crate::http::openapi::document(&RPC_TABLE.routes);
     let pool = DescriptorPool::decode(omma_proto::DESCRIPTORS).unwrap();
 
     let mut missing = Vec::new();
@@ -174,7 +174,7 @@ async fn every_field_of_every_request_can_be_set() {
         let path = format!("/{}/{}", rpc.parent_service().full_name(), rpc.name());
         let mut names = BTreeSet::new();
         add_fields(&rpc.input(), &mut names);
-        let routes: Vec<_> = CALLS.routes.iter().filter(|route| route.rpc == path).collect();
+        let routes: Vec<_> = RPC_TABLE.routes.iter().filter(|route| route.rpc == path).collect();
         assert!(!routes.is_empty(), "{path} has no route");
         for request in routes
             .into_iter()

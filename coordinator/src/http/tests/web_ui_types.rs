@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::api::CALLS;
+use crate::api::RPC_TABLE;
 
 /// Adds the names of the properties of all schemas within `value`.
 fn add_properties(value: &Value, names: &mut BTreeSet<String>) {
@@ -24,7 +24,7 @@ fn add_properties(value: &Value, names: &mut BTreeSet<String>) {
 #[test]
 fn api_has_every_field_that_the_web_ui_reads() {
     let mut api_fields = BTreeSet::new();
-    add_properties(&crate::http::openapi::document(&CALLS.routes), &mut api_fields);
+    add_properties(&crate::http::openapi::document(&RPC_TABLE.routes), &mut api_fields);
 
     // Skip comments, and type aliases, which describe attribute names rather than API fields.
     let has_fields = |line: &&str| {

@@ -31,7 +31,7 @@ fn top_hits(mut hits: Vec<GroupHit>, query: &GroupQuery, admit: fn(&mut Collapse
             .as_ref()
             .map_or(usize::MAX, |collapse| collapse.max_hits as usize),
     )
-    .after(query.shown.as_ref());
+    .after(query.previous_pages.as_ref());
     hits.into_iter()
         .filter(|hit| admit(&mut collapser, &hit.collapsed_by))
         .take(query.limit as usize)
@@ -56,7 +56,7 @@ proptest! {
             let round_query = merge.next_query();
             let response = |group| {
                 let images = all_images.iter().skip(group).step_by(groups).cloned().collect();
-                GroupHits { hits: top_hits(images, &round_query, Collapser::try_admit_partial), own_hits: Vec::new() }
+                GroupHits { hits: top_hits(images, &round_query, Collapser::try_admit_partial), extra_hits: Vec::new() }
             };
             merge.add((0..groups).map(response).collect());
             rounds += 1;

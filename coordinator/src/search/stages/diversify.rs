@@ -41,7 +41,7 @@ impl Stage for Diversify {
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
-        let field = reader.collection.vector("fields", &self.field)?;
+        let field = reader.collection.vector_field("fields", &self.field)?;
         let ids = ranking.ids(self.depth(self.k));
         let mut embeddings_by_id = get::embeddings(reader, field, &ids).await?;
         // A hit may lack the field, or have been deleted. A zero vector makes it dissimilar to all others.

@@ -13,7 +13,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use omma_common::duplicates::hidden::{Orphans, mentions_hidden};
-use omma_common::duplicates::state::{self, PICTURE, STAND_IN};
+use omma_common::duplicates::state::{self, CONTENT_KEY, KEPT_COPY};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, is_in};
 use omma_common::ids::FieldId;
@@ -76,7 +76,7 @@ impl Stage for DropHidden {
             let keys: BTreeSet<i64> = references.into_values().collect();
             Retrieval {
                 limit: depth + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
-                excluded: Some(has_key(STAND_IN, &keys)),
+                excluded: Some(has_key(KEPT_COPY, &keys)),
             }
         } else {
             let orphans = find_orphans(context, None).await?;
@@ -108,7 +108,7 @@ async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>
     let plan = context.plan;
     let mut conditions: Vec<Filter> = plan.query.filter.iter().cloned().collect();
     if let Some(keys) = &keys {
-        conditions.push(any_of([has_key(STAND_IN, keys), has_key(PICTURE, keys)]));
+        conditions.push(any_of([has_key(KEPT_COPY, keys), has_key(CONTENT_KEY, keys)]));
     }
     let request = GetKeptCopiesRequest {
         filter: (!conditions.is_empty()).then(|| all_of(conditions)),

@@ -24,7 +24,7 @@ impl Stage for DemoteHubs {
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
-        let field = reader.collection.vector("field", &self.field)?;
+        let field = reader.collection.vector_field("field", &self.field)?;
         let ids = ranking.ids(Self::NEIGHBORHOOD);
         let embeddings_by_id = get::embeddings(reader, field, &ids).await?;
 

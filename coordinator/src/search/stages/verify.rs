@@ -66,10 +66,10 @@ impl Verify {
             let regions_field = base.regions_field()?;
             let whole = add_knn(query, base, &image.embedding);
             let regions = add_knn(query, regions_field, &image.embedding);
-            query.retrievers[regions].own_hits = MAX_REGION_CANDIDATES as u32;
+            query.retrievers[regions].extra_hits = MAX_REGION_CANDIDATES as u32;
             // The top hits of a projection may differ from those of its input field.
             if base.id != encoding.field.id {
-                query.retrievers[whole].own_hits = (MAX_CANDIDATES - MAX_REGION_CANDIDATES) as u32;
+                query.retrievers[whole].extra_hits = (MAX_CANDIDATES - MAX_REGION_CANDIDATES) as u32;
             }
             let baseline = encoding
                 .scale
@@ -78,7 +78,7 @@ impl Verify {
             Some(Signal {
                 weight: 1.0,
                 baseline,
-                inputs: vec![fusion::whole(whole), fusion::of_regions(regions)],
+                inputs: vec![fusion::whole_image_input(whole), fusion::region_input(regions)],
             })
         });
 
@@ -99,7 +99,7 @@ impl Verify {
             let fused_score = |hit: &GroupHit| {
                 inputs
                     .iter()
-                    .filter_map(|input| Some(fusion::counted(signal, input, score(hit, input)?)))
+                    .filter_map(|input| Some(fusion::to_signal_score(signal, input, score(hit, input)?)))
                     .reduce(f32::max)
             };
             let top_score = all_hits()
@@ -154,7 +154,7 @@ impl Verify {
             thumbnails,
             client: reader.context.client.0,
         };
-        let boxes = any_node::ask(reader.context, "verify the hits", request, |_, response| {
+        let boxes = any_node::send(reader.context, "verify the hits", request, |_, response| {
             Ok(response.boxes)
         })
         .await?;
@@ -226,7 +226,7 @@ mod tests {
             Some(Signal {
                 weight: 1.0,
                 baseline: 0.0,
-                inputs: vec![fusion::whole(0), fusion::of_regions(1)],
+                inputs: vec![fusion::whole_image_input(0), fusion::region_input(1)],
             })
         };
         let candidate_ids = |signal, has_box, can_promote_reserves| {

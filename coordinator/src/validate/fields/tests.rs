@@ -23,7 +23,7 @@ fn add(collection: &mut pb::Collection, new: Field) -> Result<String, ApiError> 
     let added = new_field(
         "",
         new,
-        Surroundings {
+        FieldContext {
             collection,
             models,
             sources,

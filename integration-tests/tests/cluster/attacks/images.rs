@@ -45,7 +45,7 @@ pub(crate) async fn malformed_files(client: &Client, folder: &Path) -> Result<St
     let count = files.len();
     let upsert = |path: PathBuf| async move {
         let bytes = std::fs::read(&path).unwrap_or_default().into();
-        client.put(COLLECTION, vec![image_with_content("h", bytes)]).await
+        client.upsert(COLLECTION, vec![image_with_content("h", bytes)]).await
     };
     let responses: Vec<_> = futures::stream::iter(files)
         .map(upsert)
@@ -78,7 +78,7 @@ pub(crate) async fn malformed_files(client: &Client, folder: &Path) -> Result<St
 }
 
 pub(crate) async fn bomb(client: &Client, content: Bytes) -> Result<String> {
-    let upsert = |_| client.put(COLLECTION, vec![image_with_content("h", content.clone())]);
+    let upsert = |_| client.upsert(COLLECTION, vec![image_with_content("h", content.clone())]);
     let responses: Vec<_> = futures::stream::iter(0..50)
         .map(upsert)
         .buffer_unordered(8)
@@ -112,7 +112,7 @@ pub(crate) async fn bomb(client: &Client, content: Bytes) -> Result<String> {
 pub(crate) async fn nested_color_profiles(client: &Client) -> Result<String> {
     let mut responses = Vec::new();
     for (description, content) in nested_profiles()? {
-        let upsert = |_| client.put(COLLECTION, vec![image_with_content("n", content.clone())]);
+        let upsert = |_| client.upsert(COLLECTION, vec![image_with_content("n", content.clone())]);
         let mut stored = 0;
         let mut rejected = 0;
         for response in futures::stream::iter(0..4)

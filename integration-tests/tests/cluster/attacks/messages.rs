@@ -22,7 +22,7 @@ use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tower::{Service, ServiceExt};
 
 use super::{COLLECTION, REQUEST_MEMORY_MIB, REQUEST_TIMEOUT};
-use crate::raw::Raw;
+use crate::raw::RawCodec;
 
 /// Starts 100 requests of 16 MiB, and sends only the first byte of each.
 pub(crate) async fn endless_messages(cluster: &Cluster) -> Result<String> {
@@ -96,7 +96,7 @@ async fn send_unfinished(cluster: &Cluster, method: &str, count: usize, length: 
 pub(crate) async fn concurrent_upserts(client: &Client) -> Result<String> {
     let requests = (0..40).map(|n| {
         let image = image_with_content(&format!("w{n}"), vec![7; 15 << 20].into());
-        async move { client.put(COLLECTION, vec![image]).await }
+        async move { client.upsert(COLLECTION, vec![image]).await }
     });
     let mut succeeded = 0;
     let mut rejected = 0;
@@ -148,7 +148,7 @@ pub(crate) async fn empty_fields(client: &Client) -> Result<String> {
             async move {
                 grpc.ready().await?;
                 let path = http::uri::PathAndQuery::from_static(path);
-                grpc.unary(Request::new(message), path, Raw)
+                grpc.unary(Request::new(message), path, RawCodec)
                     .await
                     .err()
                     .context("the request was accepted")
@@ -225,7 +225,7 @@ pub(crate) async fn reflection(client: &Client) -> Result<String> {
 pub(crate) async fn oversized_message(client: &Client) -> Result<String> {
     let content = vec![0xFF; 40 << 20];
     let status = client
-        .put(COLLECTION, vec![image_with_content("a", content.into())])
+        .upsert(COLLECTION, vec![image_with_content("a", content.into())])
         .await
         .err()
         .context("the request was accepted")?;
@@ -246,7 +246,7 @@ pub(crate) async fn long_name(client: &Client) -> Result<String> {
 
     for images in [vec![with_name_length(8 << 20)], vec![with_name_length(64 << 10); 200]] {
         let status = client
-            .put(COLLECTION, images)
+            .upsert(COLLECTION, images)
             .await
             .err()
             .context("the request was accepted")?;
@@ -308,7 +308,7 @@ pub(crate) async fn deep_filters(cluster: &Cluster) -> Result<String> {
         grpc.ready().await?;
         let path = http::uri::PathAndQuery::from_static("/omma.v1.SearchService/Search");
         let response = grpc
-            .unary(Request::new(bytes), path, Raw)
+            .unary(Request::new(bytes), path, RawCodec)
             .await
             .err()
             .context("the request was accepted")?;

@@ -42,9 +42,9 @@ pub(crate) async fn attack(
     description: &str,
     work: impl Future<Output = Result<String>>,
 ) -> Result<()> {
-    let neighbor_client = match cluster.secured() {
+    let neighbor_client = match cluster.secrets() {
         Ok(_) => cluster.client()?,
-        Err(_) => Client::from(NEIGHBOR_ADDRESS, cluster.address()?)?,
+        Err(_) => Client::with_source_ip(NEIGHBOR_ADDRESS, cluster.address()?)?,
     };
     let stop = AtomicBool::new(false);
     let started_at = Instant::now();

@@ -21,7 +21,7 @@ pub(crate) async fn large_responses(client: &Client) -> Result<String> {
     client.create("lists", Some(2)).await?;
 
     let status = client
-        .put("lists", vec![image(0, vec![String::new(); 32_000])])
+        .upsert("lists", vec![image(0, vec![String::new(); 32_000])])
         .await
         .err()
         .context("the request was accepted")?;

@@ -31,7 +31,7 @@ const FORGED_TOKEN_PARTS: [&str; 2] = [
 
 /// Connects to a shard node's port without TLS, and with TLS but without a certificate of the cluster.
 pub(crate) async fn peer_port(cluster: &Cluster) -> Result<String> {
-    let secrets = cluster.secured()?;
+    let secrets = cluster.secrets()?;
     let node = cluster.shard_address(0)?;
     let started_at = Instant::now();
     for n in 0..300 {
@@ -65,7 +65,7 @@ pub(crate) async fn peer_port(cluster: &Cluster) -> Result<String> {
 }
 
 pub(crate) async fn expired_certificate(cluster: &Cluster) -> Result<String> {
-    let secrets = cluster.secured()?;
+    let secrets = cluster.secrets()?;
     let not_before = SystemTime::now() - Duration::from_secs(2 * 86_400);
     secrets.issue_for("expired", Some(PeerKind::Shard), "127.0.0.1", not_before)?;
     for _ in 0..100 {
@@ -81,7 +81,7 @@ pub(crate) async fn expired_certificate(cluster: &Cluster) -> Result<String> {
 
 /// Dials, as a coordinator, a server whose certificate is signed by the cluster's authority but names another host.
 pub(crate) async fn wrong_name(cluster: &Cluster) -> Result<String> {
-    let secrets = cluster.secured()?;
+    let secrets = cluster.secrets()?;
     secrets.issue_for("other", Some(PeerKind::Shard), "shard-9.example", SystemTime::now())?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?.to_string();
@@ -112,7 +112,7 @@ pub(crate) async fn wrong_name(cluster: &Cluster) -> Result<String> {
 }
 
 pub(crate) async fn unsigned_token(cluster: &Cluster) -> Result<String> {
-    let secrets = cluster.secured()?;
+    let secrets = cluster.secrets()?;
     let address = cluster.address()?;
     let attacker = Client::with_key(secrets.channel(address)?, UNSIGNED_TOKEN)?;
     for _ in 0..500 {
@@ -130,13 +130,13 @@ pub(crate) async fn unsigned_token(cluster: &Cluster) -> Result<String> {
 pub(crate) async fn forged_tokens(cluster: &Cluster) -> Result<String> {
     let claims = UNSIGNED_TOKEN.split('.').nth(1).context("a token without claims")?;
     let token = [FORGED_TOKEN_PARTS[0], claims, FORGED_TOKEN_PARTS[1]].join(".");
-    let attacker = Client::with_key(cluster.secured()?.channel(cluster.address()?)?, &token)?;
+    let attacker = Client::with_key(cluster.secrets()?.channel(cluster.address()?)?, &token)?;
     expect_all_rejected(&vec![attacker; 64], 20_000).await
 }
 
 /// Sends requests without credentials, 50 at a time on each of 30 connections.
 pub(crate) async fn without_credentials(cluster: &Cluster) -> Result<String> {
-    let secrets = cluster.secured()?;
+    let secrets = cluster.secrets()?;
     let attacker = || Client::with_key(secrets.channel(cluster.address()?)?, "");
     let attackers = (0..30).map(|_| attacker()).collect::<Result<Vec<_>>>()?;
     let clients: Vec<_> = attackers

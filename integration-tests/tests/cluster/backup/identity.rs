@@ -25,8 +25,11 @@ async fn start(name: &str) -> Result<Cluster> {
 
 /// Runs a backup, and calls `change` after the snapshots for `folder` are taken but before they are read. At that point
 /// the backup opens the manifests of both groups, which this function replaces with named pipes to pause it.
-// RENAME: backup_with_concurrent_change
-pub(crate) async fn during(backup: Command, folder: &Path, change: impl AsyncFnOnce() -> Result<()>) -> Result<Output> {
+pub(crate) async fn backup_with_concurrent_change(
+    backup: Command,
+    folder: &Path,
+    change: impl AsyncFnOnce() -> Result<()>,
+) -> Result<Output> {
     let pipes = ["group-1.json", "group-2.json"].map(|name| folder.join(name));
     std::fs::create_dir_all(folder)?;
     ensure!(Command::new("mkfifo").args(&pipes).status()?.success());
@@ -51,8 +54,7 @@ pub(crate) async fn during(backup: Command, folder: &Path, change: impl AsyncFnO
 }
 
 /// Parses the JSON output of a command.
-// RENAME: parse_output
-pub(crate) fn printed(output: &Output) -> Result<Value> {
+pub(crate) fn parse_output(output: &Output) -> Result<Value> {
     serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
@@ -62,7 +64,8 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let omma = connect(&cluster).await?;
     let backups = Backups::in_folder(folder.path());
-    let command = |source: &str, to: &str| backups.omma(&cluster, &["backup", source, "--to", &backups.place(to)?]);
+    let command =
+        |source: &str, to: &str| backups.command(&cluster, &["backup", source, "--to", &backups.location(to)?]);
     let switch = async |to: &str| Ok(omma.set_alias("live", to).await.map(drop)?);
     for (name, ids) in [
         ("a", &["1"][..]),
@@ -74,8 +77,8 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     }
 
     switch("a").await?;
-    let report = printed(
-        &during(command("live", "one")?, &backups.folder("one"), async || {
+    let report = parse_output(
+        &backup_with_concurrent_change(command("live", "one")?, &backups.folder("one"), async || {
             switch("b").await
         })
         .await?,
@@ -88,7 +91,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
         create(&cluster, "d", &["new"]).await
     };
     check_failure(
-        &during(command("d", "recreated")?, &backups.folder("recreated"), recreate).await?,
+        &backup_with_concurrent_change(command("d", "recreated")?, &backups.folder("recreated"), recreate).await?,
         "no longer",
     )?;
     ensure!(!backups.folder("recreated/manifest.json").exists());
@@ -97,13 +100,14 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
         switch("c").await?;
         Ok(omma.delete_collection("d").await?)
     };
-    let report = during(command("--all", "all")?, &backups.folder("all/collections/a"), change).await?;
+    let report =
+        backup_with_concurrent_change(command("--all", "all")?, &backups.folder("all/collections/a"), change).await?;
     ensure!(
         String::from_utf8_lossy(&report.stderr).contains("\"d\" is left out"),
         "{report:?}"
     );
 
-    let report = printed(&report)?;
+    let report = parse_output(&report)?;
     ensure!(
         report["images"] == 6 && report["aliases"] == json!({ "live": "b" }),
         "{report}"
@@ -115,7 +119,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
         Ok(omma.delete_collection("c").await?)
     };
     check_failure(
-        &during(
+        &backup_with_concurrent_change(
             command("--all", "late")?,
             &backups.folder("late/collections/a"),
             replace,
@@ -133,12 +137,18 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
         String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images are there already"),
         "{resumed:?}"
     );
-    ensure!(printed(&resumed)?["images"] == 6, "{resumed:?}");
+    ensure!(parse_output(&resumed)?["images"] == 6, "{resumed:?}");
 
     let restored = backups
-        .succeed(
+        .expect_success(
             &cluster,
-            &["restore", "--from", &backups.place("late/collections/a")?, "--as", "f"],
+            &[
+                "restore",
+                "--from",
+                &backups.location("late/collections/a")?,
+                "--as",
+                "f",
+            ],
         )
         .await?;
     ensure!(restored["images"] == 3, "{restored}");
@@ -151,8 +161,8 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let omma = connect(&cluster).await?;
     let backups = Backups::in_folder(folder.path());
-    let single_location = backups.place("one")?;
-    let full_location = backups.place("all")?;
+    let single_location = backups.location("one")?;
+    let full_location = backups.location("all")?;
     create(&cluster, "a", &["1"]).await?;
 
     let changes = CollectionChanges {
@@ -162,18 +172,18 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     let first = omma.update_collection("a", changes).await?;
     omma.set_alias("live", "a").await?;
     backups
-        .succeed(&cluster, &["backup", "live", "--to", &single_location])
+        .expect_success(&cluster, &["backup", "live", "--to", &single_location])
         .await?;
     cluster.client()?.create("empty", Some(2)).await?;
     backups
-        .fail(
+        .expect_failure(
             &cluster,
             &["restore", "--from", &single_location, "--as", "empty"],
             "expiry_attribute",
         )
         .await?;
     backups
-        .fail(
+        .expect_failure(
             &cluster,
             &["restore", "--from", &single_location, "--as", "live", "--resume"],
             "is an alias",
@@ -181,22 +191,22 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
         .await?;
 
     backups
-        .succeed(&cluster, &["backup", "--all", "--to", &full_location])
+        .expect_success(&cluster, &["backup", "--all", "--to", &full_location])
         .await?;
     backups
-        .fail(&cluster, &["restore", "--from", &full_location], "--resume")
+        .expect_failure(&cluster, &["restore", "--from", &full_location], "--resume")
         .await?;
     omma.set_alias("live", "empty").await?;
     omma.delete_collection("a").await?;
     backups
-        .fail(
+        .expect_failure(
             &cluster,
             &["restore", "--from", &full_location, "--resume"],
             "names the collection \"empty\"",
         )
         .await?;
     backups
-        .fail(
+        .expect_failure(
             &cluster,
             &["restore", "--from", &full_location, "--as", "b"],
             "collections/NAME",
@@ -208,13 +218,13 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
     );
     ensure!(
         backups
-            .succeed(&cluster, &["restore", "--from", &single_location])
+            .expect_success(&cluster, &["restore", "--from", &single_location])
             .await?["collection"]
             == "a"
     );
 
     backups
-        .succeed(
+        .expect_success(
             &cluster,
             &[
                 "restore",
@@ -248,17 +258,17 @@ async fn a_restore_writes_to_no_other_collection() -> Result<()> {
 async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    let single_location = backups.place("one")?;
-    let full_location = backups.place("all")?;
-    let series = backups.place("series")?;
+    let single_location = backups.location("one")?;
+    let full_location = backups.location("all")?;
+    let series = backups.location("series")?;
     let staging = start("backup_staging").await?;
     create(&staging, "a", &["test"]).await?;
     backups
-        .succeed(&staging, &["backup", "a", "--to", &single_location])
+        .expect_success(&staging, &["backup", "a", "--to", &single_location])
         .await?;
     std::fs::remove_file(backups.folder("one/manifest.json"))?;
     backups
-        .succeed(
+        .expect_success(
             &staging,
             &["backup", "a", "--to", &format!("{full_location}/collections/a")],
         )
@@ -266,10 +276,10 @@ async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Resul
 
     let back_up_series = async |cluster: &Cluster| {
         backups
-            .succeed(cluster, &["backup", "a", "--to", &series, "--keep", "1"])
+            .expect_success(cluster, &["backup", "a", "--to", &series, "--keep", "1"])
             .await?;
         backups
-            .succeed(cluster, &["backup", "--all", "--to", &series, "--keep", "1"])
+            .expect_success(cluster, &["backup", "--all", "--to", &series, "--keep", "1"])
             .await
     };
     back_up_series(&staging).await?;
@@ -278,12 +288,12 @@ async fn backups_of_another_cluster_are_neither_continued_nor_deleted() -> Resul
     let production = start("backup_production").await?;
     create(&production, "a", &["1", "2", "3"]).await?;
     let report = backups
-        .succeed(&production, &["backup", "a", "--to", &single_location])
+        .expect_success(&production, &["backup", "a", "--to", &single_location])
         .await?;
     ensure!(report["images"] == 3, "{report}");
 
     backups
-        .fail(
+        .expect_failure(
             &production,
             &["backup", "--all", "--to", &full_location],
             "another collection",

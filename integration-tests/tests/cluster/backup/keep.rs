@@ -31,10 +31,10 @@ async fn a_series_in_an_object_store_keeps_its_newest_backups() -> Result<()> {
 async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::single(name)).await?;
     let omma = connect(&cluster).await?;
-    let location = backups.place("series")?;
+    let location = backups.location("series")?;
     let back_up = async |source: &str, keep: &str| -> Result<String> {
         let report = backups
-            .succeed(&cluster, &["backup", source, "--to", &location, "--keep", keep])
+            .expect_success(&cluster, &["backup", source, "--to", &location, "--keep", keep])
             .await?;
         Ok(report["location"]
             .as_str()
@@ -54,7 +54,7 @@ async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
     let deleted_collection_backup = back_up("a", "1").await?;
     omma.delete_collection("a").await?;
     backups
-        .fail(&cluster, &["backup", "a", "--to", &location, "--keep", "1"], "\"a\"")
+        .expect_failure(&cluster, &["backup", "a", "--to", &location, "--keep", "1"], "\"a\"")
         .await?;
     create(&cluster, "a", &["2"]).await?;
 
@@ -71,7 +71,7 @@ async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
 
     std::fs::remove_file(file(&full_backups[2], "manifest.json"))?;
     backups
-        .fail(
+        .expect_failure(
             &cluster,
             &["restore", "--from", &location],
             &format!("--from {location}/{}", full_backups[1]),
@@ -80,13 +80,15 @@ async fn check_retention(backups: &Backups, name: &str) -> Result<()> {
 
     let unfinished = format!("{location}/{}", full_backups[2]);
     backups
-        .fail(&cluster, &["backup", "a", "--to", &unfinished], "of other collections")
+        .expect_failure(&cluster, &["backup", "a", "--to", &unfinished], "of other collections")
         .await?;
     backups
-        .succeed(&cluster, &["backup", "--all", "--to", &unfinished])
+        .expect_success(&cluster, &["backup", "--all", "--to", &unfinished])
         .await?;
     omma.delete_collection("a").await?;
-    backups.succeed(&cluster, &["restore", "--from", &unfinished]).await?;
+    backups
+        .expect_success(&cluster, &["restore", "--from", &unfinished])
+        .await?;
     ensure!(cluster.client()?.get("a", "2").await?.is_some());
     Ok(())
 }

@@ -51,8 +51,7 @@ impl Backups {
     }
 
     /// Returns the location of the backup `name`, as a command-line argument.
-    // RENAME: location
-    pub(crate) fn place(&self, name: &str) -> Result<String> {
+    pub(crate) fn location(&self, name: &str) -> Result<String> {
         match self.store {
             Some(_) => Ok(format!("s3://{}/{name}", ObjectStore::BUCKET)),
             None => Ok(path_str(&self.folder(name))?.to_owned()),
@@ -63,13 +62,12 @@ impl Backups {
     fn display_path(&self, name: &str, file: &Path) -> Result<String> {
         Ok(format!(
             "{}/{}",
-            self.place(name)?,
+            self.location(name)?,
             path_str(Path::new(file.file_name().context("no name")?))?
         ))
     }
 
-    // RENAME: command
-    pub(crate) fn omma(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Command> {
+    pub(crate) fn command(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Command> {
         let mut command = Command::new(binary("omma")?);
         command
             .args(["--json", "--endpoint", &format!("http://{}", cluster.address()?)])
@@ -79,12 +77,11 @@ impl Backups {
     }
 
     async fn run(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Output> {
-        output(self.omma(cluster, arguments)?).await
+        output(self.command(cluster, arguments)?).await
     }
 
     /// Runs a command that must succeed, and returns its JSON output.
-    // RENAME: expect_success
-    pub(crate) async fn succeed(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
+    pub(crate) async fn expect_success(&self, cluster: &Cluster, arguments: &[&str]) -> Result<Value> {
         let output = self.run(cluster, arguments).await?;
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         ensure!(output.status.success(), "{arguments:?}: {stderr}");
@@ -92,8 +89,7 @@ impl Backups {
     }
 
     /// Runs a command that must fail with `expected` in its error message.
-    // RENAME: expect_failure
-    pub(crate) async fn fail(&self, cluster: &Cluster, arguments: &[&str], expected: &str) -> Result<()> {
+    pub(crate) async fn expect_failure(&self, cluster: &Cluster, arguments: &[&str], expected: &str) -> Result<()> {
         check_failure(&self.run(cluster, arguments).await?, expected).with_context(|| format!("{arguments:?}"))
     }
 }
@@ -199,7 +195,7 @@ async fn fill(source: &Cluster, seed: u64) -> Result<()> {
             image.attributes = [("n".to_owned(), value)].into();
             image
         };
-        client.put(COLLECTION, (0..200).map(image).collect()).await?;
+        client.upsert(COLLECTION, (0..200).map(image).collect()).await?;
     }
     Ok(())
 }
@@ -213,7 +209,7 @@ async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -
         writers: 4,
         seed,
     };
-    let ingest = Ingest::begin(&client, &options);
+    let ingest = Ingest::start(&client, &options);
     ingest.wait_for(200, TIMEOUT).await?;
 
     let delete_task = tokio::spawn(async move {
@@ -228,7 +224,7 @@ async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -
 
     let count_before = ingest.count();
     let report = backups
-        .succeed(source, &["backup", COLLECTION, "--to", &backups.place("first")?])
+        .expect_success(source, &["backup", COLLECTION, "--to", &backups.location("first")?])
         .await?;
     let images = report["images"].as_u64().context("no count")?;
     delete_task.await??;
@@ -247,13 +243,13 @@ async fn back_up_during_writes(backups: &Backups, source: &Cluster, seed: u64) -
 
 /// Checks that an unfinished backup cannot be restored, and that `omma backup` continues it.
 async fn check_interrupted_backup(backups: &Backups, source: &Cluster) -> Result<()> {
-    let location = backups.place("quiet")?;
+    let location = backups.location("quiet")?;
     let backup = ["backup", COLLECTION, "--to", &location];
     if let Some(store) = &backups.store {
-        store.stop_after(10)?;
-        let mut child = backups.omma(source, &backup)?.spawn()?;
+        store.stall_after(10)?;
+        let mut child = backups.command(source, &backup)?.spawn()?;
         let stall = tokio::time::timeout(TIMEOUT, async {
-            while !store.holds_requests() {
+            while !store.is_stalled() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
@@ -261,9 +257,9 @@ async fn check_interrupted_backup(backups: &Backups, source: &Cluster) -> Result
         child.kill()?;
         child.wait()?;
         ensure!(!backups.folder("quiet").join("manifest.json").exists());
-        store.go_on()?;
+        store.resume()?;
     }
-    let report = backups.succeed(source, &backup).await?;
+    let report = backups.expect_success(source, &backup).await?;
     let output = backups.run(source, &backup).await?;
     ensure!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("finished"));
 
@@ -317,7 +313,7 @@ async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value)
         ..options
     })
     .await?;
-    let location = backups.place("first")?;
+    let location = backups.location("first")?;
     let part = parts(&backups.folder("first"))?.pop().context("no part")?;
     flip_bit(&part)?;
 
@@ -333,16 +329,16 @@ async fn restore_into_new_cluster(backups: &Backups, name: &str, report: &Value)
     flip_bit(&part)?;
 
     let restore = ["restore", "--from", &location, "--as", "again"];
-    let mut child = backups.omma(&target, &restore)?.spawn()?;
+    let mut child = backups.command(&target, &restore)?.spawn()?;
     tokio::time::sleep(Duration::from_millis(250)).await;
     child.kill()?;
     child.wait()?;
     let resume = ["restore", "--from", &location, "--as", "again", "--resume"];
-    let restored = backups.succeed(&target, &resume).await?;
+    let restored = backups.expect_success(&target, &resume).await?;
     ensure!(restored["images"].as_u64() == Some(images));
 
     let second_report = backups
-        .succeed(&target, &["backup", "again", "--to", &backups.place("again")?])
+        .expect_success(&target, &["backup", "again", "--to", &backups.location("again")?])
         .await?;
     ensure!(
         second_report["digest"] == report["digest"] && second_report["images"] == report["images"],
@@ -378,7 +374,9 @@ async fn check_restore_preserves_changes(
         bail!("{first:?}")
     };
     client.delete("again", &[deleted]).await?;
-    client.put("again", vec![vector_image(changed, vector.clone())]).await?;
+    client
+        .upsert("again", vec![vector_image(changed, vector.clone())])
+        .await?;
 
     let output = backups.run(target, restore).await?;
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();

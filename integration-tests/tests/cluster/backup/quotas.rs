@@ -47,15 +47,17 @@ async fn an_admin_restores_a_tenant_beyond_its_share_and_its_storage_limit() -> 
 
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
-    let location = backups.place("large")?;
+    let location = backups.location("large")?;
     backups
-        .succeed(&cluster, &["backup", "large", "--to", &location])
+        .expect_success(&cluster, &["backup", "large", "--to", &location])
         .await?;
     backups
-        .succeed(&cluster, &["restore", "--from", &location, "--as", "copy"])
+        .expect_success(&cluster, &["restore", "--from", &location, "--as", "copy"])
         .await?;
     ensure!(client.count("copy").await? == IMAGE_COUNT);
 
     let exceed_total = ["restore", "--from", &location, "--as", "third"];
-    backups.fail(&cluster, &exceed_total, "--max-collections").await
+    backups
+        .expect_failure(&cluster, &exceed_total, "--max-collections")
+        .await
 }

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use omma_client::{ListOptions, Omma};
 use omma_common::embeddings::Embeddings;
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_DIMENSION};
-use omma_common::schema::values::of_attributes;
+use omma_common::schema::values::encode_attributes;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::vectors::{generator, seed};
 use omma_proto::v1::attribute_value::Kind;
@@ -45,18 +45,18 @@ async fn random_collections_survive_backup_and_restore() -> Result<()> {
         name: alias,
         collection,
     } = &aliases[0];
-    let single_location = backups.place("one")?;
-    let full_location = backups.place("all")?;
+    let single_location = backups.location("one")?;
+    let full_location = backups.location("all")?;
     backups
-        .succeed(&source, &["backup", alias, "--to", &single_location])
+        .expect_success(&source, &["backup", alias, "--to", &single_location])
         .await?;
     backups
-        .succeed(&source, &["restore", "--from", &single_location, "--as", "again"])
+        .expect_success(&source, &["restore", "--from", &single_location, "--as", "again"])
         .await?;
     compare(&omma, "again", &contents[collection]).await?;
     omma.delete_collection("again").await?;
     backups
-        .succeed(&source, &["backup", "--all", "--to", &full_location])
+        .expect_success(&source, &["backup", "--all", "--to", &full_location])
         .await?;
     drop(source);
 
@@ -67,7 +67,7 @@ async fn random_collections_survive_backup_and_restore() -> Result<()> {
     // The second run simulates resuming an interrupted restore.
     for resume in [&[][..], &["--resume"]] {
         let restored = backups
-            .succeed(&target, &[&["restore", "--from", &full_location], resume].concat())
+            .expect_success(&target, &[&["restore", "--from", &full_location], resume].concat())
             .await?;
         let restored = restored["collections"].as_array().context("no collections")?;
         ensure!(omma.list_collections().await?.len() == COLLECTIONS && restored.len() == COLLECTIONS);
@@ -91,7 +91,7 @@ async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()>
     let options = ClusterOptions::single("restorable_largest").coordinator_flags(&["--max-message-bytes=17825792"]);
     let cluster = Cluster::start(options).await?;
     let omma = connect(&cluster).await?;
-    let location = backups.place("a")?;
+    let location = backups.location("a")?;
     let collection = cluster.client()?.create("a", Some(MAX_DIMENSION)).await?;
     let text = AttributeValue {
         kind: Some(Kind::StringValue("x".repeat(MAX_ATTRIBUTE_BYTES - 16))),
@@ -104,7 +104,7 @@ async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()>
         ("default", embedding.encode_to_vec().into()),
         (
             "omma.attributes",
-            of_attributes([("a".to_owned(), text)].into(), Default::default()),
+            encode_attributes([("a".to_owned(), text)].into(), Default::default()),
         ),
         ("omma.thumbnail", vec![7; 1 << 20].into()),
     ];
@@ -130,10 +130,12 @@ async fn largest_images_are_restored_with_smallest_message_limit() -> Result<()>
         .await?;
     }
 
-    backups.succeed(&cluster, &["backup", "a", "--to", &location]).await?;
+    backups
+        .expect_success(&cluster, &["backup", "a", "--to", &location])
+        .await?;
     ensure!(
         backups
-            .succeed(&cluster, &["restore", "--from", &location, "--as", "b"])
+            .expect_success(&cluster, &["restore", "--from", &location, "--as", "b"])
             .await?["images"]
             == 20
     );
@@ -224,7 +226,7 @@ async fn content(omma: &Omma, name: &str) -> Result<Content> {
         images.push(image);
         true
     };
-    omma.each_image(name, &options, collect_image).await?;
+    omma.for_each_image(name, &options, collect_image).await?;
 
     let colors = omma.count_images(name, None, vec!["omma.colors".to_owned()], 0).await?;
     Ok(Content {

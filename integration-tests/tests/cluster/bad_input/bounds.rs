@@ -18,7 +18,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::RpcStatusExt;
 
-use crate::raw::Raw;
+use crate::raw::RawCodec;
 
 const COLLECTION: &str = "bounds";
 /// Sizes that exceed the limit of a typical field, but not that of a whole message.
@@ -218,11 +218,11 @@ struct DynamicCodec(MessageDescriptor);
 impl Codec for DynamicCodec {
     type Encode = Vec<u8>;
     type Decode = DynamicMessage;
-    type Encoder = Raw;
+    type Encoder = RawCodec;
     type Decoder = Self;
 
-    fn encoder(&mut self) -> Raw {
-        Raw
+    fn encoder(&mut self) -> RawCodec {
+        RawCodec
     }
 
     fn decoder(&mut self) -> Self {

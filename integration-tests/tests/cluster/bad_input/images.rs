@@ -8,7 +8,7 @@ use omma_common::error::Reason;
 use omma_common::limits::DEFAULT_MAX_IMAGE_BYTES;
 use omma_integration_tests::client::{Client, by_vector, ids, image_with_content, request_id, vector_image};
 use omma_integration_tests::cluster::Cluster;
-use omma_integration_tests::images::{draw, jpeg, lying_png, png};
+use omma_integration_tests::images::{draw, jpeg, png, png_with_forged_size};
 use omma_integration_tests::rejection::Rejection;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::query::Target;
@@ -128,16 +128,16 @@ async fn invalid_image_is_rejected_and_not_stored() -> Result<()> {
         let description = &description[..description.floor_char_boundary(200)];
         // In a batch with a valid image, the whole request fails before anything is written.
         let valid_image = vector_image("beside", vec![0.0, 0.0, 1.0, 0.0]);
-        let outcome = client.put("bad-images", vec![valid_image, case.image.clone()]).await;
-        let rejection = Rejection::of_call(outcome).with_context(|| description.to_owned())?;
+        let outcome = client.upsert("bad-images", vec![valid_image, case.image.clone()]).await;
+        let rejection = Rejection::from_result(outcome).with_context(|| description.to_owned())?;
         rejection
-            .is(case.reason, &format!("images[1]{}", case.field))
+            .check(case.reason, &format!("images[1]{}", case.field))
             .with_context(|| description.to_owned())?;
-        ensure!(!rejection.retry, "a retry cannot help: {rejection:?}");
+        ensure!(!rejection.has_retry_info, "a retry cannot help: {rejection:?}");
         // In a stream, only the invalid image fails.
         let (error, next) = ingest_pair(&client, "bad-images", case.image, good()).await?;
-        Rejection::of_part(error.as_ref())?
-            .is(case.reason, &format!("image{}", case.field))
+        Rejection::from_item(error.as_ref())?
+            .check(case.reason, &format!("image{}", case.field))
             .context(description.to_owned())?;
         ensure!(
             next.error.is_none_or(|error| error.code == 0),
@@ -208,17 +208,21 @@ async fn undecodable_file_fails_only_its_own_image() -> Result<()> {
         ),
         (
             "PNG that claims 50000 x 40000",
-            lying_png(50_000, 40_000)?,
+            png_with_forged_size(50_000, 40_000)?,
             Reason::ImageTooLarge,
         ),
-        ("PNG that claims 300 x 300", lying_png(300, 300)?, Reason::InvalidImage),
+        (
+            "PNG that claims 300 x 300",
+            png_with_forged_size(300, 300)?,
+            Reason::InvalidImage,
+        ),
         ("Photoshop", photoshop, Reason::UnsupportedImage),
     ];
     let bad_ids: Vec<_> = cases.iter().map(|case| format!("bad {}", case.0)).collect();
     for (i, (description, bytes, reason)) in cases.into_iter().enumerate() {
         let good = image_with_content(&format!("good-{i}"), png(&draw(10 + i as u64, 100, 100))?);
         let response = client
-            .put(
+            .upsert(
                 "bad-files",
                 vec![good, image_with_content(&format!("bad {description}"), bytes.clone())],
             )
@@ -227,26 +231,27 @@ async fn undecodable_file_fails_only_its_own_image() -> Result<()> {
             response.results[0].effect() == WriteEffect::Created,
             "{description}: {response:?}"
         );
-        let rejection = Rejection::of_part(response.results[1].error.as_ref()).context(description)?;
-        rejection.is(reason, "").context(description)?;
+        let rejection = Rejection::from_item(response.results[1].error.as_ref()).context(description)?;
+        rejection.check(reason, "").context(description)?;
         ensure!(
-            !rejection.retry && response.results[1].effect() == WriteEffect::Unspecified,
+            !rejection.has_retry_info && response.results[1].effect() == WriteEffect::Unspecified,
             "{description}: {response:?}"
         );
         // The file must also be rejected as a query.
         let rejection =
-            Rejection::of_call(client.search("bad-files", Target::Image(bytes), 1).await).context(description)?;
-        rejection.is(reason, "").context(description)?;
+            Rejection::from_result(client.search("bad-files", Target::Image(bytes), 1).await).context(description)?;
+        rejection.check(reason, "").context(description)?;
     }
 
     // Oversized and empty files are detected without decoding, so the whole request fails.
     let large = Bytes::from(vec![0; DEFAULT_MAX_IMAGE_BYTES + 1]);
     for (bytes, reason) in [(large, Reason::ImageTooLarge), (Bytes::new(), Reason::InvalidImage)] {
         let upsert = client
-            .put("bad-files", vec![image_with_content("bad", bytes.clone())])
+            .upsert("bad-files", vec![image_with_content("bad", bytes.clone())])
             .await;
-        Rejection::of_call(upsert)?.is(reason, "images[0].content")?;
-        Rejection::of_call(client.search("bad-files", Target::Image(bytes), 1).await)?.is(reason, "query.image")?;
+        Rejection::from_result(upsert)?.check(reason, "images[0].content")?;
+        Rejection::from_result(client.search("bad-files", Target::Image(bytes), 1).await)?
+            .check(reason, "query.image")?;
     }
 
     for id in bad_ids {

@@ -25,8 +25,8 @@ async fn oversized_message_is_rejected() -> Result<()> {
         .map(|i| image_with_content(&format!("p{i}"), content.clone()))
         .collect();
     ensure!(images.len() * content.len() > MAX_MESSAGE_BYTES);
-    let rejection = Rejection::of_call(client.put("large", images).await)?;
-    rejection.is(Reason::MessageTooLarge, "")?;
+    let rejection = Rejection::from_result(client.upsert("large", images).await)?;
+    rejection.check(Reason::MessageTooLarge, "")?;
     ensure!(client.count("large").await? == 0);
     Ok(())
 }
@@ -158,9 +158,9 @@ async fn oversized_response_is_reported_as_too_large() -> Result<()> {
 
     // Even one shard group's part of the response exceeds the limit.
     let result = client.searches().batch_search(batch).await;
-    let rejection = Rejection::of(&result.err().context("a batch response of 168 MB succeeded")?)?;
+    let rejection = Rejection::from_status(&result.err().context("a batch response of 168 MB succeeded")?)?;
     ensure!(
-        rejection.reason == Reason::MessageTooLarge.name() && !rejection.retry,
+        rejection.reason == Reason::MessageTooLarge.name() && !rejection.has_retry_info,
         "{rejection:?}"
     );
 

@@ -1,7 +1,7 @@
 //! Tests invalid queries and filters.
 
 use anyhow::{Context, Result};
-use omma_client::query::using;
+use omma_client::query::with_fields;
 use omma_common::error::Reason;
 use omma_integration_tests::client::by_vector;
 use omma_integration_tests::cluster::Cluster;
@@ -53,12 +53,12 @@ async fn invalid_queries_are_rejected_with_field_path() -> Result<()> {
             "query.targets",
         ),
         (
-            using(good.clone(), [("other", 1.0)]),
+            with_fields(good.clone(), [("other", 1.0)]),
             Reason::FieldNotFound,
             "query.fields[0].name",
         ),
         (
-            using(good.clone(), [("default", 0.0)]),
+            with_fields(good.clone(), [("default", 0.0)]),
             InvalidArgument,
             "query.fields[0].weight",
         ),
@@ -131,22 +131,23 @@ async fn invalid_queries_are_rejected_with_field_path() -> Result<()> {
         let description = format!("{query:?}");
         let outcome = client.searches().search(request(Some(query))).await;
         let rejection =
-            Rejection::of_call(outcome).with_context(|| description[..description.len().min(200)].to_owned())?;
-        rejection.is(reason, field)?;
+            Rejection::from_result(outcome).with_context(|| description[..description.len().min(200)].to_owned())?;
+        rejection.check(reason, field)?;
     }
 
-    Rejection::of_call(client.searches().search(request(None)).await)?.is(InvalidArgument, "query")?;
+    Rejection::from_result(client.searches().search(request(None)).await)?.check(InvalidArgument, "query")?;
     let invalid_request = SearchRequest {
         consistency: 99,
         ..request(Some(good.clone()))
     };
-    Rejection::of_call(client.searches().search(invalid_request).await)?.is(InvalidArgument, "consistency")?;
+    Rejection::from_result(client.searches().search(invalid_request).await)?.check(InvalidArgument, "consistency")?;
     let token = SessionToken { value: vec![9, 9, 9] };
     let invalid_request = SearchRequest {
         session_tokens: vec![token],
         ..request(Some(good.clone()))
     };
-    Rejection::of_call(client.searches().search(invalid_request).await)?.is(InvalidArgument, "session_tokens")?;
+    Rejection::from_result(client.searches().search(invalid_request).await)?
+        .check(InvalidArgument, "session_tokens")?;
     for n in [0, 65] {
         let queries = vec![good.clone(); n];
         let request = BatchSearchRequest {
@@ -154,7 +155,7 @@ async fn invalid_queries_are_rejected_with_field_path() -> Result<()> {
             queries,
             ..Default::default()
         };
-        Rejection::of_call(client.searches().batch_search(request).await)?.is(InvalidArgument, "queries")?;
+        Rejection::from_result(client.searches().batch_search(request).await)?.check(InvalidArgument, "queries")?;
     }
     Ok(())
 }

@@ -48,14 +48,14 @@ async fn every_rpc_reports_unknown_collection() -> Result<()> {
         responses.collect::<Result<Vec<_>, Status>>().await
     };
     let rejections = [
-        Rejection::of_call(client.put(&name, vec![vector()]).await),
-        Rejection::of_call(client.search(&name, by_vector(&[1.0, 0.0]), 1).await),
-        Rejection::of_call(client.searches().batch_search(queries).await),
-        Rejection::of_call(client.images().get_image(get).await),
-        Rejection::of_call(client.images().batch_get_images(batch).await),
-        Rejection::of_call(client.delete(&name, &["a"]).await),
-        Rejection::of_call(stream.await),
-        Rejection::of_call(
+        Rejection::from_result(client.upsert(&name, vec![vector()]).await),
+        Rejection::from_result(client.search(&name, by_vector(&[1.0, 0.0]), 1).await),
+        Rejection::from_result(client.searches().batch_search(queries).await),
+        Rejection::from_result(client.images().get_image(get).await),
+        Rejection::from_result(client.images().batch_get_images(batch).await),
+        Rejection::from_result(client.delete(&name, &["a"]).await),
+        Rejection::from_result(stream.await),
+        Rejection::from_result(
             client
                 .collections()
                 .get_collection(GetCollectionRequest {
@@ -63,7 +63,7 @@ async fn every_rpc_reports_unknown_collection() -> Result<()> {
                 })
                 .await,
         ),
-        Rejection::of_call(
+        Rejection::from_result(
             client
                 .collections()
                 .delete_collection(DeleteCollectionRequest {
@@ -77,7 +77,7 @@ async fn every_rpc_reports_unknown_collection() -> Result<()> {
     for (i, rejection) in rejections.into_iter().enumerate() {
         let rejection = rejection.with_context(|| format!("request {i}"))?;
         rejection
-            .is(Reason::CollectionNotFound, "")
+            .check(Reason::CollectionNotFound, "")
             .with_context(|| format!("request {i}"))?;
         ensure!(
             rejection.message.contains(&name),
@@ -120,12 +120,12 @@ async fn invalid_requests_are_rejected_with_field_path() -> Result<()> {
             "collection",
         ),
     ] {
-        Rejection::of_call(images.upsert_images(request).await)?.is(InvalidArgument, field)?;
+        Rejection::from_result(images.upsert_images(request).await)?.check(InvalidArgument, field)?;
     }
 
-    Rejection::of_call(client.delete("bad-requests", &[]).await)?.is(InvalidArgument, "ids")?;
-    Rejection::of_call(client.delete("bad-requests", &["ok", ""]).await)?.is(InvalidArgument, "ids[1]")?;
-    Rejection::of_call(client.delete("bad-requests", &["a"; 1001]).await)?.is(InvalidArgument, "ids")?;
+    Rejection::from_result(client.delete("bad-requests", &[]).await)?.check(InvalidArgument, "ids")?;
+    Rejection::from_result(client.delete("bad-requests", &["ok", ""]).await)?.check(InvalidArgument, "ids[1]")?;
+    Rejection::from_result(client.delete("bad-requests", &["a"; 1001]).await)?.check(InvalidArgument, "ids")?;
     let without_collection = IngestImagesRequest {
         image: Some(vector("a")),
         ..Default::default()
@@ -134,7 +134,8 @@ async fn invalid_requests_are_rejected_with_field_path() -> Result<()> {
         .ingest_images(tokio_stream::iter([without_collection]))
         .await?
         .into_inner();
-    Rejection::of_call(responses.collect::<Result<Vec<_>, Status>>().await)?.is(InvalidArgument, "collection")?;
+    Rejection::from_result(responses.collect::<Result<Vec<_>, Status>>().await)?
+        .check(InvalidArgument, "collection")?;
     ensure!(client.count("bad-requests").await? == 0);
     Ok(())
 }
@@ -166,31 +167,31 @@ async fn invalid_collections_are_rejected_with_field_path() -> Result<()> {
         &"a".repeat(65),
         "../etc",
     ] {
-        Rejection::of_call(collections.create_collection(create(name, None)).await)?
-            .is(InvalidArgument, "collection")?;
+        Rejection::from_result(collections.create_collection(create(name, None)).await)?
+            .check(InvalidArgument, "collection")?;
     }
 
     for dimension in [0, 8193] {
         let outcome = collections
             .create_collection(create("dimension", space("s", dimension)))
             .await;
-        Rejection::of_call(outcome)?.is(InvalidArgument, "vector_space.dimension")?;
+        Rejection::from_result(outcome)?.check(InvalidArgument, "vector_space.dimension")?;
     }
 
     let outcome = collections.create_collection(create("space", space("", 4))).await;
-    Rejection::of_call(outcome)?.is(InvalidArgument, "vector_space.id")?;
+    Rejection::from_result(outcome)?.check(InvalidArgument, "vector_space.id")?;
     client.create("taken", Some(4)).await?;
-    Rejection::of_call(collections.create_collection(create("taken", space("s", 4))).await)?
-        .is(Reason::CollectionExists, "")?;
+    Rejection::from_result(collections.create_collection(create("taken", space("s", 4))).await)?
+        .check(Reason::CollectionExists, "")?;
     let request = ListCollectionsRequest {
         page_size: -1,
         page_token: String::new(),
     };
-    Rejection::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_size")?;
+    Rejection::from_result(collections.list_collections(request).await)?.check(InvalidArgument, "page_size")?;
 
     let request = ListCollectionsRequest {
         page_size: 0,
         page_token: "\u{1f6ab} no token".to_owned(),
     };
-    Rejection::of_call(collections.list_collections(request).await)?.is(InvalidArgument, "page_token")
+    Rejection::from_result(collections.list_collections(request).await)?.check(InvalidArgument, "page_token")
 }

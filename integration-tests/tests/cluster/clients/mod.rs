@@ -65,7 +65,7 @@ impl TestRun {
 
     /// Checks that a client reports an invalid API key, and adds it to the test.
     async fn add(&mut self, name: &str, kind: Kind) -> Result<()> {
-        let secrets = self.cluster.secured()?;
+        let secrets = self.cluster.secrets()?;
         let grpc = |i| self.cluster.coordinator_address(i);
         let address = |i: usize| {
             if name == "typescript" {

@@ -78,7 +78,7 @@ async fn dispatch(omma: &Omma, command: &Value) -> Result<Value> {
                 ..Default::default()
             };
             let mut ids = Vec::new();
-            omma.each_image(collection, &options, |image| {
+            omma.for_each_image(collection, &options, |image| {
                 ids.push(image.id);
                 true
             })
@@ -119,7 +119,7 @@ fn image(image: &Value) -> Result<NewImage> {
 
 async fn search(omma: &Omma, collection: &str, command: &Value) -> Result<Vec<String>> {
     let mut query = match command["picture"].as_str() {
-        Some(path) => query::picture(std::fs::read(path)?, argument!(command.k)),
+        Some(path) => query::image(std::fs::read(path)?, argument!(command.k)),
         None => query::embedding(argument!(command.embedding), argument!(command.k)),
     };
     query.filter = from_value(json!({ "text": command["filter"], "parameters": command["parameters"] }))?;

@@ -89,10 +89,10 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
     }
 
     let before = snapshot(&folder)?;
-    home.says("index photos", "")?;
-    home.says("update a.jpg old/a,1.jpg --set price=5", "")?;
-    home.says("duplicates", "4 copies are redundant")?;
-    let output = home.fails("duplicates clean", "--yes")?;
+    home.expect_success("index photos", "")?;
+    home.expect_success("update a.jpg old/a,1.jpg --set price=5", "")?;
+    home.expect_success("duplicates", "4 copies are redundant")?;
+    let output = home.expect_failure("duplicates clean", "--yes")?;
     ensure!(
         output.contains("2 files (") && output.contains("lacks: c.aae") && output.contains("differ at full resolution"),
         "{output}"
@@ -101,35 +101,35 @@ async fn redundant_files_move_with_their_sidecars_and_are_restored_with_their_at
 
     let conflicting_file = home.folder.join("shared/Trash/files/a.jpg");
     write(&conflicting_file, "older")?;
-    home.says("duplicates clean --yes", "Moved 2 files")?;
+    home.expect_success("duplicates clean --yes", "Moved 2 files")?;
     ensure!((snapshot(&folder)?.len(), image_count(&home)?) == (6, 4) && std::fs::read(&conflicting_file)? == b"older");
     let trash_info = std::fs::read_to_string(home.folder.join("shared/Trash/info/2-a.jpg.trashinfo"))?;
     ensure!(trash_info.contains("photos/old/a.jpg\nDeletionDate=2"), "{trash_info}");
-    ensure!(!home.says("index photos", "4 unchanged")?.contains("missing"));
+    ensure!(!home.expect_success("index photos", "4 unchanged")?.contains("missing"));
 
     write(&folder.join("old/a.jpg"), "newer")?;
-    home.fails("duplicates clean --undo", "another file has its name")?;
+    home.expect_failure("duplicates clean --undo", "another file has its name")?;
     std::fs::remove_file(folder.join("old/a.jpg"))?;
-    home.says("duplicates clean --undo", "Brought back 1 file")?;
+    home.expect_success("duplicates clean --undo", "Brought back 1 file")?;
     ensure!(snapshot(&folder)? == before && snapshot(&home.folder.join("shared"))?.len() == 1);
     ensure!(
         home.json("list --where price=5")?["images"].as_array().map(Vec::len) == Some(2) && image_count(&home)? == 6
     );
-    home.says("duplicates clean --undo", "nothing to undo")?;
+    home.expect_success("duplicates clean --undo", "nothing to undo")?;
 
-    home.says("duplicates hide old/d.jpg", "")?;
-    home.says("duplicates clean --hidden --yes", "No file can be moved")?;
-    home.says(
+    home.expect_success("duplicates hide old/d.jpg", "")?;
+    home.expect_success("duplicates clean --hidden --yes", "No file can be moved")?;
+    home.expect_success(
         "duplicates clean --hidden --even-if-different --to moved --yes",
         "Moved 1 file",
     )?;
     ensure!(home.folder.join("moved/old/d.jpg").exists());
 
     std::fs::rename(home.folder.join("moved"), home.folder.join("renamed"))?;
-    home.fails("duplicates clean --undo", "is missing")?;
+    home.expect_failure("duplicates clean --undo", "is missing")?;
     std::fs::rename(home.folder.join("renamed"), home.folder.join("moved"))?;
-    home.says("duplicates clean --undo", "Brought back 1 file")?;
-    home.says("duplicates clean --undo", "nothing to undo")?;
+    home.expect_success("duplicates clean --undo", "Brought back 1 file")?;
+    home.expect_success("duplicates clean --undo", "nothing to undo")?;
     Ok(())
 }
 
@@ -139,30 +139,34 @@ async fn only_copy_of_a_file_is_never_redundant() -> Result<()> {
     let path = |name: &str| home.folder.join(name);
     write(&path("library/new/1.jpg"), jpeg(&scene(1), 90)?)?;
     write(&path("library/2.jpg"), jpeg(&scene(2), 90)?)?;
-    home.says("index library/new", "")?;
-    home.says("index library", "")?;
+    home.expect_success("index library/new", "")?;
+    home.expect_success("index library", "")?;
     ensure!(home.json("duplicates")?["redundant_files"] == 0, "one file has two ids");
 
-    home.says("delete 1.jpg", "")?;
+    home.expect_success("delete 1.jpg", "")?;
     std::fs::rename(path("library/new"), path("library/renamed"))?;
-    home.says("index library", "missing")?;
-    home.says("duplicates --csv", "new/1.jpg,false,not_missing")?;
+    home.expect_success("index library", "missing")?;
+    home.expect_success("duplicates --csv", "new/1.jpg,false,not_missing")?;
     std::fs::rename(path("library/renamed"), path("library/new"))?;
-    home.says("index library", "missing")?;
-    home.says("duplicates --csv", "renamed/1.jpg,false,not_missing")?;
+    home.expect_success("index library", "missing")?;
+    home.expect_success("duplicates --csv", "renamed/1.jpg,false,not_missing")?;
 
     write(&path("backup/2.jpg"), jpeg(&scene(2), 90)?)?;
-    home.says("index backup", "--prefix backup/")?;
-    home.says("index backup --prefix backup/", "")?;
-    home.says("duplicates", "1 copy is redundant")?;
-    home.says("duplicates hide --all", "2 images")?;
-    home.says("search --id new/1.jpg --where folder='backup'", "backup/2.jpg")?;
-    ensure!(!home.says("search --id new/1.jpg", "2.jpg")?.contains("backup/"));
+    home.expect_success("index backup", "--prefix backup/")?;
+    home.expect_success("index backup --prefix backup/", "")?;
+    home.expect_success("duplicates", "1 copy is redundant")?;
+    home.expect_success("duplicates hide --all", "2 images")?;
+    home.expect_success("search --id new/1.jpg --where folder='backup'", "backup/2.jpg")?;
+    ensure!(
+        !home
+            .expect_success("search --id new/1.jpg", "2.jpg")?
+            .contains("backup/")
+    );
 
-    home.says("duplicates clean --yes", "Moved 1 file")?;
+    home.expect_success("duplicates clean --yes", "Moved 1 file")?;
     ensure!(path("library/2.jpg").exists() && !path("backup/2.jpg").exists());
-    home.says("duplicates clean --undo", "1 file")?;
-    home.says("duplicates clean library --yes", "Moved 1 file")?;
+    home.expect_success("duplicates clean --undo", "1 file")?;
+    home.expect_success("duplicates clean library --yes", "Moved 1 file")?;
     ensure!(
         !path("library/2.jpg").exists() && path("backup/2.jpg").exists(),
         "of two identical files, the one in the given folder must be moved"
@@ -184,16 +188,17 @@ async fn cleaning_a_backup_folder_keeps_library_images_and_is_reversible() -> Re
         "index backup --prefix backup/",
         "duplicates",
     ] {
-        home.says(command, "")?;
+        home.expect_success(command, "")?;
     }
 
-    home.fails("duplicates clean --to library/moved --yes", "inside an indexed folder")?;
-    home.says("duplicates clean backup --yes", "Moved 2 files")?;
+    home.expect_failure("duplicates clean --to library/moved --yes", "inside an indexed folder")?;
+    home.expect_success("duplicates clean backup --yes", "Moved 2 files")?;
     ensure!(super::commands::pluck(&home.json("list")?["images"], "/id") == ["a(1).jpg", "a.jpg", "backup/b.jpg"]);
-    home.says("index backup --prefix backup/", "1 unchanged")?;
-    home.says("duplicates clean --undo", "2 files")?;
+    home.expect_success("index backup --prefix backup/", "1 unchanged")?;
+    home.expect_success("duplicates clean --undo", "2 files")?;
     write(&home.folder.join("backup/a.jpg"), jpeg(&scene(3), 90)?)?;
-    home.says("index backup --prefix backup/", "1 replaced").map(drop)
+    home.expect_success("index backup --prefix backup/", "1 replaced")
+        .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -215,13 +220,13 @@ async fn hiding_does_not_bypass_checks_and_undo_preserves_updates() -> Result<()
     }
 
     write(&path("more/.picasa.ini"), "[listed.jpg]\nstar=yes")?;
-    home.says("index photos", "")?;
-    home.says("update plain.jpg more/plain.jpg --set price=5", "")?;
-    home.says("duplicates", "")?;
-    home.says(&format!("duplicates hide {}", copies.join(" ")), "")?;
-    home.says("update more/sold.jpg --set license=4711", "")?;
+    home.expect_success("index photos", "")?;
+    home.expect_success("update plain.jpg more/plain.jpg --set price=5", "")?;
+    home.expect_success("duplicates", "")?;
+    home.expect_success(&format!("duplicates hide {}", copies.join(" ")), "")?;
+    home.expect_success("update more/sold.jpg --set license=4711", "")?;
 
-    let output = home.says("duplicates clean --hidden --to out --yes", "Moved 1 file")?;
+    let output = home.expect_success("duplicates clean --hidden --to out --yes", "Moved 1 file")?;
     for reason in [
         "the attribute license",
         ".picasa.ini refers to it",
@@ -232,12 +237,12 @@ async fn hiding_does_not_bypass_checks_and_undo_preserves_updates() -> Result<()
 
     // The user copies the file back by hand, and gives its new image another price.
     std::fs::copy(home.folder.join("out/more/plain.jpg"), path("more/plain.jpg"))?;
-    home.says("index photos", "")?;
-    home.says("update more/plain.jpg --set price=9", "")?;
-    home.says("duplicates clean --undo", "")?;
+    home.expect_success("index photos", "")?;
+    home.expect_success("update more/plain.jpg --set price=9", "")?;
+    home.expect_success("duplicates clean --undo", "")?;
     ensure!(super::commands::pluck(&home.json("list --where price=9")?["images"], "/id") == ["more/plain.jpg"]);
 
-    home.says("duplicates clean --hidden --even-if-different --to out --yes", "Moved")?;
+    home.expect_success("duplicates clean --hidden --even-if-different --to out --yes", "Moved")?;
     ensure!(!path("more/sold.jpg").exists() && !path("more/listed.jpg").exists());
     ensure!(path("more/My.photoslibrary/managed.jpg").exists());
     Ok(())
@@ -253,9 +258,9 @@ async fn a_file_stays_if_its_image_has_supplied_values_that_the_kept_image_lacks
         write(&path(name), &content)?;
         write(&path(&format!("more/{name}")), &content)?;
     }
-    home.says("index photos", "")?;
-    home.says("duplicates", "4 copies are redundant")?;
-    home.says("duplicates hide --all", "")?;
+    home.expect_success("index photos", "")?;
+    home.expect_success("duplicates", "4 copies are redundant")?;
+    home.expect_success("duplicates hide --all", "")?;
 
     let omma = home.client().await?;
     let collection = omma.list_collections().await?.remove(0).name;
@@ -280,7 +285,7 @@ async fn a_file_stays_if_its_image_has_supplied_values_that_the_kept_image_lacks
     updates.push(described);
     omma.upsert_images(&collection, updates).await?;
 
-    let output = home.says("duplicates clean --hidden --to out --yes", "Moved 2 files")?;
+    let output = home.expect_success("duplicates clean --hidden --to out --yes", "Moved 2 files")?;
     for reason in ["supplied embeddings", "the file attribute software"] {
         ensure!(output.contains(reason), "{output}");
     }

@@ -20,7 +20,7 @@ async fn start(name: &str) -> Result<Home> {
         let (name, bytes) = file?;
         std::fs::write(home.folder.join("shots").join(name), bytes)?;
     }
-    home.says("index shots", "")?;
+    home.expect_success("index shots", "")?;
     Ok(home)
 }
 
@@ -67,22 +67,22 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
         "finding duplicates must not change the attributes or the etag"
     );
 
-    home.says(
+    home.expect_success(
         "duplicates list --csv",
         "1.jpg,1-mirrored.jpg,true,,,same_image,,,mirrored",
     )?;
     ensure!((hit_count(&home, "")?, hit_count(&home, " --distinct")?) == (6, 2));
 
-    home.says("duplicates keep 1-small.jpg", "1 image")?;
-    home.says("duplicates separate 1.jpg 1-part.jpg", "no duplicates")?;
-    home.says("duplicates hide --all", "1 image")?;
-    home.says("duplicates hide 1.jpg 1-mirrored.jpg", "2 images")?;
-    home.fails("duplicates hide 2.jpg", "no group")?;
-    home.fails("duplicates hide 1-small.jpg", "no image to stand in")?;
-    home.says("index shots --replace", "")?;
-    home.says("backup photos --to backups", "")?;
-    home.says("collection delete photos", "")?;
-    home.says("restore --from backups", "")?;
+    home.expect_success("duplicates keep 1-small.jpg", "1 image")?;
+    home.expect_success("duplicates separate 1.jpg 1-part.jpg", "no duplicates")?;
+    home.expect_success("duplicates hide --all", "1 image")?;
+    home.expect_success("duplicates hide 1.jpg 1-mirrored.jpg", "2 images")?;
+    home.expect_failure("duplicates hide 2.jpg", "no group")?;
+    home.expect_failure("duplicates hide 1-small.jpg", "no image to stand in")?;
+    home.expect_success("index shots --replace", "")?;
+    home.expect_success("backup photos --to backups", "")?;
+    home.expect_success("collection delete photos", "")?;
+    home.expect_success("restore --from backups", "")?;
 
     let groups = home.json("duplicates")?["groups"].take();
     ensure!(
@@ -91,24 +91,24 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
     );
     ensure!((hit_count(&home, "")?, hit_count(&home, " --hidden")?) == (3, 6));
 
-    home.says("delete 1-small.jpg", "")?;
+    home.expect_success("delete 1-small.jpg", "")?;
     ensure!(
         hit_count(&home, "")? == 5,
         "the hidden images have no kept copy until the next job"
     );
 
-    home.says("duplicates", "")?;
+    home.expect_success("duplicates", "")?;
     ensure!(
         hit_count(&home, "")? == 3,
         "an image is shown again once its kept copy is gone"
     );
 
-    home.says("delete 1.jpg", "")?;
-    home.says("duplicates unhide --all", "2 images")?;
-    home.says("duplicates", "")?;
+    home.expect_success("delete 1.jpg", "")?;
+    home.expect_success("duplicates unhide --all", "2 images")?;
+    home.expect_success("duplicates", "")?;
     std::fs::copy(home.folder.join("shots/3.jpg"), home.folder.join("new.jpg"))?;
-    home.says("index new.jpg", "")?;
-    let output = home.says("duplicates", "new.jpg")?;
+    home.expect_success("index new.jpg", "")?;
+    let output = home.expect_success("duplicates", "new.jpg")?;
     ensure!(output.contains("Looked at 1 image:"), "{output}");
     Ok(())
 }
@@ -122,8 +122,8 @@ async fn duplicates_are_found_on_upsert_and_across_collections() -> Result<()> {
         "{duplicates}"
     );
     ensure!(duplicates[1]["relation"]["is_whole"] == true, "{duplicates}");
-    home.says("search --copies --id 2.jpg", "no copy")?;
-    home.fails("search --copies --text dog", "one picture")?;
+    home.expect_success("search --copies --id 2.jpg", "no copy")?;
+    home.expect_failure("search --copies --text dog", "one picture")?;
 
     let omma = home.client().await?;
     let with_duplicate_check = |id, seed| {
@@ -151,8 +151,8 @@ async fn duplicates_are_found_on_upsert_and_across_collections() -> Result<()> {
         "{outcomes:?}"
     );
 
-    home.says("model add tiny/dinov2", "")?;
-    home.says("collection create test --model dinov2", "")?;
+    home.expect_success("model add tiny/dinov2", "")?;
+    home.expect_success("collection create test --model dinov2", "")?;
     omma.upsert_images(
         "test",
         vec![with_duplicate_check("leaked", 3)?, with_duplicate_check("fresh", 5)?],
@@ -177,6 +177,6 @@ async fn duplicates_are_found_on_upsert_and_across_collections() -> Result<()> {
         ["a", "b"].map(|id| image_from_embedding(id, values.clone())).into(),
     )
     .await?;
-    home.says("duplicates --kind identical --csv", "a,b,false,first_id,,identical")?;
+    home.expect_success("duplicates --kind identical --csv", "a,b,false,first_id,,identical")?;
     Ok(())
 }

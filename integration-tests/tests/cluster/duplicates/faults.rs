@@ -127,7 +127,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
 }
 
 async fn check_retries_are_idempotent(cluster: &Cluster, omma: &Omma) -> Result<()> {
-    let mut client = DuplicateServiceClient::new(cluster.client()?.link());
+    let mut client = DuplicateServiceClient::new(cluster.client()?.authenticated_channel());
     let find = FindDuplicatesRequest {
         collection: "photos".into(),
         request_id: request_id(),

@@ -49,7 +49,7 @@ async fn a_copy_is_found_unless_the_response_is_marked_incomplete() -> Result<()
 
     let copy = jpeg(&scene(1), 80)?;
     for (name, is_complete) in [(WITH_THUMBNAILS, true), (WITHOUT_THUMBNAILS, false)] {
-        let response = omma.duplicates_of_picture(name, copy.clone()).await?;
+        let response = omma.search_duplicates_by_content(name, copy.clone()).await?;
         ensure!(response.duplicates.is_empty() != is_complete, "{name}: {response:?}");
         ensure!(response.incomplete != is_complete, "{name}: {response:?}");
 

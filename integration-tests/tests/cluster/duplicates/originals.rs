@@ -24,9 +24,9 @@ async fn index_and_clean(test_name: &str, files: &[TestFile]) -> Result<Vec<bool
         std::fs::write(folder.join(&file.name), &file.content)?;
     }
 
-    home.says("index photos", "")?;
-    home.says("duplicates", "")?;
-    home.says("duplicates clean --to moved --yes", "Moved")?;
+    home.expect_success("index photos", "")?;
+    home.expect_success("duplicates", "")?;
+    home.expect_success("duplicates clean --to moved --yes", "Moved")?;
     Ok(files.iter().map(|file| folder.join(&file.name).exists()).collect())
 }
 

@@ -50,7 +50,7 @@ impl Fixture {
         };
         let results = self
             .client
-            .put(COLLECTION, (0..count).map(image).collect())
+            .upsert(COLLECTION, (0..count).map(image).collect())
             .await?
             .results;
         for result in results {
@@ -191,7 +191,7 @@ async fn an_encoder_node_gets_all_models_from_a_secured_cluster() -> Result<()> 
     };
     cluster.wait_until("it runs both models", TIMEOUT, has_both).await?;
 
-    let channel = cluster.secured()?.peer_channel("encoder", cluster.shard_address(0)?)?;
+    let channel = cluster.secrets()?.peer_channel("encoder", cluster.shard_address(0)?)?;
     let mut node = omma_proto::internal::v1::shard_service_client::ShardServiceClient::new(channel);
     let result = node
         .get_images(omma_proto::internal::v1::GetImagesRequest::default())

@@ -43,7 +43,7 @@ async fn list_all(omma: &Omma, collection: &str, order: ImageOrder, page_size: u
         images.push(image);
         true
     };
-    omma.each_image(collection, &options, collect_image).await?;
+    omma.for_each_image(collection, &options, collect_image).await?;
     Ok(images)
 }
 
@@ -185,12 +185,12 @@ async fn derived_fields_are_computed_restored_and_dropped() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let backups = Backups::in_folder(folder.path());
     backups
-        .succeed(&cluster, &["backup", "shop", "--to", &backups.place("one")?])
+        .expect_success(&cluster, &["backup", "shop", "--to", &backups.location("one")?])
         .await?;
     backups
-        .succeed(
+        .expect_success(
             &cluster,
-            &["restore", "--from", &backups.place("one")?, "--as", "again"],
+            &["restore", "--from", &backups.location("one")?, "--as", "again"],
         )
         .await?;
 

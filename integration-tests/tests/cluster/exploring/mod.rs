@@ -7,24 +7,24 @@ mod originals;
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use crate::home::{Home, PICTURES};
+use crate::home::{Home, SAMPLE_IMAGE_COUNT};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<()> {
     let home = Home::start("exploring").await?;
-    home.says("collection create photos", "photos")?;
-    home.fails("collection add-field photos map", "which no image has")?;
-    home.says("index pictures -c photos", "")?;
-    home.fails("collection add-field photos tags", "must name the tags")?;
-    home.fails(
+    home.expect_success("collection create photos", "photos")?;
+    home.expect_failure("collection add-field photos map", "which no image has")?;
+    home.expect_success("index pictures -c photos", "")?;
+    home.expect_failure("collection add-field photos tags", "must name the tags")?;
+    home.expect_failure(
         "collection add-field photos tags --tags dog,xqzzy",
         "\"xqzzy\", which the model",
     )?;
-    home.fails(
+    home.expect_failure(
         "collection add-field photos sharpness --tags dog",
         "does not fit this field",
     )?;
-    home.fails(
+    home.expect_failure(
         "collection add-field photos mislabeled --labels kind",
         "which no image has",
     )?;
@@ -36,20 +36,22 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         "map --cluster-names dog,boat",
         "map",
     ] {
-        home.says(
+        home.expect_success(
             &format!("collection add-field photos {arguments}"),
             "has seen every image",
         )?;
     }
 
-    home.fails("collection add-field photos tags --tags dog,cat", "")?;
-    home.says(
+    home.expect_failure("collection add-field photos tags --tags dog,cat", "")?;
+    home.expect_success(
         "collection add-field photos none --source tags --tags dog --min-score 1",
         "",
     )?;
     let count =
         |filter: &str| anyhow::Ok(home.json(&format!("count -c photos --where {filter}"))?["image_count"].clone());
-    ensure!([count("tags!='cat'")?, count("map.x>0")?, count("none='dog'")?] == [PICTURES, PICTURES, 0]);
+    ensure!(
+        [count("tags!='cat'")?, count("map.x>0")?, count("none='dog'")?] == [SAMPLE_IMAGE_COUNT, SAMPLE_IMAGE_COUNT, 0]
+    );
 
     let tags = home.json("count -c photos --by tags")?["attributes"]["tags"]["values"].clone();
     ensure!(
@@ -58,7 +60,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
             .flatten()
             .filter_map(|bucket| bucket["image_count"].as_u64())
             .sum::<u64>()
-            == PICTURES
+            == SAMPLE_IMAGE_COUNT
     );
 
     let (_, paths, _) = home.run("search pictures/3.jpg -c photos -k 1 --paths")?;
@@ -104,5 +106,6 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
         months[0]["value"].to_string().contains("2024-02-01T00:00:00Z"),
         "{months}"
     );
-    home.says("count -c photos --by seen --per month", "2024-03 ").map(drop)
+    home.expect_success("count -c photos --by seen --per month", "2024-03 ")
+        .map(drop)
 }

@@ -16,7 +16,7 @@ use omma_proto::v1::NewImage;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::home::said;
+use crate::home::wait_for_log;
 
 /// Requests an original file. Returns the HTTP status, and the image's dimensions if the body is an image.
 async fn get_original(http: &str, key: &str, path: &str) -> Result<(u16, Option<(u32, u32)>)> {
@@ -48,7 +48,7 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
     let http = format!("127.0.0.1:{}", free_port()?);
     std::fs::create_dir_all(folder.join("2024"))?;
 
-    let _watchdog = Watchdog::over(&run_folder)?;
+    let _watchdog = Watchdog::start(&run_folder)?;
     let public = png(&draw(1, 900, 600))?;
     let secret = png(&draw(2, 64, 64))?;
     for (path, bytes) in [
@@ -86,7 +86,7 @@ async fn originals_require_read_permission_and_stay_within_the_folder() -> Resul
         &run_folder,
     );
     server.start()?;
-    said(&server, "Omma is listening at").await?;
+    wait_for_log(&server, "Omma is listening at").await?;
 
     let omma = Omma::builder(format!("http://{grpc}"))
         .api_key(&admin.key)

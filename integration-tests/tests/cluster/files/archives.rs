@@ -69,15 +69,15 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     )?;
     home.write("in/scan.tif", tiff(&[1, 2, 3])?)?;
     home.write("in/single.tif", tiff(&[4])?)?;
-    home.says("index in", "All 8 pictures are in photos: 8 new")?;
+    home.expect_success("index in", "All 8 pictures are in photos: 8 new")?;
 
     let expected = json!({ "archive": "0.tar.gz", "caption": "A cat", "likes": 3, "tags": ["a"] });
     ensure!(
         home.image("0.tar.gz#1.jpg")?["attributes"] == expected && home.ids("class = 7").await? == ["0.tar.gz#2.jpg"]
     );
     ensure!(home.ids("pages = 3 and format = 'TIFF'").await? == ["scan.tif", "scan.tif#page=2", "scan.tif#page=3"]);
-    home.says("index in", "8 unchanged")?;
-    home.says("index in --check-all", "8 unchanged")?;
+    home.expect_success("index in", "8 unchanged")?;
+    home.expect_success("index in --check-all", "8 unchanged")?;
 
     // A truncated or partially written file must not cause any image to be pruned.
     let pages = tiff(&[1, 2, 3])?;
@@ -86,18 +86,18 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
         for zeros in [0, 1 << 20] {
             home.write("in/0.tar.gz", [&archive[..512 * blocks], &vec![0; zeros]].concat())?;
             home.write("in/scan.tif", &pages[..pages.len() * tenths / 10])?;
-            home.fails("index in --prune", "cut off")?;
+            home.expect_failure("index in --prune", "cut off")?;
             ensure!(home.ids("").await?.len() == 8, "{tenths} tenths, and {zeros} zeros");
         }
     }
 
     home.write("in/scan.tif", &pages)?;
     home.write("in/0.tar.gz", tar(&[("2.jpg", &two)])?)?;
-    home.says("index in", "no longer in their archives, but still stored: 1 image")?;
+    home.expect_success("index in", "no longer in their archives, but still stored: 1 image")?;
     home.write("in/scan.tif", tiff(&[1])?)?;
     home.write("in/single.tif", tiff(&[4, 5])?)?;
     std::fs::rename(home.folder.join("in/a.zip"), home.folder.join("in/b.zip"))?;
-    home.says("index in --prune", "All 6 pictures")?;
+    home.expect_success("index in --prune", "All 6 pictures")?;
 
     let remaining = home.ids("").await?;
     ensure!(
@@ -134,7 +134,7 @@ async fn archive_members_support_sidecars_and_exclusions() -> Result<()> {
     ];
     home.write("in/t.tar", tar(&members)?)?;
 
-    let output = home.says("index in --exclude private", "All 4 pictures")?;
+    let output = home.expect_success("index in --exclude private", "All 4 pictures")?;
     ensure!(
         output.contains("pages after the first") && !output.contains("matches nothing"),
         "{output}"
@@ -165,7 +165,7 @@ async fn archive_bomb_fails_only_itself() -> Result<()> {
         [gzip(header.as_bytes())?, gzip(&[b'a'; 1 << 20])?.repeat(500)].concat(),
     )?;
 
-    let output = home.fails("index pictures", "6 new, 2 failed")?;
+    let output = home.expect_failure("index pictures", "6 new, 2 failed")?;
     ensure!(
         output.contains("2 pictures, such as data.tgz: cannot be read as an archive: it unpacks"),
         "{output}"

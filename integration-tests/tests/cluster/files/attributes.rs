@@ -36,7 +36,7 @@ fn photo(n: u64, year: u32) -> Result<Vec<u8>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> Result<()> {
     let home = Home::start("file-attributes").await?;
-    home.says("collection create photos", "photos")?;
+    home.expect_success("collection create photos", "photos")?;
     let omma = home.client().await?;
     let upsert = async |content: Vec<u8>, attribute_names: &[&str]| {
         let attributes = attribute_names
@@ -73,11 +73,11 @@ async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> 
     ensure!(upsert(sample_jpeg(2)?, &["omma.file"]).await.is_err());
 
     // File metadata cannot serve as the expiry attribute.
-    home.fails(
+    home.expect_failure(
         "collection update photos --expiry-attribute taken",
         "choose another name",
     )?;
-    home.says("collection update photos --keep-gps", "keeps where")?;
+    home.expect_success("collection update photos --keep-gps", "keeps where")?;
     upsert(photo(3, 2019)?, &["camera"]).await?;
     ensure!(home.ids(MUNICH).await? == ["a"] && home.ids("place within 5 km of (48.2, 11.58)").await?.is_empty());
 
@@ -89,8 +89,8 @@ async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> 
 
     let before = home.image("a")?;
     let backup = home.json("backup photos --to first")?;
-    home.says("collection delete photos", "Deleted")?;
-    home.says("restore --from first", "1 image restored")?;
+    home.expect_success("collection delete photos", "Deleted")?;
+    home.expect_success("restore --from first", "1 image restored")?;
     ensure!(home.image("a")? == before && home.json("backup photos --to second")?["digest"] == backup["digest"]);
     ensure!(home.ids(MUNICH).await? == ["a"]);
     Ok(())
@@ -105,7 +105,7 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     let takeout =
         json!({ "photoTakenTime": { "timestamp": "1714566600" }, "geoData": { "latitude": 1.5, "longitude": 2.5 } });
     home.write("in/b.jpg.supplemental-metadata.json", takeout.to_string())?;
-    home.says("index in", "2 new")?;
+    home.expect_success("index in", "2 new")?;
     ensure!(home.ids("rating = 4 and folder = 'trip' and year = 2019").await? == ["trip/a.jpg"]);
     ensure!(
         home.ids("year = 2024 and not exists(folder) and not exists(place.latitude)")
@@ -115,7 +115,7 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     ensure!(home.json("index in --check-all")?["bytes_sent"] == 0);
 
     home.write("in/trip/a.xmp", xmp(r#"xmp:Rating="5""#))?;
-    home.says("index in", "1 with new attributes, 1 unchanged")?;
+    home.expect_success("index in", "1 with new attributes, 1 unchanged")?;
     home.write("in/trip/a.xmp", xmp(r#"xmp:Rating="5" xmp:CreateDate="2001-05-01""#))?;
     home.write("prices.csv", "id,price\nb.jpg,7\n")?;
     let report = home.json("index in --attributes prices.csv")?;
@@ -123,8 +123,8 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     ensure!(home.ids("camera = 'Box' and (year = 2001 or price = 7)").await? == ["b.jpg", "trip/a.jpg"]);
 
     std::fs::rename(home.folder.join("in/trip"), home.folder.join("in/moved"))?;
-    home.says("collection update photos --keep-gps", "photos")?;
-    home.says("index in --prune --reencode", "1 new")?;
+    home.expect_success("collection update photos --keep-gps", "photos")?;
+    home.expect_success("index in --prune --reencode", "1 new")?;
     ensure!(
         home.ids(&format!("rating = 5 and folder = 'moved' and {MUNICH}"))
             .await?
@@ -133,5 +133,6 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     ensure!(home.ids("place within 1 m of (1.5, 2.5)").await? == ["b.jpg"]);
 
     home.write("none/notes.txt", "")?;
-    home.fails("index none --keep-going", "There are no pictures").map(drop)
+    home.expect_failure("index none --keep-going", "There are no pictures")
+        .map(drop)
 }

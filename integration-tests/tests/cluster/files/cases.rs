@@ -93,7 +93,7 @@ async fn images_are_decoded_as_viewers_display_them() -> Result<()> {
             &[("export-444.heic", 0.97)],
         ),
     )?;
-    home.says(
+    home.expect_success(
         "get grey-steps.heic -c heic-contrast-too-high --thumbnail steps.jpg",
         "HEIC",
     )?;
@@ -115,13 +115,13 @@ async fn large_heics_are_scaled_down() -> Result<()> {
         return Ok(());
     };
     if index(&home, "heic-too-large", "pictures")? {
-        home.says("get 108-megapixels.heic -c heic-too-large", r#""width":11776"#)?;
+        home.expect_success("get 108-megapixels.heic -c heic-too-large", r#""width":11776"#)?;
         let small = std::fs::read(home.folder.join("cases/heic-too-large/small.heic"))?;
         home.write(
             "17-mib.heic",
             [&small[..], b"\x01\x10\0\x08free", &vec![0; 17 << 20]].concat(),
         )?;
-        home.says("index 17-mib.heic", "scaled down")?;
+        home.expect_success("index 17-mib.heic", "scaled down")?;
     }
     Ok(())
 }
@@ -131,7 +131,7 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
     let Some(home) = start("others").await? else {
         return Ok(());
     };
-    home.says("index cases/no-filter-by-date-taken/pictures", "2 new")?;
+    home.expect_success("index cases/no-filter-by-date-taken/pictures", "2 new")?;
     for filter in [
         "taken >= 2024-01-01",
         "year = 2024 and exists(camera)",
@@ -140,7 +140,7 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
         ensure!(home.ids(filter).await? == ["2024/cup.jpg"], "{filter}");
     }
 
-    home.says(
+    home.expect_success(
         "index cases/archives-called-no-pictures/shards",
         "2 pictures in 1 archive",
     )?;
@@ -148,7 +148,7 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
 
     if index(&home, "hdr-video-washed-out", "videos")? {
         check_scores(&home, ("hdr-video-washed-out", "cup.jpg", &[("hdr10.mp4#t=0.0", 0.94)]))?;
-        home.says(
+        home.expect_success(
             "count -c hdr-video-washed-out --by omma.colors --where video='hdr10.mp4'",
             "red",
         )?;

@@ -28,7 +28,7 @@ async fn compromised_decoder_fails_only_its_own_image() -> Result<()> {
     // On a busy machine, the default of 10 s of CPU time can outlast the request's deadline.
     let flags = ["--shard-flag=max-decode-seconds=2"];
     let home = Home::start_with("sandbox", &flags, &environment).await?;
-    home.says("collection create photos", "photos")?;
+    home.expect_success("collection create photos", "photos")?;
 
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let port = listener.local_addr()?.port().to_be_bytes();
@@ -59,8 +59,8 @@ async fn compromised_decoder_fails_only_its_own_image() -> Result<()> {
     }
 
     listener.set_nonblocking(true)?;
-    ensure!(listener.accept().is_err() && home.server.ended().is_none());
-    home.says("index pictures", "6 new")?;
+    ensure!(listener.accept().is_err() && home.server.exit_status().is_none());
+    home.expect_success("index pictures", "6 new")?;
     ensure!(home.ids("").await?.len() == 11);
     Ok(())
 }

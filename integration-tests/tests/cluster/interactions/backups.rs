@@ -9,7 +9,7 @@ use super::content::Content;
 use super::sample::{self, REGIONS};
 use super::{empty_decisions, events, group_duplicates, store, wait_for_backfills};
 use crate::backup::Backups;
-use crate::backup::identity::{during, printed};
+use crate::backup::identity::{backup_with_concurrent_change, parse_output};
 
 const COLLECTION: &str = "changing";
 /// Each subscription is named after its field.
@@ -86,9 +86,11 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
     );
 
     let backups = Backups::in_folder(folder.path());
-    let place = backups.place("one")?;
-    let backup = backups.omma(cluster, &["backup", COLLECTION, "--to", &place])?;
-    let report = printed(&during(backup, &backups.folder("one"), async || change(omma).await).await?)?;
+    let place = backups.location("one")?;
+    let backup = backups.command(cluster, &["backup", COLLECTION, "--to", &place])?;
+    let report = parse_output(
+        &backup_with_concurrent_change(backup, &backups.folder("one"), async || change(omma).await).await?,
+    )?;
     ensure!(
         report["images"] == 5 && omma.get_collection(COLLECTION).await?.fields.len() == 2,
         "{report}"
@@ -96,7 +98,7 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
 
     for (cluster, omma) in [&first, &second] {
         backups
-            .succeed(cluster, &["restore", "--from", &place, "--as", "again"])
+            .expect_success(cluster, &["restore", "--from", &place, "--as", "again"])
             .await?;
         before.check_matches(omma, "again").await?;
         store(
@@ -130,7 +132,7 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
     };
     omma.create_subscription(other).await?;
     backups
-        .fail(cluster, &resume, "another subscription of the same name")
+        .expect_failure(cluster, &resume, "another subscription of the same name")
         .await?;
     Ok(())
 }
@@ -165,12 +167,12 @@ async fn the_backfill_after_a_restore_keeps_the_default_field() -> Result<()> {
 
     let backups = Backups::in_folder(folder.path());
     backups
-        .succeed(&cluster, &["backup", COLLECTION, "--to", &backups.place("one")?])
+        .expect_success(&cluster, &["backup", COLLECTION, "--to", &backups.location("one")?])
         .await?;
     backups
-        .succeed(
+        .expect_success(
             &cluster,
-            &["restore", "--from", &backups.place("one")?, "--as", "again"],
+            &["restore", "--from", &backups.location("one")?, "--as", "again"],
         )
         .await?;
     wait_for_backfills(&omma, "again").await?;

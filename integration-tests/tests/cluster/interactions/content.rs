@@ -53,7 +53,7 @@ impl Content {
                 .list_duplicates(name, DuplicateKind::Unspecified, String::new())
                 .await?
                 .groups,
-            found: found_ids(omma, name, query::stored("other", 100)).await?,
+            found: found_ids(omma, name, query::image_id("other", 100)).await?,
             images: omma.list_images(name, &options, "").await?.images,
             stored: stored(omma, name).await?,
         })

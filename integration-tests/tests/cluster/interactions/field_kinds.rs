@@ -69,7 +69,7 @@ async fn check_all_rpcs(cluster: &Cluster, omma: &Omma, final_default: &str) -> 
 
 async fn check_field_order_is_irrelevant(omma: &Omma) -> Result<()> {
     let hits = async |names: [&str; 2]| {
-        let query = query::using(query::picture(sample::detail()?, 4), names.map(|name| (name, 1.0)));
+        let query = query::with_fields(query::image(sample::detail()?, 4), names.map(|name| (name, 1.0)));
         anyhow::Ok(search(omma, COLLECTION, query).await?.hits)
     };
 
@@ -106,10 +106,13 @@ async fn restore(cluster: &Cluster, omma: &Omma) -> Result<()> {
 
     let backups = Backups::in_folder(folder.path());
     backups
-        .succeed(cluster, &["backup", COLLECTION, "--to", &backups.place("one")?])
+        .expect_success(cluster, &["backup", COLLECTION, "--to", &backups.location("one")?])
         .await?;
     backups
-        .succeed(cluster, &["restore", "--from", &backups.place("one")?, "--as", "again"])
+        .expect_success(
+            cluster,
+            &["restore", "--from", &backups.location("one")?, "--as", "again"],
+        )
         .await?;
     before.check_matches(omma, "again").await
 }
@@ -150,7 +153,7 @@ impl FieldCase<'_> {
 
     async fn search_by_image(&self) -> Result<()> {
         for id in ["other", "long"] {
-            let response = search(self.omma, COLLECTION, query::picture(image_file(id)?, 9)).await?;
+            let response = search(self.omma, COLLECTION, query::image(image_file(id)?, 9)).await?;
             // No model embeds images for a supplied field, so another field is used.
             ensure!(
                 finds(&response, id) && (response.fields == [self.field]) == (self.base != "own"),
@@ -160,7 +163,7 @@ impl FieldCase<'_> {
         let response = search(
             self.omma,
             COLLECTION,
-            query::cropped(query::stored("twin", 9), sample::place()),
+            query::with_box(query::image_id("twin", 9), sample::place()),
         )
         .await?;
         ensure!(
@@ -168,7 +171,7 @@ impl FieldCase<'_> {
             "a box: {response:?}"
         );
         if self.base == "whole" {
-            let response = search(self.omma, COLLECTION, query::picture(sample::detail()?, 9)).await?;
+            let response = search(self.omma, COLLECTION, query::image(sample::detail()?, 9)).await?;
             let best = &response.hits[0];
             ensure!(
                 best.verified && best.r#box.is_some() && best.scores.contains_key(REGIONS),
@@ -179,7 +182,7 @@ impl FieldCase<'_> {
     }
 
     async fn search_by_other_targets(&self) -> Result<()> {
-        let response = search(self.omma, COLLECTION, query::stored("scene", 9)).await?;
+        let response = search(self.omma, COLLECTION, query::image_id("scene", 9)).await?;
         let best = &response.hits[0];
         ensure!(
             best.id == "twin" && best.score > 0.999 && response.fields == [self.field],
@@ -195,7 +198,7 @@ impl FieldCase<'_> {
         let response = search(
             self.omma,
             COLLECTION,
-            query::using(query::embedding(embedding, 9), [(self.field, 1.0)]),
+            query::with_fields(query::embedding(embedding, 9), [(self.field, 1.0)]),
         )
         .await?;
         ensure!(
@@ -212,14 +215,14 @@ impl FieldCase<'_> {
             let response = search(
                 self.omma,
                 COLLECTION,
-                query::using(query::text("a", 9), [(self.field, 1.0)]),
+                query::with_fields(query::text("a", 9), [(self.field, 1.0)]),
             )
             .await?;
             ensure!(
                 response.fields == [self.base],
                 "words must go to the model: {response:?}"
             );
-            let response = search(self.omma, COLLECTION, query::stored("scene", 9)).await?;
+            let response = search(self.omma, COLLECTION, query::image_id("scene", 9)).await?;
             ensure!(
                 response.hits[0].scores.contains_key(REGIONS),
                 "the regions are ignored: {response:?}"
@@ -234,20 +237,20 @@ impl FieldCase<'_> {
             (Target::ImageId("other".into()), 0.5),
         ];
         let queries = [
-            (query::terms(targets, 9), 2),
+            (query::targets(targets, 9), 2),
             (
                 Query {
                     diversity: Some(0.5),
-                    ..query::stored("long", 9)
+                    ..query::image_id("long", 9)
                 },
                 3,
             ),
-            (query::grouped(query::stored("long", 9), "format", 1), 1),
+            (query::with_group_by(query::image_id("long", 9), "format", 1), 1),
             (
                 Query {
                     without_regions: true,
                     collapse_duplicates: true,
-                    ..query::stored("long", 9)
+                    ..query::image_id("long", 9)
                 },
                 3,
             ),
@@ -363,11 +366,11 @@ impl FieldCase<'_> {
         };
         let matches = self
             .omma
-            .duplicates_of_picture(COLLECTION, image_file("long")?)
+            .search_duplicates_by_content(COLLECTION, image_file("long")?)
             .await?
             .duplicates;
         ensure!(identical(&matches) == ["long"], "{matches:?}");
-        let matches = self.omma.duplicates_of_image(COLLECTION, "scene").await?.duplicates;
+        let matches = self.omma.search_duplicates_by_id(COLLECTION, "scene").await?.duplicates;
         ensure!(identical(&matches) == ["twin"], "{matches:?}");
         let matches = self
             .omma
@@ -408,7 +411,7 @@ impl FieldCase<'_> {
             ids.sort();
             ensure!(ids == ["put", "streamed"], "the events are of {ids:?}");
             ensure!(
-                found_ids(self.omma, COLLECTION, query::stored("put", 9))
+                found_ids(self.omma, COLLECTION, query::image_id("put", 9))
                     .await?
                     .contains("streamed")
             );

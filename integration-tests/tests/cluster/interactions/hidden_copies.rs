@@ -126,7 +126,7 @@ async fn check_searches(omma: &Omma, model: &Model, query: Query, visible: &BTre
         let found = all_pages(omma, query.clone()).await?;
         ensure!(found == expected, "{query:?}: {found:?} instead of {expected:?}");
 
-        let found = all_pages(omma, query::grouped(query.clone(), "shelf", 2)).await?;
+        let found = all_pages(omma, query::with_group_by(query.clone(), "shelf", 2)).await?;
         let grouped = model.grouped(expected.clone(), 2);
         ensure!(found == grouped, "grouped {query:?}: {found:?} instead of {grouped:?}");
     }
@@ -207,17 +207,17 @@ async fn a_kept_copy_without_its_file_or_the_compared_embedding_hides_nothing() 
     let home = Home::start("unusable_kept_copy").await?;
     let original = home.folder.join("pictures/1.jpg");
     std::fs::copy(&original, home.folder.join("pictures/copy.jpg"))?;
-    home.says("index pictures", "")?;
-    home.says("duplicates", "")?;
-    home.says("duplicates hide copy.jpg", "")?;
+    home.expect_success("index pictures", "")?;
+    home.expect_success("duplicates", "")?;
+    home.expect_success("duplicates hide copy.jpg", "")?;
     let omma = home.client().await?;
     let finds_copy = async |query: Query| anyhow::Ok(found_ids(&omma, "photos", query).await?.contains("copy.jpg"));
-    ensure!(!finds_copy(query::stored("2.jpg", 100)).await?);
+    ensure!(!finds_copy(query::image_id("2.jpg", 100)).await?);
 
     // The same rule applies if a filter excludes hidden images.
     let not_hidden = filter::not(filter::exists(HIDDEN));
-    ensure!(!finds_copy(query::filtered(query::stored("2.jpg", 100), not_hidden.clone())).await?);
-    ensure!(finds_copy(query::filtered(query::text("copy", 100), not_hidden.clone())).await?);
+    ensure!(!finds_copy(query::with_filter(query::image_id("2.jpg", 100), not_hidden.clone())).await?);
+    ensure!(finds_copy(query::with_filter(query::text("copy", 100), not_hidden.clone())).await?);
 
     let by_prefix = ListOptions {
         filter: Some(not_hidden),
@@ -236,7 +236,7 @@ async fn a_kept_copy_without_its_file_or_the_compared_embedding_hides_nothing() 
         ..Default::default()
     };
     omma.add_field("photos", field).await?;
-    let by_custom_field = query::using(query::embedding(vec![1.0, 0.0], 100), [("custom", 1.0)]);
+    let by_custom_field = query::with_fields(query::embedding(vec![1.0, 0.0], 100), [("custom", 1.0)]);
     for (id, is_copy_found) in [("copy.jpg", true), ("1.jpg", false)] {
         store(&omma, "photos", vec![embedding_update(id, "custom", vec![1.0, 0.0])]).await?;
         ensure!(
@@ -246,7 +246,7 @@ async fn a_kept_copy_without_its_file_or_the_compared_embedding_hides_nothing() 
     }
 
     std::fs::remove_file(original)?;
-    home.says("index pictures", "")?;
-    ensure!(finds_copy(query::stored("2.jpg", 100)).await?);
+    home.expect_success("index pictures", "")?;
+    ensure!(finds_copy(query::image_id("2.jpg", 100)).await?);
     Ok(())
 }

@@ -55,7 +55,7 @@ async fn hiding_rewrites_no_image() -> Result<()> {
         .await?;
         min_bytes = min_bytes.min((bytes_written(&cluster)? - before) / PAIRS);
         ensure!(
-            found_ids(&omma, COLLECTION, query::stored("0", 100)).await?.len() == PAIRS - 1,
+            found_ids(&omma, COLLECTION, query::image_id("0", 100)).await?.len() == PAIRS - 1,
             "the copies are not hidden"
         );
         omma.decide_duplicates(DecideDuplicatesRequest {

@@ -256,7 +256,7 @@ impl Model {
     }
 
     async fn searchable_ids(&self) -> Result<BTreeSet<String>> {
-        found_ids(&self.omma, COLLECTION, query::picture(png(&draw(0, 64, 48))?, 100)).await
+        found_ids(&self.omma, COLLECTION, query::image(png(&draw(0, 64, 48))?, 100)).await
     }
 
     async fn check(&mut self, changed: Option<Id>) -> Result<()> {
@@ -390,17 +390,17 @@ async fn decisions_follow_the_files_that_index_finds_renamed() -> Result<()> {
                 .collect::<Vec<_>>(),
         )
     };
-    home.says("index files", "4 new")?;
-    home.says("duplicates", "form-signed.png")?;
-    home.says("duplicates separate old/form.png old/form-signed.png", "no duplicates")?;
-    home.says("duplicates hide --all", "1 image")?;
+    home.expect_success("index files", "4 new")?;
+    home.expect_success("duplicates", "form-signed.png")?;
+    home.expect_success("duplicates separate old/form.png old/form-signed.png", "no duplicates")?;
+    home.expect_success("duplicates hide --all", "1 image")?;
     ensure!(hidden()? == ["old/cat-copy.png"]);
 
     std::fs::rename(home.folder.join("files/old"), home.folder.join("files/new"))?;
-    home.says("index files --prune=all", "4 new")?;
+    home.expect_success("index files --prune=all", "4 new")?;
     ensure!(hidden()? == ["new/cat-copy.png"], "the rename has lost a decision");
-    home.says("duplicates", "")?;
-    home.says("duplicates hide --all", "0 images")?;
+    home.expect_success("duplicates", "")?;
+    home.expect_success("duplicates hide --all", "0 images")?;
     ensure!(hidden()? == ["new/cat-copy.png"], "the job has lost a decision");
     Ok(())
 }

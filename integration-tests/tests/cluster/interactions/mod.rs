@@ -59,7 +59,9 @@ async fn wait_for_backfills(omma: &Omma, name: &str) -> Result<()> {
     let started_at = tokio::time::Instant::now();
     loop {
         let collection = omma.get_collection(name).await?;
-        let mut computed = Schema::from(&collection).added().filter(|field| field.is_computed());
+        let mut computed = Schema::from(&collection)
+            .user_fields()
+            .filter(|field| field.is_computed());
         if computed.all(|field| field.is_ready() && field.image_count == collection.image_count) {
             return Ok(());
         }

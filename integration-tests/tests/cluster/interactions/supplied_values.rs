@@ -19,8 +19,8 @@ async fn supplied_file_attributes_survive_reencoding_and_renaming() -> Result<()
         folder.join("1.jpg.json"),
         r#"{"title": "1.jpg", "description": "from a sidecar", "photoTakenTime": {"timestamp": "1"}}"#,
     )?;
-    home.says("index pictures", "")?;
-    home.says("collection update photos --regions on", "")?;
+    home.expect_success("index pictures", "")?;
+    home.expect_success("collection update photos --regions on", "")?;
 
     let omma = home.client().await?;
     let file_attributes = async |id: &str| {
@@ -70,7 +70,7 @@ async fn supplied_file_attributes_survive_reencoding_and_renaming() -> Result<()
     ] {
         std::fs::rename(folder.join(id), folder.join(new_id))?;
         id = new_id;
-        home.says(&format!("index pictures {flags}"), "")?;
+        home.expect_success(&format!("index pictures {flags}"), "")?;
 
         let stored = file_attributes(id).await?;
         for (name, value) in &supplied {

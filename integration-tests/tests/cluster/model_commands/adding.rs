@@ -3,20 +3,20 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::{BUILT_IN, Home, PICTURES, copy_model, said};
+use super::{BUILT_IN, Home, SAMPLE_IMAGE_COUNT, copy_model, wait_for_log};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
     let home = Home::start("adding").await?;
-    home.fails("collection add-model photos siglip2", "no collection")?;
-    home.says("index pictures", "6 new")?;
-    home.fails("collection add-model photos tiny/mistyped", "there is no folder")?;
-    home.fails("collection add-model photos pictures", "has no model.onnx")?;
-    home.says(
+    home.expect_failure("collection add-model photos siglip2", "no collection")?;
+    home.expect_success("index pictures", "6 new")?;
+    home.expect_failure("collection add-model photos tiny/mistyped", "there is no folder")?;
+    home.expect_failure("collection add-model photos pictures", "has no model.onnx")?;
+    home.expect_success(
         "collection add-model photos tiny/siglip",
         "default now. `omma collection drop-model photos eff",
     )?;
-    let output = home.says("collection add-model photos tiny/siglip", "It is the default now")?;
+    let output = home.expect_success("collection add-model photos tiny/siglip", "It is the default now")?;
     ensure!(!output.contains("Handing"), "{output}");
 
     for (flags, fields) in [
@@ -30,7 +30,9 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
         );
     }
 
-    let labels: String = (0..PICTURES).map(|n| format!("{n}.jpg,class{}\n", n % 2)).collect();
+    let labels: String = (0..SAMPLE_IMAGE_COUNT)
+        .map(|n| format!("{n}.jpg,class{}\n", n % 2))
+        .collect();
     std::fs::write(home.folder.join("labels.csv"), format!("file,label\n{labels}"))?;
     let report = home.json("eval labels.csv --worst 0 --model siglip,efficientnet-lite0")?;
     let runs = report["runs"].as_array().into_iter().flatten();
@@ -41,10 +43,10 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
         json!(runs) == json!([["siglip", null], [BUILT_IN, null], ["siglip", BUILT_IN]]),
         "{report}"
     );
-    home.says("status", "ready, default")?;
+    home.expect_success("status", "ready, default")?;
 
     // Without its first field, the collection still follows renamed and new files.
-    home.says(
+    home.expect_success(
         "collection drop-model photos efficientnet-lite0",
         "The default is siglip",
     )?;
@@ -52,8 +54,8 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
         home.folder.join("pictures/0.jpg"),
         home.folder.join("pictures/moved.jpg"),
     )?;
-    home.draw(PICTURES)?;
-    home.says("index pictures --prune", "2 new, 5 unchanged")?;
+    home.write_image(SAMPLE_IMAGE_COUNT)?;
+    home.expect_success("index pictures --prune", "2 new, 5 unchanged")?;
     let response = home.json("search pictures/moved.jpg -k 100")?;
     ensure!(
         response["hits"][0]["id"] == "moved.jpg" && response["hits"].as_array().map(Vec::len) == Some(7),
@@ -62,10 +64,10 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
 
     // A folder with the same name but different weights is not mistaken for the cluster's model.
     copy_model("dinov2", &home.folder.join("siglip"))?;
-    home.fails("collection add-model photos ./siglip", "--as")?;
-    home.says("model add ./siglip --as other", "has the model other")?;
-    home.fails("model delete siglip", "siglip")?;
-    home.says("model delete other", "Deleted")?;
+    home.expect_failure("collection add-model photos ./siglip", "--as")?;
+    home.expect_success("model add ./siglip --as other", "has the model other")?;
+    home.expect_failure("model delete siglip", "siglip")?;
+    home.expect_success("model delete other", "Deleted")?;
     ensure!(home.models().await? == [BUILT_IN, "siglip"]);
     Ok(())
 }
@@ -73,23 +75,28 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn index_uploads_only_the_images_without_a_thumbnail() -> Result<()> {
     let home = Home::start("thumbnails").await?;
-    home.says("collection create photos --without-thumbnails", "photos")?;
-    home.says("index pictures", "6 new")?;
-    home.says("index pictures", "6 unchanged")?;
-    home.fails(
+    home.expect_success("collection create photos --without-thumbnails", "photos")?;
+    home.expect_success("index pictures", "6 new")?;
+    home.expect_success("index pictures", "6 unchanged")?;
+    home.expect_failure(
         "collection add-model photos tiny/dinov2 --background",
         "needs thumbnails",
     )?;
-    let output = home.says("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
-    ensure!(home.says("jobs skipped 1", "REASON")?.matches("no thumbnail").count() == 6);
+    let output = home.expect_success("collection add-model photos tiny/dinov2", "6 images have no thumbnail")?;
+    ensure!(
+        home.expect_success("jobs skipped 1", "REASON")?
+            .matches("no thumbnail")
+            .count()
+            == 6
+    );
     ensure!(output.contains("efficientnet-lite0 stays the default"), "{output}");
-    home.says(
+    home.expect_success(
         "search pictures/1.jpg --model dinov2",
         "dinov2 has no value for 6 images",
     )?;
-    home.says("index pictures/1.jpg", "1 with new embeddings")?;
-    home.says("index pictures", "5 with new embeddings, 1 unchanged")?;
-    home.says(
+    home.expect_success("index pictures/1.jpg", "1 with new embeddings")?;
+    home.expect_success("index pictures", "5 with new embeddings, 1 unchanged")?;
+    home.expect_success(
         "jobs wait 1",
         "It is the default now, but takes no words: those still go to efficientnet-lite0",
     )?;
@@ -98,46 +105,46 @@ async fn index_uploads_only_the_images_without_a_thumbnail() -> Result<()> {
     // `omma index --watch` detects a newly added model.
     let image_folder = home.folder.join("pictures").display().to_string();
     let watcher = home.spawn("watch", &["index", &image_folder, "--watch=100ms"])?;
-    said(&watcher, "Watching").await?;
-    home.says("collection add-model photos tiny/clip --no-wait", "omma jobs wait 2")?;
-    said(&watcher, "with new embeddings").await?;
-    home.says("jobs wait 2", "It is the default now").map(drop)
+    wait_for_log(&watcher, "Watching").await?;
+    home.expect_success("collection add-model photos tiny/clip --no-wait", "omma jobs wait 2")?;
+    wait_for_log(&watcher, "with new embeddings").await?;
+    home.expect_success("jobs wait 2", "It is the default now").map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_can_be_paused_detached_resumed_and_cancelled() -> Result<()> {
     let home = Home::start("jobs").await?;
-    home.says("jobs", "There are no jobs")?;
-    home.says("collection create photos", "photos")?;
-    home.says(
+    home.expect_success("jobs", "There are no jobs")?;
+    home.expect_success("collection create photos", "photos")?;
+    home.expect_success(
         "collection add-model photos tiny/dinov2 --background --as slow",
         "in the background",
     )?;
-    home.says("jobs pause 1", "paused")?;
-    home.says("index pictures", "6 new")?;
+    home.expect_success("jobs pause 1", "paused")?;
+    home.expect_success("index pictures", "6 new")?;
     let waiter = home.spawn("wait", &["jobs", "wait", "1"])?;
-    said(&waiter, "Job 1 is paused").await?;
+    wait_for_log(&waiter, "Job 1 is paused").await?;
     waiter.signal("INT")?;
-    said(&waiter, "Job 1 goes on").await?;
+    wait_for_log(&waiter, "Job 1 goes on").await?;
     let jobs = home.json("jobs")?;
     ensure!(
         jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["field"] == "slow",
         "{jobs}"
     );
 
-    home.says("jobs resume 1", "backfill slow")?;
-    home.says("jobs wait 1", "slow has seen every image in photos (6)")?;
-    home.says("jobs cancel 1", "cancelled")?;
-    home.fails("jobs wait 1", "was cancelled")?;
-    home.draw(PICTURES)?;
-    home.says("index pictures", "1 new")?;
-    home.says(
+    home.expect_success("jobs resume 1", "backfill slow")?;
+    home.expect_success("jobs wait 1", "slow has seen every image in photos (6)")?;
+    home.expect_success("jobs cancel 1", "cancelled")?;
+    home.expect_failure("jobs wait 1", "was cancelled")?;
+    home.write_image(SAMPLE_IMAGE_COUNT)?;
+    home.expect_success("index pictures", "1 new")?;
+    home.expect_success(
         "collection add-model photos dinov2",
         "slow has seen every image in photos (7)",
     )?;
 
     std::fs::write(home.folder.join("sizes.csv"), "file,size\n1.jpg,3\n2.jpg,4\n")?;
-    home.says("index pictures --attributes sizes.csv", "2 with new attributes")?;
-    home.says("delete --where size>0", "Deleted 2 images")?;
-    home.says("jobs", "delete by filter").map(drop)
+    home.expect_success("index pictures --attributes sizes.csv", "2 with new attributes")?;
+    home.expect_success("delete --where size>0", "Deleted 2 images")?;
+    home.expect_success("jobs", "delete by filter").map(drop)
 }

@@ -26,42 +26,42 @@ fn fields(collection: &Collection) -> Vec<(&str, &str, bool, u64)> {
 async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     let home = Home::start("backups").await?;
     let omma = home.client().await?;
-    home.says("index pictures", "6 new")?;
-    home.says("collection add-field photos own --dimension 2", "(supplied)")?;
+    home.expect_success("index pictures", "6 new")?;
+    home.expect_success("collection add-field photos own --dimension 2", "(supplied)")?;
     omma.upsert_images("photos", vec![embedding_update("1.jpg", "own", vec![3.0, 4.0])])
         .await?
         .remove(0)
         .result?;
-    home.says("collection add-model photos tiny/siglip --as words", "default now")?;
-    home.says(
+    home.expect_success("collection add-model photos tiny/siglip --as words", "default now")?;
+    home.expect_success(
         "collection drop-model photos efficientnet-lite0",
         "The default is words",
     )?;
     let backup = home.json("backup photos --to first")?;
-    home.says("collection delete photos", "Deleted")?;
+    home.expect_success("collection delete photos", "Deleted")?;
     let started_at = tokio::time::Instant::now();
     while home.models().await? != [BUILT_IN] {
         ensure!(
-            started_at.elapsed() < super::PATIENCE,
+            started_at.elapsed() < super::TIMEOUT,
             "the unused model was not removed"
         );
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
 
     // The local model cache is first empty, then has a different model of the same name, and finally the correct one.
-    home.fails("restore --from first", "omma model add")?;
+    home.expect_failure("restore --from first", "omma model add")?;
     let cached_model = home.folder.join("cache/models/someone/siglip");
     copy_model("dinov2", &cached_model)?;
-    home.fails("restore --from first", "on this machine is another")?;
+    home.expect_failure("restore --from first", "on this machine is another")?;
     ensure!(omma.list_collections().await?.is_empty() && home.models().await? == [BUILT_IN]);
-    home.says(
+    home.expect_success(
         "restore --from first --as bare --without-models",
         "no model for the field words",
     )?;
-    home.says("collection add-model bare efficientnet-lite0", "It is the default now")?;
+    home.expect_success("collection add-model bare efficientnet-lite0", "It is the default now")?;
     std::fs::remove_dir_all(&cached_model)?;
     copy_model("siglip", &cached_model)?;
-    home.says("restore --from first --as again", "6 images restored")?;
+    home.expect_success("restore --from first --as again", "6 images restored")?;
 
     let restored = omma.get_collection("again").await?;
     ensure!(
@@ -79,21 +79,21 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
         !unnamed.is_ok_and(|outcomes| outcomes[0].result.is_ok()),
         "an embedding of the dropped field went to another one"
     );
-    home.says("restore --from first --as again --resume", "6 images restored")
+    home.expect_success("restore --from first --as again --resume", "6 images restored")
         .map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_resumes_an_unfinished_backfill() -> Result<()> {
     let home = Home::start("filling").await?;
-    home.says("collection create photos --without-thumbnails", "photos")?;
-    home.says("index pictures", "6 new")?;
-    home.says("collection add-model photos tiny/dinov2", "no thumbnail")?;
-    home.says("backup photos --to backup", "6 images")?;
-    home.says("restore --from backup --as again", "job 2 backfills it")?;
-    home.says("jobs wait 2", "6 images have no thumbnail")?;
-    home.says("index pictures -c again", "6 with new embeddings")?;
-    let output = home.says("jobs wait 2", "dinov2 has seen every image in again")?;
+    home.expect_success("collection create photos --without-thumbnails", "photos")?;
+    home.expect_success("index pictures", "6 new")?;
+    home.expect_success("collection add-model photos tiny/dinov2", "no thumbnail")?;
+    home.expect_success("backup photos --to backup", "6 images")?;
+    home.expect_success("restore --from backup --as again", "job 2 backfills it")?;
+    home.expect_success("jobs wait 2", "6 images have no thumbnail")?;
+    home.expect_success("index pictures -c again", "6 with new embeddings")?;
+    let output = home.expect_success("jobs wait 2", "dinov2 has seen every image in again")?;
     ensure!(output.contains("The default is efficientnet-lite0"), "{output}");
     Ok(())
 }
@@ -105,7 +105,7 @@ async fn a_backup_of_an_older_format_is_rejected() -> Result<()> {
     let json = json!({ "format": 2, "collection": "photos", "images": 0, "groups": [] }).to_string();
     let manifest = format!("blake3 {}\n{json}", blake3::hash(json.as_bytes()));
     std::fs::write(home.folder.join("backup/manifest.json"), manifest)?;
-    let output = home.fails("restore --from backup", "has format 2")?;
+    let output = home.expect_failure("restore --from backup", "has format 2")?;
     ensure!(output.contains("use the version of Omma that made it"), "{output}");
     ensure!(home.client().await?.list_collections().await?.is_empty());
     Ok(())

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use omma_client::proto::NewImage;
 use omma_client::{ReadOptions, with_embedding};
 
-use super::{Home, said};
+use super::{Home, wait_for_log};
 
 /// Returns an image's embedding in the user-supplied field.
 async fn supplied_embedding(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
@@ -29,8 +29,8 @@ async fn supplied_embedding(home: &Home, id: &str) -> Result<Option<Vec<f32>>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn supplied_embeddings_follow_their_images() -> Result<()> {
     let home = Home::start("supplied").await?;
-    home.says("collection create photos", "photos")?;
-    home.says("collection add-field photos own --dimension 2", "(supplied)")?;
+    home.expect_success("collection create photos", "photos")?;
+    home.expect_success("collection add-field photos own --dimension 2", "(supplied)")?;
     let supplied = [
         ("0.jpg", [1.0, 0.0]),
         ("1.jpg", [0.0, 1.0]),
@@ -48,7 +48,7 @@ async fn supplied_embeddings_follow_their_images() -> Result<()> {
         )
     });
     home.client().await?.upsert_images("photos", images.into()).await?;
-    home.says("index pictures", "2 new")?;
+    home.expect_success("index pictures", "2 new")?;
 
     // Rename one file, swap two, and replace the content of another.
     let rename = |from, to| {
@@ -57,7 +57,7 @@ async fn supplied_embeddings_follow_their_images() -> Result<()> {
             home.folder.join("pictures").join(to),
         )
     };
-    home.draw(9)?;
+    home.write_image(9)?;
     for (from, to) in [
         ("0.jpg", "new.jpg"),
         ("1.jpg", "x"),
@@ -67,7 +67,7 @@ async fn supplied_embeddings_follow_their_images() -> Result<()> {
     ] {
         rename(from, to)?;
     }
-    home.says("index pictures --prune", "1 new")?;
+    home.expect_success("index pictures --prune", "1 new")?;
     for (id, original_index) in [
         ("new.jpg", Some(0)),
         ("2.jpg", Some(1)),
@@ -86,7 +86,7 @@ async fn supplied_embeddings_follow_their_images() -> Result<()> {
         home.folder.join("labels.csv"),
         "file,label\n1.jpg,a\n2.jpg,a\n4.jpg,b\n5.jpg,b\n",
     )?;
-    home.says(
+    home.expect_success(
         "eval labels.csv --worst 0",
         "own has only 3 of 6 images, so it is left out",
     )
@@ -96,17 +96,17 @@ async fn supplied_embeddings_follow_their_images() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_model_lost_on_all_nodes_can_be_uploaded_again() -> Result<()> {
     let home = Home::start("lost").await?;
-    home.says("index pictures", "6 new")?;
-    home.says("collection add-model photos tiny/dinov2", "default now")?;
+    home.expect_success("index pictures", "6 new")?;
+    home.expect_success("collection add-model photos tiny/dinov2", "default now")?;
     home.server.kill();
     std::fs::remove_dir_all(home.folder.join("data/models"))?;
     home.server.start()?;
-    said(&home.server, "a model is not loaded").await?;
-    home.says("status", "`omma model add` hands it over again")?;
-    home.says("model add tiny/dinov2", "dinov2")?;
+    wait_for_log(&home.server, "a model is not loaded").await?;
+    home.expect_success("status", "`omma model add` hands it over again")?;
+    home.expect_success("model add tiny/dinov2", "dinov2")?;
     let started_at = tokio::time::Instant::now();
     while !home.run("search pictures/1.jpg")?.0 {
-        ensure!(started_at.elapsed() < super::PATIENCE, "the model was not reloaded");
+        ensure!(started_at.elapsed() < super::TIMEOUT, "the model was not reloaded");
     }
     Ok(())
 }

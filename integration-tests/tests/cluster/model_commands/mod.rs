@@ -4,6 +4,6 @@ mod adding;
 mod backups;
 mod data_retention;
 
-use crate::home::{Home, PATIENCE, PICTURES, copy_model, said};
+use crate::home::{Home, SAMPLE_IMAGE_COUNT, TIMEOUT, copy_model, wait_for_log};
 
 const BUILT_IN: &str = "efficientnet-lite0";

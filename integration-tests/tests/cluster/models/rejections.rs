@@ -60,7 +60,8 @@ async fn unusable_and_hostile_models_are_rejected() -> Result<()> {
         offset: 0,
         data: "abc".into(),
     };
-    Rejection::of_call(client.models().upload_model_file(wrong_digest).await)?.is(Reason::InvalidArgument, "digest")?;
+    Rejection::from_result(client.models().upload_model_file(wrong_digest).await)?
+        .check(Reason::InvalidArgument, "digest")?;
     let manifest_with = |path: &str| {
         [ModelFile {
             path: path.to_owned(),
@@ -163,7 +164,7 @@ async fn unusable_and_hostile_models_are_rejected() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
     let cluster = Cluster::start(ClusterOptions::named("models_rights").secured()).await?;
-    let secured = cluster.secured()?;
+    let secured = cluster.secrets()?;
     let all_roles = [Role::Read, Role::Write, Role::Admin];
     let restricted_keys = [
         new_key("owner", &all_roles, &["photos".into()], None)?,
@@ -199,10 +200,10 @@ async fn only_admins_of_the_cluster_change_its_models() -> Result<()> {
             model: "m".to_owned(),
             ..Default::default()
         };
-        Rejection::of_call(client.models().upload_model_file(upload_request(&load.files[0])?).await)?
-            .is(Reason::PermissionDenied, "")?;
-        Rejection::of_call(client.models().load_model(load.clone()).await)?.is(Reason::PermissionDenied, "")?;
-        Rejection::of_call(client.models().delete_model(delete).await)?.is(Reason::PermissionDenied, "")?;
+        Rejection::from_result(client.models().upload_model_file(upload_request(&load.files[0])?).await)?
+            .check(Reason::PermissionDenied, "")?;
+        Rejection::from_result(client.models().load_model(load.clone()).await)?.check(Reason::PermissionDenied, "")?;
+        Rejection::from_result(client.models().delete_model(delete).await)?.check(Reason::PermissionDenied, "")?;
     }
 
     for file in &load.files {

@@ -39,7 +39,7 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
     let mut found_ids = read_pages(
         &omma,
         COLLECTION,
-        &query::filtered(query::stored("0", 0), id_filter.clone()),
+        &query::with_filter(query::image_id("0", 0), id_filter.clone()),
         2,
         "",
     )
@@ -103,7 +103,7 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
             .map(drop),
         omma.batch_search(
             COLLECTION,
-            vec![query::filtered(query::stored("0", 1), oversized_filter); 64],
+            vec![query::with_filter(query::image_id("0", 1), oversized_filter); 64],
             &SearchOptions::default(),
         )
         .await

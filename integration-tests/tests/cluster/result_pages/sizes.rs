@@ -28,11 +28,11 @@ async fn large_responses_are_split() -> Result<()> {
         ..Default::default()
     };
 
-    let ranked = read_pages(&omma, COLLECTION, &query::stored("0", 0), 1000, "").await?;
+    let ranked = read_pages(&omma, COLLECTION, &query::image_id("0", 0), 1000, "").await?;
 
     let search = SearchRequest {
         collection: collection(),
-        query: Some(query::stored("0", 100)),
+        query: Some(query::image_id("0", 100)),
         include_attributes: true,
         ..Default::default()
     };
@@ -53,11 +53,11 @@ async fn large_responses_are_split() -> Result<()> {
                 .all(|hit| hit.attributes.keys().eq(["product"]))
     );
     assert_eq!(
-        hit_ids(omma.search(COLLECTION, query::stored("0", 100), &options).await?.hits),
+        hit_ids(omma.search(COLLECTION, query::image_id("0", 100), &options).await?.hits),
         ranked[..100]
     );
 
-    let queries = vec![query::stored("0", 40); 2];
+    let queries = vec![query::image_id("0", 40); 2];
     let batch = BatchSearchRequest {
         collection: collection(),
         queries: queries.clone(),
@@ -115,7 +115,7 @@ async fn large_responses_are_split() -> Result<()> {
     ensure!(!images.list_images(list).await?.get_ref().next_page_token.is_empty());
 
     let mut listed = BTreeSet::new();
-    omma.each_image(COLLECTION, &ListOptions::default(), |image| listed.insert(image.id))
+    omma.for_each_image(COLLECTION, &ListOptions::default(), |image| listed.insert(image.id))
         .await?;
     assert_eq!(listed.len(), IMAGE_COUNT);
 

@@ -104,7 +104,7 @@ impl Tenant {
                     collection,
                     ..Default::default()
                 };
-                let job = DuplicateServiceClient::new(client.link())
+                let job = DuplicateServiceClient::new(client.authenticated_channel())
                     .find_duplicates(request)
                     .await?
                     .into_inner()
@@ -125,7 +125,9 @@ impl Tenant {
                     collection,
                     ..Default::default()
                 };
-                BackupServiceClient::new(client.link()).begin_backup(request).await?;
+                BackupServiceClient::new(client.authenticated_channel())
+                    .begin_backup(request)
+                    .await?;
             }
             Call::Learn => {
                 let collection = self.collection(0);
@@ -232,7 +234,7 @@ impl Tenant {
     async fn put(&self, n: usize, images: Vec<NewImage>) -> Result<()> {
         let results = self
             .client(n)
-            .put(&self.collection(n % COLLECTIONS), images)
+            .upsert(&self.collection(n % COLLECTIONS), images)
             .await?
             .results;
         let error = results.into_iter().find_map(|result| result.error);

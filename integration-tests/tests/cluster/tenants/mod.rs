@@ -28,7 +28,7 @@ struct Tenant {
 impl Tenant {
     /// Adds the keys of the tenants "one" and "two" to a secured cluster.
     async fn two(cluster: &Cluster) -> Result<[Self; 2]> {
-        let secured = cluster.secured()?;
+        let secured = cluster.secrets()?;
         let mut tenants = ["one", "two"].map(|name| Self {
             name,
             clients: Vec::new(),
@@ -37,7 +37,8 @@ impl Tenant {
         for tenant in &mut tenants {
             let names: Vec<_> = (0..NAMES).map(|n| tenant.collection(n)).collect();
             for id in &names[..8] {
-                let key = new_key(id, &[Role::Read, Role::Write, Role::Admin], &names, None)?.of_tenant(tenant.name)?;
+                let key =
+                    new_key(id, &[Role::Read, Role::Write, Role::Admin], &names, None)?.with_tenant(tenant.name)?;
                 tenant
                     .clients
                     .push(Client::with_key(secured.channel(cluster.address()?)?, &key.key)?);

@@ -25,7 +25,8 @@ async fn a_tenant_cannot_charge_or_release_resources_of_others() -> Result<()> {
         tenant: "two".into(),
         ..Default::default()
     };
-    Rejection::of_call(client.collections().create_collection(create).await)?.is(Reason::PermissionDenied, "")?;
+    Rejection::from_result(client.collections().create_collection(create).await)?
+        .check(Reason::PermissionDenied, "")?;
     ensure!(client.create(&name, None).await?.tenant == "one" && admin.create("own", None).await?.tenant == "own");
 
     let transfer = UpdateCollectionRequest {
@@ -33,8 +34,8 @@ async fn a_tenant_cannot_charge_or_release_resources_of_others() -> Result<()> {
         tenant: Some("three".into()),
         ..Default::default()
     };
-    Rejection::of_call(client.collections().update_collection(transfer.clone()).await)?
-        .is(Reason::PermissionDenied, "")?;
+    Rejection::from_result(client.collections().update_collection(transfer.clone()).await)?
+        .check(Reason::PermissionDenied, "")?;
     let collection = admin
         .collections()
         .update_collection(transfer)
@@ -52,7 +53,7 @@ async fn a_tenant_cannot_charge_or_release_resources_of_others() -> Result<()> {
             metadata: metadata.clone(),
             ..Default::default()
         };
-        let restored = BackupServiceClient::new(caller.link())
+        let restored = BackupServiceClient::new(caller.authenticated_channel())
             .restore_collection(restore)
             .await?
             .into_inner();

@@ -10,8 +10,8 @@ use crate::home::Home;
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_changes_only_attributes_and_dropped_fields_are_reported() -> Result<()> {
     let home = Home::start("updates").await?;
-    home.says("index pictures", "")?;
-    home.says("collection add-field photos own --dimension 2", "")?;
+    home.expect_success("index pictures", "")?;
+    home.expect_success("collection add-field photos own --dimension 2", "")?;
     let omma = home.client().await?;
     let upsert = async |image| anyhow::Ok(omma.upsert_images("photos", vec![image]).await?.remove(0));
     upsert(embedding_update("1.jpg", "own", vec![1.0, 0.0])).await?.result?;
@@ -23,16 +23,16 @@ async fn an_update_changes_only_attributes_and_dropped_fields_are_reported() -> 
 
     let before = omma.get_image("photos", "1.jpg", &read_options).await?;
 
-    home.says("subscription create cheap --where price<5", "satisfy the filter")?;
-    home.says("subscription create alike --id 1.jpg --min-score 0.999", "")?;
-    home.says("update --all --set price=9 --set kind=hat", "Updated")?;
-    home.fails("update 1.jpg gone.jpg --set price=4.5 --remove kind", "Updated 1 image")?;
-    home.fails("update 1.jpg --set price=1 --if price>5", "condition")?;
+    home.expect_success("subscription create cheap --where price<5", "satisfy the filter")?;
+    home.expect_success("subscription create alike --id 1.jpg --min-score 0.999", "")?;
+    home.expect_success("update --all --set price=9 --set kind=hat", "Updated")?;
+    home.expect_failure("update 1.jpg gone.jpg --set price=4.5 --remove kind", "Updated 1 image")?;
+    home.expect_failure("update 1.jpg --set price=1 --if price>5", "condition")?;
     let (_, _, stderr) = home.run("update 1.jpg --remove width")?;
     ensure!(stderr.contains("the image's file stays"), "{stderr}");
 
     let event = |name: &str| {
-        let output = home.says(&format!("subscription follow {name} --no-wait --attributes"), "")?;
+        let output = home.expect_success(&format!("subscription follow {name} --no-wait --attributes"), "")?;
         anyhow::Ok(serde_json::from_str::<Value>(
             output.lines().next().unwrap_or_default(),
         )?)
@@ -40,9 +40,9 @@ async fn an_update_changes_only_attributes_and_dropped_fields_are_reported() -> 
     ensure!(
         event("cheap")?["attributes"] == json!({ "price": 4.5 }) && event("alike")?["relevance"].as_f64() > Some(0.9)
     );
-    home.says("backup photos --to backups", "")?;
-    home.says("restore --from backups --as again", "")?;
-    home.says("update -c again --where price<5 --set price=3", "Updated 1 image")?;
+    home.expect_success("backup photos --to backups", "")?;
+    home.expect_success("restore --from backups --as again", "")?;
+    home.expect_success("update -c again --where price<5 --set price=3", "Updated 1 image")?;
     ensure!(event("cheap -c again")?["image_id"] == "1.jpg" && event("alike -c again")?["relevance"].is_number());
 
     let embedding = |id| image_from_embedding(id, before.embeddings["efficientnet-lite0"].values.clone());
@@ -63,7 +63,7 @@ async fn an_update_changes_only_attributes_and_dropped_fields_are_reported() -> 
             } == before
     );
     std::fs::write(home.folder.join("pictures/1.jpg"), jpeg(&scene(77), 80)?)?;
-    home.says("index pictures", "lost the field own")?;
+    home.expect_success("index pictures", "lost the field own")?;
     let dropped = upsert(NewImage {
         drop_content: true,
         ..embedding("2.jpg")

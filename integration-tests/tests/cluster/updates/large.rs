@@ -24,7 +24,7 @@ async fn an_update_or_a_delete_of_large_images_takes_several_log_entries_and_has
 
     for ids in ids.chunks(20) {
         client
-            .store(COLLECTION, ids.iter().map(image).collect(), crate::home::PATIENCE)
+            .store(COLLECTION, ids.iter().map(image).collect(), crate::home::TIMEOUT)
             .await?;
     }
 

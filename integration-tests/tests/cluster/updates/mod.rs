@@ -25,7 +25,7 @@ async fn start(options: ClusterOptions, count: i64) -> Result<(Cluster, Omma)> {
     };
 
     for images in (0..count).map(image).collect::<Vec<_>>().chunks(250) {
-        client.store(COLLECTION, images.to_vec(), crate::home::PATIENCE).await?;
+        client.store(COLLECTION, images.to_vec(), crate::home::TIMEOUT).await?;
     }
     Ok((cluster, omma))
 }
@@ -51,7 +51,7 @@ async fn update_matching(omma: &Omma, text: &str, name: &str, value: AttributeVa
             ..Default::default()
         })
         .await?;
-    let job = tokio::time::timeout(2 * crate::home::PATIENCE, omma.wait_for_job(job.job_id, |_| {})).await??;
+    let job = tokio::time::timeout(2 * crate::home::TIMEOUT, omma.wait_for_job(job.job_id, |_| {})).await??;
     ensure!(
         job.state() == JobState::Done && job.kind() == JobKind::UpdateMatching,
         "{job:?}"

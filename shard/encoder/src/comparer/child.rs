@@ -149,7 +149,7 @@ impl Reply {
         );
         is_possible.then_some(Comparison {
             relation,
-            agreement: self.similarity,
+            similarity: self.similarity,
         })
     }
 }

@@ -38,7 +38,7 @@ impl fmt::Display for Device {
         match self {
             Device::Auto => f.write_str("auto"),
             Device::Cpu => f.write_str("cpu"),
-            Device::Cuda(number) => write!(f, "cuda:{index}"),
+            Device::Cuda(index) => write!(f, "cuda:{index}"),
         }
     }
 }

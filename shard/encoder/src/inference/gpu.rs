@@ -25,8 +25,7 @@ pub struct GpuTest {
     /// The precision in use. `None` for an ONNX export, whose precision is fixed.
     pub precision: Option<Precision>,
     /// The lowest cosine similarity between the GPU's embeddings and the CPU's 32-bit embeddings.
-    // RENAME: min_similarity
-    pub agreement: f32,
+    pub min_similarity: f32,
     /// The largest batch size that fits in GPU memory.
     pub batch: usize,
 }
@@ -76,7 +75,7 @@ impl GpuCandidate<'_> {
                         session,
                         GpuTest {
                             precision,
-                            agreement: min_similarity,
+                            min_similarity: min_similarity,
                             batch,
                         },
                     ));

@@ -13,8 +13,7 @@ use crate::error::{BoxError, read_error, unusable_model};
 
 /// Loads auxiliary models. Created by [`crate::Encoder::graph_loader`].
 #[derive(Clone)]
-// RENAME: GraphLoader
-pub struct Graphs(pub(crate) Runtime);
+pub struct GraphLoader(pub(crate) Runtime);
 
 /// A session of a graph with one input, whose shape may change from run to run.
 pub struct Graph {
@@ -22,7 +21,7 @@ pub struct Graph {
     name: String,
 }
 
-impl Graphs {
+impl GraphLoader {
     /// Opens the ONNX graph in `file`. Each run uses `threads` threads. Blocks.
     ///
     /// # Errors

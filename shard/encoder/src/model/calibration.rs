@@ -14,36 +14,36 @@ const CALIBRATION_FILE: &str = "calibration.json";
 const MIN_SPAN: f32 = 0.001;
 
 const BUILT_IN: Calibration = Calibration {
-    pictures: Some(ScoreScale {
+    images: Some(ScoreScale {
         unrelated: 0.19,
-        alike: 0.5,
+        match_threshold: 0.5,
     }),
     texts: Some(ScoreScale {
         unrelated: 0.0,
-        alike: 0.2,
+        match_threshold: 0.2,
     }),
 };
 /// The compact built-in model, whose image scores are lower.
 const COMPACT: Calibration = Calibration {
-    pictures: Some(ScoreScale {
+    images: Some(ScoreScale {
         unrelated: 0.02,
-        alike: 0.4,
+        match_threshold: 0.4,
     }),
     ..BUILT_IN
 };
 const DINOV2_IMAGES: ScoreScale = ScoreScale {
     unrelated: 0.02,
-    alike: 0.35,
+    match_threshold: 0.35,
 };
 const SIGLIP_IMAGES: ScoreScale = ScoreScale {
     unrelated: 0.48,
-    alike: 0.68,
+    match_threshold: 0.68,
 };
 /// SigLIP's text scale, in logits. Even matching images have negative logits, because SigLIP was trained with one
 /// matching image among thousands, whereas a short query matches many.
 const SIGLIP_TEXTS: ScoreScale = ScoreScale {
     unrelated: -15.6,
-    alike: -6.6,
+    match_threshold: -6.6,
 };
 
 /// The score scales of a model for each kind of query. A scale is `None` if it is unknown.
@@ -51,8 +51,7 @@ const SIGLIP_TEXTS: ScoreScale = ScoreScale {
 #[serde(deny_unknown_fields)]
 pub struct Calibration {
     /// The scale for image queries.
-    // RENAME: images
-    pub pictures: Option<ScoreScale>,
+    pub images: Option<ScoreScale>,
     /// The scale for text queries.
     pub texts: Option<ScoreScale>,
 }
@@ -64,13 +63,12 @@ pub struct ScoreScale {
     /// The typical score of an image that is unrelated to the query.
     pub unrelated: f32,
     /// The lowest score of images that match. Greater than `unrelated`.
-    // RENAME: match_threshold
-    pub alike: f32,
+    pub match_threshold: f32,
 }
 
 impl ScoreScale {
     fn is_valid(&self) -> bool {
-        self.unrelated >= -1.0 && self.alike <= 1.0 && self.alike - self.unrelated >= MIN_SPAN
+        self.unrelated >= -1.0 && self.match_threshold <= 1.0 && self.match_threshold - self.unrelated >= MIN_SPAN
     }
 }
 
@@ -95,14 +93,14 @@ impl Calibration {
             Self::for_architecture(&model_type(folder).unwrap_or_default(), logit_terms(model))
         };
         Ok(Self {
-            pictures: overrides.pictures.or(defaults.pictures),
+            images: overrides.images.or(defaults.images),
             texts: overrides.texts.or(defaults.texts),
         })
     }
 
     fn parse(json: &[u8]) -> Result<Self, BoxError> {
         let calibration: Self = serde_json::from_slice(json)?;
-        let mut scales = calibration.pictures.iter().chain(&calibration.texts);
+        let mut scales = calibration.images.iter().chain(&calibration.texts);
         if !scales.all(ScoreScale::is_valid) {
             return Err(
                 format!("scores are from -1 to 1, and match_threshold must exceed unrelated by {MIN_SPAN}").into(),
@@ -118,16 +116,16 @@ impl Calibration {
             let score = |logit: f32| (logit - bias) / scale.exp();
             ScoreScale {
                 unrelated: score(SIGLIP_TEXTS.unrelated),
-                alike: score(SIGLIP_TEXTS.alike),
+                match_threshold: score(SIGLIP_TEXTS.match_threshold),
             }
         });
         match model_type {
             "siglip" | "siglip2" | "siglip_vision_model" => Self {
-                pictures: Some(SIGLIP_IMAGES),
+                images: Some(SIGLIP_IMAGES),
                 texts: texts.filter(ScoreScale::is_valid),
             },
             "dinov2" => Self {
-                pictures: Some(DINOV2_IMAGES),
+                images: Some(DINOV2_IMAGES),
                 texts: None,
             },
             _ => Self::default(),
@@ -159,7 +157,7 @@ mod tests {
         // The logit scale and bias of google/siglip2-base-patch16-224.
         let ScoreScale {
             unrelated,
-            alike: threshold,
+            match_threshold: threshold,
         } = texts(Some((4.724_453, -16.771_725))).unwrap();
         assert!(
             (unrelated - 0.01).abs() < 0.001 && (threshold - 0.09).abs() < 0.001,
@@ -196,9 +194,7 @@ mod tests {
             Calibration::default()
         );
         assert_eq!(
-            with_file("config.json", r#"{"model_type": "dinov2"}"#)
-                .unwrap()
-                .pictures,
+            with_file("config.json", r#"{"model_type": "dinov2"}"#).unwrap().images,
             Some(DINOV2_IMAGES)
         );
         let overrides = with_file(
@@ -209,10 +205,10 @@ mod tests {
         assert_eq!(
             overrides,
             Calibration {
-                pictures: Some(DINOV2_IMAGES),
+                images: Some(DINOV2_IMAGES),
                 texts: Some(ScoreScale {
                     unrelated: 0.1,
-                    alike: 0.25
+                    match_threshold: 0.25
                 })
             }
         );

@@ -124,10 +124,10 @@ impl Budget {
                     acquired_at: Instant::now(),
                 });
             }
-            if deadline.passed() {
+            if deadline.has_passed() {
                 break None;
             }
-            self.changed.wait_for(&mut claims, deadline.left());
+            self.changed.wait_for(&mut claims, deadline.remaining());
         };
 
         claims.waiting.remove(&id);

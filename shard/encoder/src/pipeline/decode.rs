@@ -13,7 +13,7 @@ use super::fair_queue::FairQueue;
 use super::latest_start::LatestStart;
 use super::model_queue::Counters;
 use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
-use super::{Encoded, Purpose, job_share};
+use super::{EncodedImage, Purpose, job_share};
 use crate::error::spawn_error;
 use crate::metrics::DECODE_SECONDS;
 use crate::prepare::decoder::{Decoder, Input, Request};
@@ -92,7 +92,7 @@ impl PipelineState {
                     .any(|model| model.setup.shared_cores)
                     .then(|| TenantPermit::hold(self, context.lane));
                 let embeddings = vec![Embeddings::default(); context.models.len()];
-                let encoded = Encoded {
+                let encoded = EncodedImage {
                     decode,
                     queue,
                     embeddings,
@@ -120,7 +120,7 @@ impl PipelineState {
         decoder: &mut Decoder,
         file: &[u8],
         context: &RequestContext,
-    ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
+    ) -> Result<(VecDeque<Input>, EncodedImage), ApiError> {
         let models = context
             .models
             .iter()

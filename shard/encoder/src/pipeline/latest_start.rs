@@ -16,7 +16,7 @@ impl LatestStart {
     /// `work` is the query's estimated processing time. It never causes the rejection of a query that need not wait, so
     /// that an outdated estimate can still be corrected.
     pub(crate) fn admit(deadline: Deadline, wait: Duration, work: Duration) -> Result<Self, ApiError> {
-        let remaining = deadline.left();
+        let remaining = deadline.remaining();
         let max_wait = (remaining * 9 / 10).saturating_sub(work * 2).max(remaining / 2);
         if wait > max_wait * 5 / 6 {
             return Err(overloaded(&format!(
@@ -28,7 +28,7 @@ impl LatestStart {
 
     /// Rejects a query that has reached the front of the queue too late.
     pub(crate) fn check(self) -> Result<(), ApiError> {
-        if self.0.passed() {
+        if self.0.has_passed() {
             Err(overloaded("has waited for the encoder, and has too little time"))
         } else {
             Ok(())

@@ -18,8 +18,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// A request from one node to another to run a model on one view of an image.
 #[derive(Debug, Clone)]
-// RENAME: InferenceRequest
-pub struct Inference {
+pub struct InferenceRequest {
     /// The resized and cropped RGB pixels, in row-major order.
     pub pixels: Bytes,
     /// The flow in which the request is queued.
@@ -36,7 +35,7 @@ pub struct Inference {
 /// and reschedules the image.
 pub struct OffloadedTask {
     /// The request to send to the remote encoder.
-    pub inference: Inference,
+    pub inference: InferenceRequest,
     task: Option<Box<InferenceTask>>,
     queue: Arc<ModelQueue>,
     remote: Arc<RemoteEncoder>,
@@ -60,7 +59,7 @@ impl OffloadedTask {
         let deadline = task.context.deadline;
         let is_background = queue.is_for_jobs();
         let is_last_view = task.is_last_run_of_model();
-        let inference = Inference {
+        let inference = InferenceRequest {
             pixels,
             flow,
             is_background,
@@ -135,7 +134,7 @@ impl OffloadedTask {
         let elapsed = self.sent_at.elapsed();
         if elapsed > 3 * self.expected_time + GRACE_PERIOD {
             None
-        } else if elapsed > 2 * self.expected_time && elapsed > self.inference.deadline.left() {
+        } else if elapsed > 2 * self.expected_time && elapsed > self.inference.deadline.remaining() {
             self.run_locally();
             None
         } else {

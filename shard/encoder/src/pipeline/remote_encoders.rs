@@ -24,8 +24,7 @@ const FAILURE_BACKOFF: Duration = Duration::from_secs(3);
 
 /// Registers a remote encoder for one model, either for requests or for background jobs. Dropping it unregisters the
 /// encoder.
-// RENAME: RemoteEncoderHandle
-pub struct Helper {
+pub struct RemoteEncoderHandle {
     queue: Arc<ModelQueue>,
     state: Arc<RemoteEncoder>,
 }
@@ -91,7 +90,7 @@ impl RemoteStats {
     }
 }
 
-impl Helper {
+impl RemoteEncoderHandle {
     pub(crate) fn new(queue: &Arc<ModelQueue>, load: Load, send: Box<dyn Fn(OffloadedTask) + Send + Sync>) -> Self {
         let now = Instant::now();
         let stats = RemoteStats {
@@ -132,7 +131,7 @@ impl Helper {
     }
 }
 
-impl Drop for Helper {
+impl Drop for RemoteEncoderHandle {
     fn drop(&mut self) {
         self.queue
             .remote_encoders

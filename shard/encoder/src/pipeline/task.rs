@@ -13,7 +13,7 @@ use omma_common::telemetry::TracePoint;
 use omma_common::vector::{InvalidVector, normalize};
 use tokio::sync::oneshot;
 
-use super::Encoded;
+use super::EncodedImage;
 use super::capacity::Reservation;
 use super::decode::PipelineState;
 use super::fair_queue::Lane;
@@ -35,7 +35,7 @@ pub(super) struct RequestContext {
     pub(super) lane: Lane,
     /// The models to run, in order.
     pub(super) models: Vec<Arc<ModelQueue>>,
-    pub(super) sender: oneshot::Sender<Result<Encoded, ApiError>>,
+    pub(super) sender: oneshot::Sender<Result<EncodedImage, ApiError>>,
     pub(super) deadline: Deadline,
     pub(super) spec: EncodeSpec,
     pub(super) trace: TracePoint,
@@ -62,7 +62,7 @@ pub(super) struct InferenceTask {
     /// This image's share of the current model's inference time so far.
     pub(super) inference_time: Duration,
     /// The result, with the embeddings computed so far.
-    pub(super) encoded: Encoded,
+    pub(super) encoded: EncodedImage,
     pub(super) context: RequestContext,
     pub(super) queued_at: Instant,
     pub(super) _permit: Option<TenantPermit>,
@@ -144,7 +144,7 @@ impl InferenceTask {
 }
 
 impl RequestContext {
-    pub(super) fn respond(self, result: Result<Encoded, ApiError>) {
+    pub(super) fn respond(self, result: Result<EncodedImage, ApiError>) {
         // Sending only fails if the caller no longer waits for the result.
         let _ = self.sender.send(result);
     }
@@ -154,7 +154,7 @@ impl RequestContext {
     pub(super) fn check_active(self) -> Option<Self> {
         if self.sender.is_closed() {
             None
-        } else if self.deadline.passed() {
+        } else if self.deadline.has_passed() {
             self.respond(Err(deadline_exceeded()));
             None
         } else {

@@ -16,7 +16,7 @@ mod tenants;
 
 fn standard_spec(models: usize, thumbnail: bool) -> EncodeSpec {
     EncodeSpec {
-        framings: vec![crate::Framing::Published; models],
+        framings: vec![crate::Framing::Standard; models],
         options: crate::Options {
             thumbnail,
             ..Default::default()
@@ -92,7 +92,7 @@ impl std::ops::Deref for TestPipeline {
 }
 
 impl TestPipeline {
-    async fn encode(&self, image: Bytes, flow: Flow, deadline: Deadline) -> Result<Encoded, ApiError> {
+    async fn encode(&self, image: Bytes, flow: Flow, deadline: Deadline) -> Result<EncodedImage, ApiError> {
         self.pipeline
             .encode(
                 image,
@@ -147,7 +147,7 @@ fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<TestPipe
     })
 }
 
-fn reason(result: &Result<Encoded, ApiError>) -> Option<Reason> {
+fn reason(result: &Result<EncodedImage, ApiError>) -> Option<Reason> {
     result.as_ref().err().map(|error| error.reason)
 }
 

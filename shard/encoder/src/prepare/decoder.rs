@@ -20,7 +20,7 @@ use super::framing::{Framing, View, Window, is_blank, shorter_side};
 use super::preprocess::{Preprocessing, full_size};
 use super::{named_colors, thumbnail};
 use crate::error::{deadline_exceeded, from_decode_error};
-use crate::pipeline::Encoded;
+use crate::pipeline::EncodedImage;
 
 /// An upper bound on the size of a thumbnail file, even if it does not compress.
 const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
@@ -109,7 +109,7 @@ impl Decoder {
         file: &[u8],
         deadline: Deadline,
         reserve: &mut dyn FnMut(u64) -> Option<u64>,
-    ) -> Result<(VecDeque<Input>, Encoded), ApiError> {
+    ) -> Result<(VecDeque<Input>, EncodedImage), ApiError> {
         let input_bytes: usize = request
             .models
             .iter()
@@ -155,9 +155,9 @@ impl Decoder {
             let pixels = RgbImage::from_raw(width, height, rest.to_vec()).filter(|_| width.min(height) > 0);
             return Ok((
                 inputs,
-                Encoded {
+                EncodedImage {
                     pixels: pixels.ok_or_else(invalid_response)?,
-                    ..Encoded::default()
+                    ..EncodedImage::default()
                 },
             ));
         }
@@ -166,11 +166,11 @@ impl Decoder {
         let file_attributes = file_attributes::from_json(&metadata);
         Ok((
             inputs,
-            Encoded {
+            EncodedImage {
                 thumbnail: rest.to_vec().into(),
                 colors,
                 file_attributes,
-                ..Encoded::default()
+                ..EncodedImage::default()
             },
         ))
     }

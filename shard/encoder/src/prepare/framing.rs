@@ -31,8 +31,7 @@ const OVERLAP: f32 = 0.25;
 pub enum Framing {
     /// Uses the model's standard preprocessing, which may crop the image to its center.
     #[default]
-    // RENAME: Standard
-    Published,
+    Standard,
     /// Embeds the whole image, including the parts outside the center crop.
     Whole,
     /// Embeds the whole image. An elongated image also gets several views along its longer side.
@@ -66,7 +65,7 @@ impl Framing {
             vec![View::Standard]
         };
         match self {
-            Self::Published => vec![View::Standard],
+            Self::Standard => vec![View::Standard],
             Self::Whole => whole,
             Self::Views => whole
                 .into_iter()

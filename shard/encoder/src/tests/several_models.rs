@@ -19,7 +19,7 @@ async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
     let models =
         [tiny_model("siglip"), ModelSource::BuiltIn, tiny_model("dinov2")].map(|source| encoder.load(&source).unwrap());
     assert_eq!(
-        models.each_ref().map(|model| model.info().takes_words),
+        models.each_ref().map(|model| model.info().supports_text),
         [true, true, false]
     );
     let together = encoder

@@ -52,7 +52,10 @@ pub fn common_words(text: &str) -> Vec<String> {
                 .iter()
                 .any(|dictionary| dictionary.longest_phrase(word).is_some())
     };
-    omma_common::words::asked(text).into_iter().filter(is_common).collect()
+    omma_common::words::tokenize_query(text)
+        .into_iter()
+        .filter(is_common)
+        .collect()
 }
 
 /// Embeds text with a word table.

@@ -91,7 +91,7 @@ impl AttributeIndex {
         let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
         for row in selected {
-            page.offer(omma_common::slot::shuffled(self.ids.get(row)), row);
+            page.offer(omma_common::slot::shuffle_key(self.ids.get(row)), row);
         }
         page.finish()
     }

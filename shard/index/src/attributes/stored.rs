@@ -66,7 +66,7 @@ pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::R
         let mut ids: Vec<u8> = Vec::new();
         for row in rows.by_ref().take(CHUNK_ITEMS) {
             let key = keys.key(row);
-            chunk.key_steps.push(key - previous_key);
+            chunk.key_deltas.push(key - previous_key);
             previous_key = key;
 
             let id = guard.ids.get(row);
@@ -170,7 +170,7 @@ impl AttributeIndex {
         let mut index = Self::default();
         loop {
             let chunk = read_chunk(&mut input)?;
-            if chunk.key_steps.is_empty() && chunk.columns.is_empty() {
+            if chunk.key_deltas.is_empty() && chunk.columns.is_empty() {
                 break;
             }
 
@@ -193,7 +193,7 @@ impl AttributeIndex {
 
     /// Appends the keys and IDs in `chunk`.
     fn read_rows(&mut self, chunk: &StoredAttributes) -> Result<(), StoredError> {
-        for step in &chunk.key_steps {
+        for step in &chunk.key_deltas {
             let key = self.keys.last().unwrap_or(0).checked_add(*step).filter(|_| *step > 0);
             self.keys.push(key.ok_or_else(|| damaged("the keys do not ascend"))?);
         }

@@ -247,7 +247,7 @@ fn an_index_of_an_earlier_format_is_rejected() {
     use prost::Message;
     let stored = StoredAttributes {
         format: 1,
-        key_steps: vec![4096, 1],
+        key_deltas: vec![4096, 1],
         ..StoredAttributes::default()
     };
     assert!(AttributeIndex::restore(&stored.encode_to_vec()[..]).is_err());

@@ -48,13 +48,13 @@ impl Texts {
 
     /// Indexes only the words of an image ID, because whole IDs are stored separately.
     pub(super) fn insert_id(&mut self, row: u32, id: &str) {
-        words::written(id, |word| self.words.insert(word.as_bytes(), row));
+        words::tokenize_document(id, |word| self.words.insert(word.as_bytes(), row));
     }
 
     fn change(&mut self, value: &AttributeValue, change: impl Fn(&mut Dictionary, &[u8])) {
         for text in words::strings(value) {
             change(&mut self.strings, &key(text));
-            words::written(text, |word| change(&mut self.words, word.as_bytes()));
+            words::tokenize_document(text, |word| change(&mut self.words, word.as_bytes()));
         }
         if score::is_long(value) {
             change(&mut self.words, LONG_MARKER);
@@ -72,7 +72,7 @@ impl Texts {
 
     pub(super) fn containing(&self, text: &str) -> RoaringBitmap {
         let rows_with_word = |word: &String| union(self.words.get(word.as_bytes()));
-        words::asked(text)
+        words::tokenize_query(text)
             .iter()
             .map(rows_with_word)
             .reduce(|intersection, rows| intersection & rows)

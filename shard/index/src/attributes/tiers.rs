@@ -209,9 +209,9 @@ mod tests {
             for (text, bits) in queries {
                 let flags = |position: usize| bits >> (position % 32 * 2) & 3;
                 let word = |(position, text)| Word { text, is_common: flags(position) == 0, is_quoted: flags(position) == 1, ..Word::default() };
-                let mut words: Vec<_> = words::asked(&text).into_iter().enumerate().map(word).collect();
+                let mut words: Vec<_> = words::tokenize_query(&text).into_iter().enumerate().map(word).collect();
                 words::add_compounds(&mut words);
-                let query = Words { words, attributes: words::SEARCHED.map(Into::into).into() };
+                let query = Words { words, attributes: words::DEFAULT_ATTRIBUTES.map(Into::into).into() };
                 let scored = live_rows.iter().filter_map(|(key, id, values)| Some((*key, score::of_image(&query, id, values)?.0)));
                 let expected: Vec<_> = scored.collect();
                 for index in [&*index.read(), &restored] {

@@ -18,7 +18,7 @@ impl Deriver for Colors {
     }
 
     fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
-        Box::pin(async move { Ok(values::of_scalar(&strings(image.decoded.colors.iter().copied()))) })
+        Box::pin(async move { Ok(values::encode_scalar(&strings(image.decoded.colors.iter().copied()))) })
     }
 }
 

@@ -52,7 +52,7 @@ pub(crate) async fn store(
 
 fn build_record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertRecord, StateError> {
     let document = snapshot.document(&change.id, [DUPLICATES])?.unwrap_or_default();
-    let new_state = state::changed(state::read(&document.values), change);
+    let new_state = state::apply_change(state::read(&document.values), change);
     Ok(UpsertRecord {
         id: change.id.clone(),
         mode: UpsertMode::Update.into(),
@@ -60,7 +60,7 @@ fn build_record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertR
         expected_etag: change.expected_etag.clone(),
         expected_versions: [(DUPLICATES, document.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
         // A retry may choose a different kept copy, but must still be recognized as the same request.
-        intent: DuplicateChange {
+        request_fingerprint: DuplicateChange {
             kept_copy: 0,
             ..change.clone()
         }

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::relation::{identical, is_close, is_copy};
+use omma_common::duplicates::relation::{can_share_group, identical, is_copy};
 use omma_common::duplicates::state::MATCHED;
 use omma_common::error::ApiError;
 use omma_common::filter::{exists, not};
@@ -15,7 +15,7 @@ use omma_common::limits::MAX_COPIES;
 use omma_common::schema::built_in::{FILE, MATCHES, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::to_bytes;
-use omma_encoder::{BUILT_IN_NAME, Candidate, Compared, Comparison, NotCompared};
+use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonResult, NotCompared};
 use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
 use omma_proto::v1::{Duplicate, DuplicatesOfImage, SkipReason};
 
@@ -63,7 +63,7 @@ struct VerifiedHit {
 struct Findings {
     verified_hits: Vec<VerifiedHit>,
     /// The verification result for each identity that has been examined.
-    comparisons: HashMap<Identity, Compared>,
+    comparisons: HashMap<Identity, ComparisonResult>,
     /// Whether a thumbnail or an embedding that the search needed was missing.
     lacks_input: bool,
 }
@@ -98,7 +98,7 @@ impl Findings {
         let mut identities = HashSet::new();
         let mut matches = Vec::new();
         for candidate in self.verified_hits {
-            if !is_close(&candidate.comparison.relation) {
+            if !can_share_group(&candidate.comparison.relation) {
                 continue;
             }
 
@@ -133,7 +133,7 @@ impl<'a> Finder<'a> {
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
         let field = Schema::from(&header)
-            .for_duplicates(BUILT_IN_NAME)
+            .duplicate_detection_field(BUILT_IN_NAME)
             .ok_or(StateError::FieldDropped)?
             .id;
         Ok(Self {
@@ -329,7 +329,7 @@ impl<'a> Finder<'a> {
 
         findings.verified_hits.sort_by(|a, b| {
             let by_kind = a.comparison.relation.kind.cmp(&b.comparison.relation.kind);
-            let by_agreement = b.comparison.agreement.total_cmp(&a.comparison.agreement);
+            let by_agreement = b.comparison.similarity.total_cmp(&a.comparison.similarity);
             by_kind
                 .then(by_agreement)
                 .then_with(|| (a.identity, &a.hit.id).cmp(&(b.identity, &b.hit.id)))
@@ -433,7 +433,11 @@ impl<'a> Finder<'a> {
     }
 
     /// Compares `subject` with each candidate. Each relation is from the lower identity to the higher one.
-    pub(super) async fn compare(&self, subject: &Subject, candidates: &[&Subject]) -> Result<Vec<Compared>, ApiError> {
+    pub(super) async fn compare(
+        &self,
+        subject: &Subject,
+        candidates: &[&Subject],
+    ) -> Result<Vec<ComparisonResult>, ApiError> {
         let mut results = self.compare_batch(subject, candidates).await?;
         // A pair that crashes the sandbox fails its whole batch, so retry the failed pairs individually.
         for (result, candidate) in results.iter_mut().zip(candidates) {
@@ -446,7 +450,11 @@ impl<'a> Finder<'a> {
         Ok(results)
     }
 
-    async fn compare_batch(&self, subject: &Subject, candidates: &[&Subject]) -> Result<Vec<Compared>, ApiError> {
+    async fn compare_batch(
+        &self,
+        subject: &Subject,
+        candidates: &[&Subject],
+    ) -> Result<Vec<ComparisonResult>, ApiError> {
         let RemoteCollection { purpose, deadline, .. } = self.collection;
         let needs_verification = |candidate: &Subject| {
             candidate.identity != subject.identity && !candidate.thumbnail.is_empty() && !subject.thumbnail.is_empty()
@@ -483,7 +491,7 @@ impl<'a> Finder<'a> {
             } else if candidate.identity == subject.identity {
                 Ok(Some(Comparison {
                     relation: identical(),
-                    agreement: 1.0,
+                    similarity: 1.0,
                 }))
             } else {
                 Ok(None)

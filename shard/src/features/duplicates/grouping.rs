@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
 use omma_common::duplicates::FileQuality;
-use omma_common::duplicates::relation::{identical, is_close, is_copy, is_plain, reversed};
+use omma_common::duplicates::relation::{can_share_group, identical, is_copy, is_plain_copy, reversed};
 use omma_common::limits::MAX_GROUP_IMAGES;
 use omma_proto::internal::v1::{DuplicateState, Matches};
 use omma_proto::v1::{DuplicateKind, Relation};
@@ -143,7 +143,7 @@ impl Graph {
         let is_unaltered = move |other: &&Identity| {
             self.relations
                 .get(&pair(identity, **other))
-                .is_some_and(|relation| relation.as_ref().is_some_and(is_plain))
+                .is_some_and(|relation| relation.as_ref().is_some_and(is_plain_copy))
         };
         self.vertices[&identity]
             .neighbors
@@ -198,7 +198,7 @@ impl Graph {
                 _ if identity == center => Some(DuplicateKind::Identical),
                 Some(relation) => relation
                     .as_ref()
-                    .filter(|relation| is_close(relation))
+                    .filter(|relation| can_share_group(relation))
                     .map(Relation::kind),
                 None => {
                     if let Some(index) = available.peek() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use omma_common::duplicates::state::{self, GROUP, PICTURE, STAND_IN};
+use omma_common::duplicates::state::{self, CONTENT_KEY, GROUP, KEPT_COPY};
 use omma_common::file_attributes::MISSING;
 use omma_common::filter::{all_of, equals, exists};
 use omma_common::ids::FieldId;
@@ -58,7 +58,7 @@ impl Members {
     fn select(context: Selecting, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
         let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP)]));
         let members = context.select(&filter, expiry);
-        let marked = members.intersection(&context.index.select(&exists(STAND_IN)));
+        let marked = members.intersection(&context.index.select(&exists(KEPT_COPY)));
 
         let mut kept = members;
         kept.remove_all(&marked);
@@ -77,8 +77,8 @@ impl Members {
             }
         };
         ContentKeys {
-            referenced: integers(STAND_IN, &self.marked),
-            kept: integers(PICTURE, &self.kept),
+            referenced: integers(KEPT_COPY, &self.marked),
+            kept: integers(CONTENT_KEY, &self.kept),
         }
     }
 
@@ -119,7 +119,7 @@ fn keys_with_a_value(snapshot: &Snapshot, images: &Selection, fields: &[FieldId]
             continue;
         }
         if let Some(membership) = state::read(&snapshot.values(doc, &[DUPLICATES])?).membership {
-            keys.insert(membership.picture);
+            keys.insert(membership.content_key);
         }
     }
     Ok(keys.into_iter().collect())

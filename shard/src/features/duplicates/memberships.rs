@@ -33,10 +33,10 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
             .is_some_and(|old| old.relation.is_none());
 
         if decision != Decision::Hidden {
-            visible_keys.insert((group, membership.picture));
+            visible_keys.insert((group, membership.content_key));
         }
         if decision == Decision::Kept || (decision != Decision::Hidden && (shows_whole_image || was_representative)) {
-            best_kept_copies.entry(group).or_insert(membership.picture);
+            best_kept_copies.entry(group).or_insert(membership.content_key);
         }
         // A user's choice among other images must not count against a better image that is added later.
         if decision == Decision::Kept && old_group(image) != old_group(&graph.images[group]) {
@@ -104,8 +104,8 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
         if representative == index {
             return Some(Membership {
                 group_id: id.clone(),
-                picture: content_key(image),
-                plain_copies,
+                content_key: content_key(image),
+                unedited_copies: plain_copies,
                 ..Membership::default()
             });
         }
@@ -130,10 +130,10 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
             group_id: id.clone(),
             representative,
             relation: Some(relation),
-            is_twin,
+            has_identical_copy: is_twin,
             kinds: Vec::new(),
-            picture: content_key(image),
-            plain_copies,
+            content_key: content_key(image),
+            unedited_copies: plain_copies,
         })
     };
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use omma_common::duplicates::FileQuality;
-use omma_common::duplicates::relation::is_plain;
+use omma_common::duplicates::relation::is_plain_copy;
 use omma_proto::v1::{DuplicateKind, Relation};
 
 /// An edited copy is still preferred if it has more than this many times the pixels, and has not lost the camera data.
@@ -37,8 +37,8 @@ impl QualitySignals {
             quality.pixels / EDITED_PIXEL_RATIO > other.pixels && quality.has_camera_data >= other.has_camera_data;
         self.is_edited |= relation.is_edited && !relation.other_is_edited && !is_far_larger;
 
-        self.is_inferior |= is_plain(relation) && other.advantage_over(quality).is_some();
-        self.has_plain_copy |= is_plain(relation);
+        self.is_inferior |= is_plain_copy(relation) && other.advantage_over(quality).is_some();
+        self.has_plain_copy |= is_plain_copy(relation);
     }
 
     /// Returns a key that is lower for a better representative.

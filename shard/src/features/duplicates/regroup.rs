@@ -97,7 +97,7 @@ impl Regrouping {
                 let next_cursor = page
                     .images
                     .last()
-                    .filter(|_| page.more)
+                    .filter(|_| page.has_more)
                     .map(|last| last.sort_key.clone());
                 let images = page.images.into_iter().filter_map(|entry| entry.image).collect();
                 add_images(components, load_entries(finder, images).await?).await;

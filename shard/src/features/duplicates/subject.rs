@@ -136,7 +136,12 @@ mod tests {
     fn burst_shots_and_raw_pairs_are_not_duplicates() {
         let subject_with = |file: serde_json::Value| {
             let file = omma_common::file_attributes::from_json(file.as_object().unwrap());
-            Subject::new("", &[], &[(FILE, values::of_attributes(file, Bytes::new()))].into(), 0)
+            Subject::new(
+                "",
+                &[],
+                &[(FILE, values::encode_attributes(file, Bytes::new()))].into(),
+                0,
+            )
         };
         let shot = subject_with(json!({ "taken": "2020-01-01T10:00:00.2Z", "camera": "X", "exposure": "f/2.0" }));
         let same = Relation {

@@ -8,7 +8,7 @@ use omma_index::dot;
 use omma_proto::attributes::{float, string};
 use omma_proto::v1::FieldKind;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, attributes_of};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, encode_attributes};
 use super::projection::centered_products;
 
 pub(super) const SOURCE: Source = Source {
@@ -49,7 +49,7 @@ impl Deriver for MapDeriver {
                 )
             })?;
             let cluster = field.class_names().get(cluster).map(string);
-            Ok(attributes_of(
+            Ok(encode_attributes(
                 field,
                 [Some(float(x.into())), Some(float(y.into())), cluster],
             ))

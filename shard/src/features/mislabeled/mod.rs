@@ -9,7 +9,7 @@ use omma_proto::attributes::{float, integer, string};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, FieldKind};
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, attributes_of};
+use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, encode_attributes};
 
 pub(super) const SOURCE: Source = Source {
     attributes: &["score", "label"],
@@ -37,7 +37,7 @@ impl Deriver for NeighborVote {
 
             let (collection, id) = image.collection_and_id()?;
             let ids = neighbors.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]);
-            let schema = stored::of(&collection.header);
+            let schema = stored::from_header(&collection.header);
             let mut labels = HashMap::new();
             let fields: Vec<_> = stored::filterable(&schema).collect();
             for entry in collection.get(ids.collect(), &fields).await? {
@@ -52,7 +52,7 @@ impl Deriver for NeighborVote {
                 .filter_map(|hit| Some((labels.get(&hit.id)?, hit.score)))
                 .collect();
             let (score, suggested_label) = score_label(labels.get(id), &votes);
-            Ok(attributes_of(
+            Ok(encode_attributes(
                 field,
                 [Some(float(score.into())), suggested_label.cloned()],
             ))

@@ -33,7 +33,7 @@ impl Deriver for Ocr {
                 .iter()
                 .any(|text| text.len() >= MIN_EMBEDDED_TEXT_BYTES)
             {
-                return Ok(values::of_lines([]));
+                return Ok(values::encode_lines([]));
             }
 
             let not_loaded = || {
@@ -55,7 +55,7 @@ impl Deriver for Ocr {
                 let has_text;
                 (has_text, permit) = blocking(move || (reader.has_text(&thumbnail), permit)).await;
                 if !has_text? {
-                    return Ok(values::of_lines([]));
+                    return Ok(values::encode_lines([]));
                 }
             }
 
@@ -67,7 +67,7 @@ impl Deriver for Ocr {
                 .await?;
             blocking_with_permit(permit, move || reader.read_text(&pixels, deadline))
                 .await
-                .map(values::of_lines)
+                .map(values::encode_lines)
         })
     }
 }

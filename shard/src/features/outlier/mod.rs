@@ -24,7 +24,7 @@ impl Deriver for Outlier {
             let total_distance = neighbors
                 .iter()
                 .fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));
-            Ok(values::of_scalar(&float(
+            Ok(values::encode_scalar(&float(
                 total_distance / neighbors.len().max(1) as f64,
             )))
         })

@@ -30,7 +30,7 @@ impl Deriver for Tagger {
             let min_score = field.tags.as_ref().map_or(0.0, |tags| tags.min_score());
             let tag =
                 best_index(&scores.unwrap_or_default(), min_score).and_then(|index| field.class_names().get(index));
-            Ok(values::of_scalar(&strings(tag.map(String::as_str))))
+            Ok(values::encode_scalar(&strings(tag.map(String::as_str))))
         })
     }
 }

@@ -148,10 +148,10 @@ impl<'a> PendingChanges<'a> {
 
         let mut outcome = retry::merge_outcomes(executed, known_effects, is_delete);
         outcome.duplicates = duplicates;
-        outcome.remarks.extend(retry::remarks(stored));
+        outcome.details.extend(retry::remarks(stored));
         // Report only on the images of this attempt. Otherwise each outcome would repeat all earlier ones.
         if let Some(ids) = retried_ids {
-            outcome.remarks.retain(|id, _| ids.contains(id));
+            outcome.details.retain(|id, _| ids.contains(id));
             outcome.duplicates.retain(|image| ids.contains(&image.id));
         }
         Ok(outcome)
@@ -220,7 +220,7 @@ fn is_final(outcome: &ImageOutcome, request_scope: u64) -> bool {
         // The coordinator retries with the new schema.
         ImageRejection::StaleSchema => false,
         // The leader reads the images again and retries.
-        ImageRejection::Raced => false,
+        ImageRejection::VersionConflict => false,
         // If the request has a scope, the coordinator retries with the collection that now has the requested name.
         ImageRejection::CollectionDropped => request_scope == 0,
         _ => true,

@@ -75,8 +75,8 @@ fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) 
 /// Hashes the write of one image. If the record has an `intent`, that replaces the hash of its contents.
 fn hash_write(hasher: &mut blake3::Hasher, upsert: &UpsertRecords, record: &UpsertRecord) {
     hash_bytes(hasher, record.id.as_bytes());
-    if !record.intent.is_empty() {
-        hash_bytes(hasher, &record.intent);
+    if !record.request_fingerprint.is_empty() {
+        hash_bytes(hasher, &record.request_fingerprint);
         return;
     }
 

@@ -37,11 +37,11 @@ impl Writer<'_, '_> {
         let head = EventPosition { key: 0, ..place };
         let forgotten_key = self
             .take_event(head)?
-            .map_or(0, |head| head.forgotten_key)
+            .map_or(0, |head| head.last_removed_key)
             .max(place.key);
         self.add_event(&StoredEvent {
-            place: Some(head),
-            forgotten_key,
+            position: Some(head),
+            last_removed_key: forgotten_key,
             ..StoredEvent::default()
         });
         Ok(())
@@ -90,7 +90,7 @@ impl PendingChanges<'_> {
             let place = place_of(&new);
             if place.key == 0 {
                 writer.advance_log_head(EventPosition {
-                    key: new.forgotten_key,
+                    key: new.last_removed_key,
                     ..place
                 })?;
             } else if event(writer.staged, uid, place)?.is_none() {

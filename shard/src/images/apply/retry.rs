@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use omma_proto::internal::v1::image_command::Command;
-use omma_proto::internal::v1::{ImageOutcome, ImageRejection, RecordRemark, StoredOutcome};
+use omma_proto::internal::v1::{ImageOutcome, ImageRejection, RecordDetails, StoredOutcome};
 use omma_proto::v1::DuplicatesOfImage;
 use prost::Message;
 
@@ -104,10 +104,10 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<
 }
 
 /// The remarks in the `stored` outcomes, by image ID.
-pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordRemark> {
+pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordDetails> {
     stored
         .iter()
-        .flat_map(|attempt| decode_outcome(&attempt.outcome).remarks)
+        .flat_map(|attempt| decode_outcome(&attempt.outcome).details)
         .collect()
 }
 
@@ -171,7 +171,7 @@ pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is
     } else {
         ImageOutcome {
             effects,
-            remarks: outcome.remarks,
+            details: outcome.details,
             ..ImageOutcome::default()
         }
     }

@@ -33,7 +33,7 @@ impl PendingChanges<'_> {
     pub(super) fn step_slots(&mut self, index: u64, step: &StepSlots) -> ImageOutcome {
         match self.change_slots(|slots| slots.step(index, step)) {
             Some(()) => ImageOutcome::default(),
-            None => rejected(ImageRejection::OutOfStep),
+            None => rejected(ImageRejection::OutOfOrder),
         }
     }
 
@@ -57,7 +57,7 @@ impl PendingChanges<'_> {
             return Ok(rejected(ImageRejection::Invalid));
         }
         let Some(arriving) = self.change_slots(|slots| slots.import(move_id, from, to, records.len())) else {
-            return Ok(rejected(ImageRejection::OutOfStep));
+            return Ok(rejected(ImageRejection::OutOfOrder));
         };
 
         for dropped in dropped_uids {

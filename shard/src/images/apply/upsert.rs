@@ -6,12 +6,12 @@ use bytes::Bytes;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::built_in::{ATTRIBUTES, FILE};
 use omma_common::schema::image::timestamp;
-use omma_common::schema::succession::{dropped, successor};
-use omma_common::schema::update::updated;
+use omma_common::schema::succession::{dropped_fields, successor};
+use omma_common::schema::update::apply_update;
 use omma_common::schema::{stored, values};
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    AttributeLimits, EventPosition, ImageOutcome, ImageRejection, RecordProblem, RecordRemark, StoredEvent,
+    AttributeLimits, EventPosition, ImageOutcome, ImageRejection, RecordDetails, RecordProblem, StoredEvent,
     StoredField, StoredRecord, StoredSchema, UpsertRecord, UpsertRecords,
 };
 use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
@@ -59,7 +59,7 @@ impl PendingChanges<'_> {
         }
         for record in &records {
             if !writer.has_expected_versions(record)? {
-                return Ok(rejected(ImageRejection::Raced));
+                return Ok(rejected(ImageRejection::VersionConflict));
             }
         }
 
@@ -83,8 +83,8 @@ impl PendingChanges<'_> {
                 writer.add_match_events(&record, group_id, version, write_micros);
             }
             outcome.effects.push(effect as i32);
-            if remark != RecordRemark::default() {
-                outcome.remarks.insert(record.id, remark);
+            if remark != RecordDetails::default() {
+                outcome.details.insert(record.id, remark);
             }
         }
         Ok(outcome)
@@ -92,12 +92,12 @@ impl PendingChanges<'_> {
 }
 
 /// The result of writing one record. The effect is `Unspecified` if the record was not written.
-type Written = (WriteEffect, RecordRemark);
+type Written = (WriteEffect, RecordDetails);
 
 fn not_written(problem: RecordProblem) -> Written {
-    let remark = RecordRemark {
+    let remark = RecordDetails {
         problem: problem.into(),
-        ..RecordRemark::default()
+        ..RecordDetails::default()
     };
     (WriteEffect::Unspecified, remark)
 }
@@ -123,12 +123,12 @@ impl Writer<'_, '_> {
                 key: version,
             };
             self.add_event(&StoredEvent {
-                place: Some(place),
+                position: Some(place),
                 image_id: record.id.clone(),
                 score: matched.score,
                 r#box: matched.r#box,
                 write_micros,
-                forgotten_key: 0,
+                last_removed_key: 0,
             });
         }
     }
@@ -168,7 +168,7 @@ impl Writer<'_, '_> {
             let etag_fields = schema
                 .fields
                 .iter()
-                .filter(|(_, field)| stored::is_sent(field, &record.content_digest));
+                .filter(|(_, field)| stored::is_client_supplied(field, &record.content_digest));
             needed_fields.extend(etag_fields.map(|(id, _)| *id));
         }
         let old = images.with_values(doc, record, needed_fields)?;
@@ -180,11 +180,11 @@ impl Writer<'_, '_> {
             return Ok(not_written(RecordProblem::ConditionNotMet));
         }
 
-        Ok(match updated(old.as_predecessor(), update, limits) {
-            Ok(new) if new == old.values => (WriteEffect::Unchanged, RecordRemark::default()),
+        Ok(match apply_update(old.as_predecessor(), update, limits) {
+            Ok(new) if new == old.values => (WriteEffect::Unchanged, RecordDetails::default()),
             Ok(new) => {
                 self.update(&old, version, new);
-                (WriteEffect::Updated, RecordRemark::default())
+                (WriteEffect::Updated, RecordDetails::default())
             }
             Err(problem) => not_written(problem),
         })
@@ -212,7 +212,7 @@ impl Writer<'_, '_> {
         }
 
         let dropped_field_ids = live
-            .map(|old| dropped(schema, &old.values, write, &next.values))
+            .map(|old| dropped_fields(schema, &old.values, write, &next.values))
             .unwrap_or_default();
         match live {
             Some(old) if next.is_same_document => self.update(old, version, next.values),
@@ -235,9 +235,9 @@ impl Writer<'_, '_> {
             }
         }
 
-        let remark = RecordRemark {
+        let remark = RecordDetails {
             dropped_field_ids,
-            ..RecordRemark::default()
+            ..RecordDetails::default()
         };
         Ok((next.effect, remark))
     }
@@ -252,7 +252,7 @@ pub(super) fn is_malformed(schema: &StoredSchema, records: &[UpsertRecord]) -> b
         schema
             .fields
             .get(id)
-            .is_some_and(|field| value.is_empty() || values::fits(field, value))
+            .is_some_and(|field| value.is_empty() || values::is_valid(field, value))
     };
     let holds_attributes = |id| {
         schema

@@ -27,8 +27,8 @@ fn for_each_log(
             ..place_of(&entry)
         };
         let head = StoredEvent {
-            place: Some(place),
-            forgotten_key: entry.forgotten_key,
+            position: Some(place),
+            last_removed_key: entry.last_removed_key,
             ..StoredEvent::default()
         };
         // Skip to the next log. No event has the maximum key.
@@ -74,7 +74,7 @@ impl ImageState {
         let mut events = Vec::new();
         for_each_log(&table, uid, first, last, |head| {
             let last_seen = after.keys.get(&place_of(&head).origin).copied().unwrap_or(0);
-            let new_events = events_after(&table, uid, &head, last_seen.max(head.forgotten_key))
+            let new_events = events_after(&table, uid, &head, last_seen.max(head.last_removed_key))
                 .take(count)
                 .collect::<Result<Vec<_>, _>>()?;
             events.push(head);
@@ -114,7 +114,7 @@ impl ImageState {
             for event in events_after(&table, uid, &head, 0).take(room) {
                 let event = event?;
                 match kept_from {
-                    Some(from) if event.write_micros >= from && place_of(&event).key > head.forgotten_key => break,
+                    Some(from) if event.write_micros >= from && place_of(&event).key > head.last_removed_key => break,
                     Some(_) => old.expired.push(place_of(&event)),
                     None => old.orphaned.push(place_of(&event)),
                 }

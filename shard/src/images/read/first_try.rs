@@ -66,7 +66,7 @@ impl ImageState {
             effects: retry::known_effects(&stored, &parts),
             outcome: ImageOutcome {
                 duplicates: retry::duplicates(&stored, None),
-                remarks: retry::remarks(&stored),
+                details: retry::remarks(&stored),
                 ..ImageOutcome::default()
             },
             index,

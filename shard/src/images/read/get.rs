@@ -2,7 +2,7 @@
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED, THUMBNAIL};
-use omma_common::schema::stored::{is_computable_from_thumbnail, is_sent};
+use omma_common::schema::stored::{is_client_supplied, is_computable_from_thumbnail};
 use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{GroupImage, Origin, StoredRecord};
@@ -69,7 +69,7 @@ impl Snapshot {
         let etag_fields = schema
             .fields
             .iter()
-            .filter(|(_, field)| is_sent(field, &record.content_digest))
+            .filter(|(_, field)| is_client_supplied(field, &record.content_digest))
             .map(|(id, _)| *id);
         let mut values = images
             .with_values(doc, StoredRecord::default(), etag_fields.chain(fields.iter().copied()))?

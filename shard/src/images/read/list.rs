@@ -106,8 +106,8 @@ pub(super) fn page(
     let mut page = Page::default();
     let mut bytes = 0;
     for (sort_key, doc) in found {
-        page.more = page.images.len() >= options.count || bytes > PAGE_BYTES;
-        if page.more {
+        page.has_more = page.images.len() >= options.count || bytes > PAGE_BYTES;
+        if page.has_more {
             break;
         }
         let image = snapshot.image(doc, options.fields)?;

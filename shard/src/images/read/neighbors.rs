@@ -72,7 +72,7 @@ pub(crate) fn best_part(query: &[f32], embeddings: &Embeddings) -> Option<Score>
     // Clamp the score, because rounding can make an embedding's norm slightly greater than 1.
     let score = |(place, embedding)| Score {
         value: dot(query, embedding).clamp(-1.0, 1.0),
-        place,
+        region: place,
     };
     let comparable = embeddings
         .iter()

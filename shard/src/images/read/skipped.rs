@@ -60,14 +60,14 @@ impl ImageState {
         }
 
         let mut page = page(&snapshot, skipped, options)?;
-        if !page.more
+        if !page.has_more
             && let Some(scan_end) = scan_end
         {
             page.images.push(ListedImage {
                 image: None,
                 sort_key: scan_end.into(),
             });
-            page.more = true;
+            page.has_more = true;
         }
         Ok(page)
     }

@@ -3,7 +3,7 @@
 //! An etag covers only what the client sent, not what the cluster computed from it. It therefore stays the same across
 //! slot moves, backup and restore, and re-encoding of the image.
 
-use omma_common::schema::stored::is_sent;
+use omma_common::schema::stored::is_client_supplied;
 use omma_common::schema::values::Values;
 use omma_proto::internal::v1::StoredSchema;
 
@@ -32,7 +32,7 @@ pub(in crate::images) fn hash_client_data(
         schema
             .fields
             .get(id)
-            .is_some_and(|field| is_sent(field, content_digest))
+            .is_some_and(|field| is_client_supplied(field, content_digest))
     };
     for (id, value) in values {
         if was_sent(id) {

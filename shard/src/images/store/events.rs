@@ -21,7 +21,7 @@ pub(in crate::images) const END: EventPosition = EventPosition {
 
 /// The position of an event in its log.
 pub(in crate::images) fn place_of(event: &StoredEvent) -> EventPosition {
-    event.place.unwrap_or_default()
+    event.position.unwrap_or_default()
 }
 
 /// Approximate size in bytes of a stored event, including its key.

@@ -39,13 +39,13 @@ fn list_all_ids(state: &ImageState, options: &ListOptions<'_>) -> Vec<String> {
                 },
             )
             .unwrap();
-        assert!(page.images.len() <= options.count && (!page.more || !page.images.is_empty()));
+        assert!(page.images.len() <= options.count && (!page.has_more || !page.images.is_empty()));
         ids.extend(
             page.images
                 .iter()
                 .map(|listed| listed.image.as_ref().unwrap().id.clone()),
         );
-        if !page.more {
+        if !page.has_more {
             return ids;
         }
         let last = page.images.last().unwrap().sort_key.to_vec();

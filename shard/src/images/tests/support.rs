@@ -70,12 +70,12 @@ pub(crate) fn header(dimension: usize, last_field_id: FieldId, ids: &[FieldId]) 
 
 /// The stored schema of a [`header`] with the default test dimension.
 pub(crate) fn schema(last_id: FieldId, ids: &[FieldId]) -> Option<StoredSchema> {
-    Some(stored::of(&header(DIMENSION, last_id, ids)))
+    Some(stored::from_header(&header(DIMENSION, last_id, ids)))
 }
 
 /// The schema whose only added field is [`FIRST`].
 pub(crate) fn one_vector(dimension: usize) -> Option<StoredSchema> {
-    Some(stored::of(&header(dimension, FIRST, &[FIRST])))
+    Some(stored::from_header(&header(dimension, FIRST, &[FIRST])))
 }
 
 /// Encodes an embedding as a field value without rounding it, so that tests can compare scores exactly.
@@ -84,7 +84,7 @@ pub(crate) fn embedding_value(embedding: &[f32]) -> Bytes {
 }
 
 pub(crate) fn attributes_value(attributes: Attributes) -> Bytes {
-    values::of_attributes(attributes, Bytes::new())
+    values::encode_attributes(attributes, Bytes::new())
 }
 
 /// A write of an image without content, with an embedding in [`FIRST`].

@@ -71,7 +71,7 @@ impl Photos {
     fn set_sharpness(&mut self, images: Range<usize>) -> usize {
         let computed = |(n, doc): (usize, DocId)| ComputedValue {
             doc,
-            value: values::of_scalar(&float(n as f64)),
+            value: values::encode_scalar(&float(n as f64)),
             ..ComputedValue::default()
         };
         let all: Vec<_> = images.clone().zip(self.docs(images)).map(computed).collect();

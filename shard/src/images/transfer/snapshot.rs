@@ -288,7 +288,7 @@ impl Receiver {
                 && schema_of(collection)
                     .fields
                     .get(id)
-                    .is_some_and(|field| values::fits(field, &value.bytes))
+                    .is_some_and(|field| values::is_valid(field, &value.bytes))
         };
         if !values.iter().all(is_valid) {
             return Err(damaged("a value does not fit its field"));

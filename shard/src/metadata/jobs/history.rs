@@ -17,7 +17,7 @@ pub(super) fn trim(metadata: &mut Metadata) {
     let tenants: HashMap<u64, &str> = metadata
         .collections
         .iter()
-        .filter_map(|entry| Some((entry.collection.as_ref()?.uid, tenant::of(entry))))
+        .filter_map(|entry| Some((entry.collection.as_ref()?.uid, tenant::for_collection(entry))))
         .collect();
     let mut newest_first: Vec<&JobEntry> = metadata
         .jobs

@@ -142,7 +142,7 @@ fn restore(target: &mut Metadata, source: &Metadata, order: &[Collection], quota
     for saved in order {
         let command = Command::RestoreCollection(RestoreCollection {
             collection: Some(saved.clone()),
-            subscriptions: subscriptions::of_collection(source, saved.uid).to_vec(),
+            subscriptions: subscriptions::collection_subscriptions(source, saved.uid).to_vec(),
         });
         run(target, quotas, command)?;
     }

@@ -95,7 +95,7 @@ impl<'a> Sample<'a> {
             Kind::Image => {}
             Kind::Unsupported(format) => return Err(io::Error::other(format!("Omma does not decode {format}"))),
             Kind::Video | Kind::Archive => return Ok(Some(SkipReason::InArchive)),
-            Kind::Other => return Ok(Some(SkipReason::NoPicture)),
+            Kind::Other => return Ok(Some(SkipReason::NotAnImage)),
         }
         if content.take(MAX_IMAGE_BYTES).read_to_end(&mut bytes)? as u64 == MAX_IMAGE_BYTES {
             return Err(io::Error::other(format!(

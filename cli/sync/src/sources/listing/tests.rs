@@ -48,7 +48,7 @@ fn images_are_found_by_name_or_content() {
         }]
     );
     let counts = [
-        SkipReason::NoPicture,
+        SkipReason::NotAnImage,
         SkipReason::Hidden,
         SkipReason::ServiceFolder,
         SkipReason::Excluded,

@@ -50,7 +50,7 @@ impl FileName {
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
 
         let mut file_name = stem(name).map(Self::from_stem).unwrap_or_default();
-        file_name.is_in_temporary_folder = words::asked(folder)
+        file_name.is_in_temporary_folder = words::tokenize_query(folder)
             .iter()
             .any(|word| contains(TEMPORARY_FOLDER_WORDS, word));
         file_name
@@ -66,7 +66,7 @@ impl FileName {
         let mut terms: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
         let mut numbers = Vec::new();
         let mut labels = BTreeSet::new();
-        for word in words::asked(&without_machine_tokens(&text)) {
+        for word in words::tokenize_query(&without_machine_tokens(&text)) {
             if contains(COPY_WORDS, &word) {
                 is_marked_as_copy = true;
             } else if word.len() == 1 || contains(SIZE_WORDS, &word) {

@@ -71,13 +71,13 @@ fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
 
 /// Whether differences that are too small for a thumbnail may matter.
 fn has_fine_detail(file: File<'_>) -> bool {
-    file.has("text") || file.text("format") == Some("DICOM")
+    file.has_trait("text") || file.text("format") == Some("DICOM")
 }
 
 /// Whether both images are the same part of files with the same bytes.
 fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let is_equal = |name: &str| copy.member.file_attributes.get(name) == kept.member.file_attributes.get(name);
-    let is_part = |candidate: &Candidate<'_>| candidate.file().is_further_part() || candidate.member.id.contains("#t=");
+    let is_part = |candidate: &Candidate<'_>| candidate.file().is_later_page() || candidate.member.id.contains("#t=");
     // The digest of a frame or a page does not cover the rest of its file.
     let is_whole_file_covered = copy.file().text(FILE_DIGEST).is_some() || !(is_part(copy) || is_part(kept));
 

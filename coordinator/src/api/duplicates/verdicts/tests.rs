@@ -37,7 +37,7 @@ fn member(id: &str, content_id: i64, changes: Value) -> Member {
     let membership = Membership {
         group_id: "a".into(),
         relation,
-        picture: content_id,
+        content_key: content_id,
         ..Default::default()
     };
 

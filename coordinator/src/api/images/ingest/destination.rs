@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 
 use crate::access::Scope;
 use crate::api::rpc::propose::remember_request;
-use crate::api::rpc::request_id::identity;
+use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 
@@ -78,7 +78,7 @@ impl Destination {
         let collection_uid = context.collection(self.scope()).await?.entry.uid;
         // Request IDs of images are only unique per collection name.
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
-        let stream = identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
+        let stream = request_identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
         let first_attempt = remember_request(context, &stream, RememberRequest { collection_uid }).await?;
 
         self.uid.store(

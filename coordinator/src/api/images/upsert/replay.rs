@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use omma_common::error::ApiError;
-use omma_common::schema::image::outline;
+use omma_common::schema::image::replay_record;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::{self as pb, NewImage, WriteResult};
 
@@ -34,14 +34,18 @@ pub(crate) async fn replay_or_reject(
         return Err(rejection);
     }
 
-    let context = &context.with_deadline(context.deadline.within(REPLAY_TIMEOUT.min(context.deadline.left() / 2)));
+    let context = &context.with_deadline(
+        context
+            .deadline
+            .within(REPLAY_TIMEOUT.min(context.deadline.remaining() / 2)),
+    );
     let replay_batch = |batch: GroupBatch| async move {
         let request = node::ReplayUpsertRequest {
             header: Some(write_id.header(collection, batch.group)),
             records: batch
                 .positions
                 .iter()
-                .map(|position| outline(&images[*position], &write_id.intents[*position]))
+                .map(|position| replay_record(&images[*position], &write_id.intents[*position]))
                 .collect(),
             request_id: part_id(&write_id.request_id, batch.part),
             client: context.client.0,

@@ -64,13 +64,13 @@ pub(super) fn merge(
         .map(|(group, response)| (*group, response.last_key))
         .collect();
     for event in responses.into_iter().flat_map(|(_, response)| response.events) {
-        let position = event.place.unwrap_or_default();
+        let position = event.position.unwrap_or_default();
         let cursor_key = cursor.keys.entry(position.origin).or_default();
         if position.key != 0 {
             logs.entry(position.origin).or_default().insert(position.key, event);
-        } else if event.forgotten_key > *cursor_key {
+        } else if event.last_removed_key > *cursor_key {
             // Key 0 is a marker that reports up to which key the origin's events have expired.
-            *cursor_key = event.forgotten_key;
+            *cursor_key = event.last_removed_key;
             missed = matches!(start, Start::After(_));
         }
     }
@@ -103,7 +103,7 @@ pub(super) fn merge(
     while events.len() < count
         && let Some(event) = pop_oldest(&mut logs)
     {
-        if let Some(position) = event.place {
+        if let Some(position) = event.position {
             cursor.keys.insert(position.origin, position.key);
         }
         events.push(pb::Event {
@@ -134,14 +134,14 @@ mod tests {
     /// serve as their timestamps.
     fn response(group: GroupId, logs: &[(GroupId, u64, &[u64])]) -> (GroupId, ListGroupEventsResponse) {
         let event = |origin, key: u64, forgotten_key| StoredEvent {
-            place: Some(EventPosition {
+            position: Some(EventPosition {
                 subscription_id: 1,
                 origin,
                 key,
             }),
             image_id: format!("{origin}.{key}"),
             write_micros: key as i64,
-            forgotten_key,
+            last_removed_key: forgotten_key,
             ..Default::default()
         };
         let log = |&(origin, expired_key, keys): &(GroupId, u64, &[u64])| {

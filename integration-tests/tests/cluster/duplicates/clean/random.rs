@@ -13,7 +13,7 @@ use omma_integration_tests::vectors::{generator, seed};
 use rand::prelude::*;
 
 use super::*;
-use crate::home::PATIENCE;
+use crate::home::TIMEOUT;
 
 const SCENES: u64 = 3;
 const FILES: usize = 18;
@@ -128,7 +128,7 @@ impl Fixture {
         let started_at = Instant::now();
         let mut child = command.spawn()?;
         while child.try_wait()?.is_none() && count() == before {
-            ensure!(started_at.elapsed() < PATIENCE, "the command did not exit");
+            ensure!(started_at.elapsed() < TIMEOUT, "the command did not exit");
             std::thread::sleep(Duration::from_micros(200));
         }
         std::thread::sleep(Duration::from_micros(self.rng.random_range(0..500)));

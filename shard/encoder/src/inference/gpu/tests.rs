@@ -77,7 +77,7 @@ fn test(half: Option<&FakeSession>, float: Option<&FakeSession>) -> Result<GpuTe
 fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
     let good = test(Some(&FakeSession::default()), None).unwrap();
     assert!(
-        good.precision == Some(Precision::Float16) && good.batch == BATCH && good.agreement > 0.9999,
+        good.precision == Some(Precision::Float16) && good.batch == BATCH && good.min_similarity > 0.9999,
         "{good:?}"
     );
     for (gpu, expected) in [

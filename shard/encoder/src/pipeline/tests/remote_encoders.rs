@@ -3,11 +3,14 @@
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::*;
-use crate::{Helper, Load, OffloadedTask, Speed};
+use crate::{Load, OffloadedTask, RemoteEncoderHandle, Speed};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-fn add_remote_encoder(pipeline: &TestPipeline, latency: f64) -> (Helper, UnboundedReceiver<OffloadedTask>) {
+fn add_remote_encoder(
+    pipeline: &TestPipeline,
+    latency: f64,
+) -> (RemoteEncoderHandle, UnboundedReceiver<OffloadedTask>) {
     let (send, tasks) = unbounded_channel();
     let load = Load {
         speed: Speed {
@@ -17,7 +20,7 @@ fn add_remote_encoder(pipeline: &TestPipeline, latency: f64) -> (Helper, Unbound
         ahead: 0,
     };
     (
-        Helper::new(&pipeline.model.queue, load, Box::new(move |task| drop(send.send(task)))),
+        RemoteEncoderHandle::new(&pipeline.model.queue, load, Box::new(move |task| drop(send.send(task)))),
         tasks,
     )
 }

@@ -79,7 +79,7 @@ impl TextQueue {
     pub(super) async fn embed(&self, text: String, tenant: u64, deadline: Deadline) -> Result<Vec<f32>, ApiError> {
         let deadline_exceeded =
             || ApiError::new(Reason::DeadlineExceeded, "the text was not encoded before the deadline");
-        if deadline.passed() {
+        if deadline.has_passed() {
             return Err(deadline_exceeded());
         }
         if let Some(embedding) = self.embeddings.get(&text) {

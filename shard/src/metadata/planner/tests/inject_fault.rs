@@ -86,7 +86,7 @@ impl World {
                 let levels = [
                     DiskSpaceLevel::None,
                     DiskSpaceLevel::None,
-                    DiskSpaceLevel::Little,
+                    DiskSpaceLevel::Low,
                     DiskSpaceLevel::Ample,
                 ];
                 self.nodes.get_mut(&id).unwrap().disk_space = *levels.choose(&mut self.rng).unwrap();

@@ -184,9 +184,9 @@ fn leaders_with_full_disks_hand_over_and_return() {
     assert_eq!(leader_counts(&world), [2, 2, 2]);
     assert!(world.apply(Command::SetMovesPaused(SetMovesPaused { paused: true })));
     for (disk_space, expected) in [
-        (DiskSpaceLevel::Little, [2, 2, 2]),
+        (DiskSpaceLevel::Low, [2, 2, 2]),
         (DiskSpaceLevel::None, [0, 3, 3]),
-        (DiskSpaceLevel::Little, [0, 3, 3]),
+        (DiskSpaceLevel::Low, [0, 3, 3]),
     ] {
         world.nodes.get_mut(&1).unwrap().disk_space = disk_space;
         world.settle();
