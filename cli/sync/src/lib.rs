@@ -95,4 +95,3 @@ pub async fn run(
         (_, result) => result,
     }
 }
-pub use clean as free;
