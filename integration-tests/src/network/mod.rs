@@ -152,9 +152,8 @@ async fn serve(shared: Arc<SharedState>, callee: Party, listener: TcpListener, u
 
 /// Serves one connection. Closes it if the caller does not belong to the cluster or has gone.
 async fn connection(shared: Arc<SharedState>, callee: Party, stream: TcpStream, upstream: SocketAddr) {
-    let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
-        return;
-    };
+    let Ok(peer) = stream.peer_addr() else { return };
+    let Ok(local) = stream.local_addr() else { return };
     let folder = shared.run_folder.clone();
     let lookup = tokio::task::spawn_blocking(move || callers::caller(&folder, peer.port(), local.port())).await;
     let Ok(Some(caller)) = lookup else { return };

@@ -69,7 +69,7 @@ async fn leader_with_mismatched_model_transfers_leadership() -> Result<()> {
         .pause_moves()
         .await?;
 
-    // Of the two nodes that are left, only the first has this write, so only it can win the election.
+    // Node 2 misses this write, so only node 0 can win the election once node 1 is down.
     cluster.kill(2)?;
     client
         .store("vectors", vec![vector_image("a", vec![1.0, 0.0])], TIMEOUT)
