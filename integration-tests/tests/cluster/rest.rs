@@ -99,7 +99,7 @@ impl RestClient {
         let is_template = |template: &str| {
             let parts = path.split('/').collect::<Vec<_>>();
             let template = template.split('/').collect::<Vec<_>>();
-            parts.len() == template.len() && parts.iter().zip(template).batch(|(a, b)| *a == b || b.starts_with('{'))
+            parts.len() == template.len() && parts.iter().zip(template).all(|(a, b)| *a == b || b.starts_with('{'))
         };
 
         let paths = self.openapi["paths"].as_object().context("no paths")?;
