@@ -183,9 +183,11 @@ impl<'a> QueryEncoder<'a> {
 
     /// Applies the field's projection to `embedding`, if it has one.
     async fn project(&self, embedding: Option<Bytes>) -> Result<Option<Bytes>, ApiError> {
-        let (Some(projection), Some(embedding)) = (&self.field.projection, embedding.clone()) else {
+        let Some(projection) = &self.field.projection else {
             return Ok(embedding);
         };
+        let Some(embedding) = embedding else { return Ok(None) };
+
         let request = node::ProjectEmbeddingRequest {
             projection: Some(projection.clone()),
             embedding,
