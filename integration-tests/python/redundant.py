@@ -157,7 +157,7 @@ def running_server(omma: str, folder: Path) -> Iterator[str]:
     with log.open("wb") as output, subprocess.Popen(command, stdout=output, stderr=output) as server:
         try:
             deadline = time.monotonic() + STARTUP_TIMEOUT_SECONDS
-            while "Omma answers" not in log.read_text():
+            while "Omma is listening" not in log.read_text():
                 if server.poll() is not None or time.monotonic() > deadline:
                     sys.exit(f"The server did not start:\n{log.read_text()}")
                 time.sleep(0.2)

@@ -33,7 +33,7 @@ async fn a_corrected_table_has_the_types_of_its_cells() {
             stderr.contains("taken is timestamp; price is integer; sold is bool"),
             "{stderr}"
         );
-        assert!(!stderr.contains("finds only one of them"), "{stderr}");
+        assert!(!stderr.contains("matches only one of the types"), "{stderr}");
         assert_eq!(fixture.attribute("a.jpg", "price").await, 5);
         fixture.write_table("id,taken:string,price:string,sold:string\na.jpg,x,x,x\nb.jpg,x,x,x\n");
         fixture.index_with_table(&[]).await;

@@ -432,7 +432,7 @@ async fn sole_replica_is_never_discarded_and_its_index_is_rebuilt() -> Result<()
     let log_tail = process.log_tail(2_000);
     for expected in [
         &log.display().to_string(),
-        "the cluster may not have everything",
+        "the cluster may not have another copy",
         "omma restore",
         "mv ",
     ] {

@@ -65,7 +65,7 @@ async fn replica_with_full_memory_blocks_upserts_until_it_recovers() -> Result<(
         tokio::time::sleep(Duration::from_millis(200)).await;
     };
     ensure!(
-        rejection.message.contains(cluster.shard_address(2)?) && rejection.message.contains("give it more"),
+        rejection.message.contains(cluster.shard_address(2)?) && rejection.message.contains("add memory"),
         "{rejection:?}"
     );
 

@@ -78,7 +78,7 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
 
     let output = home.says("learn all.csv --dry-run", "Nothing was added")?;
     ensure!(
-        output.contains("1 id of no image, such as gone") && output.contains("1 class with only one image"),
+        output.contains("1 unknown ID, such as gone") && output.contains("1 class with only one image"),
         "{output}"
     );
 
@@ -86,7 +86,7 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
     ensure!(!home.says(eval, "RECALL")?.contains("(!)"));
     home.fails("eval --label color", "no image has")?;
     home.says("learn --label kind", "It is the default now")?;
-    let output = home.says(eval, "its figures are far too high")?;
+    let output = home.says(eval, "its metrics are inflated")?;
     ensure!(
         output.contains("learned (!)") && !output.contains("default (!)"),
         "{output}"
@@ -110,7 +110,7 @@ async fn learned_projection_improves_search_and_recommendations_interleave_inter
         "{recommendations}"
     );
 
-    home.says("recommend 1 gone", "Ignored 1 id")?;
+    home.says("recommend 1 gone", "Ignored 1 ID")?;
     home.says("recommend 1 --where knid=1", "No image has an attribute")?;
     home.fails("recommend gone", "none of the likes")?;
     ensure!(search_classes("--id 3 -k 3 --diverse=1")?.matches('3').count() == 1);
@@ -226,7 +226,7 @@ async fn image_queries_use_the_projection_and_text_queries_its_input_field() -> 
         );
     }
     ensure!(home.json("search --text dog")?["fields"][0] == source.name.as_str());
-    home.says("duplicates", "Looked at 7 images")?;
+    home.says("duplicates", "Scanned 7 images")?;
     Ok(())
 }
 

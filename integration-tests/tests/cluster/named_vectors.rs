@@ -299,7 +299,7 @@ async fn an_unnamed_embedding_is_never_used_in_another_vector_space() -> Result<
     ensure!(
         nearest(&[])
             .await
-            .is_err_and(|status| status.message().contains("must name its field"))
+            .is_err_and(|status| status.message().contains("must specify its field"))
     );
     Ok(())
 }

@@ -309,7 +309,7 @@ async fn probes_report_process_health_independently_of_cluster_health() -> Resul
     cluster.kill(2)?;
     wait_for_probes(coordinator, [200, 200, 503]).await?;
     let (_, reason) = admin::get(coordinator, "/readyz").await?;
-    ensure!(reason.contains("no shard node has answered"), "{reason}");
+    ensure!(reason.contains("no shard node has responded"), "{reason}");
     cluster.restart(1)?;
     wait_for_probes(coordinator, [200, 200, 200]).await
 }

@@ -56,7 +56,7 @@ async fn ocr_text_is_searchable_after_a_backfill_and_a_restore() -> Result<()> {
     home.fails("collection add-field photos ocr", "add-model")?;
     home.says(
         &format!("collection add-model photos {} --prefilter", model.display()),
-        "2 images need their pictures",
+        "2 images need their original files",
     )?;
     home.says("search --text bakery", "ocr has no value for 2 images")?;
 
@@ -96,10 +96,10 @@ async fn ocr_text_is_searchable_after_a_backfill_and_a_restore() -> Result<()> {
         home.json("search --text zorbix")?["hits"][0].is_null(),
         "a dropped field is searched"
     );
-    home.fails("restore --from saved --as again", "a model that reads text")?;
+    home.fails("restore --from saved --as again", "an OCR model")?;
     home.says(
         "restore --from saved --as again --without-models",
-        "the text in further pictures is not read",
+        "OCR will not run on new images",
     )?;
     assert_eq!(lines(&home, "again", "a.jpg")?, ocr_lines);
     home.says("search --text zorbix --collection again", "ocr: Zorbix")?;

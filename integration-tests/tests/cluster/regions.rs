@@ -92,7 +92,7 @@ async fn an_object_is_located_in_its_scene() -> Result<()> {
     save(&home, "later/pasted.jpg", &pasted)?;
     home.says("index scenes", "")?;
     ensure!(hits(&home, "thing.jpg")?.iter().all(|hit| hit["box"].is_null()));
-    home.says("collection update photos --regions on", "also find things inside")?;
+    home.says("collection update photos --regions on", "also find and locate objects inside")?;
     home.says("index later", "")?;
 
     let check_both_located = || {
@@ -133,14 +133,14 @@ async fn an_object_is_located_in_its_scene() -> Result<()> {
     );
     home.says("search scenes/2.jpg --box 0.6,0.05,0.35,0.4", "exactly 0.")?;
     home.fails("search thing.jpg --box 10,20,100,80", "not pixels")?;
-    home.fails("search --text dog --box 0,0,1,1", "one picture")?;
-    home.fails("search thing.jpg --model efficientnet-lite0-regions", "name that")?;
+    home.fails("search --text dog --box 0,0,1,1", "one image")?;
+    home.fails("search thing.jpg --model efficientnet-lite0-regions", "use that field instead")?;
 
     home.says("backup photos --to backups", "")?;
     home.says("collection delete photos", "")?;
     home.says("restore --from backups", "")?;
     check_both_located()?;
-    home.says("duplicates", "Looked at 5 images")?;
+    home.says("duplicates", "Scanned 5 images")?;
     ensure!(
         home.json("collection update photos --regions off")?["fields"]
             .as_array()

@@ -197,7 +197,7 @@ async fn images_can_be_stored_and_searched_over_http() -> Result<()> {
     process.start()?;
 
     let start = Instant::now();
-    while !process.log()?.contains(&format!("browsers at http://127.0.0.1:{port}")) {
+    while !process.log()?.contains(&format!("web UI at http://127.0.0.1:{port}")) {
         ensure!(
             process.ended().is_none() && start.elapsed() < TIMEOUT,
             "{}",

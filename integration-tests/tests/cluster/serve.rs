@@ -82,7 +82,7 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
     );
 
     process.start()?;
-    wait_for_log(&process, "Omma answers at", 1).await?;
+    wait_for_log(&process, "Omma is listening at", 1).await?;
     let client = Client::to(&format!("127.0.0.1:{public_port}"))?;
     client.create("pictures", None).await?;
     client.create("vectors", Some(DIMENSION as u32)).await?;
@@ -121,7 +121,7 @@ async fn one_process_serves_stops_and_serves_again() -> Result<()> {
 
     process.terminate(Duration::from_secs(20))?;
     process.start()?;
-    wait_for_log(&process, "Omma answers at", 2).await?;
+    wait_for_log(&process, "Omma is listening at", 2).await?;
     check_searches(&client, &image_file, &vector(3))
         .await
         .context("after a restart")?;

@@ -37,7 +37,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     home.says("index pictures", "")?;
     home.says(
         "subscription create twos pictures/2.jpg --min-score 0.99",
-        "From now on",
+        "Created the subscription",
     )?;
     home.fails("subscription create twos --id 1.jpg", "already")?;
     home.fails("subscription create other --id gone.jpg", "gone.jpg")?;
@@ -51,7 +51,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     said(&reader, "first.jpg").await?;
     home.server.kill();
     home.server.start()?;
-    wait_until(|| Ok(home.server.log()?.matches("Omma answers at").count() == 2)).await?;
+    wait_until(|| Ok(home.server.log()?.matches("Omma is listening at").count() == 2)).await?;
     add("second.jpg")?;
     said(&reader, "second.jpg").await?;
     ensure!(reader.log()?.matches("\"cursor\"").count() == 2, "{}", reader.log()?);
@@ -74,7 +74,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     home.says("subscription create twos --id 2.jpg", "")?;
     home.fails(
         &format!("subscription follow twos --cursor {cursor}"),
-        "begin without it",
+        "omit it",
     )?;
     Ok(())
 }

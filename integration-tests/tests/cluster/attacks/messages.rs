@@ -111,7 +111,7 @@ pub(crate) async fn concurrent_upserts(client: &Client) -> Result<String> {
                 ensure!(
                     matches!(
                         limit.as_deref(),
-                        Some("request-memory-mib" | "bytes of waiting pictures")
+                        Some("request-memory-mib" | "bytes of waiting images")
                     ),
                     "{status:?}"
                 );

@@ -99,7 +99,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     };
     let report = during(command("--all", "all")?, &backups.folder("all/collections/a"), change).await?;
     ensure!(
-        String::from_utf8_lossy(&report.stderr).contains("\"d\" is left out"),
+        String::from_utf8_lossy(&report.stderr).contains("\"d\" is skipped"),
         "{report:?}"
     );
 
@@ -130,7 +130,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
 
     let resumed = output(command("--all", "late")?).await?;
     ensure!(
-        String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images are there already"),
+        String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images already backed up"),
         "{resumed:?}"
     );
     ensure!(printed(&resumed)?["images"] == 6, "{resumed:?}");

@@ -292,7 +292,7 @@ async fn check_interrupted_backup(backups: &Backups, source: &Cluster) -> Result
     let resumed = backups.run(source, &backup).await?;
     let stderr = String::from_utf8_lossy(&resumed.stderr).into_owned();
     ensure!(
-        resumed.status.success() && stderr.contains("group 1: ") && stderr.contains("are there already"),
+        resumed.status.success() && stderr.contains("group 1: ") && stderr.contains("already backed up"),
         "{stderr}"
     );
     ensure!(stderr.contains(&backups.display_path("quiet", &damaged)?), "{stderr}");
@@ -419,7 +419,7 @@ async fn object_store_failures_produce_clear_errors() -> Result<()> {
             &store,
             &[],
             1,
-            "s3://backups/x/manifest.json: the place is wrong, or the backup was not finished",
+            "s3://backups/x/manifest.json: the location is wrong, or the backup was not finished",
         ),
         (
             missing_bucket,

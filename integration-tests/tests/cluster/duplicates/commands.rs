@@ -74,11 +74,11 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
     ensure!((hit_count(&home, "")?, hit_count(&home, " --distinct")?) == (6, 2));
 
     home.says("duplicates keep 1-small.jpg", "1 image")?;
-    home.says("duplicates separate 1.jpg 1-part.jpg", "no duplicates")?;
+    home.says("duplicates separate 1.jpg 1-part.jpg", "not duplicates")?;
     home.says("duplicates hide --all", "1 image")?;
     home.says("duplicates hide 1.jpg 1-mirrored.jpg", "2 images")?;
     home.fails("duplicates hide 2.jpg", "no group")?;
-    home.fails("duplicates hide 1-small.jpg", "no image to stand in")?;
+    home.fails("duplicates hide 1-small.jpg", "no visible copy")?;
     home.says("index shots --replace", "")?;
     home.says("backup photos --to backups", "")?;
     home.says("collection delete photos", "")?;
@@ -109,7 +109,7 @@ async fn groups_recommend_a_copy_and_decisions_persist() -> Result<()> {
     std::fs::copy(home.folder.join("shots/3.jpg"), home.folder.join("new.jpg"))?;
     home.says("index new.jpg", "")?;
     let output = home.says("duplicates", "new.jpg")?;
-    ensure!(output.contains("Looked at 1 image:"), "{output}");
+    ensure!(output.contains("Scanned 1 image ("), "{output}");
     Ok(())
 }
 
@@ -123,7 +123,7 @@ async fn duplicates_are_found_on_upsert_and_across_collections() -> Result<()> {
     );
     ensure!(duplicates[1]["relation"]["is_whole"] == true, "{duplicates}");
     home.says("search --copies --id 2.jpg", "no copy")?;
-    home.fails("search --copies --text dog", "one picture")?;
+    home.fails("search --copies --text dog", "one image")?;
 
     let omma = home.client().await?;
     let with_duplicate_check = |id, seed| {

@@ -10,7 +10,7 @@ async fn the_cpu_takes_over_from_the_gpu_of_a_shard_node() -> Result<()> {
         ("first-run", unusable, "a batch of 1 has failed"),
         ("wrong", unusable, "not those of the CPU"),
         ("later", "the GPU has failed", "launch failure"),
-        ("wrong-later", "the GPU has failed", "a known picture has changed"),
+        ("wrong-later", "the GPU has failed", "a known image has changed"),
     ] {
         let environment = vec![("OMMA_SIMULATED_GPU".to_owned(), format!("0,{fault}"))];
         let options = ClusterOptions {
@@ -38,7 +38,7 @@ async fn incorrect_or_hanging_encoder_node_causes_no_bad_embeddings() -> Result<
     let _hanging_encoder = cluster.start_encoder(1, "1,hangs")?;
     let both_have_failed = async |_: &Cluster, _| {
         for log in [faulty_encoder.log()?, cluster.shard_process(0)?.log()?] {
-            ensure!(log.matches("a test picture is wrong").count() == 1, "{log}");
+            ensure!(log.matches("a test image is wrong").count() == 1, "{log}");
         }
         let samples = admin::metrics(cluster.admin_ports()[0]).await?;
         let failed_count = admin::sum(&samples, "omma_encoder_offloaded_total", &[("outcome", "failed")]);

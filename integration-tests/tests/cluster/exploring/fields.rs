@@ -259,6 +259,6 @@ async fn check_field_names_are_reserved(omma: &Omma, seed: u64) -> Result<()> {
             },
         )
         .await;
-    ensure!(result.is_err_and(|error| error.to_string().contains("is that of an attribute")));
+    ensure!(result.is_err_and(|error| error.to_string().contains("is already an attribute")));
     Ok(())
 }

@@ -22,7 +22,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
     )?;
     home.fails(
         "collection add-field photos sharpness --tags dog",
-        "does not fit this field",
+        "does not apply to a field",
     )?;
     home.fails(
         "collection add-field photos mislabeled --labels kind",
@@ -38,7 +38,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
     ] {
         home.says(
             &format!("collection add-field photos {arguments}"),
-            "has seen every image",
+            "has processed every image",
         )?;
     }
 
@@ -73,7 +73,7 @@ async fn a_folder_is_tagged_mapped_sampled_and_counted_by_commands() -> Result<(
     std::fs::copy(home.folder.join("pictures/4.jpg"), home.folder.join("pictures/5.jpg"))?;
     let (_, paths, stderr) = home.run("list -c photos --paths")?;
     ensure!(
-        !paths.contains("5.jpg") && stderr.contains("left out 1 image"),
+        !paths.contains("5.jpg") && stderr.contains("skipped 1 image"),
         "a modified file must not be listed: {paths}"
     );
 

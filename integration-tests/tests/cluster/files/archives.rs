@@ -69,7 +69,7 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     )?;
     home.write("in/scan.tif", tiff(&[1, 2, 3])?)?;
     home.write("in/single.tif", tiff(&[4])?)?;
-    home.says("index in", "All 8 pictures are in photos: 8 new")?;
+    home.says("index in", "All 8 images are in photos: 8 new")?;
 
     let expected = json!({ "archive": "0.tar.gz", "caption": "A cat", "likes": 3, "tags": ["a"] });
     ensure!(
@@ -97,7 +97,7 @@ async fn members_and_pages_follow_their_files() -> Result<()> {
     home.write("in/scan.tif", tiff(&[1])?)?;
     home.write("in/single.tif", tiff(&[4, 5])?)?;
     std::fs::rename(home.folder.join("in/a.zip"), home.folder.join("in/b.zip"))?;
-    home.says("index in --prune", "All 6 pictures")?;
+    home.says("index in --prune", "All 6 images")?;
 
     let remaining = home.ids("").await?;
     ensure!(
@@ -134,7 +134,7 @@ async fn archive_members_support_sidecars_and_exclusions() -> Result<()> {
     ];
     home.write("in/t.tar", tar(&members)?)?;
 
-    let output = home.says("index in --exclude private", "All 4 pictures")?;
+    let output = home.says("index in --exclude private", "All 4 images")?;
     ensure!(
         output.contains("pages after the first") && !output.contains("matches nothing"),
         "{output}"
@@ -167,7 +167,7 @@ async fn archive_bomb_fails_only_itself() -> Result<()> {
 
     let output = home.fails("index pictures", "6 new, 2 failed")?;
     ensure!(
-        output.contains("2 pictures, such as data.tgz: cannot be read as an archive: it unpacks"),
+        output.contains("2 images, such as data.tgz: cannot be read as an archive: it unpacks"),
         "{output}"
     );
     Ok(())

@@ -77,7 +77,7 @@ async fn user_attributes_take_precedence_and_file_metadata_follows_content() -> 
         "collection update photos --expiry-attribute taken",
         "choose another name",
     )?;
-    home.says("collection update photos --keep-gps", "keeps where")?;
+    home.says("collection update photos --keep-gps", "GPS locations are stored")?;
     upsert(photo(3, 2019)?, &["camera"]).await?;
     ensure!(home.ids(MUNICH).await? == ["a"] && home.ids("place within 5 km of (48.2, 11.58)").await?.is_empty());
 
@@ -133,5 +133,5 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     ensure!(home.ids("place within 1 m of (1.5, 2.5)").await? == ["b.jpg"]);
 
     home.write("none/notes.txt", "")?;
-    home.fails("index none --keep-going", "There are no pictures").map(drop)
+    home.fails("index none --keep-going", "There are no images").map(drop)
 }

@@ -142,7 +142,7 @@ async fn dates_captions_and_videos_are_indexed() -> Result<()> {
 
     home.says(
         "index cases/archives-called-no-pictures/shards",
-        "2 pictures in 1 archive",
+        "2 images in 1 archive",
     )?;
     ensure!(home.ids("archive = '00000.tar' and exists(caption)").await?.len() == 2);
 

@@ -130,7 +130,7 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
     };
     omma.create_subscription(other).await?;
     backups
-        .fail(cluster, &resume, "another subscription of the same name")
+        .fail(cluster, &resume, "a different subscription with the same name")
         .await?;
     Ok(())
 }

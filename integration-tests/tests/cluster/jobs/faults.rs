@@ -81,7 +81,7 @@ async fn with_killed_children(cluster: &Cluster, omma: &Omma, work: &str) -> Res
             cluster
                 .shard_process(0)?
                 .log()?
-                .matches(&format!("{work} pictures was killed"))
+                .matches(&format!("{work} images was killed"))
                 .count(),
         )
     };

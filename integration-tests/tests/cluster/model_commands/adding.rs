@@ -14,10 +14,10 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
     home.fails("collection add-model photos pictures", "has no model.onnx")?;
     home.says(
         "collection add-model photos tiny/siglip",
-        "default now. `omma collection drop-model photos eff",
+        "default now. Run `omma collection drop-model photos eff",
     )?;
     let output = home.says("collection add-model photos tiny/siglip", "It is the default now")?;
-    ensure!(!output.contains("Handing"), "{output}");
+    ensure!(!output.contains("Uploading"), "{output}");
 
     for (flags, fields) in [
         ("", json!(["siglip"])),
@@ -91,7 +91,7 @@ async fn index_uploads_only_the_images_without_a_thumbnail() -> Result<()> {
     home.says("index pictures", "5 with new embeddings, 1 unchanged")?;
     home.says(
         "jobs wait 1",
-        "It is the default now, but takes no words: those still go to efficientnet-lite0",
+        "It is the default now. It has no text encoder, so text queries still use efficientnet-lite0",
     )?;
     ensure!(home.json("index pictures")?["bytes_sent"] == 0);
 
@@ -118,7 +118,7 @@ async fn jobs_can_be_paused_detached_resumed_and_cancelled() -> Result<()> {
     let waiter = home.spawn("wait", &["jobs", "wait", "1"])?;
     said(&waiter, "Job 1 is paused").await?;
     waiter.signal("INT")?;
-    said(&waiter, "Job 1 goes on").await?;
+    said(&waiter, "Job 1 continues").await?;
     let jobs = home.json("jobs")?;
     ensure!(
         jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["field"] == "slow",
@@ -126,14 +126,14 @@ async fn jobs_can_be_paused_detached_resumed_and_cancelled() -> Result<()> {
     );
 
     home.says("jobs resume 1", "backfill slow")?;
-    home.says("jobs wait 1", "slow has seen every image in photos (6)")?;
+    home.says("jobs wait 1", "slow has processed every image in photos (6)")?;
     home.says("jobs cancel 1", "cancelled")?;
     home.fails("jobs wait 1", "was cancelled")?;
     home.draw(PICTURES)?;
     home.says("index pictures", "1 new")?;
     home.says(
         "collection add-model photos dinov2",
-        "slow has seen every image in photos (7)",
+        "slow has processed every image in photos (7)",
     )?;
 
     std::fs::write(home.folder.join("sizes.csv"), "file,size\n1.jpg,3\n2.jpg,4\n")?;

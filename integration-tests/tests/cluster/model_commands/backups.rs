@@ -52,7 +52,7 @@ async fn a_restore_has_all_vectors_or_stores_nothing() -> Result<()> {
     home.fails("restore --from first", "omma model add")?;
     let cached_model = home.folder.join("cache/models/someone/siglip");
     copy_model("dinov2", &cached_model)?;
-    home.fails("restore --from first", "on this machine is another")?;
+    home.fails("restore --from first", "has a different vector space")?;
     ensure!(omma.list_collections().await?.is_empty() && home.models().await? == [BUILT_IN]);
     home.says(
         "restore --from first --as bare --without-models",
@@ -93,7 +93,7 @@ async fn a_restore_resumes_an_unfinished_backfill() -> Result<()> {
     home.says("restore --from backup --as again", "job 2 backfills it")?;
     home.says("jobs wait 2", "6 images have no thumbnail")?;
     home.says("index pictures -c again", "6 with new embeddings")?;
-    let output = home.says("jobs wait 2", "dinov2 has seen every image in again")?;
+    let output = home.says("jobs wait 2", "dinov2 has processed every image in again")?;
     ensure!(output.contains("The default is efficientnet-lite0"), "{output}");
     Ok(())
 }

@@ -88,7 +88,7 @@ async fn supplied_embeddings_follow_their_images() -> Result<()> {
     )?;
     home.says(
         "eval labels.csv --worst 0",
-        "own has only 3 of 6 images, so it is left out",
+        "own has only 3 of 6 images, so it is skipped",
     )
     .map(drop)
 }
@@ -102,7 +102,7 @@ async fn a_model_lost_on_all_nodes_can_be_uploaded_again() -> Result<()> {
     std::fs::remove_dir_all(home.folder.join("data/models"))?;
     home.server.start()?;
     said(&home.server, "a model is not loaded").await?;
-    home.says("status", "`omma model add` hands it over again")?;
+    home.says("status", "upload it again with `omma model add`")?;
     home.says("model add tiny/dinov2", "dinov2")?;
     let started_at = tokio::time::Instant::now();
     while !home.run("search pictures/1.jpg")?.0 {

@@ -99,7 +99,7 @@ async fn unusable_and_hostile_models_are_rejected() -> Result<()> {
         expect_rejection(
             models::load(&omma, "m", folder.path()).await,
             Reason::UnusableModel,
-            "no file in its folder",
+            "not a file in its folder",
         )?;
     }
 
@@ -125,7 +125,7 @@ async fn unusable_and_hostile_models_are_rejected() -> Result<()> {
     expect_rejection(
         models::load(&omma, "m", zeros.path()).await,
         Reason::UnusableModel,
-        "tell different pictures apart",
+        "tell different images apart",
     )?;
 
     // Loading these weights would fail with another message.

@@ -171,6 +171,6 @@ async fn ids_select_in_searches_lists_counts_subscriptions_and_jobs() -> Result<
         .start_deletion(COLLECTION, filter::parse("id != 'a'")?)
         .await
         .unwrap_err();
-    ensure!(rejection.to_string().contains("back-quotes"), "{rejection}");
+    ensure!(rejection.to_string().contains("backticks"), "{rejection}");
     Ok(())
 }
