@@ -1,6 +1,6 @@
 //! The REST API and the web UI, served over HTTP/1.1 on a separate port.
 //!
-//! Each route maps to one RPC, as listed in `api/calls.rs`. The RPC runs with the caller's credentials and address, and
+//! Each route maps to one RPC, as listed in `api/routes.rs`. The RPC runs with the caller's credentials and address, and
 //! passes the same checks as on the gRPC port. Most routes need no custom handler: see [`Endpoint`].
 
 mod assets;

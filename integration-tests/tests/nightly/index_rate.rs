@@ -84,7 +84,7 @@ fn measure_encoder(list: &Path, out: &Path) -> Result<f64> {
     ensure!(output.status.success(), "{stderr}");
     let rate = stderr
         .lines()
-        .find_map(|line| line.strip_suffix(" a second")?.rsplit(' ').next()?.parse().ok());
+        .find_map(|line| line.strip_suffix(" images/s")?.rsplit(' ').next()?.parse().ok());
     rate.with_context(|| format!("no rate in {stderr}"))
 }
 

@@ -392,7 +392,7 @@ async fn decisions_follow_the_files_that_index_finds_renamed() -> Result<()> {
     };
     home.says("index files", "4 new")?;
     home.says("duplicates", "form-signed.png")?;
-    home.says("duplicates separate old/form.png old/form-signed.png", "no duplicates")?;
+    home.says("duplicates separate old/form.png old/form-signed.png", "not duplicates")?;
     home.says("duplicates hide --all", "1 image")?;
     ensure!(hidden()? == ["old/cat-copy.png"]);
 
