@@ -15,6 +15,6 @@ from publishers import reference
 
 photos, expected = sorted(HERE.glob("*.jpg")), {}
 for model, folder in zip(["dinov2-small", "siglip2"], sys.argv[1:], strict=True):
-    embeddings = reference(folder, {"pictures": photos, "texts": []})["pictures"].tolist()
+    embeddings = reference(folder, {"images": photos, "texts": []})["images"].tolist()
     expected[model] = {photo.name: [round(n, 5) for n in row] for photo, row in zip(photos, embeddings)}
 (HERE / "expected.json").write_text(json.dumps(expected, separators=(",", ":")) + "\n")
