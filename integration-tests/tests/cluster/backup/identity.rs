@@ -103,7 +103,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
     let report =
         backup_with_concurrent_change(command("--all", "all")?, &backups.folder("all/collections/a"), change).await?;
     ensure!(
-        String::from_utf8_lossy(&report.stderr).contains("\"d\" is left out"),
+        String::from_utf8_lossy(&report.stderr).contains("\"d\" is skipped"),
         "{report:?}"
     );
 
@@ -134,7 +134,7 @@ async fn backup_stays_on_its_original_collections() -> Result<()> {
 
     let resumed = output(command("--all", "late")?).await?;
     ensure!(
-        String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images are there already"),
+        String::from_utf8_lossy(&resumed.stderr).contains("b: 2 images already backed up"),
         "{resumed:?}"
     );
     ensure!(parse_output(&resumed)?["images"] == 6, "{resumed:?}");

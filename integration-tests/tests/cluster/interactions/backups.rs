@@ -132,7 +132,7 @@ async fn a_backup_taken_during_changes_restores_exactly_in_any_cluster() -> Resu
     };
     omma.create_subscription(other).await?;
     backups
-        .expect_failure(cluster, &resume, "another subscription of the same name")
+        .expect_failure(cluster, &resume, "a different subscription with the same name")
         .await?;
     Ok(())
 }

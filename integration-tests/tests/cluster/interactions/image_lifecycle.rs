@@ -392,7 +392,7 @@ async fn decisions_follow_the_files_that_index_finds_renamed() -> Result<()> {
     };
     home.expect_success("index files", "4 new")?;
     home.expect_success("duplicates", "form-signed.png")?;
-    home.expect_success("duplicates separate old/form.png old/form-signed.png", "no duplicates")?;
+    home.expect_success("duplicates separate old/form.png old/form-signed.png", "not duplicates")?;
     home.expect_success("duplicates hide --all", "1 image")?;
     ensure!(hidden()? == ["old/cat-copy.png"]);
 

@@ -14,10 +14,10 @@ async fn a_model_is_added_evaluated_and_becomes_the_default() -> Result<()> {
     home.expect_failure("collection add-model photos pictures", "has no model.onnx")?;
     home.expect_success(
         "collection add-model photos tiny/siglip",
-        "default now. `omma collection drop-model photos eff",
+        "default now. Run `omma collection drop-model photos eff",
     )?;
     let output = home.expect_success("collection add-model photos tiny/siglip", "It is the default now")?;
-    ensure!(!output.contains("Handing"), "{output}");
+    ensure!(!output.contains("Uploading"), "{output}");
 
     for (flags, fields) in [
         ("", json!(["siglip"])),
@@ -98,7 +98,7 @@ async fn index_uploads_only_the_images_without_a_thumbnail() -> Result<()> {
     home.expect_success("index pictures", "5 with new embeddings, 1 unchanged")?;
     home.expect_success(
         "jobs wait 1",
-        "It is the default now, but takes no words: those still go to efficientnet-lite0",
+        "It is the default now. It has no text encoder, so text queries still use efficientnet-lite0",
     )?;
     ensure!(home.json("index pictures")?["bytes_sent"] == 0);
 
@@ -125,7 +125,7 @@ async fn jobs_can_be_paused_detached_resumed_and_cancelled() -> Result<()> {
     let waiter = home.spawn("wait", &["jobs", "wait", "1"])?;
     wait_for_log(&waiter, "Job 1 is paused").await?;
     waiter.signal("INT")?;
-    wait_for_log(&waiter, "Job 1 goes on").await?;
+    wait_for_log(&waiter, "Job 1 continues").await?;
     let jobs = home.json("jobs")?;
     ensure!(
         jobs["jobs"][0]["state"] == "paused" && jobs["jobs"][0]["field"] == "slow",
@@ -133,14 +133,14 @@ async fn jobs_can_be_paused_detached_resumed_and_cancelled() -> Result<()> {
     );
 
     home.expect_success("jobs resume 1", "backfill slow")?;
-    home.expect_success("jobs wait 1", "slow has seen every image in photos (6)")?;
+    home.expect_success("jobs wait 1", "slow has processed every image in photos (6)")?;
     home.expect_success("jobs cancel 1", "cancelled")?;
     home.expect_failure("jobs wait 1", "was cancelled")?;
     home.write_image(SAMPLE_IMAGE_COUNT)?;
     home.expect_success("index pictures", "1 new")?;
     home.expect_success(
         "collection add-model photos dinov2",
-        "slow has seen every image in photos (7)",
+        "slow has processed every image in photos (7)",
     )?;
 
     std::fs::write(home.folder.join("sizes.csv"), "file,size\n1.jpg,3\n2.jpg,4\n")?;
