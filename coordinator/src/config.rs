@@ -17,7 +17,7 @@ use omma_common::serve::ConnectionLimits;
 use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 
 use self::quotas::QuotaArgs;
-use crate::http::originals::Originals;
+use crate::originals::Originals;
 
 /// The lowest allowed value of `--max-message-bytes`. Clients assume the default image size limit, and an oversized
 /// message would abort their whole stream.

@@ -28,6 +28,7 @@ pub mod fuzzing;
 mod http;
 mod metrics;
 mod node_client;
+mod originals;
 mod probes;
 mod reads;
 mod router;
@@ -37,5 +38,5 @@ mod server;
 mod validate;
 
 pub use config::{AccessArgs, Args, HttpArgs, Limits};
-pub use http::originals::Originals;
+pub use originals::Originals;
 pub use server::run;

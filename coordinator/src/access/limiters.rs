@@ -25,6 +25,8 @@ const MAX_DELAYED_REJECTIONS: usize = 8_192;
 const SCHEDULER_PERMITS_PER_CORE: u32 = 8;
 const MAX_CONCURRENT_TRAININGS: usize = 2;
 const MAX_QUEUED_TRAININGS: usize = 64;
+const MAX_CONCURRENT_RENDERS: usize = 2;
+const MAX_QUEUED_RENDERS: usize = 16;
 
 /// The semaphores, quotas and throttles of a coordinator.
 #[derive(Debug)]
@@ -37,6 +39,8 @@ pub(crate) struct Limiters {
     pub(crate) scheduler: FairScheduler,
     /// Requests that train a projection or a map layout. Each takes a core for seconds, and hundreds of megabytes.
     pub(crate) training: FairSemaphore,
+    /// Requests that decode and resize an original image file.
+    pub(crate) renders: FairSemaphore,
     /// Requests that upload weights or read all metadata. Each client can run one at a time.
     pub(crate) transfers: ClientSemaphores,
     /// Decoded protobuf fields of reads. See [`super::messages`].
@@ -61,6 +65,7 @@ impl Limiters {
             rejections: RejectionThrottle::default(),
             scheduler: FairScheduler::new(SCHEDULER_PERMITS_PER_CORE * cores),
             training: FairSemaphore::new(MAX_CONCURRENT_TRAININGS, MAX_QUEUED_TRAININGS),
+            renders: FairSemaphore::new(MAX_CONCURRENT_RENDERS, MAX_QUEUED_RENDERS),
             transfers: ClientSemaphores::new(1),
             read_fields: ClientSemaphores::new(MAX_DECODED_FIELDS),
             write_fields: ClientSemaphores::new(MAX_DECODED_FIELDS),

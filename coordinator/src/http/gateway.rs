@@ -45,7 +45,7 @@ const DECODED_SIZE_FACTOR: usize = 4;
 #[derive(Debug, Clone)]
 pub(crate) struct Gateway {
     services: Services,
-    limits: Arc<Limiters>,
+    pub(super) limits: Arc<Limiters>,
     access: Access,
     /// The maximum size of a request body, or of one line of an NDJSON body.
     pub(super) max_bytes: usize,

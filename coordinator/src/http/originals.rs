@@ -6,7 +6,6 @@ use std::sync::Arc;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use omma_common::error::{ApiError, Reason};
-use omma_common::fair::FairSemaphore;
 use omma_proto::v1 as pb;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -17,36 +16,20 @@ use super::gateway::RestCall;
 use super::request::RestRequest;
 use super::response::RestResult;
 use crate::cluster_map::ClusterMap;
+use crate::originals::Originals;
 
 const SIZE_RANGE: std::ops::RangeInclusive<u32> = 256..=4096;
 const DEFAULT_SIZE: u32 = 2048;
-const MAX_CONCURRENT_RENDERS: usize = 2;
-const MAX_QUEUED_PER_CLIENT: usize = 16;
 
-/// Provides access to the original files of stored images.
-pub trait Originals: fmt::Debug + Send + Sync {
-    /// Renders the original of `image` as a correctly oriented JPEG, with at most `size` pixels on its longer side.
-    /// `collection` must be a collection name, not an alias. This method blocks.
-    ///
-    /// # Errors
-    /// Returns a message for the user if the original is unavailable. The message must not reveal file paths.
-    fn render(&self, collection: &str, image: &pb::Image, size: u32) -> Result<Vec<u8>, String>;
-}
-
-/// Renders [`Originals`] under a concurrency limit that is shared fairly among clients.
+/// The source of [`Originals`], and the cluster map that resolves collection aliases for it.
 pub(crate) struct OriginalRenderer {
     originals: Arc<dyn Originals>,
     maps: watch::Receiver<Option<Arc<ClusterMap>>>,
-    permits: FairSemaphore,
 }
 
 impl OriginalRenderer {
     pub(crate) fn new(originals: Arc<dyn Originals>, maps: watch::Receiver<Option<Arc<ClusterMap>>>) -> Arc<Self> {
-        Arc::new(Self {
-            originals,
-            maps,
-            permits: FairSemaphore::new(MAX_CONCURRENT_RENDERS, MAX_QUEUED_PER_CLIENT),
-        })
+        Arc::new(Self { originals, maps })
     }
 }
 
@@ -117,7 +100,12 @@ async fn serve(call: RestCall) -> RestResult {
             "too many pending requests for originals: send fewer concurrent requests",
         )
     };
-    let permit = renderer.permits.acquire(client.0).await.ok_or_else(overloaded_error)?;
+    let permit = gateway
+        .limits
+        .renders
+        .acquire(client.0)
+        .await
+        .ok_or_else(overloaded_error)?;
     let collection = renderer
         .maps
         .borrow()

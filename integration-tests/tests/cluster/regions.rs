@@ -92,7 +92,10 @@ async fn an_object_is_located_in_its_scene() -> Result<()> {
     save(&home, "later/pasted.jpg", &pasted)?;
     home.expect_success("index scenes", "")?;
     ensure!(hits(&home, "thing.jpg")?.iter().all(|hit| hit["box"].is_null()));
-    home.expect_success("collection update photos --regions on", "also find and locate objects inside")?;
+    home.expect_success(
+        "collection update photos --regions on",
+        "also find and locate objects inside",
+    )?;
     home.expect_success("index later", "")?;
 
     let check_both_located = || {
@@ -134,7 +137,10 @@ async fn an_object_is_located_in_its_scene() -> Result<()> {
     home.expect_success("search scenes/2.jpg --box 0.6,0.05,0.35,0.4", "exactly 0.")?;
     home.expect_failure("search thing.jpg --box 10,20,100,80", "not pixels")?;
     home.expect_failure("search --text dog --box 0,0,1,1", "one image")?;
-    home.expect_failure("search thing.jpg --model efficientnet-lite0-regions", "use that field instead")?;
+    home.expect_failure(
+        "search thing.jpg --model efficientnet-lite0-regions",
+        "use that field instead",
+    )?;
 
     home.expect_success("backup photos --to backups", "")?;
     home.expect_success("collection delete photos", "")?;

@@ -72,10 +72,7 @@ async fn a_reader_gets_each_new_match_once_also_across_a_crash() -> Result<()> {
     home.expect_success("subscription delete twos", "Deleted")?;
     wait_for_log(&reader, "no subscription").await?;
     home.expect_success("subscription create twos --id 2.jpg", "")?;
-    home.expect_failure(
-        &format!("subscription follow twos --cursor {cursor}"),
-        "omit it",
-    )?;
+    home.expect_failure(&format!("subscription follow twos --cursor {cursor}"), "omit it")?;
     Ok(())
 }
 

@@ -109,10 +109,7 @@ pub(crate) async fn concurrent_upserts(client: &Client) -> Result<String> {
                 // The coordinator admits more bytes per client than a node's encoder does, so either may reject the
                 // request.
                 ensure!(
-                    matches!(
-                        limit.as_deref(),
-                        Some("request-memory-mib" | "bytes of waiting images")
-                    ),
+                    matches!(limit.as_deref(), Some("request-memory-mib" | "bytes of waiting images")),
                     "{status:?}"
                 );
                 rejected += 1;

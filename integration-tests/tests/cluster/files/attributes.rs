@@ -133,5 +133,6 @@ async fn index_adds_folders_and_sidecars() -> Result<()> {
     ensure!(home.ids("place within 1 m of (1.5, 2.5)").await? == ["b.jpg"]);
 
     home.write("none/notes.txt", "")?;
-    home.expect_failure("index none --keep-going", "There are no images").map(drop)
+    home.expect_failure("index none --keep-going", "There are no images")
+        .map(drop)
 }

@@ -1,0 +1,15 @@
+//! The interface through which `omma serve` gives the coordinator access to original image files.
+
+use std::fmt;
+
+use omma_proto::v1 as pb;
+
+/// Provides access to the original files of stored images.
+pub trait Originals: fmt::Debug + Send + Sync {
+    /// Renders the original of `image` as a correctly oriented JPEG, with at most `size` pixels on its longer side.
+    /// `collection` must be a collection name, not an alias. This method blocks.
+    ///
+    /// # Errors
+    /// Returns a message for the user if the original is unavailable. The message must not reveal file paths.
+    fn render(&self, collection: &str, image: &pb::Image, size: u32) -> Result<Vec<u8>, String>;
+}
