@@ -204,7 +204,7 @@ pub(crate) async fn watch(
     }
 
     job.observer.event(Event::WatchStopped {
-        took: started_at.elapsed(),
+        elapsed: started_at.elapsed(),
         created,
         replaced,
         deleted,

@@ -104,11 +104,11 @@ mod tests {
     async fn tasks_only_wait_for_the_same_client_while_workers_are_saturated() {
         let scheduler = scheduler_with_two_clients();
         let quick_task = |client, work| Box::pin(scheduler.run(client, work, || ready(())));
-        let mut stuck_tasks = join_all((0..2).map(|_| scheduler.run(1, Work::Read, pending::<()>)));
-        let mut queued_task = quick_task(1, Work::Read);
+        let mut stuck_tasks = join_all((0..2).map(|_| scheduler.run(1, WorkKind::Read, pending::<()>)));
+        let mut queued_task = quick_task(1, WorkKind::Read);
         for _ in 0..3 {
             assert!(poll!(&mut stuck_tasks).is_pending() && poll!(&mut queued_task).is_pending());
-            tokio::join!(quick_task(2, Work::Read), quick_task(1, Work::Write));
+            tokio::join!(quick_task(2, WorkKind::Read), quick_task(1, WorkKind::Write));
             tokio::time::sleep(TIME_SLICE + 2 * SATURATION_LAG).await;
         }
         tokio::select! {
@@ -122,11 +122,9 @@ mod tests {
         let scheduler = scheduler_with_two_clients();
         let order = &std::cell::RefCell::new(Vec::new());
         let task = |client| {
-            scheduler.run(
-                client,
-                Work::Read,
-                move || async move { order.borrow_mut().push(client) },
-            )
+            scheduler.run(client, WorkKind::Read, move || async move {
+                order.borrow_mut().push(client)
+            })
         };
         join_all([1; 20].into_iter().chain([2]).map(task)).await;
         assert!(order.borrow()[..10].contains(&2), "{order:?}");

@@ -122,7 +122,7 @@ impl Gateway {
         Ok(self
             .limits
             .scheduler
-            .run(client.0, Work::Parsing, || async { parse() })
+            .run(client.0, WorkKind::Parsing, || async { parse() })
             .await)
     }
 

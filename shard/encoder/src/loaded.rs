@@ -383,7 +383,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         model,
         space_id: space,
         runtime,
-        text_encoder: text_encoder,
+        text_encoder,
         ..
     } = info;
     match (&info.gpu, requested) {

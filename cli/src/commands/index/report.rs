@@ -230,23 +230,23 @@ fn render_text(collection: &str, tally: &Tally) -> String {
 /// Returns why images were kept although their files are missing, and a hint on how to delete them.
 fn explain(reason: KeepReason) -> (&'static str, &'static str) {
     match reason {
-        ReviewReason::EmptyFolder => (
+        KeepReason::EmptyFolder => (
             "their folder exists but has no images",
             " (is a disk missing? If not, delete the folder or name it in --exclude)",
         ),
-        ReviewReason::Renamed => (
+        KeepReason::Renamed => (
             "their files may have new names that are not stored yet",
             " (--prune keeps them until then)",
         ),
-        ReviewReason::PartialListing => (
+        KeepReason::PartialListing => (
             "they have attributes, and their files may be in a folder that this run could not see",
             " (index the whole folder; make each subfolder readable, or name it in --exclude)",
         ),
-        ReviewReason::UniqueAttributes => (
+        KeepReason::UniqueAttributes => (
             "they have attributes that other copies of the same files lack",
             " (give those files attributes with --attributes, or delete the images with `omma delete`)",
         ),
-        ReviewReason::OtherFolder => (
+        KeepReason::OtherFolder => (
             "another folder has them, too",
             " (--prune=all deletes them; use --moved-from if this folder had another path)",
         ),

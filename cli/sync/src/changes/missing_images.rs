@@ -68,19 +68,18 @@ pub(crate) async fn find(
             continue;
         };
         let keep_reason = if content.was_in_empty_folder(&id) {
-            Some(ReviewReason::EmptyFolder)
+            Some(KeepReason::EmptyFolder)
         } else if is_pending_rename(stamp) {
-            Some(ReviewReason::Renamed)
+            Some(KeepReason::Renamed)
         } else if !with_attributes.contains(&digest) || copies_with_attributes.contains(&digest) {
             None
         } else if present.contains(&digest) {
-            Some(ReviewReason::UniqueAttributes)
+            Some(KeepReason::UniqueAttributes)
         } else {
-            content.is_partial.then_some(ReviewReason::PartialListing)
+            content.is_partial.then_some(KeepReason::PartialListing)
         };
-        let has_moved = present.contains(&digest)
-            && !is_pending_rename(stamp)
-            && keep_reason != Some(ReviewReason::UniqueAttributes);
+        let has_moved =
+            present.contains(&digest) && !is_pending_rename(stamp) && keep_reason != Some(KeepReason::UniqueAttributes);
         if has_moved {
             record.mark_renamed([&id]);
         }
@@ -94,7 +93,7 @@ pub(crate) async fn find(
             }
             Some(keep_reason) => images.kept.entry(keep_reason).or_default().push(id),
             None if record.other_folder_has(&id, digest.as_bytes()).await => {
-                images.kept.entry(ReviewReason::OtherFolder).or_default().push(id);
+                images.kept.entry(KeepReason::OtherFolder).or_default().push(id);
             }
             None => {
                 if !present.contains(&digest) {
@@ -161,7 +160,7 @@ pub(crate) async fn mark(
     let kept_ids = images
         .kept
         .iter()
-        .filter(|(keep_reason, _)| **keep_reason != ReviewReason::OtherFolder)
+        .filter(|(keep_reason, _)| **keep_reason != KeepReason::OtherFolder)
         .flat_map(|(_, ids)| ids);
     let needs_flag = |id: &&String| images.unmarked.contains(*id) && record.indexed.contains_key(*id);
     let ids: Vec<_> = images.ids.iter().chain(kept_ids).filter(needs_flag).collect();
@@ -198,7 +197,7 @@ pub(crate) async fn delete(
     }
 
     // An image that several folders share is deleted by the last one to lose the file.
-    let shared = images.kept.get(&ReviewReason::OtherFolder).into_iter().flatten();
+    let shared = images.kept.get(&KeepReason::OtherFolder).into_iter().flatten();
     if !content.is_empty() {
         record.forget(shared.chain(&images.expired));
     }
@@ -211,10 +210,10 @@ pub(crate) async fn delete(
             .collect(),
         Prune::All => {
             images.kept.retain(|keep_reason, _| {
-                ![ReviewReason::OtherFolder, ReviewReason::UniqueAttributes].contains(keep_reason)
+                ![KeepReason::OtherFolder, KeepReason::UniqueAttributes].contains(keep_reason)
             });
             let renamed =
-                [ReviewReason::Renamed, ReviewReason::PartialListing].map(|keep_reason| images.kept.get(&keep_reason));
+                [KeepReason::Renamed, KeepReason::PartialListing].map(|keep_reason| images.kept.get(&keep_reason));
             let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
             let mut candidates = Vec::new();
             let options = ListOptions {
@@ -232,7 +231,7 @@ pub(crate) async fn delete(
             let kept = candidates.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
             images
                 .kept
-                .insert(ReviewReason::EmptyFolder, kept.map(|(id, _)| id).collect());
+                .insert(KeepReason::EmptyFolder, kept.map(|(id, _)| id).collect());
             candidates
         }
     };

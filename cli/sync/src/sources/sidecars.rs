@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
 use omma_common::duplicates::File;
-use omma_common::file_attributes::{SIDECAR_NOTES, SOURCE, TAKEN, UTC, from_json, merge};
+use omma_common::file_attributes::{self, SIDECAR_NOTES, SOURCE, TAKEN, UTC, from_json};
 use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp};
 use serde_json::Value;
 
@@ -108,7 +108,7 @@ pub(crate) fn merge(sources: impl IntoIterator<Item = Attributes>) -> Attributes
     let mut merged = Attributes::new();
     for source in sources {
         let notes = [File(&merged).texts(SIDECAR_NOTES), File(&source).texts(SIDECAR_NOTES)].concat();
-        merge(&mut merged, source);
+        file_attributes::merge(&mut merged, source);
         if !notes.is_empty() {
             merged.insert(SIDECAR_NOTES.to_owned(), strings(notes));
         }

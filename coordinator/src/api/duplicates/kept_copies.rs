@@ -96,7 +96,7 @@ mod tests {
             let membership = Some(Membership {
                 group_id: "1".into(),
                 relation,
-                content_key: content_key,
+                content_key,
                 ..Default::default()
             });
             let decision = if kept_copy == 0 {

@@ -62,7 +62,7 @@ where
 
     let response = match context.authorize(&scope) {
         Ok(()) => {
-            let work = if is_read { Work::Read } else { Work::Write };
+            let work = if is_read { WorkKind::Read } else { WorkKind::Write };
             let scheduler = &api.0.limiters.scheduler;
             let task = scheduler.run(context.client.0, work, || handler(context.clone(), message));
             context.deadline.run(rpc, task).await.flatten()

@@ -250,7 +250,7 @@ impl EventStream {
 
             let read_page = || unary::in_collection(context, self.request.clone(), SCOPE, list);
             let scheduler = &self.context.coordinator.limiters.scheduler;
-            let page = match scheduler.run(self.context.client.0, Work::Read, read_page).await {
+            let page = match scheduler.run(self.context.client.0, WorkKind::Read, read_page).await {
                 // One event wakes all streams of its subscription, which can briefly overload the nodes.
                 Err(error) if error.reason == Reason::Overloaded && backoff.sleep(retry_deadline).await => {
                     self.notifications.mark_changed();

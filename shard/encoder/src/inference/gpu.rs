@@ -75,7 +75,7 @@ impl GpuCandidate<'_> {
                         session,
                         GpuTest {
                             precision,
-                            min_similarity: min_similarity,
+                            min_similarity,
                             batch,
                         },
                     ));
