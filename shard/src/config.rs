@@ -106,7 +106,8 @@ pub struct ShardArgs {
     /// Memory budget for everything except indexes, in MiB; at least 512. It determines the defaults for caches,
     /// decoding, queued images and the maximum image size. Models that are added to the cluster may use up to half of
     /// this amount, and larger ones are rejected.
-    #[arg(long, env = "OMMA_MEMORY_LIMIT_MIB", value_name = "MIB", value_parser = clap::value_parser!(u64).range(MIN_MEMORY_MIB..))]
+    #[arg(long, env = "OMMA_MEMORY_LIMIT_MIB", value_name = "MIB",
+          value_parser = clap::value_parser!(u64).range(MIN_MEMORY_MIB..))]
     pub memory_limit_mib: Option<u64>,
     /// Size of the store's cache and of the embedding cache, in MiB each. Defaults to 1/16 of --memory-limit-mib if
     /// that is set, and otherwise to 1/32 of the total memory, up to 512.

@@ -36,7 +36,8 @@ pub enum NodeError {
     Serve(BoxError),
     /// Stored data is damaged. The node tries to recover on its next start.
     #[error(
-        "the data in {folder} are damaged ({reason}): start the node again; it joins as a new one if its peers have a copy of everything"
+        "the data in {folder} are damaged ({reason}): start the node again; it joins as a new one if its peers have \
+         a copy of everything"
     )]
     Damaged {
         /// The data folder.

@@ -97,7 +97,10 @@ impl Controller {
             may_transfer,
         });
 
-        let is_transfer = |step: &Step| matches!(step, Step::ChangeMembers(request) if matches!(request.change, Some(Change::TransferTo(_))));
+        let is_transfer = |step: &Step| match step {
+            Step::ChangeMembers(request) => matches!(request.change, Some(Change::TransferTo(_))),
+            _ => false,
+        };
         if steps.iter().any(is_transfer) {
             self.transferred_at = Instant::now();
         }

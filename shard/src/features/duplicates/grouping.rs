@@ -85,7 +85,8 @@ impl Graph {
                 let other = Identity::try_from(&edge.identity[..])
                     .ok()
                     .filter(|other| best_quality.contains_key(other));
-                let (Some(other), Some(relation)) = (other, edge.relation) else {
+                let Some(other) = other else { continue };
+                let Some(relation) = edge.relation else {
                     continue;
                 };
 

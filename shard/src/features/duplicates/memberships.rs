@@ -17,7 +17,8 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
     let mut unreviewed_representatives = HashSet::new();
     let old_group = |image: &Entry| image.state.membership.as_ref().map(|old| old.group_id.clone());
     for ((image, representative), membership) in graph.images.iter().zip(representatives).zip(&memberships) {
-        let (Some(group), Some(membership)) = (*representative, membership) else {
+        let Some(group) = *representative else { continue };
+        let Some(membership) = membership else {
             continue;
         };
         let decision = image.state.decision();
