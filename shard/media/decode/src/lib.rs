@@ -32,7 +32,6 @@
 //! ```
 
 #![deny(unsafe_code)]
-#![warn(clippy::missing_errors_doc)]
 
 mod animation;
 mod background;

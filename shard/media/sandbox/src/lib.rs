@@ -50,7 +50,6 @@
 //! ```
 
 #![deny(unsafe_code)]
-#![warn(clippy::missing_errors_doc)]
 
 mod child;
 mod clock;
