@@ -154,7 +154,6 @@ fn projection(model: &SelectedModel) -> pb::ProjectionSettings {
         weights: Some(pb::Weights::new(to_bytes(&model.weights))),
         unrelated_score,
         match_threshold,
-        ..Default::default()
     }
 }
 
