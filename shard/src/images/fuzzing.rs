@@ -14,6 +14,9 @@ use crate::format::{read_message, read_u64, with_checksum};
 use crate::store::Store;
 
 const GROUP: u32 = 1;
+const GENERATION: u64 = 0;
+/// Only the collections with a UID below this limit are read back.
+const CHECKED_UID_LIMIT: u64 = 4;
 
 /// Installs `bytes` as a snapshot. It may be rejected, but if it is accepted, all of its records must be readable.
 ///
@@ -21,11 +24,11 @@ const GROUP: u32 = 1;
 /// Panics if an accepted record cannot be read, or if the store fails.
 pub fn snapshot(store: &Store, bytes: &[u8]) {
     let chunks = [Ok(Bytes::copy_from_slice(bytes))];
-    let table = state_table(store, GROUP, 0).unwrap_or_else(|error| panic!("{error}"));
+    let table = state_table(store, GROUP, GENERATION).unwrap_or_else(|error| panic!("{error}"));
     let installed = snapshot::write(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
 
     if installed.is_ok() {
-        for uid in 0..4 {
+        for uid in 0..CHECKED_UID_LIMIT {
             let stored = table
                 .get(keys::collection(uid))
                 .unwrap_or_else(|error| panic!("{error}"));

@@ -10,7 +10,7 @@
 //! 5. `maintenance`: background indexing, checkpoints and cleanup.
 //! 6. `state`: [`ImageState`], the handle that the rest of the node uses.
 //! 7. `read`: queries.
-//! 8. `transfer`: slot moves, Raft snapshots and backups.
+//! 8. `transfer`: copies images out of the replica, for resharding, Raft snapshots and backups.
 
 mod apply;
 #[cfg(any(test, fuzzing))]

@@ -1,4 +1,6 @@
 //! Functions for tools that inspect a replica's state while no node has it open.
+//!
+//! A *generation* is one complete copy of a replica's state. Installing a Raft snapshot starts a new generation.
 
 use omma_common::ids::GroupId;
 
@@ -12,6 +14,7 @@ use crate::store::{Store, Table};
 ///
 /// # Errors
 /// Fails if the store cannot be read.
+// RENAME: open_table
 pub fn table(store: &Store, group: GroupId) -> Result<Table, StateError> {
     state_table(store, group, current_generation(store, group)?)
 }

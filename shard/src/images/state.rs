@@ -1,4 +1,6 @@
 //! [`ImageState`], the handle to one replica's images, and the statistics that it reports.
+//!
+//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -32,8 +34,10 @@ pub struct ImageState {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct StateStats {
     /// Log index of the last applied entry.
+    // RENAME: applied_index
     pub applied: u64,
     /// Number of live images in all collections.
+    // RENAME: image_count
     pub images: u64,
     /// Total size of all thumbnails, in bytes.
     pub thumbnail_bytes: u64,
@@ -42,20 +46,26 @@ pub struct StateStats {
     /// The slot move in which the group takes part, if any.
     pub slot_move: Option<StoredSlotMove>,
     /// Number of images in HNSW graphs, including tombstones.
+    // RENAME: graph_image_count
     pub graph: u64,
     /// Number of images not yet in a graph.
+    // RENAME: unindexed_count
     pub unindexed: u64,
     /// Number of removed images that are still in graphs.
+    // RENAME: tombstone_count
     pub tombstones: u64,
     /// Log index up to which every collection has a checkpoint.
+    // RENAME: checkpoint_log_index
     pub checkpoint: u64,
     /// Live collections.
     pub collections: Vec<StoredCollection>,
     /// Number of images added to graphs since the latest checkpoints.
+    // RENAME: images_since_checkpoint
     pub unsaved: u64,
     /// Time since this process last wrote a checkpoint.
     pub checkpoint_age: Option<Duration>,
     /// Number of records received so far from the snapshot that is being installed; 0 if there is none.
+    // RENAME: snapshot_records_received
     pub received: u64,
 }
 
@@ -69,6 +79,7 @@ impl ImageState {
     }
 
     /// Opens the state like [`ImageState::open`], using checkpoints that are already loaded.
+    // RENAME: open_preloaded
     pub(crate) fn open_with(
         store: Store,
         group: GroupId,
@@ -127,18 +138,18 @@ impl ImageState {
         stats.received = self.replica.received.load(Ordering::Relaxed);
         stats.checkpoint_age = self.replica.last_checkpoint_time.lock().map(|time| time.elapsed());
 
-        let live = data.collections.all_live();
-        stats.checkpoint = live
+        let all_indexes = data.collections.all_live();
+        stats.checkpoint = all_indexes
             .iter()
             .map(|indexes| keys::index_of(indexes.covered.lock().watermark))
             .min()
             .unwrap_or(0);
-        for collection in live {
-            let index = collection.stats();
-            stats.graph += index.graph as u64;
-            stats.unindexed += index.unindexed as u64;
-            stats.tombstones += index.removed as u64;
-            stats.unsaved += index.graph.saturating_sub(collection.covered.lock().count) as u64;
+        for collection in all_indexes {
+            let index_stats = collection.stats();
+            stats.graph += index_stats.graph as u64;
+            stats.unindexed += index_stats.unindexed as u64;
+            stats.tombstones += index_stats.removed as u64;
+            stats.unsaved += index_stats.graph.saturating_sub(collection.covered.lock().count) as u64;
         }
         stats
     }
@@ -157,10 +168,11 @@ impl ImageState {
         digests
     }
 
-    /// Whether the group still remembers a request outcome from log index `until` or earlier.
+    /// Whether the group still keeps, for retries, the outcome of any request at log index `until` or earlier.
     ///
     /// # Errors
     /// Fails if the table cannot be read.
+    // RENAME: has_outcomes_up_to
     pub fn remembers_outcomes(&self, until: u64) -> Result<bool, StateError> {
         let data = self.data();
         let oldest = between(&data.table, data.forgotten.load(Ordering::Relaxed), until).next();
@@ -192,6 +204,7 @@ impl ImageState {
     }
 
     /// The measured recall of each vector index of a collection. Indexes without a measurement are omitted.
+    // RENAME: measured_recalls
     pub(crate) fn recalls(&self, uid: u64) -> Vec<(FieldId, f32)> {
         let Some(indexes) = self.data().collections.live(uid) else {
             return Vec::new();
@@ -214,6 +227,7 @@ impl ImageState {
     }
 
     /// The indexing backlog of a collection: the largest number of unindexed images in any of its vector indexes.
+    // RENAME: indexing_backlog
     pub fn backlog(&self, uid: u64) -> usize {
         let vectors = self
             .data()
@@ -226,6 +240,7 @@ impl ImageState {
 
     /// Whether updates to a collection's attribute index are queued in memory, behind a slow read or the drop of a
     /// field.
+    // RENAME: has_blocked_index_updates
     pub(crate) fn has_deferred(&self, uid: u64) -> bool {
         let data = self.data();
         data.collections.live(uid).is_some_and(|indexes| {
@@ -234,6 +249,7 @@ impl ImageState {
     }
 
     /// Applies the deferred updates to a collection's attribute index, unless a read holds its lock. Blocks.
+    // RENAME: try_apply_deferred
     pub(crate) fn try_catch_up(&self, uid: u64) -> Result<(), StateError> {
         let data = self.data();
         if let Some(indexes) = data.collections.live(uid) {

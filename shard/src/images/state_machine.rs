@@ -14,10 +14,10 @@ impl StateMachine for ImageState {
         payload(&self.data().table, keys::RAFT, "Raft's state")
     }
 
-    fn apply(&self, entries: Vec<CommittedEntry>, raft: Bytes) -> Result<Vec<Bytes>, StateError> {
+    fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateError> {
         // The maintenance thread also does this, but it may be busy for minutes.
         self.replica.backups.drop_idle();
-        apply(&self.data(), &entries, &raft)
+        apply(&self.data(), &entries, &raft_state)
     }
 
     fn flush(&self) -> Result<(), StateError> {
@@ -28,8 +28,8 @@ impl StateMachine for ImageState {
         Ok((self.raft_state()?.unwrap_or_default(), snapshot::read(&self.data())))
     }
 
-    fn install(&self, raft: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
+    fn install(&self, raft_state: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
         self.replica
-            .install(|table, progress| snapshot::write(table, &raft, chunks, progress))
+            .install(|table, progress| snapshot::write(table, &raft_state, chunks, progress))
     }
 }

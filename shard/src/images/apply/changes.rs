@@ -1,4 +1,7 @@
 //! Computes the effects of a batch of committed commands in memory. Each command sees the effects of the earlier ones.
+//!
+//! An *outcome* is the result of a command, which is stored so that a retry gets the same response. Image IDs hash to
+//! *slots*, which are assigned to shard groups.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::ControlFlow;
@@ -37,7 +40,8 @@ pub(super) struct PendingChanges<'a> {
     pub(super) subscriptions: HashSet<SubscriptionKey>,
     /// The slots after the batch.
     pub(super) slots: Arc<Slots>,
-    /// The log index up to which request outcomes are forgotten after the batch.
+    /// Outcomes at or before this log index are past their retry window, and are treated as deleted.
+    // RENAME: forgotten_index
     pub(super) forgotten: u64,
     /// Approximate size in bytes of the data that the batch removes.
     pub(super) removed_bytes: u64,
@@ -58,6 +62,7 @@ impl<'a> PendingChanges<'a> {
     }
 
     /// Decodes and executes the command at log `index`, and returns its encoded outcome.
+    // RENAME: execute_command
     pub(super) fn add_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
         let Ok(ImageCommand {
             collection_uid,
@@ -85,6 +90,7 @@ impl<'a> PendingChanges<'a> {
         operation: Command,
     ) -> Result<Bytes, StateError> {
         let fingerprint = fingerprint(&operation);
+        // One 64-bit fingerprint for each image, which identifies the image even if a retry is split up differently.
         let parts = parts(&operation);
         let stored = self.outcomes_of(outcomes::scope(request_scope, uid), &request_id)?;
 
@@ -95,7 +101,7 @@ impl<'a> PendingChanges<'a> {
             return Ok(rejected(ImageRejection::RequestIdReused).encode_to_vec().into());
         }
 
-        let may_be_new = |part| self.slots.may_be_new(slot_of_part(part));
+        let may_be_new = |image_fingerprint| self.slots.may_be_new(slot_of_part(image_fingerprint));
         let known_effects = match retry::look_up(&stored, &fingerprint, &parts, may_be_new) {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(known_effects) => known_effects,
@@ -110,8 +116,8 @@ impl<'a> PendingChanges<'a> {
         }
 
         let encoded = Bytes::from(outcome.encode_to_vec());
-        if is_final(&outcome, request_scope) {
-            let new = StoredOutcome {
+        if should_store_outcome(&outcome, request_scope) {
+            let new_outcome = StoredOutcome {
                 index,
                 collection_uid: uid,
                 request_id,
@@ -122,12 +128,13 @@ impl<'a> PendingChanges<'a> {
                 is_partial,
                 position: 0,
             };
-            outcomes::add(&mut self.staged.batch, stored, new);
+            outcomes::add(&mut self.staged.batch, stored, new_outcome);
         }
         Ok(encoded)
     }
 
-    /// Executes `operation` for the images without a known effect, and merges the result with the `stored` outcomes.
+    /// Executes `operation` for the images that no earlier attempt has written, and merges the result with the `stored`
+    /// outcomes of those attempts.
     fn execute_remaining(
         &mut self,
         uid: u64,
@@ -180,6 +187,7 @@ impl<'a> PendingChanges<'a> {
     }
 
     /// Reads the stored outcomes of a request, including those added by this batch.
+    // RENAME: stored_outcomes
     pub(super) fn outcomes_of(&self, scope: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
         outcomes::find_by_request(&self.staged, self.forgotten, scope, request_id)
     }
@@ -211,9 +219,9 @@ impl<'a> PendingChanges<'a> {
     }
 }
 
-/// Whether an outcome is stored for retries. A rejection is not stored if the request will be sent again and may
-/// succeed.
-fn is_final(outcome: &ImageOutcome, request_scope: u64) -> bool {
+/// Whether an outcome should be stored for retries. Every outcome is, except for rejections after which the request
+/// will be sent again and may succeed.
+fn should_store_outcome(outcome: &ImageOutcome, request_scope: u64) -> bool {
     match outcome.rejection() {
         // The images belong to another group now, or will arrive here later.
         ImageRejection::SlotsMoved => false,

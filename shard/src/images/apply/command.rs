@@ -1,4 +1,7 @@
 //! Encodes commands for the Raft log, decodes their outcomes, and fingerprints requests so that retries are recognized.
+//!
+//! An *outcome* is the result of a command, which is stored so that a retry gets the same response. Image IDs hash to
+//! *slots*, which are assigned to shard groups.
 
 use bytes::Bytes;
 use omma_common::slot::slot_of;
@@ -11,12 +14,13 @@ use prost::Message;
 use crate::images::store::etag::{hash_bytes, hash_client_data};
 pub use crate::images::store::keys::RECORDS_PER_COMMAND;
 
-/// Number of low bits of a part (see [`parts`]) that hold the image's fingerprint. The high bits hold its slot.
-const PART_BITS: u32 = 52;
+/// Number of low bits of an image fingerprint that hold the hash. The high bits hold the image's slot.
+const IMAGE_HASH_BITS: u32 = 52;
 /// Length of a request's [`fingerprint`].
 const FINGERPRINT_BYTES: usize = 16;
 
 /// Builds a command whose request ID is scoped to its collection. An empty `request_id` disables retry detection.
+// RENAME: build
 pub(crate) fn new(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
     ImageCommand {
         request_id: request_id.to_owned(),
@@ -72,7 +76,7 @@ fn hash_deletion(hasher: &mut blake3::Hasher, delete: &DeleteRecords, id: &str) 
     }
 }
 
-/// Hashes the write of one image. If the record has an `intent`, that replaces the hash of its contents.
+/// Hashes the write of one image. If the record has a `request_fingerprint`, that is hashed instead of its contents.
 fn hash_write(hasher: &mut blake3::Hasher, upsert: &UpsertRecords, record: &UpsertRecord) {
     hash_bytes(hasher, record.id.as_bytes());
     if !record.request_fingerprint.is_empty() {
@@ -91,31 +95,36 @@ fn hash_write(hasher: &mut blake3::Hasher, upsert: &UpsertRecords, record: &Upse
     }
 }
 
-/// Extracts the slot from a value returned by [`parts`].
-pub(in crate::images) fn slot_of_part(part: u64) -> u16 {
-    (part >> PART_BITS) as u16
+/// Extracts the slot from a value returned by [`image_fingerprints`].
+pub(in crate::images) fn slot_of_part(fingerprint: u64) -> u16 {
+    (fingerprint >> IMAGE_HASH_BITS) as u16
 }
 
-/// Computes one *part* for each image of a request: a 64-bit value with the image's slot and a fingerprint of its
-/// write.
+/// Computes a 64-bit fingerprint for each image of a request. It combines the image's slot with a hash of what the
+/// request does to the image.
 ///
-/// Parts let a group recognize a retry even if a slot move has changed how the request is split across groups.
+/// These fingerprints let a group recognize a retry even if resharding has changed how the request is split across
+/// groups.
+// RENAME: image_fingerprints
 pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {
     match command {
         Command::Upsert(upsert) => {
-            let to_part = |record: &UpsertRecord| part(b"put", &record.id, |hasher| hash_write(hasher, upsert, record));
-            upsert.records.iter().map(to_part).collect()
+            let to_fingerprint = |record: &UpsertRecord| {
+                image_fingerprint(b"put", &record.id, |hasher| hash_write(hasher, upsert, record))
+            };
+            upsert.records.iter().map(to_fingerprint).collect()
         }
         Command::Delete(delete) => {
-            let to_part = |id: &String| part(b"delete", id, |hasher| hash_deletion(hasher, delete, id));
-            delete.ids.iter().map(to_part).collect()
+            let to_fingerprint =
+                |id: &String| image_fingerprint(b"delete", id, |hasher| hash_deletion(hasher, delete, id));
+            delete.ids.iter().map(to_fingerprint).collect()
         }
         _ => Vec::new(),
     }
 }
 
-/// Computes the part for the image `id`. `hash_operation` hashes what the request does to that image.
-fn part(kind: &[u8], id: &str, hash_operation: impl Fn(&mut blake3::Hasher)) -> u64 {
+/// Computes the fingerprint for the image `id`. `hash_operation` hashes what the request does to that image.
+fn image_fingerprint(kind: &[u8], id: &str, hash_operation: impl Fn(&mut blake3::Hasher)) -> u64 {
     let mut hasher = blake3::Hasher::new();
     hash_bytes(&mut hasher, kind);
     hash_operation(&mut hasher);
@@ -125,10 +134,11 @@ fn part(kind: &[u8], id: &str, hash_operation: impl Fn(&mut blake3::Hasher)) -> 
         .first_chunk::<8>()
         .map_or(0, |bytes| u64::from_le_bytes(*bytes));
 
-    (u64::from(slot_of(id)) << PART_BITS) | (prefix >> (u64::BITS - PART_BITS))
+    (u64::from(slot_of(id)) << IMAGE_HASH_BITS) | (prefix >> (u64::BITS - IMAGE_HASH_BITS))
 }
 
 /// The outcome of a command that was rejected and had no effect.
+// RENAME: rejection_outcome
 pub(in crate::images) fn rejected(reason: ImageRejection) -> ImageOutcome {
     ImageOutcome {
         rejection: reason as i32,
@@ -183,13 +193,13 @@ mod tests {
         );
 
         // Without image content, the embeddings come from the client.
-        let sent = fingerprint_with(|record| record.content_digest = Bytes::new());
-        assert_ne!(sent, base);
+        let with_client_embeddings = fingerprint_with(|record| record.content_digest = Bytes::new());
+        assert_ne!(with_client_embeddings, base);
         let other = fingerprint_with(|record| {
             record.content_digest = Bytes::new();
             overwrite_value(record, FIRST);
         });
-        assert_ne!(other, sent);
+        assert_ne!(other, with_client_embeddings);
 
         let delete = |ids: &[&str]| {
             fingerprint(&Command::Delete(DeleteRecords {

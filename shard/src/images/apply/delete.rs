@@ -1,4 +1,6 @@
 //! Applies deletes, and drops collections.
+//!
+//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
 
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRejection};
@@ -53,6 +55,7 @@ impl PendingChanges<'_> {
 
     /// Deletes an image on behalf of a slot move, without checking that its slot is writable. Returns whether it
     /// existed.
+    // RENAME: delete_for_slot_move
     pub(super) fn delete_id(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
         if self.is_dropped(uid) != Some(false) {
             return Ok(false);

@@ -26,6 +26,7 @@ impl PendingChanges<'_> {
     /// Field IDs only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is
     /// added. A field that `new` lacks is dropped only if its ID is at most `new.last_id`. The values of dropped fields
     /// are removed in the background.
+    // RENAME: merge_schema
     pub(super) fn set_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
         if self.is_dropped(uid) == Some(true) {
             return Err(ImageRejection::CollectionDropped);
@@ -74,10 +75,12 @@ impl PendingChanges<'_> {
         Ok(())
     }
 
-    /// Merges the schema like [`Self::set_schema`], but rejects a schema that lacks the newest fields.
+    /// Merges the schema like [`Self::merge_schema`], but rejects a schema that lacks the newest fields.
     ///
-    /// Commands that carry computed values need this check. The job that backfills a new field may already have passed
-    /// their images, which would then never get a value for it.
+    /// Commands that carry computed values need this check. If they were prepared with a stale schema, their images
+    /// lack the new field. The backfill job may already have moved past these images, so nothing would ever compute the
+    /// value.
+    // RENAME: merge_schema_unless_stale
     pub(super) fn set_current_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
         self.set_schema(uid, new)?;
         let is_current = new.last_id >= schema_of(self.writer(uid).collection).last_id;
@@ -89,18 +92,18 @@ impl PendingChanges<'_> {
     }
 
     /// Stores the values that a job has computed for one field, and returns the effect on each document.
-    pub(super) fn set_fields(&mut self, uid: u64, index: u64, set: SetFields) -> Result<ImageOutcome, StateError> {
-        let schema = set.schema.unwrap_or_default();
+    pub(super) fn set_fields(&mut self, uid: u64, index: u64, command: SetFields) -> Result<ImageOutcome, StateError> {
+        let schema = command.schema.unwrap_or_default();
         let to_record = |computed: &ComputedValue| {
             let mut values = computed.dependents.clone();
-            values.insert(set.field_id, computed.value.clone());
+            values.insert(command.field_id, computed.value.clone());
             UpsertRecord {
                 values,
                 mode: UpsertMode::Update.into(),
                 ..UpsertRecord::default()
             }
         };
-        let records: Vec<_> = set.values.iter().map(to_record).collect();
+        let records: Vec<_> = command.values.iter().map(to_record).collect();
         if schema.last_id == 0 || is_malformed(&schema, &records) {
             return Ok(rejected(ImageRejection::Invalid));
         }
@@ -110,15 +113,16 @@ impl PendingChanges<'_> {
 
         let mut writer = self.writer(uid);
         let mut effects = Vec::new();
-        // Only used by a deliberately injected bug, which gives the values of a deleted document to the next one.
+        // Only used by fault injection in tests, which stores the values of a deleted document in the next document.
         let mut stale_values = None;
-        for (position, (computed, record)) in set.values.iter().zip(records).enumerate() {
+        for (position, (computed, record)) in command.values.iter().zip(records).enumerate() {
             let values = stale_values.take().unwrap_or(record.values);
             if broken::stores_stale_vectors() && writer.images().record(computed.doc)?.is_none() {
                 stale_values = Some(values.clone());
             }
 
-            let effect = writer.set_computed(keys::version(index, position), set.field_id, computed, values)?;
+            let effect =
+                writer.write_computed_values(keys::version(index, position), command.field_id, computed, values)?;
             effects.push(effect as i32);
         }
         Ok(ImageOutcome {
@@ -133,7 +137,7 @@ impl Writer<'_, '_> {
     ///
     /// Returns `Unspecified`, and writes nothing, if the field or the document is gone, the slot is not writable, or
     /// the input of the computation has changed since the job read it.
-    fn set_computed(
+    fn write_computed_values(
         &mut self,
         version: Version,
         field: FieldId,

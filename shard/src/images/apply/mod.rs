@@ -30,10 +30,14 @@ use super::{DocId, digest_history};
 use crate::format::{message_with_checksum, with_checksum};
 use crate::group::state_machine::{CommittedEntry, StateError};
 
-/// Applies `entries` as one batch, and stores the Raft state `raft` in the same write.
+/// Applies `entries` as one batch, and stores `raft_state` in the same write.
 ///
 /// Returns the encoded outcome of each entry. Entries without a command have an empty outcome.
-pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes) -> Result<Vec<Bytes>, StateError> {
+pub(super) fn apply(
+    data: &ReplicaData,
+    entries: &[CommittedEntry],
+    raft_state: &Bytes,
+) -> Result<Vec<Bytes>, StateError> {
     let Some(applied) = entries.last().map(|entry| entry.index) else {
         return Ok(Vec::new());
     };
@@ -58,14 +62,14 @@ pub(super) fn apply(data: &ReplicaData, entries: &[CommittedEntry], raft: &Bytes
         }
     }
 
-    commit(data, changes, applied, raft)?;
+    commit(data, changes, applied, raft_state)?;
     data.digest_history.lock().add(digests);
     Ok(outcomes)
 }
 
 /// Writes the changes of all entries up to log index `applied`, and makes them visible. The caller holds the apply
 /// lock.
-fn commit(data: &ReplicaData, changes: PendingChanges<'_>, applied: u64, raft: &Bytes) -> Result<(), StateError> {
+fn commit(data: &ReplicaData, changes: PendingChanges<'_>, applied: u64, raft_state: &Bytes) -> Result<(), StateError> {
     let PendingChanges {
         staged,
         collections,
@@ -91,7 +95,7 @@ fn commit(data: &ReplicaData, changes: PendingChanges<'_>, applied: u64, raft: &
             indexes.changed.fetch_add(changed_count as u64, Ordering::Relaxed);
         }
     }
-    batch.insert(keys::RAFT, with_checksum(raft));
+    batch.insert(keys::RAFT, with_checksum(raft_state));
     batch.insert(keys::APPLIED, with_checksum(&applied.to_be_bytes()));
 
     data.recent_events.lock().note(applied, subscriptions);

@@ -1,8 +1,9 @@
 //! Recognizes retries of requests that were already executed. This module does no I/O.
 //!
-//! A retry is usually an identical command, which its fingerprint identifies. After a slot move, however, the
-//! coordinator may split the request across groups differently. Each image is then looked up separately, by its *part*
-//! (see [`super::command::parts`]).
+//! Each attempt of a request stores its result, called an *outcome*. A retry is usually an identical command, which the
+//! request's fingerprint identifies. After resharding, however, the coordinator may split the request across groups
+//! differently. Each image is then looked up separately, by its own fingerprint (see
+//! [`super::command::image_fingerprints`]). An outcome lists these per-image fingerprints as its *parts*.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::ControlFlow;
@@ -33,9 +34,13 @@ pub(in crate::images) type Effect = i32;
 /// Otherwise returns `Continue` with the known effect on each image, or `None` for an image that is new. The list is
 /// empty if there are no stored outcomes.
 ///
-/// `may_be_new` tells whether the image with a given part can be new although others in the request are known. Any
-/// image can be new if every stored outcome is partial or was imported from another group, because this group may not
-/// have received its whole share of the request yet.
+/// An unknown image normally means that a different request is reusing the ID. There are two exceptions:
+///
+/// - `may_be_new` returns `true` for the image, for example because it belonged to another group during the first
+///   attempt.
+/// - Every stored outcome covers only some of the request, or was imported from another group. This group may then not
+///   have received all of its images yet.
+// RENAME: match_earlier_attempts
 pub(super) fn look_up(
     stored: &[StoredOutcome],
     fingerprint: &Bytes,
@@ -52,7 +57,8 @@ pub(super) fn look_up(
     // Without these limits, a client could keep adding images under one request ID forever.
     let stored_parts: usize = stored.iter().map(|outcome| outcome.parts.len()).sum();
     let has_room = stored.len() < MAX_OUTCOMES && stored_parts <= MAX_PARTS;
-    let accepts_new_images = has_room && stored.iter().all(|outcome| outcome.position > 0 || outcome.is_partial);
+    let is_imported = |outcome: &StoredOutcome| outcome.position > 0;
+    let accepts_new_images = has_room && stored.iter().all(|outcome| is_imported(outcome) || outcome.is_partial);
 
     let effects = known_effects(stored, parts);
     let is_same_request = parts
@@ -81,6 +87,7 @@ pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) 
 /// Merges the duplicates reported by the `stored` outcomes with those found for the images in the `remaining` command.
 ///
 /// The result is sorted by image ID. If an image appears in both, the stored report takes precedence.
+// RENAME: merge_duplicates
 pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<&Command>) -> Vec<DuplicatesOfImage> {
     let records = if let Some(Command::Upsert(upsert)) = remaining {
         &upsert.records[..]
@@ -103,7 +110,8 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<
     by_id.into_values().collect()
 }
 
-/// The remarks in the `stored` outcomes, by image ID.
+/// The per-image details in the `stored` outcomes, such as why an image was not written, by image ID.
+// RENAME: record_details
 pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordDetails> {
     stored
         .iter()
@@ -129,6 +137,7 @@ fn parts_and_effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
 }
 
 /// Removes the images with a `known` effect from `command`. Returns `None` if no image is left.
+// RENAME: remaining_command
 pub(super) fn remaining(mut command: Command, known: &[Option<Effect>]) -> Option<Command> {
     if !known.is_empty() && known.iter().all(Option::is_some) {
         return None;
@@ -151,7 +160,7 @@ fn retain_new<T>(items: &mut Vec<T>, known: &[Option<Effect>]) {
     items.retain(|_| effects.next().is_none_or(Option::is_none));
 }
 
-/// Merges the `known` effects with the `outcome` of the [`remaining`] command, in the order of the original request.
+/// Merges the `known` effects with the `outcome` of the [`remaining_command`], in the order of the original request.
 pub(super) fn merge_outcomes(outcome: ImageOutcome, known: &[Option<Effect>], is_delete: bool) -> ImageOutcome {
     if outcome.rejection() != ImageRejection::Unspecified || known.iter().all(Option::is_none) {
         return outcome;
@@ -215,18 +224,18 @@ mod tests {
         stored
     }
 
-    type Found = ControlFlow<Bytes, Vec<Option<Effect>>>;
+    type LookupResult = ControlFlow<Bytes, Vec<Option<Effect>>>;
 
     /// Looks up a request, treating the parts from 100 on as belonging to slots that moved here.
-    fn look_up_request(stored: &[StoredOutcome], fingerprint: u8, parts: &[u64]) -> Found {
+    fn look_up_request(stored: &[StoredOutcome], fingerprint: u8, parts: &[u64]) -> LookupResult {
         look_up(stored, &vec![fingerprint].into(), parts, |part| part >= 100)
     }
 
-    fn id_reused() -> Found {
+    fn id_reused() -> LookupResult {
         Break(rejected(ImageRejection::RequestIdReused).encode_to_vec().into())
     }
 
-    fn is_exact_retry(found: Found) -> bool {
+    fn is_exact_retry(found: LookupResult) -> bool {
         found.is_break() && found != id_reused()
     }
 
@@ -237,7 +246,8 @@ mod tests {
         let both = outcomes(&[(1, &[5, 6], &[Created, Updated]), (2, &[101], &[Updated])]);
         assert_eq!(look_up_request(&outcomes(&[]), 1, &[5]), Continue(vec![]));
         assert!(is_exact_retry(look_up_request(&both, 2, &[101])));
-        let effects = |all: &[WriteEffect]| Found::Continue(all.iter().map(|effect| Some(*effect as i32)).collect());
+        let effects =
+            |all: &[WriteEffect]| LookupResult::Continue(all.iter().map(|effect| Some(*effect as i32)).collect());
         assert_eq!(look_up_request(&both, 3, &[6]), effects(&[Updated]));
         assert_eq!(
             look_up_request(&both, 3, &[101, 5, 6]),
@@ -318,8 +328,8 @@ mod tests {
         let known = [None, Some(1), None];
         assert_eq!(ids(remaining(delete.clone(), &known).unwrap()), ["a", "c"]);
         assert!(remaining(delete, &[Some(1); 3]).is_none());
-        let whole = merge_outcomes(delete_outcome(vec![false, true]), &known, true);
-        assert_eq!((whole.deleted_count, whole.existed), (2, vec![false, true, true]));
+        let merged = merge_outcomes(delete_outcome(vec![false, true]), &known, true);
+        assert_eq!((merged.deleted_count, merged.existed), (2, vec![false, true, true]));
         let rejection = ImageOutcome {
             rejection: ImageRejection::SlotsMoved.into(),
             ..ImageOutcome::default()

@@ -1,4 +1,6 @@
-//! Applies the commands that move slots between groups.
+//! Applies the commands that move slots between shard groups.
+//!
+//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group.
 
 use std::sync::Arc;
 
@@ -21,15 +23,16 @@ impl PendingChanges<'_> {
     /// otherwise.
     fn change_slots<T>(&mut self, change: impl FnOnce(&mut Slots) -> Option<T>) -> Option<T> {
         let mut slots = (*self.slots).clone();
-        let changed = change(&mut slots)?;
+        let result = change(&mut slots)?;
         self.staged
             .batch
             .insert(keys::SLOTS, message_with_checksum(&slots.to_stored()));
         self.slots = Arc::new(slots);
-        Some(changed)
+        Some(result)
     }
 
     /// Advances a slot move by one step, or rejects the step if it is out of order.
+    // RENAME: advance_slot_move
     pub(super) fn step_slots(&mut self, index: u64, step: &StepSlots) -> ImageOutcome {
         match self.change_slots(|slots| slots.step(index, step)) {
             Some(()) => ImageOutcome::default(),
@@ -38,6 +41,7 @@ impl PendingChanges<'_> {
     }
 
     /// Imports a batch of changes from the source group of a slot move. Rejects the batch if it is out of order.
+    // RENAME: import_moved_records
     pub(super) fn import(&mut self, uid: u64, index: u64, import: ImportRecords) -> Result<ImageOutcome, StateError> {
         let ImportRecords {
             move_id,
@@ -56,29 +60,38 @@ impl PendingChanges<'_> {
         if is_malformed(&schema, &records) {
             return Ok(rejected(ImageRejection::Invalid));
         }
-        let Some(arriving) = self.change_slots(|slots| slots.import(move_id, from, to, records.len())) else {
+        let Some(arriving_slots) = self.change_slots(|slots| slots.import(move_id, from, to, records.len())) else {
             return Ok(rejected(ImageRejection::OutOfOrder));
         };
 
-        for dropped in dropped_uids {
-            if self.is_dropped(dropped) != Some(true) {
-                self.drop_collection(dropped);
+        for dropped_uid in dropped_uids {
+            if self.is_dropped(dropped_uid) != Some(true) {
+                self.drop_collection(dropped_uid);
             }
         }
-        for id in removed_ids.into_iter().filter(|id| arriving.contains(slot_of(id))) {
+        for id in removed_ids
+            .into_iter()
+            .filter(|id| arriving_slots.contains(slot_of(id)))
+        {
             self.delete_id(uid, &id)?;
         }
 
         if !records.is_empty() && self.set_schema(uid, &schema).is_ok() {
             for (position, record) in records.into_iter().enumerate() {
-                if !arriving.contains(slot_of(&record.id)) {
+                if !arriving_slots.contains(slot_of(&record.id)) {
                     continue;
                 }
-                // The image must inherit nothing from an earlier import of its ID: the source may have deleted that one
-                // since.
+                // Delete any copy of the image from an earlier batch, so that the new copy inherits none of its values.
+                // The source group may have deleted and recreated the image in the meantime.
                 self.delete_id(uid, &record.id)?;
-                self.writer(uid)
-                    .upsert(keys::version(index, position), &record, 0, &Expiry::default())?;
+                // The record carries its original creation time, so the time of this write is not needed.
+                let write_micros = 0;
+                self.writer(uid).upsert(
+                    keys::version(index, position),
+                    &record,
+                    write_micros,
+                    &Expiry::default(),
+                )?;
             }
         }
 
@@ -104,6 +117,7 @@ impl PendingChanges<'_> {
     }
 
     /// Deletes images whose slots have moved to another group. Ids in other slots are ignored.
+    // RENAME: purge_moved_records
     pub(super) fn purge(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
         let mut deleted_count = 0;
         for id in purge.ids {

@@ -1,6 +1,7 @@
 //! Applies upserts and attribute updates.
 //!
-//! The new state of an image is computed by [`successor`] for an upsert, and by [`updated`] for an attribute update.
+//! The new state of an image is computed by [`successor`] for an upsert, and by [`apply_update`] for an attribute
+//! update.
 
 use bytes::Bytes;
 use omma_common::ids::{FieldId, GroupId};
@@ -25,8 +26,10 @@ use crate::images::store::keys::{self, Version};
 use crate::images::{Document, Expiry, schema_of};
 
 impl PendingChanges<'_> {
-    /// Applies a batch of writes. A rejection applies to the whole batch; other preconditions are checked for each
-    /// image.
+    /// Applies a batch of writes.
+    ///
+    /// The whole batch is rejected if it is malformed, was prepared from stale data, or was sent to the wrong group. A
+    /// failed client precondition, such as an etag, skips only the affected image.
     pub(super) fn upsert(&mut self, uid: u64, index: u64, upsert: UpsertRecords) -> Result<ImageOutcome, StateError> {
         let UpsertRecords {
             schema,
@@ -51,7 +54,8 @@ impl PendingChanges<'_> {
 
         let mut writer = self.writer(uid);
         if let Some(last_subscription_id) = last_subscription_id {
-            // The images were not matched against a subscription that an earlier write already knew.
+            // The leader matches images against all subscriptions before it proposes a write. Reject the write if a
+            // newer subscription exists, because that subscription would miss its events.
             if last_subscription_id < writer.collection.last_subscription_id {
                 return Ok(rejected(ImageRejection::StaleSchema));
             }
@@ -72,7 +76,7 @@ impl PendingChanges<'_> {
             let version = keys::version(index, position);
             // Timestamps one microsecond apart preserve the order of the images in a request.
             let write_micros = write_micros.saturating_add(position as i64);
-            let (effect, remark) = match &record.update {
+            let (effect, details) = match &record.update {
                 Some(update) => {
                     writer.update_attributes(version, &record, update, limits.unwrap_or_default(), &expiry)?
                 }
@@ -83,8 +87,8 @@ impl PendingChanges<'_> {
                 writer.add_match_events(&record, group_id, version, write_micros);
             }
             outcome.effects.push(effect as i32);
-            if remark != RecordDetails::default() {
-                outcome.details.insert(record.id, remark);
+            if details != RecordDetails::default() {
+                outcome.details.insert(record.id, details);
             }
         }
         Ok(outcome)
@@ -92,22 +96,22 @@ impl PendingChanges<'_> {
 }
 
 /// The result of writing one record. The effect is `Unspecified` if the record was not written.
-type Written = (WriteEffect, RecordDetails);
+type WriteResult = (WriteEffect, RecordDetails);
 
-fn not_written(problem: RecordProblem) -> Written {
-    let remark = RecordDetails {
+fn not_written(problem: RecordProblem) -> WriteResult {
+    let details = RecordDetails {
         problem: problem.into(),
         ..RecordDetails::default()
     };
-    (WriteEffect::Unspecified, remark)
+    (WriteEffect::Unspecified, details)
 }
 
 /// Whether the etag precondition of `write` holds, if it has one. An image that does not exist has the empty etag.
-fn has_expected_etag(schema: &StoredSchema, live: Option<&Document>, write: &UpsertRecord) -> bool {
+fn has_expected_etag(schema: &StoredSchema, existing: Option<&Document>, write: &UpsertRecord) -> bool {
     let Some(expected) = &write.expected_etag else {
         return true;
     };
-    match live {
+    match existing {
         Some(image) => *expected == etag::compute(schema, &image.record.content_digest, &image.values),
         None => expected.is_empty(),
     }
@@ -117,13 +121,13 @@ impl Writer<'_, '_> {
     /// Stores an event for each subscription that `record` matched. `origin` is the ID of the group that wrote it.
     fn add_match_events(&mut self, record: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
         for matched in &record.matches {
-            let place = EventPosition {
+            let position = EventPosition {
                 subscription_id: matched.subscription_id,
                 origin,
                 key: version,
             };
             self.add_event(&StoredEvent {
-                position: Some(place),
+                position: Some(position),
                 image_id: record.id.clone(),
                 score: matched.score,
                 r#box: matched.r#box,
@@ -155,11 +159,11 @@ impl Writer<'_, '_> {
         update: &AttributeUpdate,
         limits: AttributeLimits,
         expiry: &Expiry,
-    ) -> Result<Written, StateError> {
+    ) -> Result<WriteResult, StateError> {
         let images = self.images();
         let schema = schema_of(self.collection);
         let Some(doc) = images.doc_of(&write.id)? else {
-            return Ok(Written::default());
+            return Ok(WriteResult::default());
         };
 
         let record = images.known_record(doc)?;
@@ -174,7 +178,7 @@ impl Writer<'_, '_> {
         let old = images.with_values(doc, record, needed_fields)?;
 
         if expiry.includes(&old.values) || !has_expected_etag(schema, Some(&old), write) {
-            return Ok(Written::default());
+            return Ok(WriteResult::default());
         }
         if write.fails_condition {
             return Ok(not_written(RecordProblem::ConditionNotMet));
@@ -190,36 +194,37 @@ impl Writer<'_, '_> {
         })
     }
 
-    /// Creates, replaces or updates one image. `now` is the time of the write, in microseconds since the Unix epoch.
+    /// Creates, replaces or updates one image. `write_micros` is the time of the write, in microseconds since the Unix
+    /// epoch.
     pub(super) fn upsert(
         &mut self,
         version: Version,
         write: &UpsertRecord,
-        now: i64,
+        write_micros: i64,
         expiry: &Expiry,
-    ) -> Result<Written, StateError> {
+    ) -> Result<WriteResult, StateError> {
         let old = self.find(&write.id)?;
         let schema = schema_of(self.collection);
 
         // Treat an expired image as absent, so that the result does not depend on whether it has been deleted yet.
-        let live = old.as_ref().filter(|old| !expiry.includes(&old.values));
-        let next = successor(schema, live.map(Document::as_predecessor), write);
-        let Some(next) = next.filter(|_| has_expected_etag(schema, live, write)) else {
-            return Ok(Written::default());
+        let existing = old.as_ref().filter(|old| !expiry.includes(&old.values));
+        let next = successor(schema, existing.map(Document::as_predecessor), write);
+        let Some(next) = next.filter(|_| has_expected_etag(schema, existing, write)) else {
+            return Ok(WriteResult::default());
         };
-        if write.keeps_content && live.is_some_and(|old| !old.record.content_digest.is_empty()) {
+        if write.keeps_content && existing.is_some_and(|old| !old.record.content_digest.is_empty()) {
             return Ok(not_written(RecordProblem::HasContent));
         }
 
-        let dropped_field_ids = live
+        let dropped_field_ids = existing
             .map(|old| dropped_fields(schema, &old.values, write, &next.values))
             .unwrap_or_default();
-        match live {
+        match existing {
             Some(old) if next.is_same_document => self.update(old, version, next.values),
             _ => {
-                let inherited = live.map_or(now, |old| old.record.create_micros);
+                let default_create_micros = existing.map_or(write_micros, |old| old.record.create_micros);
                 let create_micros = if write.create_micros == 0 {
-                    inherited
+                    default_create_micros
                 } else {
                     write.create_micros
                 };
@@ -235,11 +240,11 @@ impl Writer<'_, '_> {
             }
         }
 
-        let remark = RecordDetails {
+        let details = RecordDetails {
             dropped_field_ids,
             ..RecordDetails::default()
         };
-        Ok((next.effect, remark))
+        Ok((next.effect, details))
     }
 }
 

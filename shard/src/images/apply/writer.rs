@@ -1,7 +1,10 @@
 //! Inserts, updates and removes the documents of one collection.
 //!
-//! Every change goes through [`Writer`], which keeps three things consistent: the table, the pending index updates, and
-//! the change log of a slot move.
+//! Every change goes through [`CollectionWriter`], which keeps three things consistent: the table, the pending index
+//! updates, and the change log of a slot move.
+//!
+//! A *document* is a stored image. Image IDs hash to *slots*, and a *slot move* transfers some slots, with their
+//! images, to another shard group.
 
 use std::collections::HashSet;
 
@@ -23,9 +26,10 @@ use crate::images::{DocId, Document, schema_of};
 use crate::store::Staged;
 
 /// Approximate overhead in bytes of a table entry, excluding its value.
-const ENTRY_BYTES: usize = 32;
+const ENTRY_OVERHEAD_BYTES: usize = 32;
 
 /// Mutable access to one collection within a batch of pending changes.
+// RENAME: CollectionWriter
 pub(super) struct Writer<'w, 'a> {
     pub(super) collection: &'w mut StoredCollection,
     pub(super) staged: &'w mut Staged<'a>,
@@ -45,6 +49,7 @@ impl<'a> Writer<'_, 'a> {
     }
 
     /// Looks up an image by ID, and loads all of its values.
+    // RENAME: find_document
     pub(super) fn find(&self, id: &str) -> Result<Option<Document>, StateError> {
         self.images().find(id, self.images().all_fields())
     }
@@ -67,7 +72,7 @@ impl<'a> Writer<'_, 'a> {
     /// Removes a document. `old` must have been loaded with all of its values.
     pub(super) fn remove(&mut self, old: &Document) {
         remove_record(&mut self.staged.batch, self.collection, old.doc, &old.record);
-        *self.removed_bytes += (2 * ENTRY_BYTES + old.record.id.len() + old.record.encoded_len()) as u64;
+        *self.removed_bytes += (2 * ENTRY_OVERHEAD_BYTES + old.record.id.len() + old.record.encoded_len()) as u64;
         self.index_changes.push(IndexChange::Remove(old.doc));
 
         for (field, value) in old.stored_values() {
@@ -126,7 +131,7 @@ impl<'a> Writer<'_, 'a> {
 
     fn delete_value(&mut self, field: FieldId, doc: DocId, value: &StoredValue) {
         remove_value(&mut self.staged.batch, self.collection, field, doc, value);
-        *self.removed_bytes += (ENTRY_BYTES + value.bytes.len()) as u64;
+        *self.removed_bytes += (ENTRY_OVERHEAD_BYTES + value.bytes.len()) as u64;
         if has_vector_index(self.collection, field) {
             self.index_changes.push(IndexChange::RemoveEmbeddings {
                 field,

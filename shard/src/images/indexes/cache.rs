@@ -4,8 +4,9 @@
 //! microseconds each, mostly spent on CPU cache misses. For all candidates together, that costs more than the graph
 //! search.
 //!
-//! Entries are keyed by version, and a version's value never changes, so they cannot become stale. The cache does not
-//! know in which snapshots a version is visible; the caller checks that.
+//! Entries are keyed by *version*, the position in the Raft log of the write that stored the value. Each write has a
+//! new version, so entries cannot become stale. The cache does not know which snapshots can see a version; the caller
+//! checks that.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -55,7 +56,8 @@ impl RecordCache {
         )))
     }
 
-    /// Creates a namespace for one table. It shares the cache's capacity with other parts, but none of their entries.
+    /// Creates a namespace for one table. Namespaces share the cache's capacity, but none of their entries.
+    // RENAME: new_namespace
     pub(in crate::images) fn part(&self) -> CachePart {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         CachePart {
@@ -101,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_share_the_memory_but_no_entries() {
+    fn namespaces_share_the_memory_but_no_entries() {
         let cache = RecordCache::new(1 << 20);
         let ours = cache.part();
         let theirs = cache.part();
@@ -111,8 +113,8 @@ mod tests {
         assert!(ours.get((1, 1, 1)).is_none());
 
         for version in 0..10_000 {
-            let part = if version % 2 == 0 { &ours } else { &theirs };
-            part.insert((1, 1, version), record());
+            let namespace = if version % 2 == 0 { &ours } else { &theirs };
+            namespace.insert((1, 1, version), record());
         }
         assert!((1 << 19..=1 << 20).contains(&cache.0.weight()), "{}", cache.0.weight());
     }

@@ -49,9 +49,10 @@ pub(in crate::images) enum IndexChange {
 }
 
 /// The updates of one batch that have not been applied to the attribute index yet.
+// RENAME: DeferredBatch
 pub(in crate::images) struct Deferred {
     /// The last log index of the batch.
-    applied: u64,
+    applied_index: u64,
     changes: Vec<IndexChange>,
     /// A snapshot of the table after the batch. Present only if the batch drops a field.
     table: Option<TableView>,
@@ -60,8 +61,9 @@ pub(in crate::images) struct Deferred {
 impl Indexes {
     /// Queues the updates of the batch that was just written to `table`.
     ///
-    /// Returns whether the whole queue can be applied quickly, which it can unless it drops a field.
-    pub(in crate::images) fn defer(&self, applied: u64, changes: Vec<IndexChange>, table: &Table) -> bool {
+    /// Returns `true` if the whole queue is cheap to apply, and `false` if any queued update drops a field.
+    // RENAME: enqueue_updates
+    pub(in crate::images) fn defer(&self, applied_index: u64, changes: Vec<IndexChange>, table: &Table) -> bool {
         let drops_field = changes
             .iter()
             .any(|change| matches!(change, IndexChange::DropAttribute(_)));
@@ -69,7 +71,7 @@ impl Indexes {
 
         let mut deferred = self.deferred.lock();
         deferred.push_back(Deferred {
-            applied,
+            applied_index,
             changes,
             table,
         });
@@ -106,19 +108,29 @@ impl Indexes {
             .sum()
     }
 
-    /// Whether any update up to log index `applied` is still queued.
-    pub(in crate::images) fn is_behind(&self, applied: u64) -> bool {
+    /// Whether any update up to log index `applied_index` is still queued.
+    // RENAME: has_deferred_updates
+    pub(in crate::images) fn is_behind(&self, applied_index: u64) -> bool {
         self.deferred
             .lock()
             .front()
-            .is_some_and(|batch| batch.applied <= applied)
+            .is_some_and(|batch| batch.applied_index <= applied_index)
     }
 
-    /// Applies the queued updates up to log index `applied` to `attributes`, the write-locked attribute index.
+    /// Applies the queued updates up to log index `applied_index` to `attributes`, the write-locked attribute index.
     ///
     /// If the table cannot be read, the failed batch stays queued.
-    pub(in crate::images) fn catch_up(&self, attributes: &mut AttributeIndex, applied: u64) -> Result<(), StateError> {
-        let pop_next = || self.deferred.lock().pop_front_if(|batch| batch.applied <= applied);
+    // RENAME: apply_deferred
+    pub(in crate::images) fn catch_up(
+        &self,
+        attributes: &mut AttributeIndex,
+        applied_index: u64,
+    ) -> Result<(), StateError> {
+        let pop_next = || {
+            self.deferred
+                .lock()
+                .pop_front_if(|batch| batch.applied_index <= applied_index)
+        };
         while let Some(batch) = pop_next() {
             let restorations = match batch.restore_shadowed_attributes(self.uid) {
                 Ok(restorations) => restorations,
@@ -127,43 +139,46 @@ impl Indexes {
                     return Err(error);
                 }
             };
-            change_attributes(attributes, &batch.changes);
-            change_attributes(attributes, &restorations);
+            apply_to_attribute_index(attributes, &batch.changes);
+            apply_to_attribute_index(attributes, &restorations);
         }
         Ok(())
     }
 
-    /// Applies the queued updates up to log index `applied`, unless the attribute index is locked. Returns whether the
+    /// Applies the queued updates up to log index `applied_index`, unless the attribute index is locked. Returns
+    /// whether the
     /// index is now up to date.
-    pub(in crate::images) fn try_catch_up(&self, applied: u64) -> Result<bool, StateError> {
-        if !self.is_behind(applied) {
+    // RENAME: try_apply_deferred
+    pub(in crate::images) fn try_catch_up(&self, applied_index: u64) -> Result<bool, StateError> {
+        if !self.is_behind(applied_index) {
             return Ok(true);
         }
         let Some(mut attributes) = self.attributes.try_write() else {
             return Ok(false);
         };
-        self.catch_up(&mut attributes, applied)?;
+        self.catch_up(&mut attributes, applied_index)?;
         Ok(true)
     }
 
-    /// Read-locks the attribute index, after applying the queued updates up to log index `applied`, which must be
-    /// published.
+    /// Applies the queued updates up to log index `applied_index`, and then read-locks the attribute index. The entries
+    /// up to `applied_index` must already be visible to reads.
     pub(in crate::images) fn attributes_as_of(
         &self,
-        applied: u64,
+        applied_index: u64,
     ) -> Result<RwLockReadGuard<'_, AttributeIndex>, StateError> {
-        if self.is_behind(applied) {
-            self.catch_up(&mut self.attributes.write(), applied)?;
+        if self.is_behind(applied_index) {
+            self.catch_up(&mut self.attributes.write(), applied_index)?;
         }
         Ok(self.attributes.read())
     }
 }
 
 impl Deferred {
-    /// Returns updates that restore the client attributes that have the same name as a field that this batch drops.
+    /// Returns updates that restore client attributes that were removed along with a dropped field of the same name.
     ///
-    /// A write that raced with the creation of a field may have set an attribute of the same name. Dropping the field
-    /// removes that name from the whole index, but the attribute must survive.
+    /// Fields and attributes normally have different names, but a write that raced with the creation of a field may
+    /// have set an attribute with the field's name. Dropping the field removes that name from the whole index, so the
+    /// attribute has to be indexed again.
     fn restore_shadowed_attributes(&self, uid: u64) -> Result<Vec<IndexChange>, StateError> {
         let mut updates = Vec::new();
         for change in &self.changes {
@@ -196,7 +211,7 @@ impl Deferred {
 }
 
 /// Applies `changes` to an attribute index, ignoring those for vector indexes.
-fn change_attributes(index: &mut AttributeIndex, changes: &[IndexChange]) {
+fn apply_to_attribute_index(index: &mut AttributeIndex, changes: &[IndexChange]) {
     for change in changes {
         match change {
             IndexChange::Insert {

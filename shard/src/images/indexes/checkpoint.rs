@@ -19,18 +19,21 @@ use crate::images::store::keys::Version;
 use crate::store::StoreError;
 
 /// This file is written last. A folder without it is not a complete checkpoint.
-const MANIFEST: &str = "manifest";
+const MANIFEST_FILE: &str = "manifest";
 /// Temporary name of the manifest, which is renamed after it is complete and durable.
-const UNFINISHED_MANIFEST: &str = "manifest.new";
+const TEMP_MANIFEST_FILE: &str = "manifest.new";
 /// The subdirectory that holds the graphs and the attribute index.
-const FILES: &str = "files";
+const DATA_DIR: &str = "files";
+/// The radix in which a collection UID is written in a directory name.
+pub(in crate::images) const UID_RADIX: u32 = 16;
 
 /// What a checkpoint covers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::images) struct CheckpointExtent {
-    /// The checkpoint contains all live embeddings up to this version.
+    /// The checkpoint contains all live embeddings that were written up to this position in the Raft log.
     pub(in crate::images) watermark: Version,
     /// Number of embeddings in its graphs.
+    // RENAME: embedding_count
     pub(in crate::images) count: usize,
 }
 
@@ -70,7 +73,7 @@ pub(in crate::images) fn numbered_folders(folder: &Path, radix: u32) -> Result<V
 
 /// The sequence numbers of a collection's checkpoints on disk, in ascending order.
 fn sequence_numbers(folder: &Path, uid: u64) -> Result<Vec<u64>, StateError> {
-    Ok(numbered_folders(folder, 16)?
+    Ok(numbered_folders(folder, UID_RADIX)?
         .into_iter()
         .filter(|(checkpoint_uid, _)| *checkpoint_uid == uid)
         .map(|(_, number)| number)
@@ -85,30 +88,31 @@ pub(in crate::images) fn with_path(path: &Path) -> impl FnOnce(std::io::Error) -
 
 /// Writes a new checkpoint of a collection, and deletes the older ones.
 ///
-/// `export` is called for each of `fields`, and writes its graph. `attributes` is called last. It writes the attribute
-/// index, and must not return until all data in the indexes is durable in the table.
+/// `write_graph` is called for each of `fields`. `write_attributes` is called last. It writes the attribute index, and
+/// must not return until every indexed record is durable in the table.
 pub(in crate::images) fn write(
     folder: &Path,
     collection: &StoredCollection,
     fields: &[FieldId],
-    export: impl Fn(FieldId, &mut dyn Write) -> std::io::Result<Exported>,
-    attributes: impl Fn(&mut dyn Write) -> std::io::Result<()>,
+    write_graph: impl Fn(FieldId, &mut dyn Write) -> std::io::Result<Exported>,
+    write_attributes: impl Fn(&mut dyn Write) -> std::io::Result<()>,
 ) -> Result<CheckpointExtent, StateError> {
     let uid = collection.uid;
     let number = sequence_numbers(folder, uid)?.last().map_or(1, |last| last + 1);
     let path = path(folder, uid, number);
     fs::create_dir_all(&path).map_err(with_path(&path))?;
 
-    // Part 0 is the attribute index, and the graphs follow. The parts are written in descending order.
+    // The store holds numbered byte streams, called parts. Part 0 is the attribute index, and the graphs follow. The
+    // parts are written in descending order.
     let mut graphs: Vec<CheckpointGraph> = Vec::new();
-    let files = checkpoint_store::write(&path.join(FILES), 1 + fields.len() as u8, |part, out| {
+    let files = checkpoint_store::write(&path.join(DATA_DIR), 1 + fields.len() as u8, |part, out| {
         let Some(&field_id) = usize::from(part)
             .checked_sub(1)
             .and_then(|position| fields.get(position))
         else {
-            return attributes(out);
+            return write_attributes(out);
         };
-        let Exported { watermark, count } = export(field_id, out)?;
+        let Exported { watermark, count } = write_graph(field_id, out)?;
         graphs.insert(
             0,
             CheckpointGraph {
@@ -120,7 +124,7 @@ pub(in crate::images) fn write(
         Ok(())
     });
 
-    let covered = CheckpointExtent::from_graphs(&graphs);
+    let extent = CheckpointExtent::from_graphs(&graphs);
     let manifest = |files| CheckpointManifest {
         graphs,
         files: Some(files),
@@ -136,17 +140,17 @@ pub(in crate::images) fn write(
     for old in sequence_numbers(folder, uid)?.into_iter().filter(|old| *old < number) {
         remove_folder(&self::path(folder, uid, old))?;
     }
-    Ok(covered)
+    Ok(extent)
 }
 
 /// Atomically and durably creates the manifest in `folder`.
 fn write_manifest(folder: &Path, manifest: &[u8]) -> std::io::Result<()> {
-    let unfinished = folder.join(UNFINISHED_MANIFEST);
+    let unfinished = folder.join(TEMP_MANIFEST_FILE);
     let mut file = fs::File::create(&unfinished)?;
     file.write_all(manifest)?;
     file.sync_all()?;
 
-    fs::rename(unfinished, folder.join(MANIFEST))?;
+    fs::rename(unfinished, folder.join(MANIFEST_FILE))?;
     sync_folder(folder)
 }
 
@@ -157,6 +161,7 @@ fn sync_folder(folder: &Path) -> std::io::Result<()> {
 
 /// A verified checkpoint that is ready to be loaded.
 pub(in crate::images) struct Checkpoint {
+    // RENAME: extent
     pub(in crate::images) covered: CheckpointExtent,
     /// The collection as it was when the checkpoint was written.
     pub(in crate::images) collection: Option<StoredCollection>,
@@ -171,7 +176,7 @@ pub(in crate::images) struct Checkpoint {
 pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoint>, StateError> {
     for number in sequence_numbers(folder, uid)?.into_iter().rev() {
         let path = path(folder, uid, number);
-        let encoded = match fs::read(path.join(MANIFEST)) {
+        let encoded = match fs::read(path.join(MANIFEST_FILE)) {
             // This checkpoint was never finished, so the previous one still exists.
             Err(error) if error.kind() == ErrorKind::NotFound => continue,
             read => read.map_err(with_path(&path))?,
@@ -179,15 +184,14 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
 
         let name = path.display().to_string();
         let manifest: CheckpointManifest = read_message(&name, &encoded)?;
-        let parts = checkpoint_store::read(&path.join(FILES), &manifest.files.unwrap_or_default());
+        let parts = checkpoint_store::read(&path.join(DATA_DIR), &manifest.files.unwrap_or_default());
         let mut parts = parts.map_err(|error| damaged(&name, error.to_string()))?.into_iter();
         let attributes = parts.next().filter(|_| parts.len() == manifest.graphs.len());
         let attributes = attributes.ok_or_else(|| damaged(&name, "a graph or its attribute index is missing"))?;
 
         let graphs = manifest.graphs.iter().map(|graph| graph.field_id).zip(parts).collect();
-        let covered = CheckpointExtent::from_graphs(&manifest.graphs);
         return Ok(Some(Checkpoint {
-            covered,
+            covered: CheckpointExtent::from_graphs(&manifest.graphs),
             collection: manifest.collection,
             graphs,
             attributes,
@@ -201,9 +205,9 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
 /// No checkpoint may be written during this call.
 pub(in crate::images) fn remove_leftovers(folder: &Path) -> Result<(), StateError> {
     let mut kept_uid = None;
-    for (uid, number) in numbered_folders(folder, 16)?.into_iter().rev() {
+    for (uid, number) in numbered_folders(folder, UID_RADIX)?.into_iter().rev() {
         let path = path(folder, uid, number);
-        if kept_uid != Some(uid) && path.join(MANIFEST).try_exists().map_err(with_path(&path))? {
+        if kept_uid != Some(uid) && path.join(MANIFEST_FILE).try_exists().map_err(with_path(&path))? {
             kept_uid = Some(uid);
         } else {
             remove_folder(&path)?;
@@ -237,19 +241,22 @@ pub(in crate::images) fn remove(folder: &Path, uid: u64) -> Result<(), StateErro
 /// loaded.
 pub(in crate::images) const MIN_NEW_IMAGES: usize = 2_000;
 
-/// Whether a new checkpoint is due for graphs that now hold `graph` images.
+/// Whether a new checkpoint is due for graphs that now hold `graph_size` images.
 ///
-/// The cost of a checkpoint is proportional to the size of the graphs, so the required number of new images is too. The
-/// threshold is lower if the group is `idle`, since the checkpoint then costs less than reindexing after a restart.
-pub(in crate::images) fn is_due(covered: CheckpointExtent, graph: usize, idle: bool) -> bool {
+/// The cost of a checkpoint is proportional to the size of the graphs, so larger graphs need more new images to justify
+/// a checkpoint. The threshold is lower if the group is idle, because the checkpoint then competes with no writes.
+pub(in crate::images) fn is_due(last_checkpoint: CheckpointExtent, graph_size: usize, is_idle: bool) -> bool {
     /// Number of images that a restart can replay from the store in a few seconds.
     const QUICK_REPLAY_IMAGES: usize = 150_000;
-    let required = if idle {
-        covered.count / 64
+
+    // The graphs must have grown by about 1.6 % in an idle group, and by 3 % to 25 % in a busy group.
+    let saved_count = last_checkpoint.count;
+    let required_growth = if is_idle {
+        saved_count / 64
     } else {
-        QUICK_REPLAY_IMAGES.clamp(covered.count / 32, covered.count / 4)
+        QUICK_REPLAY_IMAGES.clamp(saved_count / 32, saved_count / 4)
     };
-    graph.saturating_sub(covered.count) >= MIN_NEW_IMAGES.max(required)
+    graph_size.saturating_sub(saved_count) >= MIN_NEW_IMAGES.max(required_growth)
 }
 
 #[cfg(test)]
@@ -261,7 +268,7 @@ pub(in crate::images) mod tests {
     /// Corrupts a collection's newest checkpoint.
     pub(in crate::images) fn corrupt(folder: &Path, uid: u64) {
         let newest = *sequence_numbers(folder, uid).unwrap().last().unwrap();
-        let files = checkpoint_store::files(&path(folder, uid, newest).join(FILES)).unwrap();
+        let files = checkpoint_store::files(&path(folder, uid, newest).join(DATA_DIR)).unwrap();
         let largest = files
             .into_iter()
             .max_by_key(|file| file.metadata().unwrap().len())
@@ -307,10 +314,10 @@ pub(in crate::images) mod tests {
 
     /// The extent, graph bytes and attribute bytes of the newest checkpoint.
     fn read_newest(folder: &Path) -> Option<(CheckpointExtent, Vec<u8>, Vec<u8>)> {
-        Some(bytes_of(read(folder, 1).unwrap()?))
+        Some(read_contents(read(folder, 1).unwrap()?))
     }
 
-    fn bytes_of(mut found: Checkpoint) -> (CheckpointExtent, Vec<u8>, Vec<u8>) {
+    fn read_contents(mut found: Checkpoint) -> (CheckpointExtent, Vec<u8>, Vec<u8>) {
         let mut graph = Vec::new();
         let mut attributes = Vec::new();
         found.graphs[0].1.read_to_end(&mut graph).unwrap();
@@ -351,7 +358,7 @@ pub(in crate::images) mod tests {
         let folder = dir.path().join("checkpoints");
         let a = export(200_000, 5);
         let first = write(&folder, &collection(), &a, &[]).unwrap();
-        checkpoint_store::write(&path(&folder, 1, 2).join(FILES), 1, |_, out| out.write_all(b"begun")).unwrap();
+        checkpoint_store::write(&path(&folder, 1, 2).join(DATA_DIR), 1, |_, out| out.write_all(b"begun")).unwrap();
         assert_eq!(read_newest(&folder).unwrap(), (first, a.0.clone(), Vec::new()));
         let second = write(&folder, &collection(), &a, &[]).unwrap();
         assert_eq!(
@@ -376,8 +383,8 @@ pub(in crate::images) mod tests {
         let second = path(&folder, 1, 2);
         let steps: [&dyn Fn(); 3] = [
             &|| fs::create_dir(&second).unwrap(),
-            &|| drop(checkpoint_store::write(&second.join(FILES), 1, |_, out| out.write_all(b"begun")).unwrap()),
-            &|| fs::write(second.join(UNFINISHED_MANIFEST), "").unwrap(),
+            &|| drop(checkpoint_store::write(&second.join(DATA_DIR), 1, |_, out| out.write_all(b"begun")).unwrap()),
+            &|| fs::write(second.join(TEMP_MANIFEST_FILE), "").unwrap(),
         ];
         for done in 1..=steps.len() {
             for step in &steps[..done] {
@@ -402,42 +409,42 @@ pub(in crate::images) mod tests {
         let expected = read_newest(&folder).unwrap();
         let mut files = checkpoint_store::files(&folder).unwrap();
         files.sort_by_key(|file| std::cmp::Reverse(file.metadata().unwrap().len()));
-        let mut tries = 0;
-        let mut noticed = 0;
+        let mut attempts = 0;
+        let mut detected_count = 0;
         for file in files.iter().take(4) {
             let len = file.metadata().unwrap().len() as usize;
-            for at in [0, len / 3, len / 2].into_iter().filter(|at| *at < len) {
-                tries += 1;
+            for offset in [0, len / 3, len / 2].into_iter().filter(|offset| *offset < len) {
+                attempts += 1;
                 // A damaged store may stay locked for as long as the process lives.
-                let copy = dir.path().join(format!("copy-{tries}"));
+                let copy = dir.path().join(format!("copy-{attempts}"));
                 for from in checkpoint_store::files(&folder).unwrap() {
                     let to = copy.join(from.strip_prefix(&folder).unwrap());
                     fs::create_dir_all(to.parent().unwrap()).unwrap();
                     let mut bytes = fs::read(&from).unwrap();
                     if from == *file {
-                        bytes[at] ^= 0x40;
+                        bytes[offset] ^= 0x40;
                     }
                     fs::write(to, bytes).unwrap();
                 }
-                let tried = read(&copy, 1).map(|found| found.map(bytes_of));
-                match tried {
-                    Ok(found) => assert_eq!(found.as_ref(), Some(&expected), "{} at {at}", file.display()),
-                    Err(StateError::Damaged { .. }) => noticed += 1,
-                    Err(other) => panic!("{} at {at}: {other}", file.display()),
+                let result = read(&copy, 1).map(|found| found.map(read_contents));
+                match result {
+                    Ok(found) => assert_eq!(found.as_ref(), Some(&expected), "{} at {offset}", file.display()),
+                    Err(StateError::Damaged { .. }) => detected_count += 1,
+                    Err(other) => panic!("{} at {offset}: {other}", file.display()),
                 }
             }
         }
-        assert!(tries > 6 && noticed > 0, "{noticed} of {tries}");
+        assert!(attempts > 6 && detected_count > 0, "{detected_count} of {attempts}");
     }
 
     #[test]
     fn checkpoints_are_due_in_proportion_to_the_graph() {
-        let covered = CheckpointExtent {
+        let extent = CheckpointExtent {
             watermark: 10,
             count: 100_000,
         };
-        assert!(!is_due(covered, 110_000, false) && is_due(covered, 110_000, true));
-        assert!(is_due(covered, 125_000, false));
+        assert!(!is_due(extent, 110_000, false) && is_due(extent, 110_000, true));
+        assert!(is_due(extent, 125_000, false));
         assert!(!is_due(CheckpointExtent::default(), 1_999, true));
     }
 }

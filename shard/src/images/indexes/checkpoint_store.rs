@@ -26,20 +26,23 @@ const CHUNK_BYTES: usize = 8 << 10;
 ///
 /// sled keeps much of what it has written in memory until it is closed, regardless of flushes and cache size. Tests use
 /// a small value so that they all exercise reopening.
-const CHUNKS_PER_OPENING: u32 = if cfg!(test) { 64 } else { 4096 };
+const CHUNKS_BEFORE_REOPEN: u32 = if cfg!(test) { 64 } else { 4096 };
 /// Number of entries between flushes. A flush copies the data that it writes, so this bounds its memory.
-const CHUNKS_PER_FLUSH: u32 = CHUNKS_PER_OPENING / 4;
+const CHUNKS_PER_FLUSH: u32 = CHUNKS_BEFORE_REOPEN / 4;
 /// Upper bound on the memory that writing uses, including freed memory that the allocator retains. Measured: 150 MiB.
 const MAX_MEMORY_BYTES: usize = 160 << 20;
 const CACHE_BYTES: usize = 8 << 20;
 /// The zstd level. Embeddings barely compress, and higher levels are slower.
 const COMPRESSION_LEVEL: i32 = -7;
 /// While the database is written, a flush compacts each file in which less than this fraction is in use.
-const MIN_FILL: f32 = 0.9;
+const MIN_FILL_RATIO: f32 = 0.9;
+/// A minimum fill ratio that no file can fall below, which disables compaction.
+const NO_COMPACTION: f32 = 0.0;
 /// The directory of sled's large files, which opening the database does not modify.
 const LARGE_FILES_DIR: &str = "slabs";
 
 /// Upper bound on the memory needed to write parts with a total size of `bytes`.
+// RENAME: write_memory_bytes
 pub(in crate::images) fn memory_bytes(bytes: usize) -> usize {
     (2 * bytes).min(MAX_MEMORY_BYTES)
 }
@@ -47,24 +50,24 @@ pub(in crate::images) fn memory_bytes(bytes: usize) -> usize {
 /// Durably writes `parts` parts into `folder`, which must not exist. Returns what [`read`] needs to verify and open
 /// them.
 ///
-/// `fill` is called with each part number in descending order. It should write in large pieces, since each write
+/// `write_part` is called with each part number in descending order. It should write in large pieces, since each write
 /// becomes at least one entry.
 pub(in crate::images) fn write(
     folder: &Path,
     parts: u8,
-    mut fill: impl FnMut(u8, &mut dyn Write) -> Result<()>,
+    mut write_part: impl FnMut(u8, &mut dyn Write) -> Result<()>,
 ) -> Result<CheckpointFiles> {
     let mut writer = PartWriter {
         folder,
-        db: Some(open(folder, MIN_FILL)?),
+        db: Some(open(folder, MIN_FILL_RATIO)?),
         part: 0,
         chunks: 0,
-        all_chunks: 0,
+        total_chunks: 0,
     };
     let written = (0..parts).rev().try_for_each(|part| {
         writer.part = part;
         writer.chunks = 0;
-        fill(part, &mut writer)
+        write_part(part, &mut writer)
     });
     if let Err(error) = written.and_then(|()| writer.close()) {
         // Closing the store would flush it again, and sled aborts the process if that fails.
@@ -72,7 +75,7 @@ pub(in crate::images) fn write(
         return Err(error);
     }
 
-    let small_files = files(folder)?.into_iter().filter(|file| !is_large(folder, file));
+    let small_files = files(folder)?.into_iter().filter(|file| !is_large_file(folder, file));
     let small = small_files.map(|file| {
         let name = file
             .strip_prefix(folder)
@@ -101,7 +104,7 @@ struct PartWriter<'a> {
     /// Number of entries written for this part.
     chunks: u32,
     /// Number of entries written for all parts.
-    all_chunks: u32,
+    total_chunks: u32,
 }
 
 impl PartWriter<'_> {
@@ -118,16 +121,16 @@ impl Write for PartWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> Result<usize> {
         let db = match &mut self.db {
             Some(db) => db,
-            closed => closed.insert(open(self.folder, MIN_FILL)?),
+            closed => closed.insert(open(self.folder, MIN_FILL_RATIO)?),
         };
         let chunk = &bytes[..bytes.len().min(CHUNK_BYTES)];
         db.insert(key(self.part, self.chunks), chunk)?;
         self.chunks += 1;
-        self.all_chunks += 1;
+        self.total_chunks += 1;
 
-        if self.all_chunks.is_multiple_of(CHUNKS_PER_OPENING) {
+        if self.total_chunks.is_multiple_of(CHUNKS_BEFORE_REOPEN) {
             self.close()?;
-        } else if self.all_chunks.is_multiple_of(CHUNKS_PER_FLUSH) {
+        } else if self.total_chunks.is_multiple_of(CHUNKS_PER_FLUSH) {
             db.flush()?;
         }
         Ok(chunk.len())
@@ -177,7 +180,7 @@ impl PartReader {
     }
 }
 
-/// Waits for the read-ahead thread, because the database cannot be reopened until that has ended.
+/// Waits for the read-ahead thread, because the database cannot be reopened while the thread is running.
 impl Drop for PartReader {
     fn drop(&mut self) {
         // Closing the channel makes the thread's next send fail.
@@ -207,46 +210,48 @@ impl Read for PartReader {
 ///
 /// # Errors
 /// Fails with [`ErrorKind::InvalidData`] if the files have changed since they were written.
-pub(in crate::images) fn read(folder: &Path, written: &CheckpointFiles) -> Result<Vec<PartReader>> {
-    if digest(folder)? != written.digest {
+pub(in crate::images) fn read(folder: &Path, expected: &CheckpointFiles) -> Result<Vec<PartReader>> {
+    if digest(folder)? != expected.digest {
         return Err(Error::new(
             ErrorKind::InvalidData,
             "its files have changed since they were written",
         ));
     }
 
-    for file in files(folder)?.into_iter().filter(|file| !is_large(folder, file)) {
+    for file in files(folder)?.into_iter().filter(|file| !is_large_file(folder, file)) {
         fs::remove_file(file)?;
     }
-    for SmallFile { name, content } in &written.small {
+    for SmallFile { name, content } in &expected.small {
         fs::write(folder.join(name), content)?;
     }
 
     // Disable compaction. Closing the database flushes it, and a compacted file would fail the next digest check.
-    let db = open(folder, 0.0)?;
-    (0..written.parts as u8)
+    let db = open(folder, NO_COMPACTION)?;
+    (0..expected.parts as u8)
         .map(|part| PartReader::new(&db, part))
         .collect()
 }
 
 /// Opens the database, waiting briefly for its file lock. A child process that is just starting may still hold an
 /// inherited descriptor of a database that was closed.
-fn open(folder: &Path, min_fill: f32) -> Result<Db> {
+fn open(folder: &Path, min_fill_ratio: f32) -> Result<Db> {
     /// How long to wait for the lock of the database.
     const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
+    const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
+
     let config = sled::Config {
         path: folder.to_owned(),
         cache_capacity_bytes: CACHE_BYTES,
         flush_every_ms: None,
         zstd_compression_level: COMPRESSION_LEVEL,
-        target_heap_file_fill_ratio: min_fill,
+        target_heap_file_fill_ratio: min_fill_ratio,
         ..sled::Config::default()
     };
     let started = Instant::now();
     loop {
         match config.open() {
             Err(error) if error.kind() == ErrorKind::WouldBlock && started.elapsed() < LOCK_TIMEOUT => {
-                sleep(LOCK_TIMEOUT / 200)
+                sleep(LOCK_RETRY_INTERVAL)
             }
             opened => return opened,
         }
@@ -260,7 +265,7 @@ fn key(part: u8, chunk: u32) -> [u8; 5] {
     key
 }
 
-fn is_large(folder: &Path, file: &Path) -> bool {
+fn is_large_file(folder: &Path, file: &Path) -> bool {
     file.starts_with(folder.join(LARGE_FILES_DIR))
 }
 
@@ -281,6 +286,7 @@ fn digest(folder: &Path) -> Result<Vec<u8>> {
 }
 
 /// All files in a folder and its subfolders, sorted by name.
+// RENAME: list_files
 pub(super) fn files(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -301,8 +307,8 @@ mod tests {
 
     use super::*;
 
-    /// Leaves that compress differently are stored in different files. Some of these then have holes, which invite
-    /// compaction.
+    /// sled stores leaves of different compressed sizes in different files. Some of these files then have unused space,
+    /// which could trigger a compaction.
     #[test]
     fn a_database_still_passes_its_digest_check_after_being_read() {
         for chunks in [20, 70, 150, 200, 290, 420] {

@@ -28,18 +28,20 @@ pub(crate) struct Indexes {
     pub(in crate::images) tenant: AtomicU64,
     /// The vector index of each field. An index is created when its field gets its first embedding.
     pub(in crate::images) vectors: RwLock<BTreeMap<FieldId, Arc<VectorIndex>>>,
-    /// The attribute index, without the `deferred` updates. Use [`Indexes::attributes_as_of`] for an up-to-date one.
+    /// The attribute index. It lacks the `deferred` updates; [`Indexes::attributes_as_of`] applies them first.
     pub(in crate::images) attributes: RwLock<AttributeIndex>,
     /// The last measured size of the attribute index.
     attribute_bytes: AtomicUsize,
     /// The batches that have not been applied to the attribute index yet, oldest first.
     pub(in crate::images) deferred: Mutex<VecDeque<Deferred>>,
     /// What the newest checkpoint covers.
+    // RENAME: checkpoint_extent
     pub(in crate::images) covered: Mutex<CheckpointExtent>,
-    /// Approximate number of documents under
-    /// [`keys::changed_documents`](crate::images::store::keys::changed_documents).
+    /// Approximate number of updates and removals that a restart would have to replay on top of the latest checkpoint.
+    // RENAME: changes_since_checkpoint
     pub(in crate::images) changed: AtomicU64,
     /// The collection as of the checkpoint from which these indexes were loaded; the default value if there was none.
+    // RENAME: collection_at_checkpoint
     pub(in crate::images) restored: StoredCollection,
 }
 
@@ -59,7 +61,7 @@ impl Indexes {
     ) -> Result<Self, IndexError> {
         let uid = stored.uid;
         let Checkpoint {
-            covered,
+            covered: checkpoint_extent,
             graphs,
             mut attributes,
             collection,
@@ -86,25 +88,27 @@ impl Indexes {
             uid,
             vectors: RwLock::new(vectors?),
             attributes: RwLock::new(attributes),
-            covered: Mutex::new(covered),
+            covered: Mutex::new(checkpoint_extent),
             restored: collection.unwrap_or_default(),
             ..Self::default()
         })
     }
 
     /// The index of a field, if it has one.
+    // RENAME: vector_index
     pub(in crate::images) fn vector(&self, id: FieldId) -> Option<Arc<VectorIndex>> {
         self.vectors.read().get(&id).cloned()
     }
 
     /// Returns the index of a field, creating it if needed. Must not be called concurrently.
+    // RENAME: get_or_create_vector_index
     pub(in crate::images) fn vector_or_new(
         &self,
         id: FieldId,
         config: IndexConfig,
     ) -> Result<Arc<VectorIndex>, IndexError> {
-        if let Some(known) = self.vector(id) {
-            return Ok(known);
+        if let Some(existing) = self.vector(id) {
+            return Ok(existing);
         }
         let new = Arc::new(VectorIndex::new(LiveIndex::new(config)?));
         self.vectors.write().insert(id, new.clone());
@@ -112,11 +116,12 @@ impl Indexes {
     }
 
     /// The indexes of all fields with embeddings.
+    // RENAME: vector_indexes
     pub(in crate::images) fn all_vectors(&self) -> Vec<Arc<VectorIndex>> {
         self.vectors.read().values().cloned().collect()
     }
 
-    /// The sums of the `graph`, `unindexed` and `removed` counts of all vector indexes.
+    /// The numbers of indexed, unindexed and removed embeddings, summed over all vector indexes.
     pub(in crate::images) fn stats(&self) -> IndexStats {
         let mut total = IndexStats::default();
         for vector in self.all_vectors() {
@@ -131,8 +136,8 @@ impl Indexes {
     /// Approximate memory of all indexes, with IDs and attributes, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
         let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
-        // A recursive read does not queue behind a writer that is waiting for a slow read. The timeout avoids waiting
-        // for the drop of a field; the last measured size is used instead.
+        // Measuring must not block for long. A recursive read lock is granted even if a writer is waiting. If a writer
+        // holds the lock for long, as it does to drop a field, the last measured size is used.
         if let Some(attributes) = self.attributes.try_read_recursive_for(MEASURE_LOCK_TIMEOUT) {
             self.attribute_bytes.store(attributes.memory_bytes(), Ordering::Relaxed);
         }
@@ -140,11 +145,12 @@ impl Indexes {
     }
 
     /// Approximate additional memory needed to write a checkpoint, in bytes.
+    // RENAME: checkpoint_memory_bytes
     pub(in crate::images) fn checkpoint_bytes(&self) -> usize {
         /// Exporting the attribute index holds a copy of one attribute, and a new row number, for each record.
         const BYTES_PER_RECORD: usize = 40;
 
-        // The parts are exported one at a time, so only the largest counts.
+        // The indexes are exported one at a time, so only the largest counts.
         let graph_bytes = self
             .all_vectors()
             .iter()
@@ -160,6 +166,7 @@ impl Indexes {
 /// ties.
 ///
 /// The position does not change when the image is replaced or moves to another group.
+// RENAME: insertion_position
 pub(in crate::images) fn inserted(record: &StoredRecord) -> Inserted {
     let hash = blake3::hash(record.id.as_bytes());
     let tie_break = hash
@@ -168,6 +175,7 @@ pub(in crate::images) fn inserted(record: &StoredRecord) -> Inserted {
         .map_or(0, |bytes| u32::from_le_bytes(*bytes));
     Inserted {
         at: record.create_micros,
+        // The index keeps 31 bits of the hash.
         tie_break: tie_break >> 1,
     }
 }

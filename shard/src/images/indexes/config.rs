@@ -20,16 +20,20 @@ const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
 pub struct ImagesConfig {
     /// Scalar quantization for collections that do not choose one; `None` selects the default. Hits are always rescored
     /// with the stored embeddings.
+    // RENAME: default_quantization
     pub precision: Option<omma_index::Quantization>,
     /// Number of threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
     /// Indexes with fewer rows than this are searched exactly, without their graph.
+    // RENAME: full_scan_threshold
     pub exact_below: usize,
     /// Indexes larger than this are quantized to compact codes. See [`omma_index::IndexConfig`].
+    // RENAME: quantize_above_bytes
     pub codes_above_bytes: usize,
     /// Number of rows in the first segments of an index. See [`omma_index::IndexConfig`].
     pub segment_rows: usize,
     /// The recall targets to which indexes are tuned, shared by all groups.
+    // RENAME: recall_targets
     pub goals: Goals,
     /// The node's memory budget. Rebuilds and checkpoints wait while too little memory is free.
     pub memory: Memory,
@@ -41,18 +45,15 @@ pub struct ImagesConfig {
 
 impl Default for ImagesConfig {
     fn default() -> Self {
-        let IndexConfig {
-            exact_below,
-            codes_above_bytes,
-            segment_rows,
-            ..
-        } = IndexConfig::new(1);
+        // The defaults that are used here do not depend on the dimension.
+        let any_dimension = 1;
+        let defaults = IndexConfig::new(any_dimension);
         Self {
             precision: None,
             index_threads: crate::runtime::cores() + 1,
-            exact_below,
-            codes_above_bytes,
-            segment_rows,
+            exact_below: defaults.exact_below,
+            codes_above_bytes: defaults.codes_above_bytes,
+            segment_rows: defaults.segment_rows,
             goals: Goals::default(),
             memory: Memory::default(),
             disk_space: DiskSpace::unchecked(),
@@ -64,27 +65,21 @@ impl Default for ImagesConfig {
 impl ImagesConfig {
     /// The index configuration for `field`, or `None` if the collection has no such field or it does not hold
     /// embeddings.
+    // RENAME: index_config
     pub(in crate::images) fn index(&self, stored: &StoredCollection, field: FieldId) -> Option<IndexConfig> {
         let schema = schema_of(stored);
         let field = schema.fields.get(&field).filter(|field| has_embeddings(field))?;
-        let precision = match schema.quantization() {
+        let quantization = match schema.quantization() {
             Quantization::Unspecified => self.precision.unwrap_or_default(),
             Quantization::I16 => omma_index::Quantization::I16,
             Quantization::I8 => omma_index::Quantization::I8,
         };
-        let Self {
-            index_threads: threads,
-            exact_below,
-            codes_above_bytes,
-            segment_rows,
-            ..
-        } = *self;
         Some(IndexConfig {
-            quantization: precision,
-            threads,
-            exact_below,
-            codes_above_bytes,
-            segment_rows,
+            quantization,
+            threads: self.index_threads,
+            exact_below: self.exact_below,
+            codes_above_bytes: self.codes_above_bytes,
+            segment_rows: self.segment_rows,
             ..IndexConfig::new(field.dimension as usize)
         })
     }

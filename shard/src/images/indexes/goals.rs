@@ -1,6 +1,6 @@
 //! The recall targets to which the vector indexes of a node are tuned.
 //!
-//! They come from the cluster metadata, not from a group's collection log.
+//! The targets come from the cluster metadata, not from a shard group's own Raft log.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,26 +16,28 @@ use crate::images::slots::slot_set;
 
 /// The tuning targets of all groups on a node. Clones share the same state.
 #[derive(Debug, Clone, Default)]
+// RENAME: RecallTargets
 pub struct Goals(Arc<RwLock<Targets>>);
 
 #[derive(Debug, Default)]
 struct Targets {
     /// The target recall of each collection that sets one, by UID.
-    recalls: HashMap<u64, f64>,
-    /// The fraction of all slots that each group owns. Groups without slots are omitted.
-    shares: HashMap<GroupId, f32>,
+    target_recalls: HashMap<u64, f64>,
+    /// The fraction of all hash slots, and thus of all images, that each group owns. Groups without slots are omitted.
+    slot_fractions: HashMap<GroupId, f32>,
 }
 
 impl Goals {
     /// Replaces the targets with those in `metadata`.
+    // RENAME: update_from_metadata
     pub(crate) fn follow(&self, metadata: &Metadata) {
         let collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
         let groups = metadata.groups.iter().filter(|group| !group.slots.is_empty());
         *self.0.write() = Targets {
-            recalls: collections
+            target_recalls: collections
                 .filter_map(|collection| Some((collection.uid, collection.target_recall?)))
                 .collect(),
-            shares: groups
+            slot_fractions: groups
                 .map(|group| (group.group_id, slot_set(&group.slots).len() as f32 / SLOTS as f32))
                 .collect(),
         };
@@ -44,10 +46,14 @@ impl Goals {
     /// The tuning target for the part of a collection that is in `group`.
     pub(in crate::images) fn get(&self, uid: u64, group: GroupId) -> Goal {
         let targets = self.0.read();
-        let recall = targets.recalls.get(&uid).copied().unwrap_or(DEFAULT_TARGET_RECALL) as f32;
+        let recall = targets
+            .target_recalls
+            .get(&uid)
+            .copied()
+            .unwrap_or(DEFAULT_TARGET_RECALL) as f32;
         Goal {
             recall,
-            share: targets.shares.get(&group).copied().unwrap_or(1.0),
+            share: targets.slot_fractions.get(&group).copied().unwrap_or(1.0),
         }
     }
 }

@@ -1,8 +1,11 @@
 //! The vector index of one field.
 //!
-//! The index is keyed by the version of each value, so the old and the new embeddings of a document can coexist. The
-//! version usually equals the document ID; [`LaterVersions`] maps the exceptions. A removed value is first *retired*:
-//! it stays in the index, hidden from new snapshots, until no older snapshot needs it.
+//! The index is keyed by the *version* of each value, which is the position in the Raft log of the write that stored
+//! it. The old and the new embeddings of a document can therefore coexist. A document's ID is the version of the write
+//! that created it, so the two are usually equal. [`LaterVersions`] maps the exceptions.
+//!
+//! A removed value is first *retired*: it stays in the index, hidden from new snapshots, until no older snapshot needs
+//! it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -18,7 +21,8 @@ use crate::images::DocId;
 use crate::images::store::keys::{self, Version};
 use crate::memory::Memory;
 
-/// A two-way map between documents and those of their versions that were written after the document was created.
+/// A two-way map between documents and versions. It covers only values that were written after their document was
+/// created, for example by a backfill.
 #[derive(Default)]
 struct LaterVersions {
     docs: HashMap<Version, DocId>,
@@ -28,7 +32,7 @@ struct LaterVersions {
 /// A [`LiveIndex`] with the bookkeeping that snapshot isolation needs.
 pub(in crate::images) struct VectorIndex {
     pub(in crate::images) index: LiveIndex,
-    later: RwLock<LaterVersions>,
+    later_versions: RwLock<LaterVersions>,
     /// For each retired version, the log index from which it is no longer visible.
     retired: RwLock<HashMap<Version, u64>>,
 }
@@ -37,17 +41,18 @@ impl VectorIndex {
     pub(in crate::images) fn new(index: LiveIndex) -> Self {
         Self {
             index,
-            later: RwLock::default(),
+            later_versions: RwLock::default(),
             retired: RwLock::default(),
         }
     }
 
     /// Records that `version` belongs to the document `doc`.
+    // RENAME: register_version
     pub(in crate::images) fn note(&self, doc: DocId, version: Version) {
         if version != doc {
-            let mut later = self.later.write();
-            later.docs.insert(version, doc);
-            later.by_doc.insert((doc, version));
+            let mut later_versions = self.later_versions.write();
+            later_versions.docs.insert(version, doc);
+            later_versions.by_doc.insert((doc, version));
         }
     }
 
@@ -66,78 +71,93 @@ impl VectorIndex {
     /// Removes a value that no snapshot can see any more.
     pub(in crate::images) fn remove(&self, version: Version) {
         self.index.remove(version);
-        let mut later = self.later.write();
-        if let Some(doc) = later.docs.remove(&version) {
-            later.by_doc.remove(&(doc, version));
+        let mut later_versions = self.later_versions.write();
+        if let Some(doc) = later_versions.docs.remove(&version) {
+            later_versions.by_doc.remove(&(doc, version));
         }
-        drop(later);
+        drop(later_versions);
         self.retired.write().remove(&version);
     }
 
-    /// Whether `version` may be visible in the snapshot at log index `applied`.
+    /// Whether `version` may be visible in the snapshot at log index `applied_index`.
     ///
-    /// This is also true of a value that was removed completely, so the caller must confirm it with the table.
-    pub(in crate::images) fn is_visible(&self, version: Version, applied: u64) -> bool {
-        keys::index_of(version) <= applied && self.retired.read().get(&version).is_none_or(|since| applied < *since)
+    /// The index forgets values that it has removed, so this also returns `true` for them. The caller must therefore
+    /// check that the table still has the value.
+    pub(in crate::images) fn is_visible(&self, version: Version, applied_index: u64) -> bool {
+        keys::index_of(version) <= applied_index
+            && self
+                .retired
+                .read()
+                .get(&version)
+                .is_none_or(|retired_at| applied_index < *retired_at)
     }
 
     /// Whether a removed value is still in memory, and would therefore be part of an export.
+    // RENAME: contains_removed_value
     pub(in crate::images) fn holds_removed(&self, version: Version) -> bool {
         self.retired.read().contains_key(&version) || self.index.is_removed(version)
     }
 
     /// The document to which `version` belongs.
+    // RENAME: doc_for_version
     pub(in crate::images) fn doc_of(&self, version: Version) -> DocId {
-        self.later.read().docs.get(&version).copied().unwrap_or(version)
+        self.later_versions
+            .read()
+            .docs
+            .get(&version)
+            .copied()
+            .unwrap_or(version)
     }
 
-    /// Calls `each` with every version of `doc` that some snapshot may see, in ascending order.
-    pub(in crate::images) fn versions_of(&self, doc: DocId, mut each: impl FnMut(Version)) {
-        let later = self.later.read();
-        let mut later_versions = later
+    /// Calls `visit` with every version of `doc` that some snapshot may see, in ascending order.
+    // RENAME: for_each_version
+    pub(in crate::images) fn versions_of(&self, doc: DocId, mut visit: impl FnMut(Version)) {
+        let later_versions = self.later_versions.read();
+        let mut versions = later_versions
             .by_doc
             .range((doc, 0)..=(doc, Version::MAX))
             .map(|(_, version)| *version)
             .peekable();
-        if later_versions.peek().is_none() || self.retired.read().contains_key(&doc) {
-            each(doc);
+        if versions.peek().is_none() || self.retired.read().contains_key(&doc) {
+            visit(doc);
         }
-        later_versions.for_each(each);
+        versions.for_each(visit);
     }
 
-    /// Searches the embeddings of the `selected` documents, or of all documents if `selected` is `None`.
+    /// Searches the embeddings of the `selection` documents, or of all documents if `selection` is `None`.
     ///
-    /// `exact` rescores candidates, as described for [`LiveIndex::search`].
+    /// `rescore` computes the exact scores of candidates, as described for [`LiveIndex::search`].
     pub(in crate::images) fn search(
         &self,
         query: &[f32],
         options: SearchOptions,
-        selected: Option<&Selection>,
-        exact: impl FnMut(&[Version]) -> Result<Vec<Option<f32>>, StateError>,
+        selection: Option<&Selection>,
+        rescore: impl FnMut(&[Version]) -> Result<Vec<Option<f32>>, StateError>,
     ) -> Result<Vec<Hit>, StateError> {
         // If every version equals its document ID, the selection can be used without translation.
-        let needs_translation = !self.later.read().docs.is_empty();
-        let translated = selected.filter(|_| needs_translation).map(|docs| AllowedVersions {
+        let needs_translation = !self.later_versions.read().docs.is_empty();
+        let translated = selection.filter(|_| needs_translation).map(|docs| AllowedVersions {
             vector: self,
             docs,
             keys: OnceLock::new(),
         });
         let allowed = match &translated {
             Some(versions) => Some(versions as &dyn AllowList),
-            None => selected.map(|docs| docs as &dyn AllowList),
+            None => selection.map(|docs| docs as &dyn AllowList),
         };
-        self.index.search(query, &SearchOptions { allowed, ..options }, exact)
+        self.index.search(query, &SearchOptions { allowed, ..options }, rescore)
     }
 
     /// Quantizes the index to compact codes if it is large, or if the node's memory is filling up and there is still
     /// room for the conversion. Returns whether it did.
+    // RENAME: quantize_if_due
     pub(in crate::images) fn shorten_if_due(&self, memory: &Memory) -> bool {
         self.index.shorten_if_due(memory.is_half_full())
     }
 
     /// Approximate memory, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> usize {
-        self.index.memory_bytes() + 2 * self.later.read().docs.capacity() * size_of::<[Version; 2]>()
+        self.index.memory_bytes() + 2 * self.later_versions.read().docs.capacity() * size_of::<[Version; 2]>()
     }
 }
 
@@ -150,7 +170,7 @@ struct AllowedVersions<'a> {
 }
 
 impl AllowedVersions<'_> {
-    fn keys(&self, within: RangeInclusive<Version>) -> &[Version] {
+    fn keys(&self, range: RangeInclusive<Version>) -> &[Version] {
         let keys = self.keys.get_or_init(|| {
             let mut keys = Vec::with_capacity(self.docs.len());
             for doc in self.docs.keys() {
@@ -160,8 +180,8 @@ impl AllowedVersions<'_> {
             keys
         });
 
-        let start = keys.partition_point(|key| key < within.start());
-        let end = keys.partition_point(|key| key <= within.end());
+        let start = keys.partition_point(|key| key < range.start());
+        let end = keys.partition_point(|key| key <= range.end());
         &keys[start..end]
     }
 }
@@ -171,19 +191,19 @@ impl AllowList for AllowedVersions<'_> {
         self.docs.contains(self.vector.doc_of(key))
     }
 
-    fn count(&self, within: RangeInclusive<u64>, key_count: usize) -> usize {
+    fn count(&self, range: RangeInclusive<u64>, key_count: usize) -> usize {
         /// From this many documents on, the count is estimated: sorting their keys would take longer than most
         /// searches.
         const EXACT_COUNT_LIMIT: usize = 50_000;
         match self.docs.len() {
-            ..EXACT_COUNT_LIMIT => self.keys(within).len(),
+            ..EXACT_COUNT_LIMIT => self.keys(range).len(),
             _ => (key_count as f64 * self.docs.share()).ceil() as usize,
         }
     }
 
-    fn for_each(&self, within: RangeInclusive<u64>, each: &mut dyn FnMut(usize, u64)) {
-        for (position, key) in self.keys(within).iter().enumerate() {
-            each(position, *key);
+    fn for_each(&self, range: RangeInclusive<u64>, visit: &mut dyn FnMut(usize, u64)) {
+        for (position, key) in self.keys(range).iter().enumerate() {
+            visit(position, *key);
         }
     }
 }

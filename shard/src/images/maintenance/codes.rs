@@ -16,18 +16,18 @@ pub(super) struct Backoff {
     /// When the most recent wait ends, or `None` if there has been none.
     end: Option<Instant>,
     /// The length of the most recent wait.
-    length: Duration,
+    duration: Duration,
 }
 
 impl Backoff {
     /// Starts a wait at `now`.
     pub(super) fn begin(&mut self, now: Instant) {
-        self.length = match self.end {
-            Some(end) if now < end => self.length,
-            Some(end) if now < end + MAX_BACKOFF => MAX_BACKOFF.min(2 * self.length),
+        self.duration = match self.end {
+            Some(end) if now < end => self.duration,
+            Some(end) if now < end + MAX_BACKOFF => MAX_BACKOFF.min(2 * self.duration),
             _ => MIN_BACKOFF,
         };
-        self.end = Some(now + self.length);
+        self.end = Some(now + self.duration);
     }
 
     pub(super) fn is_over(&self, now: Instant) -> bool {

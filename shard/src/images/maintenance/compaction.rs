@@ -13,12 +13,12 @@ use crate::images::store::writes::data_bytes;
 use crate::store::StoreError;
 
 /// Minimum number of removed bytes that justifies a compaction.
-const MIN_REMOVED: u64 = 1 << 20;
+const MIN_REMOVED_BYTES: u64 = 1 << 20;
 /// A group is idle if it has applied no entry for this long. Compactions start only in idle groups.
 pub(super) const IDLE_TIME: Duration = Duration::from_secs(5);
 
 /// Whether a compaction is running in this process. Several at once would need too much free disk space.
-static RUNNING: AtomicBool = AtomicBool::new(false);
+static IS_COMPACTING: AtomicBool = AtomicBool::new(false);
 
 /// The applied index that the maintenance thread last saw, and when it first saw it. Used to detect an idle group.
 pub(super) struct LastApplied {
@@ -26,17 +26,18 @@ pub(super) struct LastApplied {
     pub(super) time: Instant,
 }
 
-/// Whether a compaction is due, which it is after a third of the table has been removed. An idle table therefore takes
+/// Whether at least a third of the table has been removed, which makes a compaction due. An idle table therefore takes
 /// at most 1.5 times the space of its contents.
 fn is_due(removed_bytes: u64, table_bytes: u64) -> bool {
-    removed_bytes >= (table_bytes / 3).max(MIN_REMOVED)
+    removed_bytes >= (table_bytes / 3).max(MIN_REMOVED_BYTES)
 }
 
 /// Subtracts `reclaimed` from the count of removed bytes, in memory and in the table.
 fn subtract_removed_bytes(data: &ReplicaData, reclaimed: u64) -> Result<(), StoreError> {
     let _apply_lock = data.apply_lock.lock();
-    let left = data.removed_bytes.fetch_sub(reclaimed, Ordering::Relaxed) - reclaimed;
-    data.table.insert(keys::REMOVED, with_checksum(&left.to_be_bytes()))
+    let remaining_bytes = data.removed_bytes.fetch_sub(reclaimed, Ordering::Relaxed) - reclaimed;
+    data.table
+        .insert(keys::REMOVED, with_checksum(&remaining_bytes.to_be_bytes()))
 }
 
 /// Updates `last_applied`, and starts a compaction in the background if the group is idle, enough data was removed, and
@@ -55,20 +56,21 @@ pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut 
         return;
     }
 
-    // The store may already have freed some of the removed data, so the difference alone can be too low.
+    // Estimate the size after compaction. Subtracting `removed_bytes` underestimates it if the store has already freed
+    // some of that data, so the size of the live values serves as a lower bound.
     let live_bytes: u64 = data.collections.live_stored().iter().map(data_bytes).sum();
     let compacted_bytes = live_bytes.max(table_bytes.saturating_sub(removed_bytes));
     if data.config.disk_space.check_for_file(compacted_bytes).is_err() {
         return;
     }
 
-    let was_running = RUNNING.swap(true, Ordering::Relaxed);
+    let was_running = IS_COMPACTING.swap(true, Ordering::Relaxed);
     if !was_running {
         spawn_compaction(data, removed_bytes);
     }
 }
 
-/// Compacts the table on a new thread, and clears [`RUNNING`] when done.
+/// Compacts the table on a new thread, and clears [`IS_COMPACTING`] when done.
 fn spawn_compaction(data: &Arc<ReplicaData>, removed_bytes: u64) {
     let table = data.table.clone();
     // A weak reference, because installing a snapshot may replace the data in the meantime.
@@ -83,11 +85,11 @@ fn spawn_compaction(data: &Arc<ReplicaData>, removed_bytes: u64) {
             Ok(()) => tracing::info!(took = ?started.elapsed(), "reclaimed the disk space of removed images"),
             Err(error) => tracing::error!(%error, "cannot reclaim the disk space of removed images"),
         }
-        RUNNING.store(false, Ordering::Relaxed);
+        IS_COMPACTING.store(false, Ordering::Relaxed);
     };
 
     if let Err(error) = std::thread::Builder::new().name("compaction".to_owned()).spawn(compact) {
-        RUNNING.store(false, Ordering::Relaxed);
+        IS_COMPACTING.store(false, Ordering::Relaxed);
         tracing::error!(%error, "cannot start a thread");
     }
 }
@@ -105,8 +107,8 @@ mod tests {
 
     #[test]
     fn a_compaction_is_due_once_a_third_of_the_table_is_removed() {
-        assert!(!is_due(MIN_REMOVED - 1, 0) && is_due(MIN_REMOVED, 0));
-        assert!(!is_due(MIN_REMOVED, 4 * MIN_REMOVED) && is_due(MIN_REMOVED, 3 * MIN_REMOVED));
+        assert!(!is_due(MIN_REMOVED_BYTES - 1, 0) && is_due(MIN_REMOVED_BYTES, 0));
+        assert!(!is_due(MIN_REMOVED_BYTES, 4 * MIN_REMOVED_BYTES) && is_due(MIN_REMOVED_BYTES, 3 * MIN_REMOVED_BYTES));
     }
 
     #[test]
@@ -144,7 +146,10 @@ mod tests {
 
         let state = open(&dir);
         let data = state.data();
-        assert_eq!(data.removed_bytes.fetch_add(MIN_REMOVED, Ordering::Relaxed), before);
+        assert_eq!(
+            data.removed_bytes.fetch_add(MIN_REMOVED_BYTES, Ordering::Relaxed),
+            before
+        );
         until("the removed images are forgotten", || {
             // Retry, because another test may be running a compaction.
             let mut last_applied = LastApplied {

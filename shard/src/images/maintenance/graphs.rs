@@ -1,7 +1,8 @@
 //! Schedules indexing across collections, and writes and invalidates checkpoints.
 //!
-//! A restart loads the latest checkpoint, and replays the tombstones and change lists in the table. After a new
-//! checkpoint is written, the entries that it makes obsolete are deleted.
+//! A restart loads the latest checkpoint, and replays two kinds of entries from the table: *tombstones* for removed
+//! embeddings, and *change lists* of the documents that were updated or removed. After a new checkpoint is written, the
+//! entries that it makes obsolete are deleted.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
@@ -53,8 +54,8 @@ pub(super) fn embedding_reader<'a>(
 /// Returns a callback for long-running work to call frequently.
 ///
 /// The callback indexes new images for up to about half of the elapsed time, so that the backlog does not grow
-/// unchecked. It returns the result of `is_needed`, which tells the work whether to continue.
-pub(super) fn interleave_indexing(data: &ReplicaData, is_needed: impl Fn() -> bool) -> impl FnMut() -> bool {
+/// unchecked. It returns the result of `should_continue`, which tells the work whether to continue.
+pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn() -> bool) -> impl FnMut() -> bool {
     let mut next_indexing = Instant::now();
     move || {
         let started = Instant::now();
@@ -62,7 +63,7 @@ pub(super) fn interleave_indexing(data: &ReplicaData, is_needed: impl Fn() -> bo
             index_next_batches(data);
             next_indexing = Instant::now() + started.elapsed().max(MIN_IDLE_WAIT);
         }
-        is_needed()
+        should_continue()
     }
 }
 
@@ -80,8 +81,8 @@ fn index_next_batches(data: &ReplicaData) {
 
 /// Runs `work` on the collections in random order, and returns whether any of them has more work.
 ///
-/// `work` returns whether its collection has more work. If it does, the tenant's other collections are skipped in this
-/// call, so that a tenant with many collections gets no more time than others.
+/// `work` returns whether its collection has more work left. After it has returned `true`, the other collections of the
+/// same tenant are skipped in this call, so that a tenant with many collections gets no more time than other tenants.
 pub(super) fn for_each_collection_fairly(
     data: &ReplicaData,
     mut work: impl FnMut(&Indexes) -> Result<bool, StateError>,
@@ -112,14 +113,14 @@ pub(super) fn invalidate_checkpoint(data: &ReplicaData, collection: &Indexes) ->
     // long as the old checkpoint exists.
     checkpoint::remove(&data.checkpoints, collection.uid)?;
     *collection.covered.lock() = checkpoint::CheckpointExtent::default();
-    Obsolete::find(data, collection)?.delete(data, collection)
+    ObsoleteEntries::find(data, collection)?.delete(data, collection)
 }
 
 /// Writes a checkpoint of a collection's indexes, and deletes the table entries that it makes obsolete.
 pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     let started = Instant::now();
     // Collect these before the export. Later changes then stay in the table, and a restart replays them.
-    let obsolete = Obsolete::find(data, collection)?;
+    let obsolete = ObsoleteEntries::find(data, collection)?;
     let Some(stored) = data.collections.stored(collection.uid) else {
         return Ok(());
     };
@@ -142,16 +143,16 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
         // The checkpoint must not contain records that a crash could still lose.
         replica.store.flush().map_err(std::io::Error::other)
     };
-    let covered = checkpoint::write(&data.checkpoints, &stored, &fields, write_graph, write_attributes)?;
+    let extent = checkpoint::write(&data.checkpoints, &stored, &fields, write_graph, write_attributes)?;
 
-    *collection.covered.lock() = covered;
+    *collection.covered.lock() = extent;
     *replica.last_checkpoint_time.lock() = Some(Instant::now());
     CHECKPOINT_SECONDS.observe_duration(started.elapsed());
     obsolete.delete(data, collection)?;
     tracing::info!(
         group = replica.group,
         collection_uid = collection.uid,
-        images = covered.count,
+        images = extent.count,
         memory = collection.memory_bytes(),
         took = ?started.elapsed(),
         "checkpoint written"
@@ -159,8 +160,10 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
     Ok(())
 }
 
-/// Bounds the change lists in the table, by invalidating the checkpoint when they hold far more entries than there are
-/// images. A new checkpoint rewrites all graphs, so one change for each image does not justify it.
+/// Limits the size of the change lists in the table by invalidating the checkpoint, after which they are deleted.
+///
+/// A new checkpoint rewrites all graphs, so this happens only when the lists hold several changes for each image.
+// RENAME: limit_change_lists
 pub(super) fn limit_changes(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     const MIN_CHANGES: u64 = 10_000;
     const CHANGES_PER_IMAGE: u64 = 4;
@@ -174,18 +177,18 @@ pub(super) fn limit_changes(data: &ReplicaData, collection: &Indexes) -> Result<
 }
 
 /// The table entries that a restart no longer needs once the next checkpoint is written.
-struct Obsolete {
+struct ObsoleteEntries {
     table_keys: Vec<Value>,
-    /// The value of [`Indexes::changed`] when the entries were collected.
-    changed: u64,
+    /// The value of [`Indexes::changes_since_checkpoint`] when the entries were collected.
+    change_count: u64,
 }
 
-impl Obsolete {
+impl ObsoleteEntries {
     fn find(data: &ReplicaData, collection: &Indexes) -> Result<Self, StateError> {
         // The lock ensures that every entry in the view has already been passed to the indexes.
         let apply_lock = data.apply_lock.lock();
         let table = data.table.view();
-        let changed = collection.changed.load(Ordering::Relaxed);
+        let change_count = collection.changed.load(Ordering::Relaxed);
         drop(apply_lock);
 
         let uid = collection.uid;
@@ -203,7 +206,10 @@ impl Obsolete {
                 }
             }
         }
-        Ok(Self { table_keys, changed })
+        Ok(Self {
+            table_keys,
+            change_count,
+        })
     }
 
     fn delete(self, data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
@@ -217,7 +223,7 @@ impl Obsolete {
             }
             data.table.apply(batch)?;
         }
-        collection.changed.fetch_sub(self.changed, Ordering::Relaxed);
+        collection.changed.fetch_sub(self.change_count, Ordering::Relaxed);
         Ok(())
     }
 }

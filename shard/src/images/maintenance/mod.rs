@@ -1,8 +1,8 @@
 //! The background maintenance thread of a replica.
 //!
 //! The thread works in rounds. Each round adds new embeddings to the HNSW graphs, rebuilds and tunes indexes, writes
-//! checkpoints, and removes the data of dropped collections, dropped fields and forgotten request outcomes. Reads never
-//! depend on it for correctness: they search unindexed embeddings exactly.
+//! checkpoints, and removes dropped collections, dropped fields and the saved results of requests that can no longer be
+//! retried. Reads never depend on it for correctness: they search unindexed embeddings exactly.
 
 mod codes;
 mod compaction;
@@ -40,29 +40,30 @@ const MAX_IDLE_WAIT: Duration = Duration::from_secs(1);
 /// The wait after a failure, which avoids retrying in a tight loop on a full disk.
 const RETRY_WAIT: Duration = Duration::from_secs(5);
 /// Minimum interval between attempts to free memory while the node is at its memory limit.
-const RELEASE_INTERVAL: Duration = Duration::from_secs(10);
-/// Memory threshold above which a process runs only one rebuild, and one checkpoint, at a time. All groups of a node
-/// tend to gain and lose images together, so they would otherwise all start at once.
-const SMALL_WORK_BYTES: usize = 16 << 20;
-static LARGE_REBUILD: Mutex<()> = Mutex::new(());
-static LARGE_CHECKPOINT: Mutex<()> = Mutex::new(());
+const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(10);
+/// A rebuild or checkpoint that needs more memory than this is *large*. A process runs at most one large rebuild and
+/// one large checkpoint at a time. All groups of a node tend to grow together, so they would otherwise all start at
+/// once.
+const MAX_SMALL_WORK_BYTES: usize = 16 << 20;
+static LARGE_REBUILD_LOCK: Mutex<()> = Mutex::new(());
+static LARGE_CHECKPOINT_LOCK: Mutex<()> = Mutex::new(());
 
 /// A handle to the maintenance thread. Dropping it stops the thread, and waits for it.
 pub(in crate::images) struct Maintenance {
     /// Dropping this sender tells the thread to stop.
-    running: Option<mpsc::Sender<()>>,
+    stop_sender: Option<mpsc::Sender<()>>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
 impl Maintenance {
     /// Starts the maintenance thread of `replica`.
     pub(in crate::images) fn start(replica: Arc<Replica>) -> Result<Self, StateError> {
-        let (running, stopped) = mpsc::channel::<()>();
+        let (stop_sender, stop_receiver) = mpsc::channel::<()>();
         let thread = std::thread::Builder::new()
             .name(format!("images-{}", replica.group))
-            .spawn(move || run(&replica, stopped))?;
+            .spawn(move || run(&replica, stop_receiver))?;
         Ok(Self {
-            running: Some(running),
+            stop_sender: Some(stop_sender),
             thread: Some(thread),
         })
     }
@@ -70,21 +71,21 @@ impl Maintenance {
 
 impl Drop for Maintenance {
     fn drop(&mut self) {
-        drop(self.running.take());
+        drop(self.stop_sender.take());
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-/// Runs maintenance rounds until the sender of `stopped` is dropped.
-fn run(replica: &Replica, stopped: mpsc::Receiver<()>) {
+/// Runs maintenance rounds until the sender of `stop_receiver` is dropped.
+fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
     let mut schedule = Schedule {
-        stopped,
-        next_upkeep: Instant::now(),
+        stop_receiver,
+        next_optimization_check: Instant::now(),
         last_memory_release: Instant::now(),
-        waiting: HashSet::new(),
-        removed_outcomes: 0,
+        blocked_work: HashSet::new(),
+        outcomes_removed_through: 0,
         dequantize_backoff: codes::Backoff::default(),
         last_applied: LastApplied {
             index: 0,
@@ -93,7 +94,7 @@ fn run(replica: &Replica, stopped: mpsc::Receiver<()>) {
     };
 
     let mut wait = Duration::ZERO;
-    while let Err(RecvTimeoutError::Timeout) = schedule.stopped.recv_timeout(wait) {
+    while let Err(RecvTimeoutError::Timeout) = schedule.stop_receiver.recv_timeout(wait) {
         // A panic poisons no locks, and its unfinished work is discarded, so trying again is safe.
         wait = match catch_unwind(AssertUnwindSafe(|| run_round(replica, &mut schedule))) {
             Ok(Ok(true)) => Duration::ZERO,
@@ -113,16 +114,16 @@ fn run(replica: &Replica, stopped: mpsc::Receiver<()>) {
 /// The state that the thread keeps between rounds.
 struct Schedule {
     /// Disconnects when the thread must stop.
-    stopped: mpsc::Receiver<()>,
+    stop_receiver: mpsc::Receiver<()>,
     /// When to check again whether a rebuild or checkpoint is due. The check is expensive for a large graph, so it is
     /// postponed after a failure, or if the node has no room for the work.
-    next_upkeep: Instant,
+    next_optimization_check: Instant,
     /// When [`release_memory_if_full`] last freed memory.
     last_memory_release: Instant,
     /// The kinds of work that are waiting for disk space or memory.
-    waiting: HashSet<&'static str>,
-    /// The log index up to which all forgotten outcomes have been removed.
-    removed_outcomes: u64,
+    blocked_work: HashSet<&'static str>,
+    /// The log index up to which all expired request outcomes have been removed.
+    outcomes_removed_through: u64,
     dequantize_backoff: codes::Backoff,
     last_applied: LastApplied,
 }
@@ -130,24 +131,24 @@ struct Schedule {
 impl Schedule {
     /// Whether long-running work on `vector` should continue.
     ///
-    /// It should not if the replica has stopped, a snapshot has replaced `data`, or the collection or field was
+    /// The work stops if the replica has stopped, a snapshot has replaced `data`, or the collection or field was
     /// dropped.
-    fn is_needed(&self, replica: &Replica, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
+    fn should_continue(&self, replica: &Replica, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
         let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|current| Arc::ptr_eq(current, vector));
-        self.stopped.try_recv() == Err(TryRecvError::Empty)
+        self.stop_receiver.try_recv() == Err(TryRecvError::Empty)
             && Arc::ptr_eq(data, &replica.data())
             && data.collections.live(uid).is_some_and(has_vector)
     }
 
-    /// Whether `work` must wait because the resource check `room` has failed. Logs a warning when it starts to wait.
-    fn waits(&mut self, work: &'static str, group: GroupId, room: Result<(), impl Display>) -> bool {
-        let Err(why) = room else {
-            self.waiting.remove(work);
+    /// Whether `work` must wait because `resource_check` has failed. Logs a warning when the work starts to wait.
+    fn must_wait(&mut self, work: &'static str, group: GroupId, resource_check: Result<(), impl Display>) -> bool {
+        let Err(reason) = resource_check else {
+            self.blocked_work.remove(work);
             return false;
         };
-        self.next_upkeep = Instant::now() + RETRY_WAIT;
-        if self.waiting.insert(work) {
-            tracing::warn!(group, %why, "no {work} until the node has room for them");
+        self.next_optimization_check = Instant::now() + RETRY_WAIT;
+        if self.blocked_work.insert(work) {
+            tracing::warn!(group, %reason, "no {work} until the node has room for them");
         }
         true
     }
@@ -158,51 +159,52 @@ fn run_round(replica: &Replica, schedule: &mut Schedule) -> Result<bool, StateEr
     replica.backups.drop_idle();
     let data = replica.data();
     data.remove_retired();
-    let mut busy =
-        graphs::for_each_collection_fairly(&data, |collection| maintain(replica, &data, collection, schedule))?;
+    let mut has_more_work = graphs::for_each_collection_fairly(&data, |collection| {
+        maintain_collection(replica, &data, collection, schedule)
+    })?;
 
     clear_dropped_collections(&data)?;
     clear_dropped_fields(&data)?;
-    delete_old_changes(&data)?;
-    busy |= outcomes::remove_forgotten(&data, &mut schedule.removed_outcomes)?;
+    clear_finished_move_logs(&data)?;
+    has_more_work |= outcomes::remove_forgotten(&data, &mut schedule.outcomes_removed_through)?;
     compaction::compact_if_worthwhile(&data, &mut schedule.last_applied);
     release_memory_if_full(&data, &mut schedule.last_memory_release)?;
-    Ok(busy)
+    Ok(has_more_work)
 }
 
 /// Adds a batch of new images to each graph of a collection, and does any other work on its indexes that is due.
 ///
 /// Returns whether the graphs have more images to add.
-fn maintain(
+fn maintain_collection(
     replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     schedule: &mut Schedule,
 ) -> Result<bool, StateError> {
-    let mut is_busy = false;
+    let mut has_backlog = false;
     for vector in collection.all_vectors() {
         if vector.shorten_if_due(&data.config.memory) {
             schedule.dequantize_backoff.begin(Instant::now());
             graphs::invalidate_checkpoint(data, collection)?;
         }
-        is_busy |= vector.index.link(BATCH_SIZE)?;
+        has_backlog |= vector.index.link(BATCH_SIZE)?;
     }
 
     // If a slow read holds the attribute index, the remaining steps would block on it.
     if !collection.try_catch_up(data.applied())? {
-        return Ok(is_busy);
+        return Ok(has_backlog);
     }
     graphs::limit_changes(data, collection)?;
     attributes::compact(&collection.attributes);
 
     // A failure here is only logged, so that new images continue to be indexed.
-    if schedule.next_upkeep <= Instant::now()
-        && let Err(error) = rebuild_and_checkpoint(replica, data, collection, schedule, is_busy)
+    if schedule.next_optimization_check <= Instant::now()
+        && let Err(error) = rebuild_and_checkpoint(replica, data, collection, schedule, has_backlog)
     {
-        schedule.next_upkeep = Instant::now() + RETRY_WAIT;
+        schedule.next_optimization_check = Instant::now() + RETRY_WAIT;
         tracing::error!(group = replica.group, collection_uid = collection.uid, %error, "cannot update a graph; trying again");
     }
-    Ok(is_busy)
+    Ok(has_backlog)
 }
 
 /// Removes all entries with a key prefix. This can take minutes, so indexing is interleaved with it.
@@ -218,26 +220,29 @@ fn remove_prefix(data: &ReplicaData, prefix: &[u8]) -> Result<(), StateError> {
 ///
 /// The store retains what was written during a long read until more writes arrive, but a full node rejects writes. The
 /// allocator also retains the memory of deleted collections.
-fn release_memory_if_full(data: &ReplicaData, last: &mut Instant) -> Result<(), StateError> {
+fn release_memory_if_full(data: &ReplicaData, last_release: &mut Instant) -> Result<(), StateError> {
     let memory = &data.config.memory;
     let disk = &data.config.disk_space;
-    if last.elapsed() >= RELEASE_INTERVAL && memory.check_for_images().is_err() && disk.check_for_log().is_ok() {
-        *last = Instant::now();
+    if last_release.elapsed() >= MEMORY_RELEASE_INTERVAL
+        && memory.check_for_images().is_err()
+        && disk.check_for_log().is_ok()
+    {
+        *last_release = Instant::now();
         data.table.release_old_versions()?;
         omma_encoder::return_free_memory();
     }
     Ok(())
 }
 
-/// Dequantizes, rebuilds and tunes a vector index, as far as each is due. Returns `false` if the index is no longer
-/// needed.
+/// Dequantizes, rebuilds and tunes a vector index, skipping the steps that are not due. Returns `false` if the index is
+/// no longer needed.
 fn optimize_index(
     replica: &Replica,
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     (field, vector): (FieldId, &Arc<VectorIndex>),
     schedule: &mut Schedule,
-    is_busy: bool,
+    has_backlog: bool,
 ) -> Result<bool, StateError> {
     let uid = collection.uid;
     let index = &vector.index;
@@ -248,10 +253,10 @@ fn optimize_index(
     if let Some(bytes) = index.bytes_without_needless_codes()
         && schedule.dequantize_backoff.is_over(Instant::now())
         && memory.has_plenty_for(bytes)
-        && let Some(_permit) = LARGE_REBUILD.try_lock()
+        && let Some(_permit) = LARGE_REBUILD_LOCK.try_lock()
     {
-        let is_needed = || schedule.is_needed(replica, data, uid, vector) && !memory.is_half_full();
-        if index.lengthen(&read_embeddings, graphs::interleave_indexing(data, is_needed))? {
+        let should_continue = || schedule.should_continue(replica, data, uid, vector) && !memory.is_half_full();
+        if index.lengthen(&read_embeddings, graphs::interleave_indexing(data, should_continue))? {
             tracing::info!(
                 collection_uid = uid,
                 field,
@@ -265,12 +270,12 @@ fn optimize_index(
 
     // Rebuild the graph to get rid of its tombstones.
     if let Some(bytes) = index.rebuild_bytes()
-        && let Some(_permit) = try_acquire(&LARGE_REBUILD, bytes)
-        && !schedule.waits("rebuilds", replica.group, memory.check_for_work(bytes))
+        && let Some(_permit) = try_acquire(&LARGE_REBUILD_LOCK, bytes)
+        && !schedule.must_wait("rebuilds", replica.group, memory.check_for_work(bytes))
     {
         tracing::info!(collection_uid = uid, "rebuilding the graph without removed images");
-        let is_needed = || schedule.is_needed(replica, data, uid, vector);
-        if !index.rebuild(&read_embeddings, graphs::interleave_indexing(data, is_needed))? {
+        let should_continue = || schedule.should_continue(replica, data, uid, vector);
+        if !index.rebuild(&read_embeddings, graphs::interleave_indexing(data, should_continue))? {
             return Ok(false);
         }
         REBUILDS.inc();
@@ -278,16 +283,16 @@ fn optimize_index(
     }
 
     // Tune the search parameters for the target recall.
-    let is_needed = || schedule.is_needed(replica, data, uid, vector);
-    let is_idle = !is_busy && index.rebuild_bytes().is_none();
-    let goal = data.config.goals.get(uid, replica.group);
+    let should_continue = || schedule.should_continue(replica, data, uid, vector);
+    let is_idle = !has_backlog && index.rebuild_bytes().is_none();
+    let recall_target = data.config.goals.get(uid, replica.group);
     index.tune(
-        goal,
+        recall_target,
         is_idle,
         &read_embeddings,
-        graphs::interleave_indexing(data, is_needed),
+        graphs::interleave_indexing(data, should_continue),
     )?;
-    Ok(is_needed())
+    Ok(should_continue())
 }
 
 /// Permission to run memory-intensive work, which lasts until it is dropped.
@@ -298,7 +303,7 @@ struct WorkPermit {
 
 /// Returns a permit for work that needs `bytes` of memory, or `None` if the work is large and `lock` is taken.
 fn try_acquire(lock: &'static Mutex<()>, bytes: usize) -> Option<WorkPermit> {
-    let guard = if bytes > SMALL_WORK_BYTES {
+    let guard = if bytes > MAX_SMALL_WORK_BYTES {
         Some(lock.try_lock()?)
     } else {
         None
@@ -313,18 +318,19 @@ fn rebuild_and_checkpoint(
     data: &Arc<ReplicaData>,
     collection: &Indexes,
     schedule: &mut Schedule,
-    is_busy: bool,
+    has_backlog: bool,
 ) -> Result<(), StateError> {
     let vectors = collection.vectors.read().clone();
     for (field, vector) in &vectors {
-        if !optimize_index(replica, data, collection, (*field, vector), schedule, is_busy)? {
+        if !optimize_index(replica, data, collection, (*field, vector), schedule, has_backlog)? {
             return Ok(());
         }
     }
 
     let stats = collection.stats();
-    // The lower threshold for idle groups applies only after all images are indexed, or a restart would redo that work.
-    let is_idle = !is_busy && stats.unindexed == 0 && schedule.last_applied.time.elapsed() >= IDLE_TIME;
+    // An idle group writes checkpoints sooner. Wait until all images are indexed, because a restart would have to index
+    // the rest again.
+    let is_idle = !has_backlog && stats.unindexed == 0 && schedule.last_applied.time.elapsed() >= IDLE_TIME;
     if !checkpoint::is_due(*collection.covered.lock(), stats.graph, is_idle) {
         return Ok(());
     }
@@ -336,13 +342,13 @@ fn rebuild_and_checkpoint(
         .check_for_file(collection.memory_bytes())
         .map_err(|reason| reason.to_string());
     let bytes = collection.checkpoint_bytes();
-    let permit = try_acquire(&LARGE_CHECKPOINT, bytes);
+    let permit = try_acquire(&LARGE_CHECKPOINT_LOCK, bytes);
     let memory = data
         .config
         .memory
         .check_for_work(bytes)
         .map_err(|reason| reason.to_string());
-    if permit.is_none() || schedule.waits("checkpoints", replica.group, disk_space.and(memory)) {
+    if permit.is_none() || schedule.must_wait("checkpoints", replica.group, disk_space.and(memory)) {
         return Ok(());
     }
     graphs::write_checkpoint(replica, data, collection)
@@ -380,8 +386,9 @@ fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
     Ok(())
 }
 
-/// Removes a batch of change log entries of finished slot moves. Move IDs increase, so these form one key range.
-fn delete_old_changes(data: &ReplicaData) -> Result<(), StateError> {
+/// Removes a batch of the changes that were logged during earlier resharding moves. Move IDs increase, so these entries
+/// form one key range.
+fn clear_finished_move_logs(data: &ReplicaData) -> Result<(), StateError> {
     let slots = data.slots();
     let first_needed = slots
         .current_move

@@ -1,4 +1,7 @@
 //! Removes the stored outcomes of requests whose retry window has passed.
+//!
+//! An *outcome* is the result of a command, which is stored so that a retry gets the same response. A replicated
+//! command first marks old outcomes as *forgotten*, and each replica then deletes them here.
 
 use std::sync::atomic::Ordering;
 
@@ -15,12 +18,13 @@ const BATCH_SIZE: usize = 256;
 
 /// Removes a batch of forgotten outcomes from the table, and returns whether more may be left.
 ///
-/// `removed` is the log index up to which all outcomes have been removed, and is advanced by this call. Scanning from
+/// `removed_through` is the log index up to which all outcomes have been removed, and is advanced by this call.
+/// Scanning from
 /// the start instead would have to skip the tombstones of all earlier removals.
-pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<bool, StateError> {
+pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) -> Result<bool, StateError> {
     let _apply_lock = data.apply_lock.lock();
-    let forgotten = data.forgotten.load(Ordering::Relaxed);
-    let expired: Vec<_> = between(&data.table, *removed, forgotten)
+    let forgotten_index = data.forgotten.load(Ordering::Relaxed);
+    let expired: Vec<_> = between(&data.table, *removed_through, forgotten_index)
         .take(BATCH_SIZE)
         .collect::<Result<_, _>>()?;
 
@@ -29,7 +33,7 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<
         batch.remove(keys::outcome(outcome.index, outcome.position));
         // Keep the entry for the request ID if the request also has a newer outcome.
         let scope = scope_of(outcome);
-        if find_by_request(&*data.table, forgotten, scope, &outcome.request_id)?.is_empty() {
+        if find_by_request(&*data.table, forgotten_index, scope, &outcome.request_id)?.is_empty() {
             batch.remove(keys::request(scope, &outcome.request_id));
         }
     }
@@ -38,7 +42,9 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed: &mut u64) -> Result<
     }
 
     // A full batch may end in the middle of the outcomes of one log entry.
-    *removed = expired.get(BATCH_SIZE - 1).map_or(forgotten, |last| last.index - 1);
+    *removed_through = expired
+        .get(BATCH_SIZE - 1)
+        .map_or(forgotten_index, |last| last.index - 1);
     Ok(expired.len() == BATCH_SIZE)
 }
 

@@ -7,25 +7,25 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 
 /// A read that takes longer than this is assumed to have waited for the disk.
-const SLOW_READ_TIME: Duration = Duration::from_micros(60);
+const SLOW_READ_THRESHOLD: Duration = Duration::from_micros(60);
 /// Number of slow reads after which worker threads are started. While all data is in memory, workers only add overhead.
-const SLOW_READS: usize = 2;
+const SLOW_READS_BEFORE_PARALLEL: usize = 2;
 /// Maximum number of concurrent reads, including the calling thread.
 const MAX_THREADS: usize = 8;
 /// Minimum number of reads that justifies another thread.
 const READS_PER_THREAD: usize = 4;
 
 /// A queue of keys to read, shared by the calling thread and its workers.
-struct Reads<F> {
+struct ReadQueue<F> {
     keys: Vec<u64>,
     read: F,
     /// Position of the first key that no thread has taken.
     next: AtomicUsize,
 }
 
-impl<R, F: Fn(u64) -> R> Reads<F> {
+impl<R, F: Fn(u64) -> R> ReadQueue<F> {
     /// Claims and reads keys until none is left, and yields the position and result of each. No key is claimed twice.
-    fn take(&self) -> impl Iterator<Item = (usize, R)> {
+    fn claim_and_read(&self) -> impl Iterator<Item = (usize, R)> {
         std::iter::from_fn(|| {
             let position = self.next.fetch_add(1, Ordering::Relaxed);
             Some((position, (self.read)(*self.keys.get(position)?)))
@@ -38,7 +38,7 @@ impl<R, F: Fn(u64) -> R> Reads<F> {
 /// The calling thread reads alone until it sees slow reads. It then adds workers from the runtime's blocking pool,
 /// since creating a thread would cost as much as a read. It never waits for a worker that has not started.
 pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R + Send + Sync + 'static) -> Vec<R> {
-    let reads = Arc::new(Reads {
+    let reads = Arc::new(ReadQueue {
         keys: keys.to_vec(),
         read,
         next: AtomicUsize::new(0),
@@ -48,23 +48,28 @@ pub(super) fn read_all<R: Send + 'static>(keys: &[u64], read: impl Fn(u64) -> R 
 
     let mut slow_reads = 0;
     let mut read_started = Instant::now();
-    for (position, result) in reads.take() {
+    for (position, result) in reads.claim_and_read() {
         results[position] = Some(result);
-        let is_slow = read_started.elapsed() > SLOW_READ_TIME;
+        let is_slow = read_started.elapsed() > SLOW_READ_THRESHOLD;
         read_started = Instant::now();
         if !is_slow {
             continue;
         }
 
         slow_reads += 1;
-        if slow_reads == SLOW_READS
+        if slow_reads == SLOW_READS_BEFORE_PARALLEL
             && let Ok(runtime) = Handle::try_current()
         {
             let threads = ((keys.len() - position) / READS_PER_THREAD).min(MAX_THREADS);
             for _ in 1..threads {
                 let reads = reads.clone();
                 let sender = sender.clone();
-                runtime.spawn_blocking(move || reads.take().try_for_each(|result| sender.send(result)).is_ok());
+                runtime.spawn_blocking(move || {
+                    reads
+                        .claim_and_read()
+                        .try_for_each(|result| sender.send(result))
+                        .is_ok()
+                });
             }
         }
     }
@@ -95,13 +100,13 @@ mod tests {
     /// Runs `count` slow reads, which panic on threads for which `is_broken` is true. Returns the number of threads
     /// used.
     fn read_slowly(count: u64, is_broken: impl Fn(ThreadId) -> bool + Send + Sync + 'static) -> usize {
-        let slowly = move |key| {
+        let slow_read = move |key| {
             sleep(Duration::from_millis(5));
             assert!(!is_broken(current().id()));
             (key, current().id())
         };
         let requested: Vec<u64> = (0..count).collect();
-        let (keys, threads): (Vec<_>, HashSet<_>) = read_all(&requested, slowly).into_iter().unzip();
+        let (keys, threads): (Vec<_>, HashSet<_>) = read_all(&requested, slow_read).into_iter().unzip();
         assert!(keys.into_iter().eq(0..count));
         threads.len()
     }

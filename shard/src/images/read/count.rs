@@ -1,5 +1,7 @@
 //! Counts the images that match a filter and their attribute values (facets), and finds the images for updates and
 //! deletes by filter.
+//!
+//! Image IDs hash to *slots*, which are assigned to shard groups.
 
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::stored;
@@ -17,14 +19,15 @@ use crate::images::state::ImageState;
 use crate::images::{DocId, Expiry};
 
 /// Maximum number of distinct values counted for one attribute.
-const MAX_VALUES: usize = 1000;
+const MAX_FACET_VALUES: usize = 1000;
 /// Size limit for the counted values of one attribute. When it is reached, the rarer values are omitted.
-const MAX_VALUE_BYTES: usize = 512 << 10;
+const MAX_FACET_BYTES: usize = 512 << 10;
 /// Maximum number of images that one command deletes by filter.
+// RENAME: MAX_DELETES_PER_COMMAND
 pub const MAX_DELETES: usize = 1000;
 
 impl ImageState {
-    /// Counts the images that match `filter`, and how many of them have each value of each of `attributes`.
+    /// Counts the images that match `filter`, and computes facet counts over these images for each of `attributes`.
     ///
     /// Only images in `slots` are counted, or in all slots that the group serves if `slots` is `None`.
     ///
@@ -41,6 +44,7 @@ impl ImageState {
     }
 
     /// Counts like [`Self::count`], but rounds each timestamp down to the start of its `period`.
+    // RENAME: count_by_period
     pub(crate) fn count_by(
         &self,
         uid: u64,
@@ -53,7 +57,7 @@ impl ImageState {
             let selection = selector.select(filter.unwrap_or(&Filter::default()), None);
             let facets: Vec<_> = attributes
                 .iter()
-                .map(|name| selector.index.counts(name, &selection, period, MAX_VALUES))
+                .map(|name| selector.index.counts(name, &selection, period, MAX_FACET_VALUES))
                 .collect();
             (selection.len() as u64, facets)
         })?;
@@ -66,11 +70,11 @@ impl ImageState {
             let mut remaining = counts.into_iter();
             let mut values = Vec::new();
             let mut bytes = 0;
-            while bytes < MAX_VALUE_BYTES
+            while bytes < MAX_FACET_BYTES
                 && let Some((value, image_count)) = remaining.next()
             {
                 let count = ValueCount {
-                    value: snapshot.value_of(name, value)?,
+                    value: snapshot.resolve_facet_value(name, value)?,
                     image_count,
                 };
                 bytes += count.encoded_len();
@@ -87,15 +91,17 @@ impl ImageState {
         Ok(response)
     }
 
-    /// Returns a command that deletes up to [`MAX_DELETES`] images that match `filter` and are in writable slots.
+    /// Returns a command that deletes up to [`MAX_DELETES_PER_COMMAND`] images that match `filter` and are in writable
+    /// slots.
     ///
     /// The command skips any image that changes before the command is applied.
     ///
     /// # Errors
-    /// Fails if the collection is dropped, any of the slots `owned` is not writable, or the table cannot be read.
-    pub fn matching(&self, uid: u64, filter: &Filter, owned: &SlotSet) -> Result<DeleteRecords, StateError> {
+    /// Fails if the collection is dropped, any of `owned_slots` is not writable, or the table cannot be read.
+    // RENAME: prepare_delete_by_filter
+    pub fn matching(&self, uid: u64, filter: &Filter, owned_slots: &SlotSet) -> Result<DeleteRecords, StateError> {
         let (snapshot, selection) = self.snapshot_with(uid, None, |selector| selector.satisfying(filter))?;
-        snapshot.check_owned(owned)?;
+        snapshot.check_owned(owned_slots)?;
 
         let images = snapshot.images();
         let mut command = DeleteRecords::default();
@@ -117,6 +123,7 @@ impl ImageState {
     ///
     /// Returns their document IDs and image IDs, and the number of matches that follow them. Fails unless all of
     /// `slots` are writable.
+    // RENAME: next_matching_images
     pub(crate) fn next_matching(
         &self,
         uid: u64,
@@ -138,6 +145,7 @@ impl ImageState {
 
     /// The mean size in bytes of an image's attributes, and the sum of the mean sizes of all fields. Does not read the
     /// table.
+    // RENAME: mean_attribute_and_image_bytes
     pub(crate) fn mean_bytes(&self, uid: u64) -> (usize, usize) {
         let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count).unwrap_or(0) as usize;
         let Some(stored) = self.collection(uid) else {
@@ -152,12 +160,14 @@ impl ImageState {
     /// The collection's
     /// [`largest_attribute_bytes`](omma_proto::internal::v1::StoredCollection::largest_attribute_bytes). Does not read
     /// the table.
+    // RENAME: largest_attribute_bytes
     pub(crate) fn largest_bytes(&self, uid: u64) -> usize {
         self.collection(uid)
             .map_or(0, |stored| stored.largest_attribute_bytes as usize)
     }
 
     /// Whether a collection has expired images that are not deleted yet. This is a cheap check of the attribute index.
+    // RENAME: has_expired_images
     pub fn has_expired(&self, uid: u64, expiry: &Expiry) -> bool {
         self.check_index(uid, |index| index.has_time_until(&expiry.attribute, &expiry.until))
     }
@@ -178,10 +188,10 @@ impl ImageState {
 }
 
 impl Snapshot {
-    /// Resolves a counted value of the attribute `name`. A string that the index does not hold is read from the table.
-    fn value_of(&self, name: &str, value: CountedValue) -> Result<Option<AttributeValue>, StateError> {
+    /// Resolves a facet value of the attribute `name`. A string that the index does not hold is read from the table.
+    fn resolve_facet_value(&self, name: &str, value: CountedValue) -> Result<Option<AttributeValue>, StateError> {
         match value {
-            CountedValue::Known(known) => Ok(Some(known)),
+            CountedValue::Known(inline) => Ok(Some(inline)),
             CountedValue::StringOf(doc, _) => Ok(self
                 .attributes(doc)?
                 .get(name)

@@ -1,4 +1,7 @@
 //! Reads subscription events: to deliver them, to expire them, and to hand them over to another group.
+//!
+//! A subscription has one *event log* for each group that produced events for it. The log's *head* is a special entry,
+//! at key 0, that records the last event that was removed.
 
 use omma_proto::internal::v1::{
     AdoptEvents, EventCursor, EventPosition, ForgetEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
@@ -7,7 +10,7 @@ use omma_proto::internal::v1::{
 use crate::group::state_machine::StateError;
 use crate::images::apply::command::RECORDS_PER_COMMAND;
 use crate::images::state::ImageState;
-use crate::images::store::events::{END, events_between, place_of};
+use crate::images::store::events::{END, HEAD_KEY, events_between, place_of};
 use crate::images::store::keys;
 use crate::store::TableView;
 
@@ -22,17 +25,20 @@ fn for_each_log(
     mut visit: impl FnMut(StoredEvent) -> Result<bool, StateError>,
 ) -> Result<(), StateError> {
     while let Some(entry) = events_between(table, uid, first, last).next().transpose()? {
-        let place = EventPosition {
-            key: 0,
+        let position = EventPosition {
+            key: HEAD_KEY,
             ..place_of(&entry)
         };
         let head = StoredEvent {
-            position: Some(place),
+            position: Some(position),
             last_removed_key: entry.last_removed_key,
             ..StoredEvent::default()
         };
         // Skip to the next log. No event has the maximum key.
-        first = EventPosition { key: u64::MAX, ..place };
+        first = EventPosition {
+            key: u64::MAX,
+            ..position
+        };
         if !visit(head)? {
             break;
         }
@@ -47,8 +53,8 @@ fn events_after(
     head: &StoredEvent,
     after: u64,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + use<> {
-    let place_at = |key| EventPosition { key, ..place_of(head) };
-    events_between(table, uid, place_at(after.saturating_add(1)), place_at(u64::MAX))
+    let position_at = |key| EventPosition { key, ..place_of(head) };
+    events_between(table, uid, position_at(after.saturating_add(1)), position_at(u64::MAX))
 }
 
 impl ImageState {
@@ -57,6 +63,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the table cannot be read.
+    // RENAME: read_events
     pub fn events(&self, after: &EventCursor, count: usize) -> Result<ListGroupEventsResponse, StateError> {
         let data = self.data();
         let uid = after.collection_uid;
@@ -68,7 +75,7 @@ impl ImageState {
         let first = EventPosition {
             subscription_id,
             origin: 0,
-            key: 0,
+            key: HEAD_KEY,
         };
         let last = EventPosition { subscription_id, ..END };
         let mut events = Vec::new();
@@ -93,38 +100,44 @@ impl ImageState {
 
     /// Finds a batch of events to remove from a collection.
     ///
-    /// `kept_from` maps a subscription ID to the time, in microseconds since the Unix epoch, from which its events are
+    /// `retention_start` maps a subscription ID to the time, in microseconds since the Unix epoch, from which its
+    /// events are
     /// kept. It returns `None` for a deleted subscription, whose events and log heads are all removed.
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    pub fn old_events(&self, uid: u64, kept_from: impl Fn(u64) -> Option<i64>) -> Result<ForgetEvents, StateError> {
+    // RENAME: find_events_to_remove
+    pub fn old_events(
+        &self,
+        uid: u64,
+        retention_start: impl Fn(u64) -> Option<i64>,
+    ) -> Result<ForgetEvents, StateError> {
         /// Leaves room in the command for one log head.
         const MAX_EVENTS: usize = RECORDS_PER_COMMAND - 1;
 
         let table = self.data().table.view();
-        let mut old = ForgetEvents::default();
+        let mut removals = ForgetEvents::default();
         for_each_log(&table, uid, EventPosition::default(), END, |head| {
-            let place = place_of(&head);
-            let room = MAX_EVENTS - old.expired.len() - old.orphaned.len();
-            let kept_from = kept_from(place.subscription_id);
+            let position = place_of(&head);
+            let remaining_capacity = MAX_EVENTS - removals.expired.len() - removals.orphaned.len();
+            let retention_start = retention_start(position.subscription_id);
 
-            // Start at the beginning of the log: a head imported by one move may be ahead of events imported by an
-            // earlier one.
-            for event in events_after(&table, uid, &head, 0).take(room) {
+            // Scan the whole log, even before `last_removed_key`. If resharding imported this log twice, the second
+            // import may have advanced the head past events that the first import stored.
+            for event in events_after(&table, uid, &head, HEAD_KEY).take(remaining_capacity) {
                 let event = event?;
-                match kept_from {
+                match retention_start {
                     Some(from) if event.write_micros >= from && place_of(&event).key > head.last_removed_key => break,
-                    Some(_) => old.expired.push(place_of(&event)),
-                    None => old.orphaned.push(place_of(&event)),
+                    Some(_) => removals.expired.push(place_of(&event)),
+                    None => removals.orphaned.push(place_of(&event)),
                 }
             }
-            if kept_from.is_none() {
-                old.orphaned.push(place);
+            if retention_start.is_none() {
+                removals.orphaned.push(position);
             }
-            Ok(old.expired.len() + old.orphaned.len() < MAX_EVENTS)
+            Ok(removals.expired.len() + removals.orphaned.len() < MAX_EVENTS)
         })?;
-        Ok(old)
+        Ok(removals)
     }
 
     /// Reads the next batch of events to hand over to another group.
@@ -135,7 +148,7 @@ impl ImageState {
     /// # Errors
     /// Fails if the table cannot be read.
     pub fn export_events(&self, after: (u64, EventPosition)) -> Result<Option<(u64, AdoptEvents)>, StateError> {
-        let (after_uid, after_place) = after;
+        let (after_uid, after_position) = after;
         let data = self.data();
         let mut collections = self.data().collections.all_stored();
         collections.retain(|collection| !collection.dropped && collection.uid >= after_uid);
@@ -144,8 +157,8 @@ impl ImageState {
         for collection in collections {
             let first = if collection.uid == after_uid {
                 EventPosition {
-                    key: after_place.key.saturating_add(1),
-                    ..after_place
+                    key: after_position.key.saturating_add(1),
+                    ..after_position
                 }
             } else {
                 EventPosition::default()

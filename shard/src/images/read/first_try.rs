@@ -13,10 +13,11 @@ use crate::images::store::{keys, outcomes};
 
 /// What a group remembers about earlier attempts of a write request.
 #[derive(Default)]
+// RENAME: EarlierAttempts
 pub(crate) struct FirstTry {
     /// The effect on each record, or `None` for a record that was not written. Empty if the request is new.
     pub(crate) effects: Vec<Option<i32>>,
-    /// The duplicates and remarks that earlier attempts reported. The other fields are unset.
+    /// The duplicates and per-image details that earlier attempts reported. The other fields are unset.
     pub(crate) outcome: ImageOutcome,
     /// The log index from which reads see the effects of all earlier attempts.
     pub(crate) index: u64,
@@ -25,12 +26,15 @@ pub(crate) struct FirstTry {
 impl ImageState {
     /// Whether `request_id` has been used in `request_scope`, or in the collection `uid` if the scope is 0. Reads one
     /// key.
+    // RENAME: has_seen_request
     pub(crate) fn knows_request(&self, request_scope: u64, uid: u64, request_id: &str) -> Result<bool, StateError> {
         let key = keys::request(outcomes::scope(request_scope, uid), request_id);
         Ok(!request_id.is_empty() && self.data().table.get(key)?.is_some())
     }
 
-    /// Looks up the effects of earlier attempts on `records`, each of which must have its `intent` set. Blocks.
+    /// Looks up the effects of earlier attempts on `records`, each of which must have its `request_fingerprint` set.
+    /// Does blocking I/O.
+    // RENAME: find_earlier_attempts
     pub(crate) fn first_try(
         &self,
         header: &GroupRequestHeader,
@@ -40,12 +44,12 @@ impl ImageState {
         let data = self.data();
         let scope = outcomes::scope(header.request_scope, header.collection_uid);
 
-        // Read `forgotten` after taking the view. Outcomes are removed only after they are forgotten, so the view then
-        // has every outcome above that index.
-        let applied = data.applied();
+        // Outcomes up to `forgotten_index` have expired, and may be deleted at any time. Reading that index after
+        // taking the view guarantees that the view has every outcome above it.
+        let applied_index = data.applied();
         let table = data.table.view();
-        let forgotten = data.forgotten.load(Ordering::Relaxed);
-        let mut stored = outcomes::find_by_request(&table, forgotten, scope, request_id)?;
+        let forgotten_index = data.forgotten.load(Ordering::Relaxed);
+        let mut stored = outcomes::find_by_request(&table, forgotten_index, scope, request_id)?;
 
         // Ignore outcomes that describe the images of a collection that has since been dropped.
         let is_dropped = |uid| {
@@ -53,17 +57,17 @@ impl ImageState {
                 .stored(uid)
                 .is_some_and(|collection| collection.dropped)
         };
-        stored.retain(|outcome| outcome.index <= applied && !is_dropped(outcome.collection_uid));
+        stored.retain(|outcome| outcome.index <= applied_index && !is_dropped(outcome.collection_uid));
         let Some(index) = stored.iter().map(|outcome| outcome.index).max() else {
             return Ok(FirstTry::default());
         };
 
-        let parts = command::parts(&Command::Upsert(UpsertRecords {
+        let image_fingerprints = command::parts(&Command::Upsert(UpsertRecords {
             records: records.to_vec(),
             ..Default::default()
         }));
         Ok(FirstTry {
-            effects: retry::known_effects(&stored, &parts),
+            effects: retry::known_effects(&stored, &image_fingerprints),
             outcome: ImageOutcome {
                 duplicates: retry::duplicates(&stored, None),
                 details: retry::remarks(&stored),

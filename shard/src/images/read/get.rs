@@ -1,4 +1,6 @@
 //! Reads images by ID.
+//!
+//! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED, THUMBNAIL};
@@ -14,8 +16,9 @@ use crate::images::store::etag;
 use crate::images::{DocId, Document, Expiry, image_count_of, schema_of};
 
 impl ImageState {
-    /// Whether the slots of all `ids` are currently writable. This check only avoids wasted work; the binding check
-    /// happens when the command is applied.
+    /// Whether the slots of all `ids` are currently writable. This check only avoids wasted work; the authoritative
+    /// check happens when the command is applied.
+    // RENAME: are_ids_writable
     pub fn may_write(&self, ids: &[String]) -> bool {
         let slots = self.data().slots();
         ids.iter().all(|id| slots.is_writable(slot_of(id)))
@@ -51,6 +54,7 @@ impl Snapshot {
     }
 
     /// Reads a document with its values and versions for `fields`, without checking its slot or its expiry.
+    // RENAME: find_document
     pub(crate) fn document(
         &self,
         id: &str,
@@ -60,6 +64,7 @@ impl Snapshot {
     }
 
     /// Reads the image of a document that is known to exist, with its etag and its values for `fields`.
+    // RENAME: read_image
     pub(super) fn image(&self, doc: DocId, fields: &[FieldId]) -> Result<GroupImage, StateError> {
         let images = self.images();
         let schema = schema_of(self.collection());
@@ -93,8 +98,8 @@ impl Snapshot {
         })
     }
 
-    /// Whether a document lacks a field that no job can compute from stored data, so that the client must send the
-    /// image file again. `loaded` holds the values that were already read.
+    /// Whether the client must upload the image file again. That is the case if the document lacks a field whose value
+    /// cannot be computed from stored data. `loaded` holds the values that were already read.
     fn needs_content(&self, doc: DocId, loaded: &Values) -> Result<bool, StateError> {
         let collection = self.collection();
         let lacks = |field| {

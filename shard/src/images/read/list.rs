@@ -17,10 +17,10 @@ use crate::images::state::ImageState;
 use crate::images::store::keys;
 
 /// A page ends after its images exceed this size.
-const PAGE_BYTES: usize = 4 << 20;
+const MAX_PAGE_BYTES: usize = 4 << 20;
 /// Maximum number of non-matching IDs that a table scan skips before the attribute index is used instead. Skipping this
 /// many takes about a millisecond.
-const MAX_SKIPPED: usize = 1_000;
+const MAX_SKIPPED_IDS: usize = 1_000;
 
 /// The parameters of a list request.
 #[derive(Debug, Clone, Copy, Default)]
@@ -37,7 +37,7 @@ pub struct ListOptions<'a> {
     pub count: usize,
     /// The fields whose values to return.
     pub fields: &'a [FieldId],
-    /// Only images in these slots. `None` means all slots that the group serves.
+    /// Only images whose IDs hash to these slots. `None` means all slots that the group serves.
     pub slots: Option<&'a SlotSet>,
 }
 
@@ -47,11 +47,12 @@ impl ImageState {
     /// # Errors
     /// Fails if the collection is dropped, the group does not serve the requested slots, or the table cannot be read.
     pub fn list(&self, uid: u64, options: &ListOptions<'_>) -> Result<Page, StateError> {
-        let (snapshot, found) = self.listed(uid, options)?;
-        page(&snapshot, found, options)
+        let (snapshot, documents) = self.listed(uid, options)?;
+        page(&snapshot, documents, options)
     }
 
     /// Finds the sort keys and documents of the next page, plus one extra document if more follow.
+    // RENAME: find_page_documents
     pub(super) fn listed(
         &self,
         uid: u64,
@@ -60,8 +61,8 @@ impl ImageState {
         let select = |selector: Selecting| options.filter.map(|filter| selector.satisfying(filter));
         if options.order.is_none() {
             let (snapshot, selection) = self.snapshot_with(uid, options.slots, select)?;
-            if let Some(found) = ids_in_order(&snapshot, selection.as_ref(), options)? {
-                return Ok((snapshot, found));
+            if let Some(documents) = scan_in_id_order(&snapshot, selection.as_ref(), options)? {
+                return Ok((snapshot, documents));
             }
         }
 
@@ -97,16 +98,17 @@ impl ImageState {
     }
 }
 
-/// Reads the `found` documents into a page. Sets `more` if there are more of them than the page can hold.
+/// Reads `documents` into a page. Sets `has_more` if the page cannot hold them all.
+// RENAME: load_page
 pub(super) fn page(
     snapshot: &Snapshot,
-    found: Vec<(SortKey, DocId)>,
+    documents: Vec<(SortKey, DocId)>,
     options: &ListOptions<'_>,
 ) -> Result<Page, StateError> {
     let mut page = Page::default();
     let mut bytes = 0;
-    for (sort_key, doc) in found {
-        page.has_more = page.images.len() >= options.count || bytes > PAGE_BYTES;
+    for (sort_key, doc) in documents {
+        page.has_more = page.images.len() >= options.count || bytes > MAX_PAGE_BYTES;
         if page.has_more {
             break;
         }
@@ -122,8 +124,8 @@ pub(super) fn page(
 
 /// Scans the table in ID order for the next page, plus one extra document if more follow.
 ///
-/// Gives up and returns `None` after skipping more than [`MAX_SKIPPED`] IDs that do not match.
-fn ids_in_order(
+/// Gives up and returns `None` after skipping more than [`MAX_SKIPPED_IDS`] IDs that do not match.
+fn scan_in_id_order(
     snapshot: &Snapshot,
     selection: Option<&Selection>,
     options: &ListOptions<'_>,
@@ -152,7 +154,7 @@ fn ids_in_order(
             continue;
         }
         skipped += 1;
-        if skipped > MAX_SKIPPED {
+        if skipped > MAX_SKIPPED_IDS {
             return Ok(None);
         }
     }

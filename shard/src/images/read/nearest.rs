@@ -2,6 +2,9 @@
 //!
 //! The vector index returns candidates, which are then rescored with their stored embeddings. The scores are therefore
 //! identical on every replica, even though the indexes differ.
+//!
+//! The index identifies a candidate by its *version*, the position in the Raft log of the write that stored its
+//! embeddings.
 
 use std::sync::Arc;
 
@@ -26,21 +29,22 @@ struct Rescorer<'a> {
     vector: &'a Arc<VectorIndex>,
     reader: EmbeddingReader,
     query: Arc<[f32]>,
-    /// Whether to read each candidate's record along with its embeddings. Checking its slot requires that.
+    /// Whether to read each candidate's image ID along with its embeddings. The ID is needed to check that the image is
+    /// in one of the requested hash slots.
     reads_records: bool,
 }
 
 impl Rescorer<'_> {
     /// The exact score of each of `versions`, or `None` for a version that the search must not return.
     fn rescore(&self, versions: &[Version]) -> Result<Vec<Option<f32>>, StateError> {
-        let wanted: Vec<Version> = versions
+        let eligible: Vec<Version> = versions
             .iter()
             .copied()
-            .filter(|version| self.is_wanted(*version))
+            .filter(|version| self.is_eligible(*version))
             .collect();
-        let mut scores = wanted.iter().zip(self.read_scores(&wanted)?).peekable();
+        let mut scores = eligible.iter().zip(self.read_scores(&eligible)?).peekable();
 
-        // `wanted` is a subsequence of `versions`, so one pass aligns them.
+        // `eligible` is a subsequence of `versions`, so one pass aligns them.
         let aligned = versions.iter().map(|version| {
             let (_, score) = scores.next_if(|(scored, _)| *scored == version)?;
             score.map(|score| score.value)
@@ -49,10 +53,10 @@ impl Rescorer<'_> {
     }
 
     /// Whether `version` is visible in the snapshot, and its document is not excluded.
-    fn is_wanted(&self, version: Version) -> bool {
-        let skipped = &self.scope.skipped;
+    fn is_eligible(&self, version: Version) -> bool {
+        let excluded_docs = &self.scope.skipped;
         self.vector.is_visible(version, self.snapshot.view.applied)
-            && (skipped.is_empty() || !skipped.contains(&self.vector.doc_of(version)))
+            && (excluded_docs.is_empty() || !excluded_docs.contains(&self.vector.doc_of(version)))
     }
 
     /// Reads and scores the embeddings of `versions`. The score is `None` if the value is gone or outside the requested
@@ -92,6 +96,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// Fails if the field is dropped, or if an embedding cannot be read.
+    // RENAME: search_nearest
     pub(crate) fn nearest(&self, query: Nearest, scope: &Scope) -> Result<Vec<Neighbor>, StateError> {
         let Nearest {
             field,
@@ -118,13 +123,12 @@ impl Snapshot {
         let max_ties = scope
             .max_ties
             .map_or(defaults.max_ties, |limit| defaults.max_ties.min(limit as usize));
-        let left_out = scope.left_out.and_then(|doc| self.version_of(vector, doc));
         let options = SearchOptions {
             accuracy,
             share: self.share,
             least: min_score,
             max_ties,
-            left_out,
+            left_out: scope.left_out.and_then(|doc| self.visible_version(vector, doc)),
             ..defaults
         };
         let hits = vector.search(embedding, options, scope.allowed.as_ref(), |versions| {
@@ -153,11 +157,12 @@ impl Snapshot {
 
     /// The similarity between `embedding` and a document's value for `field`, or `None` if the document has no such
     /// value.
+    // RENAME: score_document
     pub(crate) fn score(&self, field: FieldId, embedding: &[f32], doc: DocId) -> Result<Option<Score>, StateError> {
         let Some(vector) = self.view.vectors.get(&field) else {
             return Ok(None);
         };
-        let Some(version) = self.version_of(vector, doc) else {
+        let Some(version) = self.visible_version(vector, doc) else {
             return Ok(None);
         };
         Ok(self
@@ -167,7 +172,7 @@ impl Snapshot {
     }
 
     /// The newest version of a document's embeddings that is visible in this snapshot.
-    fn version_of(&self, vector: &VectorIndex, doc: DocId) -> Option<Version> {
+    fn visible_version(&self, vector: &VectorIndex, doc: DocId) -> Option<Version> {
         let mut versions = Vec::new();
         vector.versions_of(doc, |version| versions.push(version));
         versions

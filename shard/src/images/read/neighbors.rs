@@ -1,5 +1,7 @@
 //! The query and result types of a nearest-neighbor search on one field, and the reader that loads candidates for
 //! rescoring.
+//!
+//! The *version* of a field value is the position in the Raft log of the write that stored it.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ use crate::store::TableView;
 
 /// A k-nearest-neighbor query on one field.
 #[derive(Debug, Clone, Copy)]
+// RENAME: KnnQuery
 pub(crate) struct Nearest<'a> {
     pub(crate) field: FieldId,
     /// The query vector, normalized to unit length.
@@ -36,14 +39,19 @@ pub(crate) struct Nearest<'a> {
 
 /// The documents that a search may return.
 #[derive(Clone, Default)]
+// RENAME: SearchScope
 pub(crate) struct Scope {
     /// The documents that match the filter, or `None` if there is no filter.
     pub(crate) allowed: Option<Selection>,
     /// Documents to exclude. They are dropped during rescoring, so the index search is as fast as one without a filter.
+    // RENAME: excluded_docs
     pub(crate) skipped: HashSet<DocId>,
-    /// An excluded document that the graph search does not even visit. See `Query.leave_one_out`.
+    /// A document that the search treats as if it had never been indexed: the graph search does not even pass through
+    /// it. See `Query.treat_as_unseen`.
+    // RENAME: unseen_doc
     pub(crate) left_out: Option<DocId>,
-    /// See `GroupQuery.max_ties`.
+    /// Limits the number of extra candidates that are considered because they tie with the last hit. See
+    /// `GroupQuery.max_ties`.
     pub(crate) max_ties: Option<u32>,
 }
 
@@ -68,11 +76,12 @@ impl Ranked for Neighbor {
 
 /// The highest cosine similarity between `query` and any of `embeddings`, with the region of that embedding. The first
 /// embedding wins a tie. Returns `None` if no embedding has the query's dimension.
+// RENAME: best_embedding_score
 pub(crate) fn best_part(query: &[f32], embeddings: &Embeddings) -> Option<Score> {
     // Clamp the score, because rounding can make an embedding's norm slightly greater than 1.
-    let score = |(place, embedding)| Score {
+    let score = |(region, embedding)| Score {
         value: dot(query, embedding).clamp(-1.0, 1.0),
-        region: place,
+        region,
     };
     let comparable = embeddings
         .iter()
@@ -94,6 +103,7 @@ pub(super) struct EmbeddingReader {
 }
 
 impl Snapshot {
+    // RENAME: embedding_reader
     pub(super) fn reader(&self, field: FieldId) -> EmbeddingReader {
         EmbeddingReader {
             table: self.view.table.clone(),
@@ -121,9 +131,10 @@ impl EmbeddingReader {
     }
 
     /// Reads and caches a document's image ID and embeddings. Returns `None` if its value does not have this `version`.
+    // RENAME: read_record
     pub(super) fn record(&self, doc: DocId, version: Version) -> Result<Option<Arc<CachedRecord>>, StateError> {
-        let place = (self.collection.uid, self.field, version);
-        if let Some(cached) = self.cache.get(place) {
+        let cache_key = (self.collection.uid, self.field, version);
+        if let Some(cached) = self.cache.get(cache_key) {
             return Ok(Some(cached));
         }
         let Some(embeddings) = self.read(doc, version)? else {
@@ -133,12 +144,12 @@ impl EmbeddingReader {
             id: self.images().known_record(doc)?.id,
             embeddings,
         });
-        self.cache.insert(place, record.clone());
+        self.cache.insert(cache_key, record.clone());
         Ok(Some(record))
     }
 
-    /// Scores one version of a document's embeddings. On a cache miss it does not read the record, and so caches
-    /// nothing.
+    /// Scores one version of a document's embeddings. A cache miss does not fill the cache, because that would need a
+    /// second lookup for the image ID.
     pub(super) fn score(&self, doc: DocId, version: Version, query: &[f32]) -> Result<Option<Score>, StateError> {
         match self.cache.get((self.collection.uid, self.field, version)) {
             Some(cached) => Ok(best_part(query, &cached.embeddings)),

@@ -29,6 +29,7 @@ pub struct RecallSample {
     /// The hits that were returned.
     pub hits: Vec<GroupHit>,
     /// The search saw at least all log entries up to this index.
+    // RENAME: applied_index
     pub applied: u64,
 }
 
@@ -52,6 +53,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the collection or the field is dropped, or if the table cannot be read.
+    // RENAME: measure_recall
     pub fn recall(
         &self,
         sample: &RecallSample,
@@ -81,7 +83,7 @@ impl ImageState {
         let hits = sample.hits.iter().map(|hit| (hit.id.as_str(), hit.score));
         let scores = self.unchanged_scores(sample, hits)?;
         let changed_hits = sample.hits.len() - scores.len();
-        Ok(ground_truth.map(|exact| compare(&exact, &scores, sample.k.saturating_sub(changed_hits))))
+        Ok(ground_truth.map(|exact| compute_recall(&exact, &scores, sample.k.saturating_sub(changed_hits))))
     }
 
     /// The scores of the `(id, score)` hits whose embeddings still exist and were written before the query.
@@ -115,21 +117,21 @@ fn exact_scores(
     mut may_continue: impl FnMut() -> bool,
 ) -> Result<Option<Vec<f32>>, StateError> {
     let mut top = TopK::new(sample.k);
-    let mut next = 0;
+    let mut next_doc = 0;
     while may_continue() {
-        let first = next;
-        for entry in values_from(table, sample.uid, sample.field, first).take(RECORDS_PER_CHECK) {
+        let first_doc = next_doc;
+        for entry in values_from(table, sample.uid, sample.field, first_doc).take(RECORDS_PER_CHECK) {
             let (doc, value) = entry?;
             if keys::index_of(doc) > sample.applied {
                 break;
             }
-            next = doc + 1;
+            next_doc = doc + 1;
             let score = best_part(&sample.query, &open_embeddings(&value.bytes)?);
             if let Some(score) = score.filter(|_| keys::index_of(value.version) <= sample.applied) {
                 top.push((doc, score.value));
             }
         }
-        if next == first {
+        if next_doc == first_doc {
             return Ok(Some(top.into_sorted().iter().map(|(_, score)| *score).collect()));
         }
     }
@@ -138,7 +140,7 @@ fn exact_scores(
 
 /// Computes the recall of the `returned` scores against the best `k` of the `exact` scores, which are in descending
 /// order.
-fn compare(exact: &[f32], returned: &[f32], k: usize) -> Recall {
+fn compute_recall(exact: &[f32], returned: &[f32], k: usize) -> Recall {
     let exact = &exact[..exact.len().min(k)];
     let Some(kth_score) = exact.last() else {
         return Recall { expected: 0, found: 0 };
@@ -157,7 +159,7 @@ mod tests {
     #[test]
     fn misses_are_counted_and_ties_are_not_misses() {
         let recall = |exact: &[f32], returned: &[f32], k| {
-            let Recall { expected, found } = compare(exact, returned, k);
+            let Recall { expected, found } = compute_recall(exact, returned, k);
             (expected, found)
         };
         assert_eq!(recall(&[0.9, 0.8, 0.7], &[0.9, 0.8, 0.7], 3), (3, 3));

@@ -1,4 +1,6 @@
 //! Finds the images that lack a field, for the job that backfills it.
+//!
+//! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image.
 
 use bytes::Bytes;
 use omma_common::ids::FieldId;
@@ -10,12 +12,14 @@ use crate::images::store::documents::Documents;
 use crate::images::{DocId, Document, image_count_of, schema_of};
 
 /// Maximum number of documents that one call examines.
-const MAX_SCANNED: usize = 20_000;
+const MAX_SCANNED_DOCS: usize = 20_000;
 /// A scan ends after the values that it returns exceed this size.
+// RENAME: MAX_SCAN_BYTES
 pub(super) const MAX_BYTES: usize = 16 << 20;
 
 /// The parameters of a scan for documents that lack a field.
 #[derive(Debug, Clone)]
+// RENAME: BackfillScan
 pub(crate) struct Scan {
     /// The field to backfill. If it is computed from another field, only documents that have that input are returned.
     pub(crate) missing_field: FieldId,
@@ -34,12 +38,12 @@ pub(crate) struct Scan {
     pub(crate) limit: usize,
 }
 
-/// The result of one [`Scan`].
+/// The result of one [`BackfillScan`].
 #[derive(Debug, Default)]
 pub(crate) struct ScanResult {
     /// The documents that lack the field, in scan order.
     pub(crate) documents: Vec<Document>,
-    /// Number of documents that lack both the field and [`Scan::required_field`].
+    /// Number of documents that lack both the field and [`BackfillScan::required_field`].
     pub(crate) skipped_count: u64,
     /// The last document that was scanned.
     pub(crate) cursor: DocId,
@@ -51,11 +55,13 @@ pub(crate) struct ScanResult {
 
 impl Snapshot {
     /// Scans the documents after the cursor, oldest first.
+    // RENAME: scan_for_backfill
     pub(crate) fn scan(&self, scan: &Scan) -> Result<ScanResult, StateError> {
         self.collect_lacking(self.images().scan(scan.cursor.saturating_add(1), &[]), scan)
     }
 
     /// Scans the documents before the cursor, newest first. [`ScanResult::remaining`] is meaningless in the result.
+    // RENAME: scan_for_backfill_reverse
     pub(crate) fn scan_back(&self, scan: &Scan) -> Result<ScanResult, StateError> {
         self.collect_lacking(self.images().scan_back(scan.cursor), scan)
     }
@@ -66,18 +72,18 @@ impl Snapshot {
         self.check_field(scan.missing_field)?;
 
         let images = self.images();
-        let mut found = ScanResult {
+        let mut result = ScanResult {
             cursor: scan.cursor,
             ..ScanResult::default()
         };
         let mut bytes = 0;
-        let is_backfilled = self.missing_by_counts(scan.missing_field) == 0;
+        let is_backfilled = self.count_missing_from_totals(scan.missing_field) == 0;
         for (scanned, document) in documents.take_while(|_| !is_backfilled).enumerate() {
             let Document { doc, record, .. } = document?;
             if doc > scan.last_doc {
                 break;
             }
-            if found.documents.len() >= scan.limit || bytes > MAX_BYTES || scanned == MAX_SCANNED {
+            if result.documents.len() >= scan.limit || bytes > MAX_BYTES || scanned == MAX_SCANNED_DOCS {
                 let index = self
                     .view
                     .indexes
@@ -85,11 +91,11 @@ impl Snapshot {
                     .map(|indexes| indexes.attributes_as_of(self.view.applied));
                 let remaining = index
                     .transpose()?
-                    .map_or(0, |index| index.count_between(found.cursor, scan.last_doc));
-                return Ok(ScanResult { remaining, ..found });
+                    .map_or(0, |index| index.count_between(result.cursor, scan.last_doc));
+                return Ok(ScanResult { remaining, ..result });
             }
 
-            found.cursor = doc;
+            result.cursor = doc;
             if !scan.slots.contains(slot_of(&record.id)) || !self.lacks(scan.missing_field, doc)? {
                 continue;
             }
@@ -98,20 +104,22 @@ impl Snapshot {
                 .required_field
                 .is_some_and(|required_field| !document.values.contains_key(&required_field))
             {
-                found.skipped_count += 1;
+                result.skipped_count += 1;
             } else {
                 bytes += document.values.values().map(Bytes::len).sum::<usize>();
-                found.documents.push(document);
+                result.documents.push(document);
             }
         }
-        Ok(ScanResult { is_end: true, ..found })
+        Ok(ScanResult { is_end: true, ..result })
     }
 
-    /// Counts the images in `slots` that lack `field`, on either side of the job's cursor.
+    /// Counts all images in `slots` that lack `field`, regardless of the job's progress.
     ///
-    /// During a slot move the count may include other slots, unless `exact` is set, which requires a full scan.
+    /// During resharding the group also holds images of other slots. If `exact` is set, a full scan excludes these
+    /// images. Otherwise the count may include them.
+    // RENAME: count_missing
     pub(crate) fn missing(&self, field: FieldId, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
-        let in_all_slots = self.missing_by_counts(field);
+        let in_all_slots = self.count_missing_from_totals(field);
         if in_all_slots == 0 || !exact || !self.view.slots.holds_records_outside(slots) {
             return Ok(in_all_slots);
         }
@@ -127,7 +135,7 @@ impl Snapshot {
     }
 
     /// The field from which `field` is computed, if any. An image without that input is not expected to have `field`.
-    fn input_of(&self, field: FieldId) -> Option<FieldId> {
+    fn input_field(&self, field: FieldId) -> Option<FieldId> {
         schema_of(self.collection())
             .fields
             .get(&field)
@@ -136,17 +144,19 @@ impl Snapshot {
     }
 
     /// Number of images in all slots that lack `field`, derived from the collection's totals without a scan.
-    fn missing_by_counts(&self, field: FieldId) -> u64 {
+    fn count_missing_from_totals(&self, field: FieldId) -> u64 {
         let collection = self.collection();
         let expected = self
-            .input_of(field)
+            .input_field(field)
             .map_or(collection.image_count, |input| image_count_of(collection, input));
         expected.saturating_sub(image_count_of(collection, field))
     }
 
-    /// Whether a document has no value for `field`, although it has the field's input or none is needed.
+    /// Whether a document should have a value for `field`, but has none. A field that is computed from another field is
+    /// expected only if the document has that input.
+    // RENAME: lacks_field
     pub(super) fn lacks(&self, field: FieldId, doc: DocId) -> Result<bool, StateError> {
-        let has = |field| Ok::<_, StateError>(self.images().value(field, doc)?.is_some());
-        Ok(!has(field)? && self.input_of(field).map_or(Ok(true), has)?)
+        let has_value = |field| Ok::<_, StateError>(self.images().value(field, doc)?.is_some());
+        Ok(!has_value(field)? && self.input_field(field).map_or(Ok(true), has_value)?)
     }
 }

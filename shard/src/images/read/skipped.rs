@@ -1,7 +1,9 @@
 //! Finds the images that background jobs have skipped.
 //!
 //! No list of them is kept. An image was skipped if the job's cursor has passed it and it still lacks the job's field.
-//! The duplicate detection job is an exception: it gives most images no value, so it marks the ones to retry instead.
+//!
+//! Duplicate detection is an exception. Most images have no duplicates and get no value from that job, so a missing
+//! value proves nothing. The job instead marks each image that it must retry with the [`SKIPPED`] attribute.
 
 use bytes::Bytes;
 use omma_common::duplicates::state::SKIPPED;
@@ -41,13 +43,16 @@ impl ImageState {
         let (snapshot, candidates) = self.listed(uid, &scan_options)?;
         snapshot.check_field(field)?;
         let scan_end = candidates.get(MAX_SCANNED).map(|(key, _)| key.clone());
-        let marked = snapshot.select_now(&exists(SKIPPED))?;
+        let marked_for_retry = snapshot.select_now(&exists(SKIPPED))?;
 
         let mut skipped = Vec::new();
         for (key, doc) in candidates {
             let is_skipped = match field {
                 MATCHES => {
-                    marked.as_ref().is_some_and(|marked| marked.contains(doc)) || snapshot.lacks(THUMBNAIL, doc)?
+                    marked_for_retry
+                        .as_ref()
+                        .is_some_and(|marked_for_retry| marked_for_retry.contains(doc))
+                        || snapshot.lacks(THUMBNAIL, doc)?
                 }
                 _ => snapshot.lacks(field, doc)?,
             };
@@ -72,45 +77,51 @@ impl ImageState {
         Ok(page)
     }
 
-    /// Counts the images in `slots` that duplicate detection could not fully compare.
+    /// Counts the images in the hash slots `slots` that duplicate detection could not fully check.
     ///
-    /// During a slot move the count may include other slots, unless `exact` is set, which requires a slow scan.
+    /// During resharding the group also holds images of other slots. If `exact` is set, a slow scan excludes these
+    /// images. Otherwise the count may include them.
+    // RENAME: count_unchecked_for_duplicates
     pub(crate) fn count_not_compared(&self, uid: u64, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
-        let with_thumbnail = all_of([
+        let skipped_with_thumbnail = all_of([
             exists(SKIPPED),
             not(equals(SKIPPED, integer(SkipReason::NoThumbnail as i64))),
         ]);
-        let (snapshot, marked) = self.snapshot_with(uid, Some(slots), |selector| {
-            selector.select(&with_thumbnail, None).len()
+        let (snapshot, marked_for_retry) = self.snapshot_with(uid, Some(slots), |selector| {
+            selector.select(&skipped_with_thumbnail, None).len()
         })?;
-        Ok(snapshot.missing(THUMBNAIL, slots, exact)? + marked as u64)
+        Ok(snapshot.missing(THUMBNAIL, slots, exact)? + marked_for_retry as u64)
     }
 
     /// Returns the next documents in the range of `scan` that are marked for a retry.
+    // RENAME: scan_marked_for_retry
     pub(crate) fn scan_marked(&self, uid: u64, scan: &Scan) -> Result<ScanResult, StateError> {
-        let (snapshot, marked) = self.snapshot_with(uid, Some(&scan.slots), |selector| {
+        let (snapshot, marked_for_retry) = self.snapshot_with(uid, Some(&scan.slots), |selector| {
             selector.select(&exists(SKIPPED), None)
         })?;
         snapshot.check_owned(&scan.slots)?;
 
         let images = snapshot.images();
-        let mut found = ScanResult {
+        let mut result = ScanResult {
             cursor: scan.cursor,
             ..ScanResult::default()
         };
         let mut bytes = 0;
-        for doc in marked.keys().filter(|doc| *doc > scan.cursor && *doc <= scan.last_doc) {
-            if found.documents.len() >= scan.limit || bytes > MAX_BYTES {
-                found.remaining += 1;
+        for doc in marked_for_retry
+            .keys()
+            .filter(|doc| *doc > scan.cursor && *doc <= scan.last_doc)
+        {
+            if result.documents.len() >= scan.limit || bytes > MAX_BYTES {
+                result.remaining += 1;
                 continue;
             }
             let document = images.with_values(doc, images.known_record(doc)?, scan.fields.iter().copied())?;
             bytes += document.values.values().map(Bytes::len).sum::<usize>();
-            found.cursor = doc;
-            found.documents.push(document);
+            result.cursor = doc;
+            result.documents.push(document);
         }
 
-        found.is_end = found.remaining == 0;
-        Ok(found)
+        result.is_end = result.remaining == 0;
+        Ok(result)
     }
 }

@@ -1,4 +1,7 @@
 //! The snapshot on which a read runs: one collection at one applied index, restricted to the slots that were requested.
+//!
+//! Image IDs hash to *slots*, which are assigned to shard groups. During resharding, a group also holds images of slots
+//! that it does not serve, and reads must not return them.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -23,12 +26,14 @@ use crate::store::TableView;
 ///
 /// An open snapshot retains old data in the store (see [`crate::store::Table::view`]), so it should be short-lived.
 pub(crate) struct Snapshot {
-    /// Keeps the snapshot's generation from being removed.
+    /// Keeps the table on disk, even if a Raft snapshot replaces the replica's state.
     pub(super) data: Arc<ReplicaData>,
     pub(super) view: CollectionView,
-    /// The slots whose images may be returned, or `None` if the group holds no other images.
+    /// The slots whose images may be returned. `None` if every image in the group may be returned.
+    // RENAME: slot_filter
     pub(super) only: Option<SlotSet>,
     /// The fraction of all slots that the indexes cover, from 0 to 1. It is 1 if unknown.
+    // RENAME: slot_fraction
     pub(super) share: f32,
 }
 
@@ -39,6 +44,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the collection is dropped, the group does not serve all of `slots`, or the table cannot be read.
+    // RENAME: snapshot_and_select
     pub(crate) fn snapshot_with<T>(
         &self,
         uid: u64,
@@ -47,7 +53,7 @@ impl ImageState {
     ) -> Result<(Snapshot, T), StateError> {
         let data = self.data();
         let (view, selected) = data.view_with(uid, |view, index| {
-            let only = slots_to_read(&view.slots, slots)?;
+            let slot_filter = slots_to_read(&view.slots, slots)?;
             let images = Images {
                 table: &view.table,
                 collection: &view.collection,
@@ -55,7 +61,7 @@ impl ImageState {
 
             // Filter evaluation cannot return errors, so a failed lookup is saved here and reported afterwards.
             let lookup_error = Cell::new(None);
-            let doc_of = |id: &str| {
+            let find_doc_id = |id: &str| {
                 images.doc_of(id).unwrap_or_else(|error| {
                     lookup_error.set(Some(error));
                     None
@@ -63,32 +69,33 @@ impl ImageState {
             };
             let selected = select(Selecting {
                 index,
-                only: only.as_ref(),
-                doc_of: &doc_of,
+                slot_filter: slot_filter.as_ref(),
+                find_doc_id: &find_doc_id,
             });
             match lookup_error.take() {
                 Some(error) => Err::<_, StateError>(error),
-                None => Ok((only, selected)),
+                None => Ok((slot_filter, selected)),
             }
         })?;
-        let (only, selected) = selected?;
+        let (slot_filter, selected) = selected?;
 
         // Ids are hashed evenly over the slots, so the fraction of slots is also the fraction of images.
-        let share = match slots {
-            Some(slots) if only.is_none() => slots.len() as f32 / SLOTS as f32,
+        let slot_fraction = match slots {
+            Some(slots) if slot_filter.is_none() => slots.len() as f32 / SLOTS as f32,
             _ => 1.0,
         };
         let snapshot = Snapshot {
             data,
             view,
-            only,
-            share,
+            only: slot_filter,
+            share: slot_fraction,
         };
         Ok((snapshot, selected))
     }
 
     /// Takes a snapshot that is not restricted to any slots. Reads by ID use it, and check the slot of each ID
     /// themselves.
+    // RENAME: collection_snapshot
     pub(crate) fn snapshot_of(&self, uid: u64) -> Result<Snapshot, StateError> {
         let data = self.data();
         Ok(Snapshot {
@@ -100,30 +107,34 @@ impl ImageState {
     }
 }
 
-/// Evaluates filters on the attribute index while a snapshot is taken. It holds up updates to that index.
+/// Evaluates filters on the attribute index while a snapshot is taken. The index is read-locked meanwhile.
 #[derive(Clone, Copy)]
+// RENAME: FilterEvaluator
 pub(crate) struct Selecting<'a> {
     pub(crate) index: &'a AttributeIndex,
-    only: Option<&'a SlotSet>,
+    slot_filter: Option<&'a SlotSet>,
     /// Looks up the document of an image ID. If a lookup fails, taking the snapshot fails.
-    doc_of: KeyOf<'a>,
+    find_doc_id: KeyOf<'a>,
 }
 
 impl Selecting<'_> {
     /// Whether the read may return the image with this ID.
+    // RENAME: is_in_requested_slots
     pub(crate) fn wants(self, id: &str) -> bool {
-        self.only.is_none_or(|only| only.contains(slot_of(id)))
+        self.slot_filter.is_none_or(|slots| slots.contains(slot_of(id)))
     }
 
     /// The images that have expired but are not deleted yet. Usually there are none, which is quick to check.
+    // RENAME: select_expired
     pub(crate) fn expired(self, expiry: Option<&Expiry>) -> Option<Selection> {
         let expiry = expiry.filter(|expiry| self.index.has_time_until(&expiry.attribute, &expiry.until))?;
         self.index.select_any(&expiry.filter())
     }
 
     /// The images that match `filter`, including expired ones and those in other slots.
+    // RENAME: select_unrestricted
     pub(crate) fn satisfying(self, filter: &Filter) -> Selection {
-        self.index.select_with(filter, self.doc_of)
+        self.index.select_with(filter, self.find_doc_id)
     }
 
     /// The images that match `filter`, have not expired, and are in the requested slots.
@@ -132,7 +143,7 @@ impl Selecting<'_> {
         if let Some(expired) = self.expired(expiry) {
             selection.remove_all(&expired);
         }
-        if self.only.is_some() {
+        if self.slot_filter.is_some() {
             self.index.retain_ids(&mut selection, |id| self.wants(id));
         }
         selection
@@ -153,11 +164,13 @@ impl Snapshot {
     }
 
     /// Whether the read may return the image with this ID.
+    // RENAME: is_in_requested_slots
     pub(super) fn wants(&self, id: &str) -> bool {
-        self.only.as_ref().is_none_or(|only| only.contains(slot_of(id)))
+        self.only.as_ref().is_none_or(|slots| slots.contains(slot_of(id)))
     }
 
     /// Fails unless all `slots` are writable in this group. Only then can a job be sure to see all of their images.
+    // RENAME: ensure_slots_writable
     pub(super) fn check_owned(&self, slots: &SlotSet) -> Result<(), StateError> {
         if slots.iter().all(|slot| self.view.slots.is_writable(slot)) {
             Ok(())
@@ -167,6 +180,7 @@ impl Snapshot {
     }
 
     /// Fails if `field` has been dropped. A caller with a stale cluster map may not know that.
+    // RENAME: ensure_field_not_dropped
     pub(in crate::images) fn check_field(&self, field: FieldId) -> Result<(), StateError> {
         let schema = schema_of(self.collection());
         let is_dropped = field <= schema.last_id && !schema.fields.contains_key(&field);
@@ -178,11 +192,13 @@ impl Snapshot {
     }
 
     /// Looks up the document ID of an image ID.
+    // RENAME: find_doc_id
     pub(crate) fn doc_of(&self, id: &str) -> Result<Option<DocId>, StateError> {
         self.images().doc_of(id)
     }
 
     /// The image ID of a document found in an index, or `None` if the image is outside the requested slots.
+    // RENAME: image_id
     pub(crate) fn id_of(&self, doc: DocId) -> Result<Option<String>, StateError> {
         let id = self.images().known_record(doc)?.id;
         Ok(self.wants(&id).then_some(id))
@@ -218,6 +234,7 @@ impl Snapshot {
     }
 
     /// The documents that match `filter` in the current attribute index, which may be newer than the snapshot.
+    // RENAME: select_from_latest_index
     pub(crate) fn select_now(&self, filter: &Filter) -> Result<Option<Selection>, StateError> {
         let Some(indexes) = &self.view.indexes else {
             return Ok(None);

@@ -30,7 +30,7 @@ struct OpenSnapshot {
     tenant: u64,
     last_used: Instant,
     /// Whether the last page has been read. The snapshot is then kept only in case that response was lost.
-    finished: bool,
+    is_finished: bool,
 }
 
 /// The backup snapshots of a replica, by ID.
@@ -46,7 +46,7 @@ impl Backups {
     /// Registers a snapshot, and returns its ID.
     ///
     /// A tenant can use up to half of the capacity that other tenants are not using. Each snapshot may pin a memtable,
-    /// so a tenant gets only one if `memory` is low.
+    /// so a tenant is limited to one snapshot if `memory` is low.
     ///
     /// # Errors
     /// Returns [`StateError::TooManyBackups`] if the tenant has reached its limit, even after finished snapshots are
@@ -66,7 +66,7 @@ impl Backups {
             tenant_count < MAX_SNAPSHOTS.saturating_sub(snapshots.len()) && (tenant_count == 0 || has_memory)
         };
         if !has_room(&snapshots) {
-            snapshots.retain(|_, open| !open.finished);
+            snapshots.retain(|_, open| !open.is_finished);
         }
         if !has_room(&snapshots) {
             return Err(StateError::TooManyBackups(MAX_SNAPSHOTS));
@@ -79,7 +79,7 @@ impl Backups {
                 snapshot: Arc::new(snapshot),
                 tenant,
                 last_used: Instant::now(),
-                finished: false,
+                is_finished: false,
             },
         );
         Ok(id)
@@ -96,7 +96,8 @@ impl Backups {
         Ok(open.snapshot.clone())
     }
 
-    /// Disk space in bytes that only the snapshots of the collection `uid` keep in use.
+    /// The disk space in bytes that dropping the snapshots of the collection `uid` would free.
+    // RENAME: retained_disk_bytes
     pub(in crate::images) fn replaced_bytes(&self, uid: u64) -> u64 {
         let snapshots = self.0.lock();
         snapshots
@@ -107,12 +108,14 @@ impl Backups {
     }
 
     /// Drops the snapshots of the collection `uid`.
+    // RENAME: drop_for_collection
     pub(in crate::images) fn end(&self, uid: u64) {
         self.0.lock().retain(|_, open| open.snapshot.collection.uid != uid);
     }
 
     /// Makes all snapshots appear idle.
     #[cfg(test)]
+    // RENAME: expire_all
     pub(in crate::images) fn let_all_expire(&self) {
         for open in self.0.lock().values_mut() {
             open.last_used -= IDLE_TIMEOUT;
@@ -120,9 +123,10 @@ impl Backups {
     }
 
     /// Records that the last page of a snapshot has been read.
+    // RENAME: mark_finished
     pub(in crate::images) fn finish(&self, id: u64) {
         if let Some(open) = self.0.lock().get_mut(&id) {
-            open.finished = true;
+            open.is_finished = true;
         }
     }
 }

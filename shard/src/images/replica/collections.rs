@@ -15,7 +15,7 @@ use crate::images::store::writes::dropped;
 struct Entry {
     stored: Arc<StoredCollection>,
     /// `None` until the first write to the collection.
-    live: Option<Arc<Indexes>>,
+    indexes: Option<Arc<Indexes>>,
 }
 
 #[derive(Default)]
@@ -34,6 +34,7 @@ pub(in crate::images) struct Collections(RwLock<CollectionTable>);
 
 impl Collections {
     /// The schema, counts and digests of a collection, even a dropped one. `None` if this group has never seen it.
+    // RENAME: get
     pub(in crate::images) fn stored(&self, uid: u64) -> Option<Arc<StoredCollection>> {
         let table = self.0.read();
         let stored = table.entries.get(&uid).map(|entry| entry.stored.clone());
@@ -41,21 +42,24 @@ impl Collections {
     }
 
     /// The indexes of a collection, or `None` if it is unknown, dropped, or has no indexes yet.
+    // RENAME: indexes
     pub(in crate::images) fn live(&self, uid: u64) -> Option<Arc<Indexes>> {
-        self.0.read().entries.get(&uid).and_then(|entry| entry.live.clone())
+        self.0.read().entries.get(&uid).and_then(|entry| entry.indexes.clone())
     }
 
     /// The indexes of all live collections.
+    // RENAME: all_indexes
     pub(in crate::images) fn all_live(&self) -> Vec<Arc<Indexes>> {
         self.0
             .read()
             .entries
             .values()
-            .filter_map(|entry| entry.live.clone())
+            .filter_map(|entry| entry.indexes.clone())
             .collect()
     }
 
     /// The schemas, counts and digests of all live collections, in UID order.
+    // RENAME: live_collections
     pub(in crate::images) fn live_stored(&self) -> Vec<StoredCollection> {
         self.0
             .read()
@@ -66,6 +70,7 @@ impl Collections {
     }
 
     /// All live collections in UID order, followed by all dropped collections.
+    // RENAME: all_collections
     pub(in crate::images) fn all_stored(&self) -> Vec<StoredCollection> {
         let table = self.0.read();
         let live = table
@@ -75,7 +80,8 @@ impl Collections {
         live.chain(table.dropped.iter().map(|uid| dropped(*uid))).collect()
     }
 
-    /// The digest of all records and events, with the collections in `changed` taking the place of the current ones.
+    /// The digest of all records and events. For a collection in `changed`, that pending state is used instead of the
+    /// current state.
     pub(in crate::images) fn digest(&self, changed: &HashMap<u64, StoredCollection>) -> Digest {
         let table = self.0.read();
         let unchanged = table
@@ -92,6 +98,7 @@ impl Collections {
     ///
     /// This does not change the counts or the digest. These are updated only after the records are stored, so that a
     /// failed write does not look like divergence.
+    // RENAME: get_or_create_indexes
     pub(in crate::images) fn live_or_new(&self, uid: u64) -> Arc<Indexes> {
         if let Some(indexes) = self.live(uid) {
             return indexes;
@@ -102,17 +109,17 @@ impl Collections {
             uid,
             ..StoredCollection::default()
         });
-        let entry = table.entries.entry(uid).or_insert(Entry { stored, live: None });
-        entry.live.get_or_insert_with(|| Arc::new(Indexes::new(uid))).clone()
+        let entry = table.entries.entry(uid).or_insert(Entry { stored, indexes: None });
+        entry.indexes.get_or_insert_with(|| Arc::new(Indexes::new(uid))).clone()
     }
 
     /// Adds a live collection with its indexes.
-    pub(in crate::images) fn insert(&self, stored: StoredCollection, live: Arc<Indexes>) {
+    pub(in crate::images) fn insert(&self, stored: StoredCollection, indexes: Arc<Indexes>) {
         self.0.write().entries.insert(
             stored.uid,
             Entry {
                 stored: stored.into(),
-                live: Some(live),
+                indexes: Some(indexes),
             },
         );
     }
@@ -123,6 +130,7 @@ impl Collections {
     }
 
     /// Records that all data of a dropped collection has been removed from the table.
+    // RENAME: mark_cleaned_up
     pub(in crate::images) fn cleared(&self, uid: u64) {
         self.0.write().awaiting_cleanup.remove(&uid);
     }
@@ -139,17 +147,18 @@ impl Collections {
 
         for stored in changed {
             let uid = stored.uid;
-            let live = table.entries.remove(&uid).and_then(|entry| entry.live);
+            let indexes = table.entries.remove(&uid).and_then(|entry| entry.indexes);
             if stored.dropped {
                 table.dropped.insert(uid);
                 table.awaiting_cleanup.insert(uid);
-                dropped_collections.extend(live);
+                dropped_collections.extend(indexes);
                 continue;
             }
 
-            if let Some(live) = &live {
+            if let Some(indexes) = &indexes {
                 dropped_vectors.extend(
-                    live.vectors
+                    indexes
+                        .vectors
                         .write()
                         .extract_if(.., |id, _| !schema_of(&stored).fields.contains_key(id)),
                 );
@@ -158,7 +167,7 @@ impl Collections {
                 uid,
                 Entry {
                     stored: stored.into(),
-                    live,
+                    indexes,
                 },
             );
         }

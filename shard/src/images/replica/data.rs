@@ -1,4 +1,7 @@
-//! One generation of a replica's state.
+//! One generation of a replica's state: its table, its indexes, and the bookkeeping for snapshot isolation.
+//!
+//! A *generation* is one complete copy of a replica's state. Installing a Raft snapshot starts a new generation. A
+//! batch of writes is *published* when it becomes visible to reads.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -31,6 +34,7 @@ pub(in crate::images) struct ReplicaData {
     /// Holds the documents, collections, request outcomes and Raft state.
     pub(in crate::images) table: Table,
     /// The directory of this generation's checkpoints.
+    // RENAME: checkpoint_dir
     pub(in crate::images) checkpoints: PathBuf,
     pub(in crate::images) collections: Collections,
     /// Held while a batch of entries is applied, from computing its changes until they are published.
@@ -43,25 +47,30 @@ pub(in crate::images) struct ReplicaData {
     pub(in crate::images) digest_history: Mutex<DigestHistory>,
     /// The subscriptions that have recently received events.
     pub(in crate::images) recent_events: Mutex<RecentEvents>,
-    /// This generation's part of the cache of image IDs and embeddings.
+    /// This generation's namespace in the cache of image IDs and embeddings.
     pub(in crate::images) cache: CachePart,
     /// Approximate size in bytes of the data removed from the table since its last compaction.
     pub(in crate::images) removed_bytes: AtomicU64,
-    /// The log index up to which request outcomes have been forgotten.
+    /// The saved outcomes of requests at or before this log index are past their retry window, and are treated as
+    /// deleted.
+    // RENAME: forgotten_index
     pub(in crate::images) forgotten: AtomicU64,
 }
 
 /// The state as of the last published batch.
+// RENAME: PublishedState
 pub(super) struct Published {
     pub(super) applied: u64,
     pub(super) slots: Arc<Slots>,
     /// A snapshot of the published table while the next batch is being written. `None` if the live table is current.
     pub(super) table: Option<TableView>,
-    /// Every running read holds a clone, which keeps values that are removed later in the vector indexes.
+    /// A reference count of the running reads, each of which holds a clone. A value that is removed during a read stays
+    /// in its vector index until the read drops its clone.
     pub(super) lease: Arc<()>,
 }
 
 /// Removed values that stay in their vector indexes until all reads that hold `lease` have finished.
+// RENAME: RetiredValues
 pub(super) struct Retired {
     pub(super) lease: Weak<()>,
     pub(super) values: Vec<(Weak<VectorIndex>, ValuePlace)>,
@@ -84,7 +93,7 @@ impl ReplicaData {
         let slots = table
             .get(keys::SLOTS)?
             .map_or(Ok(StoredSlots::default()), |value| read_message("slots", &value))?;
-        let removed = table
+        let removed_bytes = table
             .get(keys::REMOVED)?
             .map_or(Ok(0), |value| read_u64("size of removed data", &value))?;
         let slots = Arc::new(Slots::from_stored(slots));
@@ -105,7 +114,7 @@ impl ReplicaData {
             digest_history: Mutex::default(),
             recent_events: Mutex::new(RecentEvents::new(applied)),
             cache: config.record_cache.part(),
-            removed_bytes: AtomicU64::new(removed),
+            removed_bytes: AtomicU64::new(removed_bytes),
             forgotten: AtomicU64::new(outcomes::open_table(&table)?),
             table,
         };
@@ -127,11 +136,13 @@ impl ReplicaData {
         Ok(data)
     }
 
-    /// Writes a batch, and adds `bytes` to the count of removed data that triggers compaction. The caller holds the
+    /// Writes a batch, and adds `removed_bytes` to the count of removed data that triggers compaction. The caller holds
+    /// the
     /// apply lock.
-    pub(in crate::images) fn apply_removing(&self, mut batch: Batch, bytes: u64) -> Result<(), StateError> {
-        if bytes > 0 {
-            let total = self.removed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+    // RENAME: write_batch
+    pub(in crate::images) fn apply_removing(&self, mut batch: Batch, removed_bytes: u64) -> Result<(), StateError> {
+        if removed_bytes > 0 {
+            let total = self.removed_bytes.fetch_add(removed_bytes, Ordering::Relaxed) + removed_bytes;
             batch.insert(keys::REMOVED, with_checksum(&total.to_be_bytes()));
         }
         Ok(self.table.apply(batch)?)

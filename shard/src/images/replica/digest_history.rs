@@ -33,35 +33,37 @@ impl DigestHistory {
 ///
 /// Returns that index and whether the digests are equal, or `None` if the histories have no index in common.
 pub fn compare(ours: &[DigestAtIndex], theirs: &[DigestAtIndex]) -> Option<(u64, bool)> {
-    let their_mark_at = |index: u64| theirs.iter().find(|mark| mark.applied_index == index);
-    let (our_mark, their_mark) = ours
+    let their_digest_at = |index: u64| theirs.iter().find(|entry| entry.applied_index == index);
+    let (our_entry, their_entry) = ours
         .iter()
-        .filter_map(|mark| Some((mark, their_mark_at(mark.applied_index)?)))
-        .max_by_key(|(mark, _)| mark.applied_index)?;
-    Some((our_mark.applied_index, our_mark.digest == their_mark.digest))
+        .filter_map(|entry| Some((entry, their_digest_at(entry.applied_index)?)))
+        .max_by_key(|(entry, _)| entry.applied_index)?;
+    Some((our_entry.applied_index, our_entry.digest == their_entry.digest))
 }
 
 /// Returns the latest log index at which this replica has diverged, if any.
 ///
-/// A replica has diverged if a majority of the group's `members` agree on a digest that differs from its own. `theirs`
+/// A replica has diverged if a majority of the group's members agree on a digest that differs from its own. `theirs`
 /// holds the history of each other replica that responded.
-pub fn diverged_at(ours: &[DigestAtIndex], theirs: &[Vec<DigestAtIndex>], members: usize) -> Option<u64> {
-    let has_diverged = |our: &&DigestAtIndex| {
+pub fn diverged_at(ours: &[DigestAtIndex], theirs: &[Vec<DigestAtIndex>], member_count: usize) -> Option<u64> {
+    let has_diverged = |our_entry: &&DigestAtIndex| {
         let mut votes: HashMap<&[u8], usize> = HashMap::new();
-        let differs = |their: &&DigestAtIndex| their.applied_index == our.applied_index && their.digest != our.digest;
-        for their in theirs.iter().flatten().filter(differs) {
-            *votes.entry(&their.digest).or_default() += 1;
+        let differs = |their_entry: &&DigestAtIndex| {
+            their_entry.applied_index == our_entry.applied_index && their_entry.digest != our_entry.digest
+        };
+        for their_entry in theirs.iter().flatten().filter(differs) {
+            *votes.entry(&their_entry.digest).or_default() += 1;
         }
-        votes.into_values().any(|agreeing| agreeing * 2 > members)
+        votes.into_values().any(|agreeing| agreeing * 2 > member_count)
     };
-    ours.iter().rfind(has_diverged).map(|our| our.applied_index)
+    ours.iter().rfind(has_diverged).map(|our_entry| our_entry.applied_index)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn mark(applied_index: u64, digest: u8) -> DigestAtIndex {
+    fn digest_at(applied_index: u64, digest: u8) -> DigestAtIndex {
         DigestAtIndex {
             applied_index,
             digest: vec![digest].into(),
@@ -70,22 +72,25 @@ mod tests {
 
     #[test]
     fn replicas_are_compared_at_the_newest_common_index() {
-        let ours = [mark(64, 1), mark(128, 2), mark(150, 3)];
+        let ours = [digest_at(64, 1), digest_at(128, 2), digest_at(150, 3)];
         assert_eq!(
-            compare(&ours, &[mark(64, 1), mark(128, 2), mark(149, 9)]),
+            compare(&ours, &[digest_at(64, 1), digest_at(128, 2), digest_at(149, 9)]),
             Some((128, true))
         );
-        assert_eq!(compare(&ours, &[mark(64, 1), mark(128, 9)]), Some((128, false)));
-        assert_eq!(compare(&ours, &[mark(150, 3)]), Some((150, true)));
-        assert_eq!(compare(&ours, &[mark(149, 3)]), None);
+        assert_eq!(
+            compare(&ours, &[digest_at(64, 1), digest_at(128, 9)]),
+            Some((128, false))
+        );
+        assert_eq!(compare(&ours, &[digest_at(150, 3)]), Some((150, true)));
+        assert_eq!(compare(&ours, &[digest_at(149, 3)]), None);
         assert_eq!(compare(&ours, &[]), None);
     }
 
     #[test]
     fn a_replica_has_diverged_only_if_a_majority_agrees_on_another_digest() {
-        let ours = [mark(64, 1), mark(128, 2)];
-        let same = vec![mark(64, 1), mark(128, 2)];
-        let other = vec![mark(64, 1), mark(128, 9)];
+        let ours = [digest_at(64, 1), digest_at(128, 2)];
+        let same = vec![digest_at(64, 1), digest_at(128, 2)];
+        let other = vec![digest_at(64, 1), digest_at(128, 9)];
         assert_eq!(diverged_at(&ours, &[other.clone(), other.clone()], 3), Some(128));
         assert_eq!(
             diverged_at(&ours, &[other.clone(), same], 3),
@@ -98,7 +103,7 @@ mod tests {
             "the third replica did not respond"
         );
         assert_eq!(
-            diverged_at(&ours, &[other.clone(), vec![mark(128, 8)]], 3),
+            diverged_at(&ours, &[other.clone(), vec![digest_at(128, 8)]], 3),
             None,
             "no two agree"
         );
@@ -108,7 +113,7 @@ mod tests {
             "one against one"
         );
         assert_eq!(
-            diverged_at(&ours, &[other.clone(), vec![mark(192, 9)]], 3),
+            diverged_at(&ours, &[other.clone(), vec![digest_at(192, 9)]], 3),
             None,
             "not at the same index"
         );
@@ -119,7 +124,7 @@ mod tests {
     fn only_the_newest_digests_are_kept() {
         let mut history = DigestHistory::default();
         for index in 0..200 {
-            history.add([mark(index, 0)]);
+            history.add([digest_at(index, 0)]);
         }
         assert_eq!(history.0.len(), HISTORY_LENGTH);
         assert_eq!(history.0[0].applied_index, 200 - HISTORY_LENGTH as u64);

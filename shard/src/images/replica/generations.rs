@@ -1,6 +1,7 @@
 //! Locates, switches and removes the generations of a replica's state on disk.
 //!
-//! Each generation has its own table and checkpoint directory. The catalog table records which generation is current.
+//! A *generation* is one complete copy of a replica's state, with its own table and checkpoint directory. Installing a
+//! Raft snapshot starts a new generation. The catalog table records which generation is current.
 
 use std::path::{Path, PathBuf};
 
@@ -11,13 +12,14 @@ use crate::group::state_machine::StateError;
 use crate::images::indexes::checkpoint;
 use crate::store::{Store, Table};
 
-/// How many earlier generations a restart looks for and removes. One is left behind if a reader outlasts the wait at
-/// the end of a snapshot installation.
+/// How many earlier generations a restart looks for and removes. Installing a snapshot normally removes the old
+/// generation, but leaves it behind if a slow read is still using it.
 const MAX_STALE_GENERATIONS: u64 = 16;
 
 /// Name of the table that maps each group to its current generation.
-const CATALOG: &str = "catalog";
+const CATALOG_TABLE: &str = "catalog";
 /// Name of the directory in the store that holds all checkpoints.
+// RENAME: CHECKPOINTS_DIR
 pub(in crate::images) const CHECKPOINTS: &str = "checkpoints";
 
 fn table_name(group: GroupId, generation: u64) -> String {
@@ -31,7 +33,7 @@ pub(in crate::images) fn checkpoint_dir(store: &Path, group: GroupId, generation
 
 /// The current generation of `group`, which is 0 until a snapshot has been installed.
 pub(in crate::images) fn current_generation(store: &Store, group: GroupId) -> Result<u64, StateError> {
-    let value = store.table(CATALOG)?.get(group.to_be_bytes())?;
+    let value = store.table(CATALOG_TABLE)?.get(group.to_be_bytes())?;
     value.map_or(Ok(0), |value| read_u64("catalog entry", &value))
 }
 
@@ -40,7 +42,7 @@ pub(in crate::images) fn current_generation(store: &Store, group: GroupId) -> Re
 pub(in crate::images) fn switch_generation(store: &Store, group: GroupId, generation: u64) -> Result<(), StateError> {
     store.flush()?;
     store
-        .table(CATALOG)?
+        .table(CATALOG_TABLE)?
         .insert(group.to_be_bytes(), with_checksum(&generation.to_be_bytes()))?;
     Ok(store.flush()?)
 }
@@ -51,7 +53,8 @@ pub(in crate::images) fn remove_generation(store: &Store, group: GroupId, genera
     checkpoint::remove_folder(&checkpoint_dir(store.path(), group, generation))
 }
 
-/// Removes all generations except `current`: interrupted installs leave the next one, slow readers leave old ones.
+/// Removes all generations except `current`. An interrupted snapshot installation leaves a newer generation behind, and
+/// slow reads leave older generations behind.
 pub(in crate::images) fn remove_other_generations(
     store: &Store,
     group: GroupId,
@@ -66,7 +69,7 @@ pub(in crate::images) fn remove_all(store: &Store, group: GroupId) -> Result<(),
     let generation = current_generation(store, group)?;
     remove_other_generations(store, group, generation)?;
     remove_generation(store, group, generation)?;
-    store.table(CATALOG)?.remove(group.to_be_bytes())?;
+    store.table(CATALOG_TABLE)?.remove(group.to_be_bytes())?;
     Ok(store.flush()?)
 }
 

@@ -42,6 +42,7 @@ pub(super) struct Replica {
     /// When this process last wrote a checkpoint, if it has written one.
     pub(super) last_checkpoint_time: Mutex<Option<Instant>>,
     /// Number of records received so far from the snapshot that is being installed; 0 if there is none.
+    // RENAME: snapshot_records_received
     pub(super) received: AtomicU64,
     pub(super) backups: Backups,
 }
@@ -76,25 +77,20 @@ impl Replica {
     /// Builds the next generation and switches to it. Reads use the old generation until the switch.
     ///
     /// `fill` writes the new table, and reports the number of records written so far in its second argument.
+    // RENAME: install_generation
     pub(super) fn install(
         &self,
         fill: impl FnOnce(&Table, &AtomicU64) -> Result<(), StateError>,
     ) -> Result<(), StateError> {
-        let Self {
-            group,
-            store,
-            data,
-            received,
-            ..
-        } = self;
+        let Self { group, store, data, .. } = self;
         let config = self.data().config.clone();
         let generation = self.data().generation + 1;
 
         // An earlier installation may have been interrupted.
         remove_generation(store, *group, generation)?;
-        received.store(0, Ordering::Relaxed);
-        let fill_result = fill(&state_table(store, *group, generation)?, received);
-        received.store(0, Ordering::Relaxed);
+        self.received.store(0, Ordering::Relaxed);
+        let fill_result = fill(&state_table(store, *group, generation)?, &self.received);
+        self.received.store(0, Ordering::Relaxed);
         fill_result?;
 
         switch_generation(store, *group, generation)?;

@@ -1,5 +1,8 @@
 //! Recovers the indexes of a collection at startup: loads the latest checkpoint, and replays later changes from the
 //! table.
+//!
+//! The *version* of a field value is the position in the Raft log of the write that stored it. The *watermark* of a
+//! checkpoint is the highest version that it contains.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -20,9 +23,9 @@ use crate::images::{DocId, Document};
 use crate::metrics::REPLAYED_IMAGES;
 use crate::store::TableView;
 
-/// If more than one in this many documents was updated since the checkpoint, the attribute index is rebuilt with a
-/// sequential scan, which is then faster than a lookup for each updated document.
-const UPDATED_ONE_IN: u64 = 8;
+/// The approximate cost of looking up one document, relative to reading it in a sequential scan. The attribute index is
+/// rebuilt with a scan if looking up each updated document would cost more.
+const RELATIVE_LOOKUP_COST: u64 = 8;
 
 impl ReplicaData {
     /// Builds indexes that match the collection's data in the table. If the checkpoint is corrupt, they are rebuilt
@@ -85,8 +88,9 @@ impl ReplicaData {
 
     /// Replays into a vector index all removals, and all embeddings from version `watermark` on.
     ///
-    /// The index requires ascending versions. Embeddings written with their document are stored in version order, but
-    /// those written later are not, so the two sequences are merged.
+    /// The index requires ascending versions, but the table is ordered by document. The two orders agree for embeddings
+    /// that were written when their document was created. Embeddings that were added later, for example by a backfill,
+    /// are listed separately by version. This function merges the two sequences.
     fn catch_up_vector(
         &self,
         images: &Images<TableView>,
@@ -163,7 +167,7 @@ fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -
     }
 
     // Reload the updated documents, or start from an empty index if there are many.
-    if updated.len() as u64 * UPDATED_ONE_IN > images.collection.image_count {
+    if updated.len() as u64 * RELATIVE_LOOKUP_COST > images.collection.image_count {
         *index = AttributeIndex::default();
         updated.clear();
     }

@@ -1,5 +1,7 @@
 //! Speeds up startup by loading checkpoints in the background while the node opens its store and its Raft log, which
 //! uses only one core.
+//!
+//! A *generation* is one complete copy of a replica's state. Installing a Raft snapshot starts a new generation.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -13,20 +15,26 @@ use crate::images::ImagesConfig;
 use crate::images::indexes::checkpoint::{self, numbered_folders};
 use crate::images::indexes::collection::Indexes;
 
+/// The radix in which a group ID is written in a directory name.
+const GROUP_ID_RADIX: u32 = 10;
+
 /// Indexes loaded from checkpoints, by generation and collection UID.
+// RENAME: PreloadedIndexes
 pub(crate) type Preloaded = HashMap<(u64, u64), Indexes>;
 
 /// The background tasks that load checkpoints, by group.
+// RENAME: CheckpointPreloader
 pub(crate) struct Preloads(Mutex<HashMap<GroupId, JoinHandle<Preloaded>>>);
 
 impl Preloads {
-    /// Starts to load the checkpoints of the first `count` groups checkpoint in the directory `store`.
-    pub(crate) fn begin(store: &Path, config: &ImagesConfig, count: usize) -> Self {
-        let mut groups = numbered_folders(&store.join(CHECKPOINTS), 10).unwrap_or_default();
+    /// Starts to load the checkpoints in the directory `store`, for at most `max_groups` groups.
+    // RENAME: start
+    pub(crate) fn begin(store: &Path, config: &ImagesConfig, max_groups: usize) -> Self {
+        let mut groups = numbered_folders(&store.join(CHECKPOINTS), GROUP_ID_RADIX).unwrap_or_default();
         groups.dedup_by_key(|(group, _)| *group);
 
         let mut tasks = HashMap::new();
-        for (group, generation) in groups.into_iter().take(count) {
+        for (group, generation) in groups.into_iter().take(max_groups) {
             let group = group as GroupId;
             let folder = checkpoint_dir(store, group, generation);
             let config = config.clone();
@@ -53,8 +61,9 @@ impl Preloads {
 
 /// Loads the checkpoints in `folder`. Unusable checkpoints are skipped silently; the replica reports them when it
 /// opens.
+// RENAME: load_checkpoints
 pub(in crate::images) fn read(folder: &Path, generation: u64, config: &ImagesConfig) -> Preloaded {
-    let mut uids = numbered_folders(folder, 16).unwrap_or_default();
+    let mut uids = numbered_folders(folder, checkpoint::UID_RADIX).unwrap_or_default();
     uids.dedup_by_key(|(uid, _)| *uid);
     let restore = |(uid, _)| {
         let checkpoint = checkpoint::read(folder, uid).ok()??;

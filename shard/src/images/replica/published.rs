@@ -7,7 +7,7 @@
 //! - The attribute index is updated in place, under its write lock, as the batch is published. A read therefore
 //!   evaluates its filters while it takes its snapshot, holding the read lock.
 //! - A vector index receives new values before the batch is published, and reads ignore versions that are too new. It
-//!   keeps removed values until all earlier reads have finished.
+//!   keeps removed values, marked as *retired*, until all earlier reads have finished.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -41,7 +41,8 @@ pub(in crate::images) struct CollectionView {
     /// `None` until the first write to the collection.
     pub(in crate::images) indexes: Option<Arc<Indexes>>,
     pub(in crate::images) vectors: BTreeMap<FieldId, Arc<VectorIndex>>,
-    /// Keeps values that are removed later in the vector indexes, for as long as this view exists.
+    /// While this lease exists, the vector indexes keep every value that the view can see, even if a later write
+    /// removes it.
     _lease: Arc<()>,
 }
 
@@ -65,6 +66,7 @@ impl ReplicaData {
     }
 
     /// The log index of the last published entry.
+    // RENAME: applied_index
     pub(in crate::images) fn applied(&self) -> u64 {
         self.published.lock().applied
     }
@@ -101,9 +103,10 @@ impl ReplicaData {
         })
     }
 
-    /// Returns a view like [`Self::view`], and the result of running `select` on the attribute index at the same index.
+    /// Returns a view like [`Self::view`], and the result of running `select` on the attribute index as of that view.
     ///
     /// The attribute index is read-locked while `select` runs, which delays or defers updates to it.
+    // RENAME: view_and_select
     pub(in crate::images) fn view_with<T>(
         &self,
         uid: u64,
@@ -157,7 +160,7 @@ impl ReplicaData {
 
         let mut retired = Vec::new();
         for (indexes, changes) in indexes.iter().zip(index_changes.values()) {
-            self.change_vectors(indexes, &collections[&indexes.uid], changes, applied, &mut retired)?;
+            self.update_vector_indexes(indexes, &collections[&indexes.uid], changes, applied, &mut retired)?;
         }
 
         // Reads keep using a snapshot of the old table until the batch is published.
@@ -201,7 +204,7 @@ impl ReplicaData {
 
     /// Inserts new embeddings into the vector indexes. Marks removed embeddings as retired, and appends them to
     /// `retired`.
-    fn change_vectors(
+    fn update_vector_indexes(
         &self,
         indexes: &Indexes,
         stored: &StoredCollection,
@@ -233,9 +236,11 @@ impl ReplicaData {
     pub(in crate::images) fn remove_retired(&self) {
         let mut retired = self.retired.lock();
         while let Some(Retired { values, .. }) = retired.pop_front_if(|oldest| oldest.lease.strong_count() == 0) {
-            for (vector, place @ (_, _, version)) in values {
-                // Evict the value first. A read that no longer finds it marked as retired must then check the table.
-                self.cache.remove(place);
+            for (vector, cache_key) in values {
+                let (_, _, version) = cache_key;
+                // Evict the value from the cache first. Removing it from the index also clears its retired mark, after
+                // which a read would mistake a cached copy for a live value.
+                self.cache.remove(cache_key);
                 if let Some(vector) = vector.upgrade() {
                     vector.remove(version);
                 }

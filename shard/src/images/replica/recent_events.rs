@@ -6,46 +6,50 @@ use std::collections::HashMap;
 
 use omma_proto::internal::v1::{PollEventsResponse, SubscriptionKey};
 
-/// Maximum number of tracked subscriptions. Above it, tracking restarts: most of them have been deleted by then.
+/// Maximum number of tracked subscriptions. When it is exceeded, all entries are discarded. Deleted subscriptions are
+/// never removed individually, so they make up most of the entries by then.
 const MAX_SUBSCRIPTIONS: usize = 16_384;
 
 /// The subscriptions that have received events since some log index.
 pub(in crate::images) struct RecentEvents {
     /// Only events after this log index are tracked.
-    since: u64,
+    tracked_since: u64,
     /// For each subscription, a log index at or after its last event.
-    last: HashMap<SubscriptionKey, u64>,
+    last_event_index: HashMap<SubscriptionKey, u64>,
 }
 
 impl RecentEvents {
     pub(super) fn new(applied: u64) -> Self {
         Self {
-            since: applied,
-            last: HashMap::new(),
+            tracked_since: applied,
+            last_event_index: HashMap::new(),
         }
     }
 
     /// Records that `subscriptions` received events in the batch that ends at log `index`. Call this before publishing
     /// it.
+    // RENAME: record
     pub(in crate::images) fn note(&mut self, index: u64, subscriptions: impl IntoIterator<Item = SubscriptionKey>) {
-        self.last.extend(subscriptions.into_iter().map(|key| (key, index)));
-        if self.last.len() > MAX_SUBSCRIPTIONS {
+        self.last_event_index
+            .extend(subscriptions.into_iter().map(|key| (key, index)));
+        if self.last_event_index.len() > MAX_SUBSCRIPTIONS {
             *self = Self::new(index);
         }
     }
 
     /// Lists the subscriptions with events after log `index`. `applied_index` must already be visible to reads.
+    // RENAME: poll_after
     pub(in crate::images) fn after(&self, index: u64, applied_index: u64) -> PollEventsResponse {
         let subscriptions = self
-            .last
+            .last_event_index
             .iter()
-            .filter(|(_, last)| **last > index)
+            .filter(|(_, last_event_index)| **last_event_index > index)
             .map(|(key, _)| *key)
             .collect();
         PollEventsResponse {
             applied_index,
             subscriptions,
-            is_incomplete: !(self.since..=applied_index).contains(&index),
+            is_incomplete: !(self.tracked_since..=applied_index).contains(&index),
         }
     }
 }
@@ -67,6 +71,10 @@ mod tests {
         assert!(recent.after(9, 12).is_incomplete && !recent.after(10, 12).is_incomplete);
 
         recent.note(13, (0..=MAX_SUBSCRIPTIONS as u64).map(key));
-        assert!(recent.last.is_empty() && recent.after(12, 13).is_incomplete && !recent.after(13, 13).is_incomplete);
+        assert!(
+            recent.last_event_index.is_empty()
+                && recent.after(12, 13).is_incomplete
+                && !recent.after(13, 13).is_incomplete
+        );
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! A document is a stored image. It consists of a *record* (image ID, content digest and creation time) and one *value*
 //! for each field. Values are stored column by column, so a read pays only for the fields that it requests.
+//!
+//! The *version* of a field value is the position in the Raft log of the write that stored it.
 
 use std::collections::BTreeMap;
 
@@ -97,11 +99,13 @@ pub(crate) fn schema_of(collection: &StoredCollection) -> &StoredSchema {
 }
 
 /// Number of images that have a value for `field`.
+// RENAME: count_images_with_field
 pub(crate) fn image_count_of(collection: &StoredCollection, field: FieldId) -> u64 {
     collection.totals.get(&field).map_or(0, |totals| totals.image_count)
 }
 
 /// A reader for the images of one collection. `table` may be a snapshot, or a table with staged changes.
+// RENAME: DocumentReader
 pub(in crate::images) struct Images<'a, T> {
     pub(in crate::images) table: &'a T,
     /// Must be from the same point in time as `table`, so that the schema and counts describe its contents.
@@ -119,6 +123,7 @@ impl<'a, T: Lookup> Images<'a, T> {
     }
 
     /// Looks up the document ID of an image ID.
+    // RENAME: find_doc_id
     pub(in crate::images) fn doc_of(&self, id: &str) -> Result<Option<DocId>, StateError> {
         // Each replica removes the records of a dropped collection at its own pace, so they must not affect any result.
         if self.collection.dropped {
@@ -142,9 +147,14 @@ impl<'a, T: Lookup> Images<'a, T> {
     ///
     /// # Errors
     /// A missing record is reported as corruption.
+    // RENAME: existing_record
     pub(in crate::images) fn known_record(&self, doc: DocId) -> Result<StoredRecord, StateError> {
-        self.record(doc)?
-            .ok_or_else(|| damaged("record", "an id or an index names one that does not exist"))
+        self.record(doc)?.ok_or_else(|| {
+            damaged(
+                "record",
+                "an ID entry or an index refers to a record that does not exist",
+            )
+        })
     }
 
     /// Reads a document's value for `field`, if it has one.
@@ -159,6 +169,7 @@ impl<'a, T: Lookup> Images<'a, T> {
     }
 
     /// Builds a document from its record, and loads its values for `fields`.
+    // RENAME: load_document
     pub(in crate::images) fn with_values(
         &self,
         doc: DocId,
@@ -235,6 +246,7 @@ impl Images<'_, TableView> {
     }
 
     /// Iterates over the documents before `end`, newest first, without loading their values.
+    // RENAME: scan_reverse
     pub(in crate::images) fn scan_back(&self, end: DocId) -> Documents {
         let range = keys::record(self.collection.uid, 0)..keys::record(self.collection.uid, end);
         Box::new(self.table.range_descending(range).map(|entry| {
@@ -248,10 +260,12 @@ impl Images<'_, TableView> {
     }
 }
 
-/// The iterator returned by [`Images::scan`] and [`Images::scan_back`].
+/// The iterator returned by [`DocumentReader::scan`] and [`DocumentReader::scan_reverse`].
+// RENAME: DocumentIter
 pub(in crate::images) type Documents = Box<dyn Iterator<Item = Result<Document, StateError>> + Send>;
 
 /// Iterates over the values of one field with their document IDs, from document `first` on.
+// RENAME: scan_field_values
 pub(in crate::images) fn values_from(
     table: &TableView,
     uid: u64,
@@ -268,6 +282,7 @@ pub(in crate::images) fn values_from(
 }
 
 /// Verifies and decodes a stored value: a varint with the offset of its version from `doc`, followed by its bytes.
+// RENAME: decode_value
 pub(in crate::images) fn open_value(doc: DocId, stored: &[u8]) -> Result<StoredValue, StateError> {
     let mut rest = read_payload("value", stored)?;
     let version = decode_varint(&mut rest).ok().and_then(|offset| doc.checked_add(offset));
@@ -278,14 +293,17 @@ pub(in crate::images) fn open_value(doc: DocId, stored: &[u8]) -> Result<StoredV
 }
 
 /// Decodes the embeddings in a field value.
+// RENAME: decode_embeddings
 pub(in crate::images) fn open_embeddings(value: &Bytes) -> Result<Embeddings, StateError> {
-    Embeddings::from_value(value).map_err(|problem| damaged("embedding", problem.to_string()))
+    Embeddings::from_value(value).map_err(|error| damaged("embedding", error.to_string()))
 }
 
-/// Reads the entry at `key`, verifies its checksum and returns its payload. `what` names the entry in error messages.
-pub(in crate::images) fn payload(table: &TableView, key: &[u8], what: &str) -> Result<Option<Bytes>, StateError> {
+/// Reads the entry at `key`, verifies its checksum and returns its payload. `entry_name` names the entry in error
+/// messages.
+// RENAME: read_entry_payload
+pub(in crate::images) fn payload(table: &TableView, key: &[u8], entry_name: &str) -> Result<Option<Bytes>, StateError> {
     table
         .get(key)?
-        .map(|value| read_payload(what, &value).map(Bytes::copy_from_slice))
+        .map(|value| read_payload(entry_name, &value).map(Bytes::copy_from_slice))
         .transpose()
 }

@@ -1,20 +1,20 @@
 //! Entity tags (RFC 9110, section 8.8.3) for conditional writes.
 //!
 //! An etag covers only what the client sent, not what the cluster computed from it. It therefore stays the same across
-//! slot moves, backup and restore, and re-encoding of the image.
+//! resharding, backup and restore, and recomputation of the image's embeddings.
 
 use omma_common::schema::stored::is_client_supplied;
 use omma_common::schema::values::Values;
 use omma_proto::internal::v1::StoredSchema;
 
 /// Length of an etag in hexadecimal digits.
-const DIGITS: usize = 32;
+const ETAG_HEX_DIGITS: usize = 32;
 
 /// Computes the etag of an image. `values` must include every value that the client sent.
 pub(in crate::images) fn compute(schema: &StoredSchema, content_digest: &[u8], values: &Values) -> String {
     let mut hasher = blake3::Hasher::new();
     hash_client_data(&mut hasher, schema, content_digest, values);
-    hasher.finalize().to_hex()[..DIGITS].to_owned()
+    hasher.finalize().to_hex()[..ETAG_HEX_DIGITS].to_owned()
 }
 
 /// Hashes what the client sent for an image: the content digest and the client-supplied field values.
@@ -28,14 +28,14 @@ pub(in crate::images) fn hash_client_data(
     values: &Values,
 ) {
     hash_bytes(hasher, content_digest);
-    let was_sent = |id| {
+    let is_from_client = |id| {
         schema
             .fields
             .get(id)
             .is_some_and(|field| is_client_supplied(field, content_digest))
     };
     for (id, value) in values {
-        if was_sent(id) {
+        if is_from_client(id) {
             hash_bytes(hasher, value);
         }
     }

@@ -1,6 +1,7 @@
 //! Reads and writes subscription events in the replica's table.
 //!
-//! The events that one group (the *origin*) produced for one subscription form an *event log*. An [`EventPosition`] is a
+//! The events that one group (the *origin*) produced for one subscription form an *event log*. An [`EventPosition`] is
+//! a
 //! position in such a log. Key 0 is reserved for the log's *head*, which records the last event that was removed. The
 //! head exists only after events have been removed.
 
@@ -12,7 +13,11 @@ use crate::format::{message_with_checksum, read_message};
 use crate::group::state_machine::StateError;
 use crate::store::{Batch, Lookup, TableView};
 
+/// The key of the head of an event log. It sorts before all events.
+pub(in crate::images) const HEAD_KEY: u64 = 0;
+
 /// The greatest possible event position, for use as an upper bound.
+// RENAME: MAX_EVENT_POSITION
 pub(in crate::images) const END: EventPosition = EventPosition {
     subscription_id: u64::MAX,
     origin: u32::MAX,
@@ -20,6 +25,7 @@ pub(in crate::images) const END: EventPosition = EventPosition {
 };
 
 /// The position of an event in its log.
+// RENAME: event_position
 pub(in crate::images) fn place_of(event: &StoredEvent) -> EventPosition {
     event.position.unwrap_or_default()
 }
@@ -50,14 +56,15 @@ pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut Stored
     );
 }
 
-/// Reads the event or log head at `place`.
+/// Reads the event or log head at `position`.
+// RENAME: read_event
 pub(in crate::images) fn event(
     table: &impl Lookup,
     uid: u64,
-    place: EventPosition,
+    position: EventPosition,
 ) -> Result<Option<StoredEvent>, StateError> {
     table
-        .look_up(&keys::event(uid, place))?
+        .look_up(&keys::event(uid, position))?
         .map(|value| read_message("event", &value))
         .transpose()
 }

@@ -19,33 +19,35 @@ pub struct Expiry {
     /// The attribute that holds an image's expiry time. If empty, no image expires.
     pub attribute: String,
     /// An image has expired if its expiry time is at or before this time.
+    // RENAME: cutoff
     pub until: Timestamp,
 }
 
 impl Expiry {
     /// The expiry rule of a read request, or `None` if images in the collection do not expire.
     pub fn from_header(header: &GroupRequestHeader) -> Option<Self> {
-        let until = header.now.filter(|_| !header.expiry_attribute.is_empty())?;
+        let cutoff = header.now.filter(|_| !header.expiry_attribute.is_empty())?;
         Some(Self {
             attribute: header.expiry_attribute.clone(),
-            until,
+            until: cutoff,
         })
     }
 
     /// A filter that matches the expired images.
     pub fn filter(&self) -> Filter {
-        let until = AttributeValue {
+        let cutoff = AttributeValue {
             kind: Some(Kind::TimestampValue(self.until)),
         };
         let range = RangeCondition {
             attribute: self.attribute.clone(),
             lower: None,
-            upper: Some(Upper::AtMost(until)),
+            upper: Some(Upper::AtMost(cutoff)),
         };
         Filter::from(Condition::Range(range))
     }
 
     /// Whether the image with these `values` has expired. `values` must include its attributes.
+    // RENAME: is_expired
     pub fn includes(&self, values: &Values) -> bool {
         if self.attribute.is_empty() {
             return false;

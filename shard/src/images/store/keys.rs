@@ -1,6 +1,8 @@
 //! The key space of a replica's table. Integers are big-endian, so keys sort in numeric order.
 //!
-//! In the table below, `uid` is the unique ID of a collection.
+//! In the table below, `uid` is the unique ID of a collection. A *document* is a stored image, and a [`Version`]
+//! identifies a write. An *outcome* is the result of a request, kept for retries. A *slot move* transfers a range of
+//! hash slots, with their images, to another shard group.
 //!
 //! | prefix | key | value |
 //! |---|---|---|
@@ -35,6 +37,7 @@ pub(crate) type Version = u64;
 pub(crate) type DocId = Version;
 
 /// Maximum number of records in one command.
+// RENAME: MAX_RECORDS_PER_COMMAND
 pub const RECORDS_PER_COMMAND: usize = 1 << POSITION_BITS;
 /// Number of low bits of a [`Version`] that hold the position within the command.
 const POSITION_BITS: u32 = 12;
@@ -48,31 +51,38 @@ pub(in crate::images) fn version(index: u64, position: usize) -> Version {
 }
 
 /// The log index of the command that wrote a version.
+// RENAME: log_index_of
 pub(in crate::images) fn index_of(version: Version) -> u64 {
     version >> POSITION_BITS
 }
 
 /// Key of the Raft layer's state.
+// RENAME: RAFT_STATE
 pub(in crate::images) const RAFT: &[u8] = b"mraft";
 /// Key of the newest applied log index.
+// RENAME: APPLIED_INDEX
 pub(in crate::images) const APPLIED: &[u8] = b"mapplied";
 /// Key of the slot states. Absent until a slot moves for the first time.
 pub(in crate::images) const SLOTS: &[u8] = b"mslots";
 /// Key of the approximate number of bytes that were removed since the last compaction.
+// RENAME: REMOVED_BYTES
 pub(in crate::images) const REMOVED: &[u8] = b"mremoved";
-/// Key of the log index up to which request outcomes have been forgotten.
+/// Key of the log index up to which request outcomes have expired.
+// RENAME: FORGOTTEN_INDEX
 pub(in crate::images) const FORGOTTEN: &[u8] = b"mforgotten";
-/// Prefix of all [`moving_change`] keys.
+/// Prefix of all [`move_log_entry`] keys.
+// RENAME: MOVE_LOG_PREFIX
 pub(in crate::images) const MOVING_CHANGES: &[u8] = b"d";
 /// Prefix of all collections.
 pub(in crate::images) const COLLECTIONS: &[u8] = b"c";
-/// Prefix of all entries under [`cleared`].
+/// Prefix of all [`cleared_collection`] keys.
+// RENAME: CLEARED_COLLECTIONS
 pub(in crate::images) const CLEARED: &[u8] = b"e";
-/// Prefix of all entries under [`dropped_field`].
+/// Prefix of all [`dropped_field`] keys.
 pub(in crate::images) const DROPPED_FIELDS: &[u8] = b"x";
 
 /// Builds a key from a prefix, a number (usually a collection UID) and a suffix.
-fn join(prefix: u8, number: u64, suffix: &[u8]) -> Vec<u8> {
+fn build_key(prefix: u8, number: u64, suffix: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(HEADER_BYTES + suffix.len());
     key.push(prefix);
     key.extend(number.to_be_bytes());
@@ -82,20 +92,22 @@ fn join(prefix: u8, number: u64, suffix: &[u8]) -> Vec<u8> {
 
 /// Key of a collection's schema, counts and digests.
 pub(in crate::images) fn collection(uid: u64) -> Vec<u8> {
-    join(b'c', uid, &[])
+    build_key(b'c', uid, &[])
 }
 
 /// Key that marks a dropped collection whose records have all been removed.
+// RENAME: cleared_collection
 pub(in crate::images) fn cleared(uid: u64) -> Vec<u8> {
-    join(b'e', uid, &[])
+    build_key(b'e', uid, &[])
 }
 
 /// Key that maps an image ID to its document ID. `id` is taken as bytes, because a range bound need not be valid UTF-8.
 pub(in crate::images) fn id(uid: u64, id: impl AsRef<[u8]>) -> Vec<u8> {
-    join(b'i', uid, id.as_ref())
+    build_key(b'i', uid, id.as_ref())
 }
 
 /// Decodes an entry stored under an [`id`] key into the image ID and its document ID.
+// RENAME: decode_id_entry
 pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(String, DocId), StateError> {
     let image_id = table_key
         .get(HEADER_BYTES..)
@@ -107,7 +119,7 @@ pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(Stri
 
 /// Key of a document's record: its image ID, content digest and creation time.
 pub(in crate::images) fn record(uid: u64, doc: DocId) -> Vec<u8> {
-    join(b'r', uid, &doc.to_be_bytes())
+    build_key(b'r', uid, &doc.to_be_bytes())
 }
 
 /// Builds a key that belongs to one field of a collection.
@@ -132,7 +144,7 @@ pub(in crate::images) fn tombstone(uid: u64, field: FieldId, version: Version) -
 
 /// Key of the list of documents that were updated or removed by the batch that ends at log `index`.
 pub(in crate::images) fn changed_documents(uid: u64, index: u64) -> Vec<u8> {
-    join(b'n', uid, &index.to_be_bytes())
+    build_key(b'n', uid, &index.to_be_bytes())
 }
 
 /// Key that marks a dropped field whose values have not all been removed yet.
@@ -141,6 +153,7 @@ pub(in crate::images) fn dropped_field(uid: u64, field: FieldId) -> Vec<u8> {
 }
 
 /// Decodes a [`dropped_field`] key into the collection UID and the field ID.
+// RENAME: decode_dropped_field
 pub(in crate::images) fn open_dropped_field(table_key: &[u8]) -> Result<(u64, FieldId), StateError> {
     let (rest, field) = table_key
         .split_last_chunk()
@@ -151,48 +164,53 @@ pub(in crate::images) fn open_dropped_field(table_key: &[u8]) -> Result<(u64, Fi
 /// Key of a request outcome. `position` is 0 unless the outcome was imported by a slot move.
 pub(in crate::images) fn outcome(index: u64, position: u32) -> Vec<u8> {
     if position == 0 {
-        join(b'q', index, &[])
+        build_key(b'q', index, &[])
     } else {
-        join(b'q', index, &position.to_be_bytes())
+        build_key(b'q', index, &position.to_be_bytes())
     }
 }
 
 /// Key that maps a request ID to the locations of its outcomes.
 pub(in crate::images) fn request(uid: u64, request_id: &str) -> Vec<u8> {
-    join(b'u', uid, request_id.as_bytes())
+    build_key(b'u', uid, request_id.as_bytes())
 }
 
 /// Key of a change to an image whose slot is being exported.
+// RENAME: move_log_entry
 pub(in crate::images) fn moving_change(move_id: u64, uid: u64, version: Version) -> Vec<u8> {
-    join(b'd', move_id, &[uid.to_be_bytes(), version.to_be_bytes()].concat())
+    build_key(b'd', move_id, &[uid.to_be_bytes(), version.to_be_bytes()].concat())
 }
 
 /// Key of a subscription event, or of the head of an event log.
-pub(in crate::images) fn event(uid: u64, place: EventPosition) -> Vec<u8> {
+pub(in crate::images) fn event(uid: u64, position: EventPosition) -> Vec<u8> {
     let suffix = [
-        &place.subscription_id.to_be_bytes()[..],
-        &place.origin.to_be_bytes(),
-        &place.key.to_be_bytes(),
+        &position.subscription_id.to_be_bytes()[..],
+        &position.origin.to_be_bytes(),
+        &position.key.to_be_bytes(),
     ];
-    join(b's', uid, &suffix.concat())
+    build_key(b's', uid, &suffix.concat())
 }
 
 /// Prefix of all changes during one slot move.
+// RENAME: move_log_prefix
 pub(in crate::images) fn moving_changes(move_id: u64) -> Vec<u8> {
-    join(b'd', move_id, &[])
+    build_key(b'd', move_id, &[])
 }
 
 /// Prefixes of everything that belongs to a collection, except its own entry.
+// RENAME: collection_data_prefixes
 pub(in crate::images) fn contents(uid: u64) -> [Vec<u8>; 7] {
-    [b'i', b'r', b'v', b'l', b't', b'n', b's'].map(|prefix| join(prefix, uid, &[]))
+    [b'i', b'r', b'v', b'l', b't', b'n', b's'].map(|prefix| build_key(prefix, uid, &[]))
 }
 
 /// Prefixes of everything that belongs to a field.
+// RENAME: field_data_prefixes
 pub(in crate::images) fn field_contents(uid: u64, field: FieldId) -> [Vec<u8>; 3] {
     [b'v', b'l', b't'].map(|prefix| field_key(prefix, uid, field, &[]))
 }
 
 /// The document ID, version or log index at the end of a table key.
+// RENAME: trailing_u64
 pub(in crate::images) fn trailing_key(table_key: &[u8]) -> Result<DocId, StateError> {
     let key = table_key
         .last_chunk()

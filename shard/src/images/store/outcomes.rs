@@ -27,12 +27,12 @@ pub(in crate::images) fn scope_of(outcome: &StoredOutcome) -> u64 {
     scope(outcome.request_scope, outcome.collection_uid)
 }
 
-/// Reads the outcomes of one request, ignoring those at or before log index `forgotten`.
+/// Reads the outcomes of one request, ignoring those at or before log index `forgotten_index`.
 ///
-/// A request has several outcomes if it was split across groups whose slots have since moved to this group.
+/// A request can have several outcomes, for example if it was split across groups that resharding has since merged.
 pub(in crate::images) fn find_by_request(
     table: &impl Lookup,
-    forgotten: u64,
+    forgotten_index: u64,
     scope: u64,
     request_id: &str,
 ) -> Result<Vec<StoredOutcome>, StateError> {
@@ -48,7 +48,7 @@ pub(in crate::images) fn find_by_request(
         let location = u128::from_be_bytes(*location);
         let index = (location >> 64) as u64;
         let position = location as u32;
-        if index <= forgotten {
+        if index <= forgotten_index {
             continue;
         }
 
@@ -60,20 +60,21 @@ pub(in crate::images) fn find_by_request(
     Ok(outcomes)
 }
 
-/// Adds `outcome` to `batch`. `known` must hold the other outcomes of the same request, because the entry for the
+/// Adds `outcome` to `batch`. `request_outcomes` must hold the other outcomes of the same request, because the entry
+/// for the
 /// request ID is rewritten.
-pub(in crate::images) fn add(batch: &mut Batch, mut known: Vec<StoredOutcome>, outcome: StoredOutcome) {
+pub(in crate::images) fn add(batch: &mut Batch, mut request_outcomes: Vec<StoredOutcome>, outcome: StoredOutcome) {
     let request_key = keys::request(scope_of(&outcome), &outcome.request_id);
     batch.insert(
         keys::outcome(outcome.index, outcome.position),
         message_with_checksum(&outcome),
     );
 
-    known.retain(|other| (other.index, other.position) != (outcome.index, outcome.position));
-    known.push(outcome);
+    request_outcomes.retain(|other| (other.index, other.position) != (outcome.index, outcome.position));
+    request_outcomes.push(outcome);
 
     // The entry lists the log index and the position of each outcome, as big-endian 64-bit integers.
-    let locations: Vec<u8> = known
+    let locations: Vec<u8> = request_outcomes
         .iter()
         .flat_map(|outcome| [outcome.index, outcome.position.into()])
         .flat_map(u64::to_be_bytes)
@@ -82,19 +83,22 @@ pub(in crate::images) fn add(batch: &mut Batch, mut known: Vec<StoredOutcome>, o
 }
 
 /// Iterates over the outcomes with a log index in `(after, until]`, oldest first.
+// RENAME: outcomes_between
 pub(in crate::images) fn between(
     table: &TableView,
     after: u64,
     until: u64,
 ) -> impl Iterator<Item = Result<StoredOutcome, StateError>> + Send + use<> {
-    let [first, end] = [after, until.max(after)].map(|index| keys::outcome(index.saturating_add(1), 0));
+    let first = keys::outcome(after.saturating_add(1), 0);
+    let end = keys::outcome(until.max(after).saturating_add(1), 0);
     table.range(first..end).map(|entry| read_message("outcome", &entry?.1))
 }
 
 /// Prepares the outcomes in `table` for use, and returns the log index up to which they have been forgotten.
 ///
-/// A table without that index is new or was installed from a snapshot. Snapshots omit the entries keyed by request ID,
-/// so these are rebuilt here.
+/// If the table does not record that log index, the table is new or was installed from a snapshot. Snapshots omit the
+/// entries keyed by request ID, so these entries are rebuilt here.
+// RENAME: initialize
 pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
     if let Some(value) = table.get(keys::FORGOTTEN)? {
         return read_u64("index", &value);
@@ -102,9 +106,9 @@ pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
 
     for outcome in between(&table.view(), 0, u64::MAX) {
         let outcome = outcome?;
-        let known = find_by_request(&**table, 0, scope_of(&outcome), &outcome.request_id)?;
+        let request_outcomes = find_by_request(&**table, 0, scope_of(&outcome), &outcome.request_id)?;
         let mut batch = Batch::default();
-        add(&mut batch, known, outcome);
+        add(&mut batch, request_outcomes, outcome);
         table.apply(batch)?;
     }
 

@@ -6,10 +6,15 @@
 //! A slot that has never moved is served whenever the cluster map routes requests for it to this group. A slot that
 //! moves passes through these [`SlotState`]s, one replicated [`SlotAction`] at a time:
 //!
-//! | group | action and resulting state |
-//! |---|---|
-//! | source | `Leave`: `Leaving`, `Freeze`: `Frozen`, `Release`: `Gone`, `Forget`: the move ends |
-//! | target | `Arrive`: `Arriving`, `Accept`: `Accepted`, `Open`: `Owned`, and the move ends |
+//! | group | action | resulting state | serves |
+//! |---|---|---|---|
+//! | source | `Leave` | `Leaving` | reads and writes, while the images are copied |
+//! | target | `Arrive` | `Arriving` | nothing, while it imports the images |
+//! | source | `Freeze` | `Frozen` | reads |
+//! | target | `Accept` | `Accepted` | reads |
+//! | source | `Release` | `Gone` | nothing |
+//! | target | `Open` | `Owned`, and its move ends | reads and writes |
+//! | source | `Forget` | `Gone`, and its move ends | nothing |
 //!
 //! Steps that are repeated or out of order are rejected.
 
@@ -27,8 +32,8 @@ pub(in crate::images) struct Slots {
     pub(in crate::images) current_move: Option<StoredSlotMove>,
     /// Id of the most recent move that this group started. Move IDs must increase.
     pub(in crate::images) last_move_id: u64,
-    /// Slots that have moved and may still have records here.
-    held_slots: SlotSet,
+    /// The slots that have taken part in a move, and for which this group may have records.
+    moved_slots_with_records: SlotSet,
 }
 
 /// Converts inclusive slot ranges to a set.
@@ -59,23 +64,23 @@ impl Slots {
             last_move_id: stored.last_move_id,
             ..Self::default()
         };
-        for hold in &stored.holds {
-            slots.set(&slot_set(hold.slots.as_slice()), hold.state());
+        for run in &stored.holds {
+            slots.set(&slot_set(run.slots.as_slice()), run.state());
         }
         slots
     }
 
     /// Encodes the states as runs of consecutive slots. Slots that have never moved are omitted.
     pub(in crate::images) fn to_stored(&self) -> StoredSlots {
-        let mut holds: Vec<SlotOwnership> = Vec::new();
+        let mut runs: Vec<SlotOwnership> = Vec::new();
         for (slot, state) in (0u32..).zip(self.states.iter().flat_map(|states| states.iter().copied())) {
             let state = state as i32;
-            match holds.last_mut() {
+            match runs.last_mut() {
                 Some(SlotOwnership {
                     slots: Some(range),
                     state: last_state,
                 }) if *last_state == state => range.last = slot,
-                _ => holds.push(SlotOwnership {
+                _ => runs.push(SlotOwnership {
                     slots: Some(SlotRange {
                         first: slot,
                         last: slot,
@@ -84,9 +89,9 @@ impl Slots {
                 }),
             }
         }
-        holds.retain(|hold| hold.state() != SlotState::Unspecified);
+        runs.retain(|run| run.state() != SlotState::Unspecified);
         StoredSlots {
-            holds,
+            holds: runs,
             r#move: self.current_move.clone(),
             last_move_id: self.last_move_id,
         }
@@ -125,19 +130,22 @@ impl Slots {
 
     /// Whether the group may hold records of slots outside `requested`.
     pub(in crate::images) fn holds_records_outside(&self, requested: &SlotSet) -> bool {
-        !self.held_slots.is_subset(requested)
+        !self.moved_slots_with_records.is_subset(requested)
     }
 
-    /// Whether a retried request may contain a new image in `slot`, even though its other images already have an
-    /// outcome.
+    /// Whether a retry may contain an image in `slot` that this group did not see in the request's earlier attempts.
     ///
-    /// This holds in two cases. The slot came from another group, to which that part of the request may have been sent
-    /// first. Or the slot is not writable here, in which case a later check rejects the write.
+    /// Such an image normally means that the request ID is being reused. It is allowed in two cases:
+    ///
+    /// - The slot has moved here, so the earlier attempt may have sent the image to the slot's previous owner.
+    /// - The slot is not writable here. A later check then rejects the write.
+    // RENAME: allows_new_image_in_retry
     pub(in crate::images) fn may_be_new(&self, slot: u16) -> bool {
         self.state(slot) == SlotState::Owned || !self.is_writable(slot)
     }
 
     /// Applies the step at log `index`. Returns `None`, and changes nothing, if the step is out of order.
+    // RENAME: apply_step
     pub(in crate::images) fn step(&mut self, index: u64, step: &StepSlots) -> Option<()> {
         let (required_state, next_state) = match step.action() {
             SlotAction::Leave | SlotAction::Arrive => return self.begin_move(index, step),
@@ -155,6 +163,7 @@ impl Slots {
         }
         if step.action() == SlotAction::Accept {
             let cursor = current_move.cursor.unwrap_or_default();
+            // `until` is 0 when no export pass is in progress.
             let is_import_complete = cursor.until == 0 && cursor.index >= step.imported_index;
             if !is_import_complete {
                 return None;
@@ -210,6 +219,7 @@ impl Slots {
     /// slots.
     ///
     /// Returns `None`, and changes nothing, unless this is the next batch of the current move.
+    // RENAME: advance_import
     pub(in crate::images) fn import(
         &mut self,
         move_id: u64,
@@ -230,7 +240,7 @@ impl Slots {
         Some(slot_set(&current_move.slots))
     }
 
-    /// Sets the state of `slots`, and recomputes `held_slots`.
+    /// Sets the state of `slots`, and recomputes `moved_slots_with_records`.
     fn set(&mut self, slots: &SlotSet, state: SlotState) {
         let states = self
             .states
@@ -239,18 +249,19 @@ impl Slots {
             states[usize::from(slot)] = state;
         }
 
-        // Released slots still hold records until the move ends, because they are purged before that.
-        let moving = self
+        // The source deletes the records of released slots in the last phase of a move, so they may exist until the
+        // move ends.
+        let moving_slots = self
             .current_move
             .as_ref()
             .map(|current_move| slot_set(&current_move.slots))
             .unwrap_or_default();
         let may_have_records = |slot: &u16| match self.state(*slot) {
             SlotState::Unspecified => false,
-            SlotState::Gone => moving.contains(*slot),
+            SlotState::Gone => moving_slots.contains(*slot),
             _ => true,
         };
-        self.held_slots = (0..SLOTS).filter(may_have_records).collect();
+        self.moved_slots_with_records = (0..SLOTS).filter(may_have_records).collect();
     }
 }
 

@@ -1,4 +1,7 @@
 //! Writes records and field values, and keeps the counts and digests of their collection up to date.
+//!
+//! A stored image, or *document*, has one *record* with its image ID, and a *value* for each field. The *version* of a
+//! field value is the position in the Raft log of the write that stored it.
 
 use omma_common::ids::FieldId;
 use omma_common::schema::stored;
@@ -145,6 +148,7 @@ pub(in crate::images) fn data_bytes(collection: &StoredCollection) -> u64 {
 }
 
 /// The entry that remains of a collection after it is dropped.
+// RENAME: dropped_collection_entry
 pub(in crate::images) fn dropped(uid: u64) -> StoredCollection {
     StoredCollection {
         uid,

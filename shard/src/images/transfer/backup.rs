@@ -23,6 +23,7 @@ impl ImageState {
     /// - [`StateError::Dropped`] if the collection is dropped.
     /// - [`StateError::FieldDropped`] if the group has seen a schema change that `header` lacks.
     /// - [`StateError::TooManyBackups`] if `tenant` has too many open snapshots.
+    // RENAME: begin_backup
     pub fn backup_snapshot(
         &self,
         header: &GroupRequestHeader,
@@ -68,7 +69,7 @@ impl ImageState {
 
     /// Reads the page of backup `id` that follows the document `after`.
     ///
-    /// A page holds up to `budget` bytes, but at least one image if any is left. `last_doc` is 0 on the last page.
+    /// A page holds up to `max_bytes` bytes, but at least one image if any is left. `last_doc` is 0 on the last page.
     ///
     /// # Errors
     /// Fails if the collection is dropped, the snapshot has expired, or the table cannot be read.
@@ -77,7 +78,7 @@ impl ImageState {
         id: u64,
         uid: u64,
         after: u64,
-        budget: usize,
+        max_bytes: usize,
     ) -> Result<ReadGroupBackupResponse, StateError> {
         // Fails if the collection was dropped after the snapshot was opened.
         self.data().view(uid)?;
@@ -96,7 +97,7 @@ impl ImageState {
             let doc = document.doc;
             let image = backup_image(document, names);
             bytes += image.encoded_len();
-            if bytes > budget && !page.images.is_empty() {
+            if bytes > max_bytes && !page.images.is_empty() {
                 return Ok(page);
             }
             page.images.push(image);
@@ -107,12 +108,13 @@ impl ImageState {
         Ok(ReadGroupBackupResponse { last_doc: 0, ..page })
     }
 
-    /// Disk space in bytes that only the running backups of a collection keep in use.
+    /// The disk space in bytes that ending the running backups of a collection would free.
     pub(crate) fn backup_disk_bytes(&self, uid: u64) -> u64 {
         self.replica.backups.replaced_bytes(uid)
     }
 
     /// Drops the snapshots of a collection's running backups, whose next read then fails as expired.
+    // RENAME: abort_backups
     pub(crate) fn end_backups(&self, uid: u64) {
         self.replica.backups.end(uid);
     }
@@ -167,12 +169,12 @@ mod tests {
     fn read_all(
         state: &ImageState,
         backup: &BeginGroupBackupResponse,
-        budget: usize,
+        max_bytes: usize,
     ) -> Result<Vec<BackupImage>, StateError> {
         let mut all = Vec::new();
         let mut after = 0;
         loop {
-            let page = state.read_group_backup(backup.backup_id, UID, after, budget)?;
+            let page = state.read_group_backup(backup.backup_id, UID, after, max_bytes)?;
             after = page.last_doc;
             all.extend(page.images);
             if after == 0 {

@@ -1,9 +1,12 @@
-//! The source side of a slot move: exports the moving slots in batches, and afterwards finds the images to delete.
+//! The source side of a slot move, which transfers some hash slots and their images to another shard group. This module
+//! exports the images in batches, and afterwards finds the images to delete.
 //!
-//! The export runs in *passes*. Each pass covers the changes between two log indexes, which are contiguous key ranges:
-//! document IDs grow with the log, updates and removals are logged by version during the move, and request outcomes are
-//! keyed by log index. For each collection in turn, a pass reads the change log and then the new documents. It ends
-//! with the outcomes.
+//! The export runs in *passes*. Each pass covers the changes between two Raft log indexes. It reads three kinds of
+//! entries, all of which are keyed by log position, so that each is one range scan:
+//!
+//! 1. For each collection, the *change log*, which lists the images that were updated or removed during the move.
+//! 2. For each collection, the new documents.
+//! 3. Finally the request *outcomes*, which the target needs to recognize retries.
 //!
 //! Each batch carries its start and end [`SlotCursor`], and the target stores the end cursor atomically with the data.
 //! The task that copies the batches therefore needs no state of its own, and can resume after any failure.
@@ -24,9 +27,9 @@ use crate::images::{DocId, Document};
 use crate::store::TableView;
 
 /// Maximum total number of removals, records and outcomes in a batch.
-const MAX_ENTRIES: usize = 512;
+const MAX_BATCH_ENTRIES: usize = 512;
 /// Approximate maximum size of a batch.
-const MAX_BYTES: usize = 1 << 20;
+const MAX_BATCH_BYTES: usize = 1 << 20;
 /// Maximum number of records or outcomes that one scan examines for a batch.
 const MAX_SCANNED: usize = 20_000;
 /// The collection UID in a cursor that points into the outcomes, which come after all collections.
@@ -40,9 +43,10 @@ impl ImageState {
     /// # Errors
     /// Returns [`StateError::SlotsMoved`] if this group is not exporting slots in that move. Fails if the table cannot
     /// be read.
+    // RENAME: export_slots
     pub fn export(&self, move_id: u64, cursor: SlotCursor) -> Result<ExportSlotsResponse, StateError> {
         let data = self.data();
-        let leaving = moving_slots(&data, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
+        let leaving_slots = moving_slots(&data, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
         let batch = ImportRecords {
             move_id,
             from: Some(cursor),
@@ -50,7 +54,7 @@ impl ImageState {
         };
         let mut reader = ChangeReader {
             data: &data,
-            leaving,
+            leaving_slots,
             cursor,
             uid: 0,
             batch,
@@ -69,15 +73,16 @@ impl ImageState {
 
     /// Finds the next images to delete from the slots that were released in the move `move_id`.
     ///
-    /// The scan starts at document `key` of the collection `uid`, or at the start of the next live collection. Returns
+    /// The scan starts at `start_doc` in the collection `uid`, or at the start of the next live collection. Returns
     /// `None` if no collection is left. Released slots get no new images, so a single pass finds them all.
     ///
     /// # Errors
     /// Returns [`StateError::SlotsMoved`] if the slots of that move are not released. Fails if the table cannot be
     /// read.
-    pub fn next_purge(&self, move_id: u64, uid: u64, key: DocId) -> Result<Option<Purge>, StateError> {
+    // RENAME: next_purge_batch
+    pub fn next_purge(&self, move_id: u64, uid: u64, start_doc: DocId) -> Result<Option<Purge>, StateError> {
         let data = self.data();
-        let released = moving_slots(&data, move_id, &[SlotState::Gone])?;
+        let released_slots = moving_slots(&data, move_id, &[SlotState::Gone])?;
         let Some(collection) = data.collections.live_stored().into_iter().find(|live| live.uid >= uid) else {
             return Ok(None);
         };
@@ -91,14 +96,14 @@ impl ImageState {
             ids: Vec::new(),
             next: (collection.uid + 1, 0),
         };
-        let first_doc = if collection.uid == uid { key } else { 0 };
+        let first_doc = if collection.uid == uid { start_doc } else { 0 };
         for (scanned, document) in images.scan(first_doc, &[]).enumerate() {
             let Document { doc, record, .. } = document?;
-            if scanned == MAX_SCANNED || purge.ids.len() == MAX_ENTRIES {
+            if scanned == MAX_SCANNED || purge.ids.len() == MAX_BATCH_ENTRIES {
                 purge.next = (collection.uid, doc);
                 break;
             }
-            if released.contains(slot_of(&record.id)) {
+            if released_slots.contains(slot_of(&record.id)) {
                 purge.ids.push(record.id);
             }
         }
@@ -119,12 +124,14 @@ fn moving_slots(data: &ReplicaData, move_id: u64, states: &[SlotState]) -> Resul
 
 /// A batch of images to delete from the source group after their slots have moved.
 #[derive(Debug)]
+// RENAME: PurgeBatch
 pub struct Purge {
     /// The collection of the images.
     pub uid: u64,
     /// The IDs of the images. May be empty even if the scan is not finished.
     pub ids: Vec<String>,
     /// The collection UID and document ID at which to continue.
+    // RENAME: resume_at
     pub next: (u64, DocId),
 }
 
@@ -132,7 +139,7 @@ pub struct Purge {
 struct ChangeReader<'a> {
     data: &'a ReplicaData,
     /// The slots that are being exported.
-    leaving: SlotSet,
+    leaving_slots: SlotSet,
     /// The position up to which the batch is filled.
     cursor: SlotCursor,
     /// The collection of the batch, or 0 while the batch has no records or removals.
@@ -148,6 +155,7 @@ impl ChangeReader<'_> {
         // Read the index before the collections, so that they include everything applied up to this index.
         let until = self.data.applied();
         let collections = self.data.collections.all_stored();
+        // A cursor's `until` is the log index at which its pass ends, or 0 if no pass is in progress.
         if self.cursor.until == 0 {
             if until <= self.cursor.index {
                 return Ok(());
@@ -195,7 +203,7 @@ impl ChangeReader<'_> {
             outcomes,
             ..
         } = &self.batch;
-        self.bytes >= MAX_BYTES || removed_ids.len() + records.len() + outcomes.len() >= MAX_ENTRIES
+        self.bytes >= MAX_BATCH_BYTES || removed_ids.len() + records.len() + outcomes.len() >= MAX_BATCH_ENTRIES
     }
 
     /// Reads a collection's change log, and then its new documents. Returns whether both were read to the end.
@@ -222,6 +230,7 @@ impl ChangeReader<'_> {
             collection: &view.collection,
         });
 
+        // The cursor points into the change log until its `records` flag is set.
         if !self.cursor.records {
             if !images.as_ref().map_or(Ok(true), |images| self.read_changes(images))? {
                 return Ok(false);
@@ -230,8 +239,8 @@ impl ChangeReader<'_> {
             self.cursor.key = start;
         }
 
-        let done = images.map_or(Ok(true), |images| self.read_documents(&images))?;
-        if done {
+        let is_complete = images.map_or(Ok(true), |images| self.read_documents(&images))?;
+        if is_complete {
             self.cursor = SlotCursor {
                 collection_uid: uid + 1,
                 records: false,
@@ -239,7 +248,7 @@ impl ChangeReader<'_> {
                 ..self.cursor
             };
         }
-        Ok(done)
+        Ok(is_complete)
     }
 
     /// Reads the change log, and returns whether it was read to the end.
@@ -279,7 +288,7 @@ impl ChangeReader<'_> {
             if self.is_full() || scanned == MAX_SCANNED {
                 return Ok(false);
             }
-            if self.leaving.contains(slot_of(&record.id)) {
+            if self.leaving_slots.contains(slot_of(&record.id)) {
                 self.add_document(images, images.with_values(doc, record, images.all_fields())?);
             }
             self.cursor.key = doc;
@@ -295,8 +304,8 @@ impl ChangeReader<'_> {
         self.batch.records.push(record);
     }
 
-    /// Reads the request outcomes, and returns whether they were read to the end. A batch never splits those of one log
-    /// entry.
+    /// Reads the request outcomes, and returns whether they were read to the end. All outcomes of one log entry go into
+    /// the same batch.
     fn read_outcomes(&mut self) -> Result<bool, StateError> {
         for (scanned, stored) in outcomes::between(&self.data.table, self.cursor.key, self.cursor.until).enumerate() {
             let stored = stored?;
@@ -307,7 +316,7 @@ impl ChangeReader<'_> {
             if stored
                 .parts
                 .iter()
-                .any(|part| self.leaving.contains(slot_of_part(*part)))
+                .any(|fingerprint| self.leaving_slots.contains(slot_of_part(*fingerprint)))
             {
                 self.bytes += stored.encoded_len();
                 self.batch.outcomes.push(stored);

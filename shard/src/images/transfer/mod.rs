@@ -1,4 +1,4 @@
-//! Copies images out of a replica: an [`export`] to another group during a slot move, a Raft [`snapshot`] to another
+//! Copies images out of a replica: an [`export`] to another group during resharding, a Raft [`snapshot`] to another
 //! replica of the same group, and a [`backup`] to a client.
 
 mod backup;

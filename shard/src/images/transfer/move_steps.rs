@@ -1,6 +1,9 @@
 //! Decides the next step of a slot move from the states of its source and target groups.
 //!
 //! This module does no I/O. The leader that drives the move calls [`next_action`] and executes the result.
+//!
+//! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group. See
+//! [`crate::images::slots`] for the states and actions.
 
 use omma_proto::internal::v1::{SlotAction, SlotCursor, SlotMove, SlotState, StepSlotsResponse};
 
@@ -19,6 +22,7 @@ pub(crate) enum MoveAction {
     /// Copy the next batch of changes, starting at this cursor.
     Copy(SlotCursor),
     /// Assign the slots to the target in the cluster map. Holds the log index at which the target accepted them.
+    // RENAME: UpdateClusterMap
     Switch(u64),
     /// Delete the moved images from the source.
     Purge,
@@ -28,29 +32,30 @@ pub(crate) enum MoveAction {
     Wait,
 }
 
-/// A group's state in the move `id`: `None` if it has not started the move, and `finished` if it has completed it.
+/// A group's state in the move `id`: `None` if it has not started the move, and `final_state` if it has completed it.
 ///
 /// A group that has completed a move no longer reports it, but still reports its ID as `last_move_id`.
-fn state_in_move(id: u64, report: &StepSlotsResponse, finished: SlotState) -> Option<SlotState> {
+fn state_in_move(id: u64, report: &StepSlotsResponse, final_state: SlotState) -> Option<SlotState> {
     match &report.r#move {
         Some(current) if current.move_id == id => Some(current.state()),
-        _ if report.last_move_id >= id => Some(finished),
+        _ if report.last_move_id >= id => Some(final_state),
         _ => None,
     }
 }
 
 /// Decides the next action from the states that both groups report.
 ///
-/// `caught_up` says that the target has copied nearly everything, and `purged` that the source has deleted the moved
-/// images. `paused` is ignored while writes to the slots are blocked, so a pause never prolongs that period.
+/// - `is_paused`: an operator has paused the move. This is ignored while writes to the slots are blocked, so that a
+///   pause never blocks them for longer.
+/// - `is_caught_up`: the target has copied nearly everything.
+/// - `is_purged`: the source has deleted the moved images.
 ///
-/// Reads are available throughout. The target serves them before the cluster map assigns the slots to it, and the
-/// source serves them until after that.
+/// Reads are available throughout, because both groups serve them while the cluster map changes.
 pub(crate) fn next_action(
-    moving: &SlotMove,
-    paused: bool,
-    caught_up: bool,
-    purged: bool,
+    slot_move: &SlotMove,
+    is_paused: bool,
+    is_caught_up: bool,
+    is_purged: bool,
     source: &StepSlotsResponse,
     target: &StepSlotsResponse,
 ) -> MoveAction {
@@ -58,7 +63,7 @@ pub(crate) fn next_action(
     let source_finished = source
         .r#move
         .as_ref()
-        .is_none_or(|current| current.move_id != moving.move_id);
+        .is_none_or(|current| current.move_id != slot_move.move_id);
     let cursor = target
         .r#move
         .as_ref()
@@ -66,25 +71,26 @@ pub(crate) fn next_action(
         .unwrap_or_default();
     let step_index = |report: &StepSlotsResponse| report.r#move.as_ref().map_or(0, |current| current.step_index);
 
-    let source_state = state_in_move(moving.move_id, source, Gone);
-    let target_state = state_in_move(moving.move_id, target, Owned);
+    let source_state = state_in_move(slot_move.move_id, source, Gone);
+    let target_state = state_in_move(slot_move.move_id, target, Owned);
     match (source_state, target_state) {
-        (None, _) if paused => MoveAction::Wait,
+        (None, _) if is_paused => MoveAction::Wait,
         (None, _) => MoveAction::Step(MoveSide::Source, SlotAction::Leave),
-        (Some(Leaving), _) if paused => MoveAction::Wait,
+        (Some(Leaving), _) if is_paused => MoveAction::Wait,
         (Some(_), None) => MoveAction::Step(MoveSide::Target, SlotAction::Arrive),
-        (Some(Leaving), Some(Arriving)) if caught_up => MoveAction::Step(MoveSide::Source, SlotAction::Freeze),
+        (Some(Leaving), Some(Arriving)) if is_caught_up => MoveAction::Step(MoveSide::Source, SlotAction::Freeze),
         (Some(Leaving), Some(Arriving)) => MoveAction::Copy(cursor),
+        // The target has finished a copy pass (`until` is 0) that includes every write before the freeze.
         (Some(Frozen), Some(Arriving)) if cursor.until == 0 && cursor.index >= step_index(source) => {
             MoveAction::Step(MoveSide::Target, SlotAction::Accept)
         }
         (Some(Frozen), Some(Arriving)) => MoveAction::Copy(cursor),
-        (Some(Frozen), Some(Accepted)) if !moving.switched => MoveAction::Switch(step_index(target)),
+        (Some(Frozen), Some(Accepted)) if !slot_move.switched => MoveAction::Switch(step_index(target)),
         (Some(Frozen), Some(Accepted)) => MoveAction::Step(MoveSide::Source, SlotAction::Release),
         (Some(Gone), Some(Accepted)) => MoveAction::Step(MoveSide::Target, SlotAction::Open),
         (Some(Gone), Some(Owned)) if source_finished => MoveAction::End,
-        (Some(Gone), Some(Owned)) if paused => MoveAction::Wait,
-        (Some(Gone), Some(Owned)) if purged => MoveAction::Step(MoveSide::Source, SlotAction::Forget),
+        (Some(Gone), Some(Owned)) if is_paused => MoveAction::Wait,
+        (Some(Gone), Some(Owned)) if is_purged => MoveAction::Step(MoveSide::Source, SlotAction::Forget),
         (Some(Gone), Some(Owned)) => MoveAction::Purge,
         // No sequence of steps leads to another combination, but the two reports may be from different times.
         _ => MoveAction::Wait,
@@ -130,13 +136,13 @@ mod tests {
             r#move: None,
             last_move_id: 6,
         };
-        let moving = |switched| SlotMove {
+        let slot_move = |switched| SlotMove {
             move_id: 7,
             switched,
             ..SlotMove::default()
         };
         let next =
-            |switched, source: &_, target: &_| next_action(&moving(switched), false, false, false, source, target);
+            |switched, source: &_, target: &_| next_action(&slot_move(switched), false, false, false, source, target);
         let source = MoveSide::Source;
         let target = MoveSide::Target;
 
@@ -156,7 +162,7 @@ mod tests {
         };
         assert_eq!(next(false, &report(Leaving, 9, 0), &report(Arriving, 3, 8)), copy(8));
         let caught_up = next_action(
-            &moving(false),
+            &slot_move(false),
             false,
             true,
             false,
@@ -182,7 +188,7 @@ mod tests {
             MoveAction::Step(target, SlotAction::Open)
         );
         assert_eq!(next(true, &report(Gone, 14, 0), &done()), MoveAction::Purge);
-        let purged = next_action(&moving(true), false, false, true, &report(Gone, 14, 0), &done());
+        let purged = next_action(&slot_move(true), false, false, true, &report(Gone, 14, 0), &done());
         assert_eq!(purged, MoveAction::Step(source, SlotAction::Forget));
         assert_eq!(next(true, &done(), &done()), MoveAction::End);
     }
@@ -190,12 +196,12 @@ mod tests {
     #[test]
     fn a_pause_is_ignored_while_writes_are_blocked() {
         use SlotState::{Accepted, Arriving, Frozen, Gone, Leaving};
-        let moving = SlotMove {
+        let slot_move = SlotMove {
             move_id: 7,
             switched: true,
             ..SlotMove::default()
         };
-        let paused = |source: &_, target: &_| next_action(&moving, true, true, false, source, target);
+        let paused = |source: &_, target: &_| next_action(&slot_move, true, true, false, source, target);
         assert_eq!(
             paused(&report(Leaving, 9, 0), &report(Arriving, 3, 8)),
             MoveAction::Wait

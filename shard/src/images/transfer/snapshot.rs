@@ -1,8 +1,15 @@
 //! Raft snapshots: a copy of the whole state, for a replica that is new or too far behind to catch up from the log.
 //!
-//! A snapshot is a stream of length-delimited [`SnapshotItem`]s, in this order: a start item, the request outcomes, the
-//! change log of a slot move, the events and records of each collection, and an end item. It is read from a view of the
-//! store, so the sender continues to apply entries. Indexes are not sent; the receiver rebuilds them.
+//! A snapshot is a stream of length-delimited [`SnapshotItem`]s, in this order:
+//!
+//! 1. A start item.
+//! 2. The outcomes of recent requests, which are kept for retries.
+//! 3. During a slot move (resharding), the log of the images that have changed since the move began.
+//! 4. The subscription events and the records of each collection.
+//! 5. An end item.
+//!
+//! It is read from a point-in-time view of the store, so the sender continues to apply entries. Indexes are not sent;
+//! the receiver rebuilds them.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,7 +35,7 @@ use crate::images::store::{keys, outcomes};
 use crate::store::{Batch, Table, TableView};
 
 /// Version of the snapshot format.
-const FORMAT: u32 = 5;
+const FORMAT_VERSION: u32 = 5;
 /// Approximate size of a chunk, which always holds whole items. Tests use a small size to get many chunks from little
 /// data.
 const CHUNK_BYTES: usize = if cfg!(test) { 512 } else { 512 << 10 };
@@ -42,6 +49,7 @@ fn damaged(reason: impl Into<String>) -> StateError {
 /// Takes a snapshot, and returns it as lazily encoded chunks.
 ///
 /// No entries may be applied during this call. They may be applied while the chunks are read.
+// RENAME: create
 pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
     let table = data.table.view().pinned();
     let collections = data.collections.all_stored();
@@ -52,8 +60,8 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
         .cloned()
         .collect();
 
-    let remembered = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
-    let outcomes = remembered.map(|outcome| outcome.map(Item::Outcome));
+    let unexpired = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
+    let outcomes = unexpired.map(|outcome| outcome.map(Item::Outcome));
     let changes = slots
         .current_move
         .as_ref()
@@ -61,7 +69,7 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
         .into_iter()
         .flatten();
     let start = Item::Start(SnapshotStart {
-        format: FORMAT,
+        format: FORMAT_VERSION,
         applied_index: data.applied(),
         collections,
         slots: Some(slots.to_stored()),
@@ -82,15 +90,15 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
 /// Packs `items` into chunks, and appends an end item with the number of records.
 fn encode_chunks(mut items: impl Iterator<Item = Result<Item, StateError>> + Send + 'static) -> SnapshotChunks {
     let mut record_count = 0;
-    let mut ended = false;
+    let mut has_ended = false;
     Box::new(std::iter::from_fn(move || {
         let mut chunk = BytesMut::new();
-        while chunk.len() < CHUNK_BYTES && !ended {
+        while chunk.len() < CHUNK_BYTES && !has_ended {
             let item = match items.next() {
                 Some(Ok(item)) => item,
                 Some(Err(error)) => return Some(Err(error)),
                 None => {
-                    ended = true;
+                    has_ended = true;
                     Item::End(SnapshotEnd { records: record_count })
                 }
             };
@@ -143,7 +151,8 @@ fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item,
         let ([_, uid, key], []) = table_key[1..].as_chunks::<8>() else {
             return Err(damaged("a change's key is truncated"));
         };
-        let [collection_uid, key] = [uid, key].map(|number| u64::from_be_bytes(*number));
+        let collection_uid = u64::from_be_bytes(*uid);
+        let key = u64::from_be_bytes(*key);
         let id = String::from_utf8_lossy(read_payload("change", &value)?).into_owned();
         Ok(Item::Change(SnapshotChange {
             collection_uid,
@@ -156,9 +165,10 @@ fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item,
 /// Writes a received snapshot into an empty table, and stores the number of records so far in `progress`.
 ///
 /// On success the table is complete, but not flushed.
+// RENAME: install
 pub(in crate::images) fn write(
     table: &Table,
-    raft: &Bytes,
+    raft_state: &Bytes,
     chunks: SnapshotChunks,
     progress: &AtomicU64,
 ) -> Result<(), StateError> {
@@ -172,22 +182,22 @@ pub(in crate::images) fn write(
                 table.apply(std::mem::take(&mut receiver.batch))?;
             }
         }
-        progress.store(receiver.received, Ordering::Relaxed);
+        progress.store(receiver.record_count, Ordering::Relaxed);
     }
 
     let Receiver {
         mut batch,
         collections,
-        ended,
+        has_ended,
         ..
     } = receiver;
-    if !ended {
+    if !has_ended {
         return Err(damaged("it is incomplete"));
     }
     for collection in collections.into_values() {
         batch.insert(keys::collection(collection.uid), message_with_checksum(&collection));
     }
-    batch.insert(keys::RAFT, with_checksum(raft));
+    batch.insert(keys::RAFT, with_checksum(raft_state));
     Ok(table.apply(batch)?)
 }
 
@@ -199,9 +209,9 @@ struct Receiver {
     batch: Batch,
     collections: HashMap<u64, StoredCollection>,
     /// Number of records received so far.
-    received: u64,
+    record_count: u64,
     /// Whether the end item has arrived with the correct record count.
-    ended: bool,
+    has_ended: bool,
     /// The slot move to which the changes belong.
     move_id: u64,
 }
@@ -234,16 +244,21 @@ impl Receiver {
                 write_event(&mut self.batch, collection, &event);
             }
             Item::Record(record) => return self.receive_record(record),
-            Item::End(end) if end.records == self.received => self.ended = true,
-            Item::End(end) => return Err(damaged(format!("it has {} records of {}", self.received, end.records))),
+            Item::End(end) if end.records == self.record_count => self.has_ended = true,
+            Item::End(end) => {
+                return Err(damaged(format!(
+                    "it has {} records of {}",
+                    self.record_count, end.records
+                )));
+            }
         }
         Ok(())
     }
 
     fn receive_start(&mut self, start: SnapshotStart) -> Result<(), StateError> {
-        if start.format != FORMAT {
+        if start.format != FORMAT_VERSION {
             return Err(damaged(format!(
-                "it has format {}; this version reads format {FORMAT}",
+                "it has format {}; this version reads format {FORMAT_VERSION}",
                 start.format
             )));
         }
@@ -298,7 +313,7 @@ impl Receiver {
         for (field, value) in &values {
             write_value(&mut self.batch, collection, *field, doc, value);
         }
-        self.received += 1;
+        self.record_count += 1;
         Ok(())
     }
 }
