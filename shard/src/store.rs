@@ -297,6 +297,7 @@ impl Table {
     ///
     /// As long as the view or one of its iterators exists, it keeps the table's current memtables and SSTables alive,
     /// plus at most about one memtable of later writes.
+    // RENAME: snapshot_view
     pub fn view(&self) -> TableView {
         self.0.snapshot()
     }
@@ -330,7 +331,8 @@ impl Table {
     pub fn release_old_versions(&self) -> Result<(), StoreError> {
         // fjall frees old versions when it rotates a memtable, but only a non-empty one. So write a tombstone for a key
         // that no table uses.
-        self.remove([0])?;
+        let unused_key = [0_u8];
+        self.remove(unused_key)?;
 
         let TableView { keyspace, store, .. } = &self.0;
         keyspace

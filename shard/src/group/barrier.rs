@@ -136,8 +136,8 @@ impl Replica {
                 return Ok(read_index);
             }
 
-            // openraft credited a response to a later message than the one it belongs to. Force a new round of
-            // heartbeats.
+            // openraft matched a follower's response to the wrong, later request, and so overestimated the lease. Force
+            // a new round of heartbeats.
             max_ack_age = Duration::ZERO;
             if !backoff.sleep(deadline).await {
                 return Err(GroupError::deadline_exceeded(self.group()));
@@ -148,7 +148,9 @@ impl Replica {
     /// Requests a read index from the Raft task, and waits until it is applied. The task sends a round of heartbeats
     /// unless a quorum has acknowledged this leader within `max_ack_age`.
     async fn request_read_index(&self, max_ack_age: Duration, deadline: Deadline) -> Result<u64, GroupError> {
-        let options = LinearizerOption::new(Some(max_ack_age), true).with_wait_timeout(deadline.remaining());
+        let heartbeat_if_stale = true;
+        let options =
+            LinearizerOption::new(Some(max_ack_age), heartbeat_if_stale).with_wait_timeout(deadline.remaining());
         let result = tokio::time::timeout_at(deadline.instant(), self.inner.raft.ensure_linearizable(options))
             .await
             .map_err(|_| GroupError::deadline_exceeded(self.group()))?;

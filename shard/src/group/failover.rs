@@ -18,8 +18,8 @@ use super::storage::log_store::LogStore;
 use super::timings::RaftTimings;
 use super::types::Raft;
 
-/// Number of pre-vote rounds to try after losing contact with the leader. The first ones fail if other followers heard
-/// from the leader more recently, because they still honor its lease.
+/// Number of pre-vote rounds to try after losing contact with the leader. Early rounds can fail, because a follower
+/// that heard from the leader more recently still honors its lease.
 const MAX_PRE_VOTE_ATTEMPTS: u32 = 5;
 
 /// The time when the replica last received a message from a leader; initially, the time when it started. Clones share
@@ -46,20 +46,20 @@ impl LeaderContact {
 /// stops.
 pub(super) async fn watch_leader(raft: Raft, log: LogStore, contact: LeaderContact, timings: RaftTimings) {
     let mut metrics = raft.server_metrics();
-    // The contact time for which a campaign has already run. Until a leader is heard again, openraft's own timer takes
-    // over.
-    let mut campaigned_for = None;
+    // This task campaigns only once for each loss of contact, which it identifies by the time of the last contact. If
+    // that campaign fails, openraft's own election timer takes over.
+    let mut handled_contact = None;
     loop {
         let current = metrics.borrow_and_update().clone();
         let last_contact = contact.latest();
         let follows_a_leader = current.state == ServerState::Follower && current.vote.committed;
 
         let wait_and_campaign = async {
-            if campaigned_for == Some(last_contact) {
+            if handled_contact == Some(last_contact) {
                 sleep(timings.election_max / 2).await;
             } else {
                 campaign_when_lease_expires(&raft, &log, &contact, last_contact, &timings).await;
-                campaigned_for = Some(last_contact);
+                handled_contact = Some(last_contact);
             }
         };
         // Start over whenever the role, the vote or the membership changes.
@@ -96,7 +96,7 @@ async fn campaign_when_lease_expires(
         grace_period = Duration::ZERO;
 
         let heard_from_leader = contact.latest() != last_contact;
-        if heard_from_leader || !log.may_vote_for(None) {
+        if heard_from_leader || !log.may_vote_for_self() {
             return;
         }
 
@@ -107,7 +107,8 @@ async fn campaign_when_lease_expires(
     }
 }
 
-/// Returns a random delay, so that two followers rarely campaign at the same time.
+/// Returns a random delay of 10 % to 70 % of a heartbeat interval, so that two followers rarely campaign at the same
+/// time.
 fn jitter(timings: &RaftTimings) -> Duration {
     timings.heartbeat.mul_f64(rand::random_range(0.1..0.7))
 }

@@ -2,11 +2,17 @@
 
 use std::fmt::Debug;
 
+use omma_common::ids::{GroupId, NodeId};
 use omma_proto::internal::v1 as proto;
 use prost::Message;
 
 use super::wire::{self, VoteKind};
-use crate::log::record::{RecordKind, decode_record, encode_record};
+use crate::log::record::{METADATA_INDEX, RecordKind, decode_record, encode_record};
+
+// Arbitrary values for the fields that the fuzzer does not control.
+const GROUP: GroupId = 1;
+const RECIPIENT: NodeId = 2;
+const ENTRY_INDEX: u64 = 7;
 
 /// Fuzzes the decoding of Raft messages. The first byte of `input` selects the message type, and the rest is the
 /// encoded message.
@@ -23,7 +29,7 @@ pub fn raft(input: &[u8]) {
         0 => check_round_trip(
             bytes,
             |message| wire::decode_vote_request(message).ok(),
-            |request| wire::encode_vote_request(1, 2, request, VoteKind::Vote),
+            |request| wire::encode_vote_request(GROUP, RECIPIENT, request, VoteKind::Vote),
         ),
         1 => check_round_trip(
             bytes,
@@ -33,7 +39,7 @@ pub fn raft(input: &[u8]) {
         2 => check_round_trip(
             bytes,
             |message: &proto::AppendRequest| wire::decode_append_request(message.clone()).ok(),
-            |request| wire::encode_append_request(1, 2, request),
+            |request| wire::encode_append_request(GROUP, RECIPIENT, request),
         ),
         3 | 4 => check_round_trip(
             bytes,
@@ -43,7 +49,7 @@ pub fn raft(input: &[u8]) {
         5 => check_round_trip(
             bytes,
             |message| wire::decode_snapshot_header(message).ok(),
-            |(vote, meta)| wire::encode_snapshot_header(1, 2, vote, meta),
+            |(vote, meta)| wire::encode_snapshot_header(GROUP, RECIPIENT, vote, meta),
         ),
         6 => check_round_trip(
             bytes,
@@ -53,7 +59,7 @@ pub fn raft(input: &[u8]) {
         7 => check_round_trip(
             bytes,
             |message| wire::decode_transfer_request(message).ok(),
-            |request| wire::encode_transfer_request(1, request),
+            |request| wire::encode_transfer_request(GROUP, request),
         ),
         8 => check_round_trip(
             bytes,
@@ -91,13 +97,13 @@ fn check_round_trip<M: Message + Default + Debug + PartialEq, T>(
 /// Decodes `bytes` as a raw log record. If they are a valid log entry, also checks that the entry round-trips through a
 /// record.
 fn check_log_record(bytes: &[u8]) {
-    let _ = decode_record::<proto::RaftVote>(1, RecordKind::Vote, 0, bytes);
+    let _ = decode_record::<proto::RaftVote>(GROUP, RecordKind::Vote, METADATA_INDEX, bytes);
 
     let Ok(entry) = proto::RaftEntry::decode(bytes) else {
         return;
     };
-    let record = encode_record(1, RecordKind::Entry, 7, &entry);
-    let decoded = decode_record::<proto::RaftEntry>(1, RecordKind::Entry, 7, &record);
+    let record = encode_record(GROUP, RecordKind::Entry, ENTRY_INDEX, &entry);
+    let decoded = decode_record::<proto::RaftEntry>(GROUP, RecordKind::Entry, ENTRY_INDEX, &record);
     assert!(decoded.as_ref() == Ok(&entry), "{entry:?} became {decoded:?}");
 
     let _ = wire::decode_entry(entry);

@@ -44,7 +44,7 @@ pub struct GroupHost {
     timings: RaftTimings,
     peers: Arc<Peers>,
     shared_log: Arc<SharedLog>,
-    running: Mutex<HashMap<GroupId, Replica>>,
+    running_replicas: Mutex<HashMap<GroupId, Replica>>,
     /// The log of each group that has been opened, or `None` after shutdown. A log stays here when its replica stops,
     /// because it must be opened only once. The lock also serializes starting and stopping replicas.
     log_stores: tokio::sync::Mutex<Option<HashMap<GroupId, LogStore>>>,
@@ -71,7 +71,7 @@ impl GroupHost {
             timings,
             peers: Arc::new(Peers::new(addresses, dialer)),
             shared_log,
-            running: Mutex::default(),
+            running_replicas: Mutex::default(),
             log_stores: tokio::sync::Mutex::new(Some(HashMap::new())),
         }))
     }
@@ -97,7 +97,7 @@ impl GroupHost {
             .await
             .inspect_err(|error| self.shared_log.record_if_damage(group, error))?;
         let replica = self.start_replica(group, state_machine, log).await?;
-        self.running.lock().insert(group, replica.clone());
+        self.running_replicas.lock().insert(group, replica.clone());
         Ok(replica)
     }
 
@@ -136,7 +136,8 @@ impl GroupHost {
             lease: lease.clone(),
         };
         let config = openraft::Config {
-            // For a restarted replica, `vote_blackout` enables elections later.
+            // A restarted replica must not vote or campaign until any leader lease that it granted has expired.
+            // `vote_blackout` enables elections after that.
             enable_elect: !may_have_voted,
             ..self.timings.raft_config(group)
         };
@@ -171,9 +172,10 @@ impl GroupHost {
             self.timings.clone(),
         ));
 
+        let max_proposal_wait = self.timings.heartbeat * 2;
         let inner = ReplicaInner {
             group,
-            proposals: ProposalQueue::start(raft.clone(), self.timings.heartbeat * 2),
+            proposals: ProposalQueue::start(raft.clone(), max_proposal_wait),
             raft,
             log,
             state_machine,
@@ -205,10 +207,11 @@ impl GroupHost {
 
     /// Returns this node's replica of `group`, if it is running.
     pub fn get(&self, group: GroupId) -> Option<Replica> {
-        self.running.lock().get(&group).cloned()
+        self.running_replicas.lock().get(&group).cloned()
     }
 
     /// Returns the length and the capacity of the write-ahead log's queue, in operations.
+    // RENAME: log_queue_usage
     pub fn log_queue(&self) -> (usize, usize) {
         let queue = &self.shared_log.writer_queue;
         let free_slots = queue.capacity();
@@ -219,7 +222,7 @@ impl GroupHost {
     /// can be started again.
     pub async fn stop(&self, group: GroupId) {
         let _guard = self.log_stores.lock().await;
-        let replica = self.running.lock().remove(&group);
+        let replica = self.running_replicas.lock().remove(&group);
         if let Some(replica) = replica {
             replica.stop().await;
         }
@@ -233,6 +236,7 @@ impl GroupHost {
     /// # Errors
     /// Fails if the replica is still running, if its vote is damaged, if the host has been shut down, or if the write
     /// fails.
+    // RENAME: erase_log
     pub async fn erase(&self, group: GroupId) -> Result<(), GroupError> {
         let mut guard = self.log_stores.lock().await;
         let log_stores = guard.as_mut().ok_or_else(|| GroupError::stopped(group))?;
@@ -252,6 +256,7 @@ impl GroupHost {
     }
 
     /// Returns the damage that has not been repaired yet, by group.
+    // RENAME: damaged_groups
     pub fn damaged(&self) -> BTreeMap<GroupId, Damage> {
         self.shared_log.damage.0.lock().clone()
     }
@@ -286,7 +291,12 @@ impl GroupHost {
     pub async fn shutdown(&self) {
         *self.log_stores.lock().await = None;
 
-        let replicas: Vec<Replica> = self.running.lock().drain().map(|(_, replica)| replica).collect();
+        let replicas: Vec<Replica> = self
+            .running_replicas
+            .lock()
+            .drain()
+            .map(|(_, replica)| replica)
+            .collect();
         join_all(replicas.iter().map(Replica::stop)).await;
         self.shared_log.close().await;
     }

@@ -49,8 +49,9 @@ impl RaftService for RaftApi {
         let replica = self.0.find_replica(request.group_id, request.to)?;
         let vote_request = wire::decode_vote_request(&request)?;
 
-        // A leadership transfer is exempt from the blackout only if it comes from the leader that this replica follows.
-        // An earlier leader can give up its own lease, but not that of its successor.
+        // After a restart, a replica does not vote until any lease that it may have granted has expired (the blackout).
+        // The exception is a leadership transfer from the leader that this replica follows, because that leader has
+        // given up its lease. A transfer from an earlier leader says nothing about the current lease.
         let is_in_blackout = Instant::now() < replica.inner.vote_blackout_end;
         if is_in_blackout && vote_request.leadership_transfer_from != Some(replica.metrics().vote) {
             let cause =
@@ -58,8 +59,7 @@ impl RaftService for RaftApi {
             return Err(replica.unavailable_error(cause).into());
         }
         if !replica.inner.log.may_vote_for(vote_request.last_log_id) {
-            let cause =
-                "this replica's log was erased, and neither it nor the candidate has all entries that it had before";
+            let cause = "this replica's log was erased, and neither it nor the candidate has all of the erased entries";
             return Err(replica.unavailable_error(cause).into());
         }
 
@@ -112,7 +112,7 @@ impl RaftService for RaftApi {
 
             // A later request that is invalid or rejected ends the stream without an error. The leader then sends it
             // again as the first request of a new stream, and receives the error there.
-            let later = requests.scan((), move |(), request| {
+            let later_requests = requests.scan((), move |(), request| {
                 let admitted = match request {
                     Ok(request) if request.group_id == group => host.admit_append(request).ok(),
                     _ => None,
@@ -121,7 +121,7 @@ impl RaftService for RaftApi {
             });
             let leader_contact = replica.inner.leader_contact.clone();
             let requests = stream::iter([first])
-                .chain(later)
+                .chain(later_requests)
                 .inspect(move |_| leader_contact.renew());
 
             let results = replica.inner.raft.stream_append(requests.boxed());
@@ -159,8 +159,8 @@ impl RaftService for RaftApi {
 impl GroupHost {
     /// Returns the replica of `group`, provided that the request is addressed to this node.
     ///
-    /// A node whose data was wiped gets a new ID, but may keep its address. It must not respond in place of its former
-    /// self, whose log and votes are lost.
+    /// A node whose data was wiped gets a new ID, but may keep its address. It must not respond to requests for its old
+    /// ID, because it has lost the log and the votes that belonged to that ID.
     fn find_replica(&self, group: GroupId, recipient: NodeId) -> Result<Replica, GroupError> {
         if recipient != self.node_id {
             let message = format!("the request is for node {recipient}, but this is node {}", self.node_id);

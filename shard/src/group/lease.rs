@@ -6,8 +6,8 @@
 //! this leader. The lease starts when the message was *sent*, so stale metrics can only make it appear shorter. See
 //! section 6.4.1 of Ongaro, "Consensus: Bridging Theory and Practice".
 //!
-//! The leader has made no such promise to itself. It may vote for another replica only once [`Lease::read_index`]
-//! returns `None`.
+//! No such promise binds the leader itself. It must therefore stop serving lease reads, which means that
+//! [`Lease::read_index`] returns `None`, before it votes for another replica.
 //!
 //! This module tracks the send times itself, in addition to openraft. The network layer knows exactly which request a
 //! response belongs to, whereas openraft infers that from log IDs and can credit a response to a later request.
@@ -130,8 +130,8 @@ impl Lease {
         if !metrics.state.is_leader() || metrics.running_state.is_err() {
             return None;
         }
-        // A new leader knows that it has applied all entries of earlier terms only once it has applied one of its own
-        // term.
+        // A new leader must first apply an entry of its own term. Only then is it sure to have applied all entries of
+        // earlier terms.
         if last_applied.leader_id.term != metrics.current_term {
             return None;
         }

@@ -20,22 +20,24 @@ use super::types::TypeConfig;
 impl Replica {
     /// Changes the group's membership, and waits until the change is committed. Call this on the leader.
     ///
-    /// `members_index` is the log index of the membership that the change was planned for. A new voter must already be
+    /// `membership_log_index` is the log index of the membership that the change was planned for. A new voter must
+    /// already be
     /// a learner that has caught up. A removed voter leaves the group, except in the metadata group, where it becomes a
     /// learner.
     ///
     /// # Errors
-    /// Fails with `MEMBERS_CHANGED` if the latest membership is not the one at `members_index`, or if a new voter is
+    /// Fails with `MEMBERS_CHANGED` if the latest membership is not the one at `membership_log_index`, or if a new
+    /// voter is
     /// lagging. After any other error, the change may still take effect.
     pub async fn change_members(
         &self,
-        members_index: u64,
+        membership_log_index: u64,
         change: Change,
         deadline: Deadline,
     ) -> Result<(), GroupError> {
         let metrics = self.metrics();
         let membership_log_id = *metrics.membership_config.log_id();
-        if membership_log_id.index().unwrap_or(0) != members_index {
+        if membership_log_id.index().unwrap_or(0) != membership_log_index {
             return Err(self.membership_error("it has changed since this request was planned"));
         }
 

@@ -38,6 +38,8 @@ use super::wire::{self, Malformed, VoteKind};
 /// An append stream is closed and reopened if a request has had no response for this long. The timeout is generous
 /// because a follower responds only after its fsync, and because detecting dead followers is the job of the heartbeats.
 const STREAM_STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often an append stream without responses is checked for a stall.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(1250);
 /// Timeout for opening an append stream, which takes a round trip and sometimes a new connection.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for the follower to install a snapshot, after it has been sent completely.
@@ -62,7 +64,7 @@ pub(super) struct PeerClient {
     /// The target's address according to the group's membership. The address book takes precedence.
     membership_address: String,
     /// Whether this client carries heartbeats, which are sent as unary RPCs instead of over an append stream.
-    for_heartbeats: bool,
+    is_heartbeat_client: bool,
 }
 
 /// An open stream of pipelined AppendEntries requests.
@@ -97,13 +99,13 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             network: self.clone(),
             target,
             membership_address: node.addr.clone(),
-            for_heartbeats: false,
+            is_heartbeat_client: false,
         }
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> PeerClient {
         PeerClient {
-            for_heartbeats: true,
+            is_heartbeat_client: true,
             ..self.new_client(target, node).await
         }
     }
@@ -212,7 +214,7 @@ impl PeerClient {
         stream: &mut AppendStream,
     ) -> Option<Result<AppendResult<TypeConfig>, RpcError>> {
         loop {
-            match timeout(STREAM_STALL_TIMEOUT / 4, stream.responses.message()).await {
+            match timeout(STALL_CHECK_INTERVAL, stream.responses.message()).await {
                 Ok(Ok(Some(response))) => {
                     let request = stream.in_flight.lock().pop_front();
                     let result = wire::decode_append_response(&response).map_err(malformed_response);
@@ -353,7 +355,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        if self.for_heartbeats {
+        if self.is_heartbeat_client {
             return stream_append_sequential(self, input, option);
         }
 

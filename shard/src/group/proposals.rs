@@ -31,7 +31,7 @@ use crate::limiters::ProposalLimiters;
 use crate::metrics::{PROPOSAL_SECONDS, PROPOSALS, PROPOSALS_OK, REJECTED};
 
 /// Maximum number of pending proposals in one group, whether queued or submitted to Raft.
-const MAX_PENDING: usize = 1024;
+const MAX_PENDING_PROPOSALS: usize = 1024;
 /// Maximum total size of the pending proposals in one group, in KiB.
 const MAX_PENDING_KIB: usize = 64 << 10;
 /// Number of batches in flight. With two, Raft can replicate one batch while it applies the previous one.
@@ -47,6 +47,7 @@ type CallerPermit = Arc<dyn Send + Sync>;
 
 /// The result of a proposal that has been committed and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
+// RENAME: AppliedProposal
 pub struct Proposed {
     /// The log index of the command.
     pub index: u64,
@@ -56,6 +57,7 @@ pub struct Proposed {
 
 /// The length and the capacity of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: QueueUsage
 pub struct Usage {
     /// Number of items that are queued or in progress.
     pub length: usize,
@@ -73,7 +75,8 @@ impl Replica {
     /// after any other error, such as [`Reason::NotLeader`], [`Reason::GroupUnavailable`], [`Reason::Overloaded`] or
     /// [`Reason::MessageTooLarge`].
     pub async fn propose(&self, command: Bytes, deadline: Deadline) -> Result<Proposed, GroupError> {
-        self.propose_with_permit(command, Arc::new(()), deadline).await
+        let no_permit = Arc::new(());
+        self.propose_with_permit(command, no_permit, deadline).await
     }
 
     /// Works like [`Replica::propose`], but also holds `permit` until Raft has finished the command. A caller therefore
@@ -161,8 +164,8 @@ impl Replica {
     /// Returns the number of pending proposals, and its limit.
     pub fn queue_usage(&self) -> Usage {
         Usage {
-            length: MAX_PENDING - self.inner.proposals.limiters.count.available_permits(),
-            limit: MAX_PENDING,
+            length: MAX_PENDING_PROPOSALS - self.inner.proposals.limiters.count.available_permits(),
+            limit: MAX_PENDING_PROPOSALS,
         }
     }
 }
@@ -194,12 +197,12 @@ impl ProposalQueue {
     /// `max_wait` limits how long a proposal waits for an earlier batch to finish, and also how long it waits for a
     /// newly elected leader to hear from a quorum.
     pub(super) fn start(raft: Raft, max_wait: Duration) -> Self {
-        let (sender, receiver) = mpsc::channel(MAX_PENDING);
+        let (sender, receiver) = mpsc::channel(MAX_PENDING_PROPOSALS);
         tokio::spawn(submit_batches(raft, max_wait, receiver));
 
         Self {
             sender,
-            limiters: ProposalLimiters::new(MAX_PENDING, MAX_PENDING_KIB),
+            limiters: ProposalLimiters::new(MAX_PENDING_PROPOSALS, MAX_PENDING_KIB),
             new_leader_timeout: max_wait,
         }
     }
@@ -246,7 +249,7 @@ async fn submit_batches(raft: Raft, max_batch_wait: Duration, mut queue: mpsc::R
         }
 
         tokio::select! {
-            received = queue.recv_many(&mut batch, MAX_PENDING) => {
+            received = queue.recv_many(&mut batch, MAX_PENDING_PROPOSALS) => {
                 if received == 0 {
                     break;
                 }

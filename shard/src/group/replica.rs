@@ -31,6 +31,7 @@ use crate::runtime::blocking;
 
 /// A replica that lags by at most this many entries counts as caught up, because it can receive and apply them within
 /// moments.
+// RENAME: MAX_CAUGHT_UP_LAG
 pub const CAUGHT_UP_LAG: u64 = 1_000;
 
 /// This node's replica of one Raft group. Clones refer to the same replica.
@@ -52,7 +53,7 @@ pub(super) struct ReplicaInner {
     pub(super) snapshot_lock: Mutex<()>,
     /// The replica rejects vote requests until this time. See [`super::vote_blackout`].
     pub(super) vote_blackout_end: Instant,
-    /// Whether the replica has been within [`CAUGHT_UP_LAG`] of the commit index at any time since it started.
+    /// Whether the replica has been within [`MAX_CAUGHT_UP_LAG`] of the commit index at any time since it started.
     pub(super) has_caught_up: AtomicBool,
     /// How long a healthy group may take to elect a leader: two election timeouts.
     pub(super) max_election_time: Duration,
@@ -64,6 +65,7 @@ impl Replica {
     ///
     /// Returns `None` once it has caught up, even if it falls behind again later. Also returns `None` while there is no
     /// leader, because the commit index is then unknown.
+    // RENAME: startup_lag
     pub fn catching_up(&self) -> Option<u64> {
         let state = self.status();
         let lag = state.leader.map(|_| state.committed.saturating_sub(state.applied))?;
@@ -156,7 +158,14 @@ impl Replica {
         timeout: Duration,
         condition: impl Fn(&RaftMetrics<TypeConfig>) -> bool + Send,
     ) -> Result<bool, GroupError> {
-        match self.inner.raft.wait(Some(timeout)).metrics(condition, "").await {
+        let log_description = "";
+        match self
+            .inner
+            .raft
+            .wait(Some(timeout))
+            .metrics(condition, log_description)
+            .await
+        {
             Ok(_) => Ok(true),
             Err(WaitError::Timeout(..)) => Ok(false),
             Err(WaitError::ShuttingDown) => Err(GroupError::stopped(self.group())),
@@ -269,6 +278,7 @@ impl Replica {
     }
 
     /// Converts openraft's rejection of a request that only an active leader can serve.
+    // RENAME: convert_forward_error
     pub(super) fn forward_error(&self, error: &ForwardToLeader<TypeConfig>) -> GroupError {
         match error.reason {
             ForwardReason::NotLeader => self.not_leader_error(error.leader_id),
@@ -278,6 +288,7 @@ impl Replica {
     }
 
     /// Converts openraft's error for a proposal or a membership change.
+    // RENAME: convert_write_error
     pub(super) fn write_error(&self, error: &ClientWriteError<TypeConfig>) -> GroupError {
         match error {
             ClientWriteError::ForwardToLeader(error) => self.forward_error(error),

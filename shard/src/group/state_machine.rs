@@ -34,18 +34,22 @@ pub enum StateError {
     },
     /// The collection was deleted.
     #[error("the collection was deleted")]
+    // RENAME: CollectionDropped
     Dropped,
     /// A field was dropped, or the caller's schema is out of date.
     #[error("the collection's fields have changed")]
     FieldDropped,
-    /// The group does not own all slots of the request, or some of them are being moved.
+    /// The request covers hash slots (partitions of the image IDs) that the group does not own, or that are moving to
+    /// another group.
     #[error("slots of the request have moved or are moving; refresh the cluster map")]
     SlotsMoved,
     /// The response exceeds the message size limit.
     #[error("the response would be too large: request less at a time")]
+    // RENAME: ResponseTooLarge
     TooLarge,
     /// Grouping the hits of a search exceeded its time limit.
     #[error("grouping the hits takes more than {0:?}: request fewer hits, lower the accuracy, or add a filter")]
+    // RENAME: GroupingTimeout
     TooSlow(std::time::Duration),
     /// The snapshot of a backup has expired.
     #[error(

@@ -8,8 +8,8 @@ use openraft::{Instant, LogIdOptionExt, RaftMetrics, ServerState};
 use super::replica::Replica;
 use super::types::TypeConfig;
 
-/// An upper bound on how many entries the leader can be ahead of what a connected replica knows. It is far more than a
-/// group can write between two heartbeats.
+/// An upper bound on how far the leader's log can extend beyond the last index that a connected replica has heard of.
+/// It is far more entries than a group can write between two heartbeats.
 const MAX_UNKNOWN_LAG: u64 = 1_000_000;
 
 /// One replica's view of its group. On a follower or a deposed leader, it can be out of date.
@@ -24,20 +24,26 @@ pub struct GroupState {
     /// The current leader, if this replica knows one.
     pub leader: Option<NodeId>,
     /// Index of the last entry in this replica's log, or 0 if the log is empty.
+    // RENAME: last_log_index
     pub last_log: u64,
     /// Index of the last entry that is known to be committed.
+    // RENAME: commit_index
     pub committed: u64,
     /// Index of the last entry that this replica has applied.
+    // RENAME: applied_index
     pub applied: u64,
-    /// Ids of the voters, in ascending order.
+    /// IDs of the voters, in ascending order.
     pub voters: Vec<NodeId>,
-    /// Ids of the learners, in ascending order.
+    /// IDs of the learners, in ascending order.
     pub learners: Vec<NodeId>,
     /// Log index of the latest membership that this replica knows.
+    // RENAME: membership_log_index
     pub members_index: u64,
     /// Whether the latest membership is committed.
+    // RENAME: is_membership_committed
     pub members_committed: bool,
     /// Whether the group is in joint consensus, which means that a change of voters is in progress or was interrupted.
+    // RENAME: is_joint_consensus
     pub joint: bool,
 }
 
@@ -49,13 +55,13 @@ impl GroupState {
             ServerState::Candidate => Role::Candidate,
             ServerState::Learner | ServerState::Shutdown => Role::Learner,
         };
-        let committed = metrics
+        let commit_index = metrics
             .cluster_committed
             .index()
             .max(metrics.local_committed.index())
             .unwrap_or(0);
         let membership = metrics.membership_config.membership();
-        let members_index = metrics.membership_config.log_id().index().unwrap_or(0);
+        let membership_log_index = metrics.membership_config.log_id().index().unwrap_or(0);
 
         Self {
             group,
@@ -63,12 +69,12 @@ impl GroupState {
             term: metrics.current_term,
             leader: metrics.current_leader,
             last_log: metrics.last_log_index.unwrap_or(0),
-            committed,
+            committed: commit_index,
             applied: metrics.last_applied.index().unwrap_or(0),
             voters: membership.voter_ids().collect(),
             learners: membership.non_write_voter_ids().collect(),
-            members_index,
-            members_committed: members_index <= committed,
+            members_index: membership_log_index,
+            members_committed: membership_log_index <= commit_index,
             joint: membership.get_joint_config().len() > 1,
         }
     }
@@ -80,8 +86,8 @@ impl GroupState {
 
     /// Returns whether `index` is so far beyond [`Self::last_known_index`] that the group cannot have written it.
     ///
-    /// A replica that has no leader or has not received anything yet can be arbitrarily far behind, so it returns
-    /// `false`.
+    /// Always returns `false` if the replica has no leader or has not received anything yet, because such a replica can
+    /// be arbitrarily far behind.
     pub(super) fn is_implausible_index(&self, index: u64) -> bool {
         let is_connected = self.leader.is_some() && self.committed > 0;
         is_connected && index > self.last_known_index().saturating_add(MAX_UNKNOWN_LAG)
@@ -90,6 +96,7 @@ impl GroupState {
 
 impl Replica {
     /// Returns whether this replica is the leader, and has heard from a quorum within the last two election timeouts.
+    // RENAME: is_active_leader
     pub fn leads(&self) -> bool {
         let metrics = self.metrics();
         let is_only_voter = metrics.membership_config.voter_ids().count() == 1;
@@ -103,6 +110,7 @@ impl Replica {
 
     /// Returns each other member with its match index, the last log index that it is known to have. The list is empty
     /// unless this replica is the leader.
+    // RENAME: follower_match_indexes
     pub fn followers(&self) -> Vec<(NodeId, u64)> {
         let metrics = self.metrics();
         metrics
@@ -119,14 +127,14 @@ impl Replica {
 mod tests {
     use super::*;
 
-    fn follower_state(leader: Option<NodeId>, last_log: u64, committed: u64) -> GroupState {
+    fn follower_state(leader: Option<NodeId>, last_log_index: u64, commit_index: u64) -> GroupState {
         GroupState {
             group: 2,
             role: Role::Follower,
             term: 1,
             leader,
-            last_log,
-            committed,
+            last_log: last_log_index,
+            committed: commit_index,
             applied: 0,
             voters: vec![1],
             learners: vec![],

@@ -14,6 +14,11 @@ const MAX_ENTRIES_PER_MESSAGE: u64 = 512;
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 /// Capacity of the channels into a replica's Raft task.
 const CHANNEL_CAPACITY: u64 = 4096;
+/// Capacity of the channel from a replica's Raft task to its state machine.
+const STATE_MACHINE_CHANNEL_CAPACITY: u64 = 256;
+/// The heartbeat interval is short enough for this many heartbeats to fit into the maximum election timeout.
+const HEARTBEATS_PER_ELECTION_TIMEOUT: u32 = 7;
+const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Timeouts and log retention for all groups of a node. All nodes of a cluster should use the same values.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,15 +29,18 @@ pub struct RaftTimings {
     /// Minimum election timeout, which is also the timeout for vote requests. Each replica draws a new random timeout
     /// before each election, so that split votes do not repeat.
     pub election_min: Duration,
-    /// Maximum election timeout. It also bounds the leader lease: followers elect no other leader until they have not
-    /// heard from the current one for this long.
+    /// Maximum election timeout. It also bounds the leader lease: after hearing from the leader, a follower votes for
+    /// nobody else for this long.
     pub election_max: Duration,
     /// Number of applied entries after which a replica flushes its state machine, which allows it to purge its log.
+    // RENAME: entries_per_flush
     pub snapshot_every: u64,
     /// Number of entries that are kept for slow followers, although the flushed state machine already contains them.
+    // RENAME: retained_entries
     pub keep_logs: u64,
     /// Size of a group's log, in bytes, above which the state machine is flushed and the log purged regardless of the
     /// number of entries.
+    // RENAME: max_log_bytes
     pub keep_log_bytes: u64,
 }
 
@@ -46,7 +54,7 @@ impl RaftTimings {
     /// Derives all timeouts from the maximum election timeout, and uses the default log retention.
     pub fn with_election_timeout(election_max: Duration) -> Self {
         Self {
-            heartbeat: (election_max / 7).min(Duration::from_millis(100)),
+            heartbeat: (election_max / HEARTBEATS_PER_ELECTION_TIMEOUT).min(MAX_HEARTBEAT_INTERVAL),
             election_min: election_max / 2,
             election_max,
             snapshot_every: 5_000,
@@ -75,15 +83,15 @@ impl RaftTimings {
             max_in_snapshot_log_to_keep: u64::MAX,
             api_channel_size: Some(CHANNEL_CAPACITY),
             notification_channel_size: Some(CHANNEL_CAPACITY),
-            state_machine_channel_size: Some(256),
+            state_machine_channel_size: Some(STATE_MACHINE_CHANNEL_CAPACITY),
             enable_pre_vote: Some(true),
             // A restart can roll the state machine back to its last flush, so a restarted leader must win a new
             // election.
             enable_leader_restore: Some(false),
             // Retry an unreachable peer at a short, constant interval, so that it is found as soon as it returns.
             backoff: Some("100ms ...100ms".to_owned()),
-            // A damaged replica restarts with an empty log. That is safe because it does not vote for a candidate that
-            // lacks entries that it had before; see `LogStore::may_vote_for`.
+            // A damaged replica restarts with an empty log. That is safe because it remembers where its old log ended,
+            // and rejects candidates with a less recent log; see `LogStore::may_vote_for`.
             allow_log_reversion: Some(true),
             ..openraft::Config::default()
         }

@@ -2,7 +2,7 @@
 //!
 //! Lease reads (see [`super::lease`]) rely on each follower's promise not to elect another leader for some time after
 //! it has acknowledged a heartbeat. Followers do not persist that promise, because it would cost a disk write for every
-//! heartbeat. A restarted replica must therefore assume that it made one just before it stopped.
+//! heartbeat. A restarted replica must therefore assume that it made such a promise just before it stopped.
 //!
 //! A replica whose log was erased additionally does not campaign until it has caught up.
 
@@ -51,7 +51,7 @@ async fn enable_elections_after(blackout_end: Instant, raft: Raft, log: LogStore
     // If the log was erased, the replica may lack entries that it has acknowledged, and must not become leader until it
     // has them again. The metrics change whenever the log does, and their channel closes when the replica stops.
     let mut metrics = raft.metrics();
-    while !log.may_vote_for(None) {
+    while !log.may_vote_for_self() {
         if metrics.changed().await.is_err() {
             return;
         }

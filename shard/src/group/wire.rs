@@ -18,6 +18,7 @@ use super::types::{Command, Entry, LeaderId, LogId, Membership, SnapshotMeta, St
 /// The error for a message or stored record that is incomplete or inconsistent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed Raft message: {0}")]
+// RENAME: MalformedMessage
 pub(super) struct Malformed(pub(super) String);
 
 impl Malformed {

@@ -1,4 +1,5 @@
-//! Changes to a group's log, and their encoding in a frame. This module performs no I/O.
+//! Changes to a group's log, and their encoding in a *frame*, which is one atomic write to the write-ahead log. This
+//! module performs no I/O.
 //!
 //! Each change has a short record header. A frame stores all record headers first and the payloads of its entries after
 //! them, so recovery can rebuild the index without parsing any payload.
@@ -50,7 +51,7 @@ pub(super) enum RecordHeader<'a> {
 /// | bytes | field |
 /// |--:|---|
 /// | 1 | tag |
-/// | 4 | group id |
+/// | 4 | group ID |
 /// | 8 | argument: a log index, a metadata kind or a segment number, depending on the tag |
 /// | 4 | length of the value |
 const RECORD_HEADER_BYTES: usize = 17;
@@ -60,6 +61,11 @@ const TAG_GROUP_METADATA: u8 = 2;
 const TAG_TRUNCATE: u8 = 3;
 const TAG_PURGE: u8 = 4;
 const TAG_OLDEST_SEGMENT: u8 = 5;
+
+/// The group ID in a record header that applies to the whole log.
+const NO_GROUP: GroupId = 0;
+/// The length in a record header that has no value.
+const NO_VALUE: usize = 0;
 
 /// The encoded changes of one frame.
 #[derive(Debug, Default)]
@@ -78,8 +84,8 @@ impl FrameContents {
                 self.entries.extend_from_slice(value);
             }
             Change::GroupMetadata { group, kind, value } => self.push_group_metadata(*group, *kind, value),
-            Change::Truncate { group, from } => self.push_record_header(TAG_TRUNCATE, *group, *from, 0),
-            Change::Purge { group, to } => self.push_record_header(TAG_PURGE, *group, *to, 0),
+            Change::Truncate { group, from } => self.push_record_header(TAG_TRUNCATE, *group, *from, NO_VALUE),
+            Change::Purge { group, to } => self.push_record_header(TAG_PURGE, *group, *to, NO_VALUE),
         }
     }
 
@@ -90,7 +96,7 @@ impl FrameContents {
 
     /// Adds a marker that makes all segments before `segment` obsolete.
     pub(super) fn push_oldest_segment(&mut self, segment: u32) {
-        self.push_record_header(TAG_OLDEST_SEGMENT, 0, segment.into(), 0);
+        self.push_record_header(TAG_OLDEST_SEGMENT, NO_GROUP, segment.into(), NO_VALUE);
     }
 
     fn push_record_header(&mut self, tag: u8, group: GroupId, argument: u64, length: usize) {

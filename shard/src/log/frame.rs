@@ -1,4 +1,4 @@
-//! The on-disk format of a write. Each write to a segment is one *frame*. This module performs no I/O.
+//! The on-disk format of the write-ahead log. Each write to a segment file is one *frame*. This module performs no I/O.
 //!
 //! # Layout
 //! A frame starts at a multiple of 32 bytes. Integers are little-endian.
@@ -20,10 +20,12 @@
 //! Recovery must discard a torn write, which was never acknowledged, but must report damage to an acknowledged write.
 //! Two rules let it tell them apart: a frame is written only after the previous one is durable, and only over zeros.
 //!
-//! So a crash or a power failure can tear only the last frame, and the parts that are missing read as zeros. They are
-//! either the end of the frame, which the end marker reveals, or whole sectors, because a disk writes sectors
-//! atomically but in any order. Missing sectors show up as more all-zero sectors than the header has counted. The
-//! header itself never spans two sectors.
+//! A crash or a power failure can therefore tear only the last frame, and the missing parts read as zeros. A frame can
+//! be torn in two ways:
+//!
+//! - Its end is missing. The end marker is then zero.
+//! - Whole sectors are missing, because a disk writes sectors atomically but in any order. The frame then has more
+//!   all-zero sectors than its header has counted. The header itself never spans two sectors.
 //!
 //! Anything else is damage: a wrong byte in the last frame, or an incomplete frame that is not the last.
 
@@ -205,7 +207,8 @@ impl<'a> FrameReader<'a> {
             return Ok(frame);
         }
 
-        // A checksum does not match, so look for the signs of a torn write. A file that grows can end within the frame.
+        // A checksum does not match, so look for the signs of a torn write. If the segment was not preallocated, the
+        // file may end within the frame.
         let body_end = (entries_end + 1).min(self.segment.len());
         let body = self.segment.get(body_start..body_end).unwrap_or_default();
         let has_end_marker = self.segment.get(entries_end).is_some_and(|marker| *marker != 0);

@@ -1,4 +1,6 @@
 //! The fuzz target for WAL segments, and helpers that it shares with the frame tests.
+//!
+//! A *frame* is one atomic write to a segment.
 
 use super::change::{FrameContents, RecordHeader, decode_record_headers};
 use super::frame::{FRAME_HEADER_BYTES, Frame, FrameReader, align_up, encode_frame, header_checksum};
@@ -12,8 +14,8 @@ pub(super) const FIRST_FRAME: u64 = 5;
 pub(super) const SEGMENT_HEADER_BYTES: usize = 32;
 /// Number of zeros after the last frame.
 const TRAILING_ZEROS: usize = 1024;
-/// Highest log index that is applied to an index. Higher ones would only make it allocate placeholders, up to a limit
-/// that has its own unit test.
+/// Frames with a higher log index are not applied to the [`WalIndex`]. They would only make it allocate many placeholders,
+/// and a unit test already covers the limit on placeholders.
 const MAX_ENTRY_INDEX: u64 = 1 << 12;
 
 /// Fuzzes the encoding and decoding of frames, and the index.

@@ -4,6 +4,8 @@
 //! The writer applies every frame to the index, and recovery rebuilds the same index by replaying the remaining
 //! segments. Recovery does not need the deleted segments: they had no live entries, and their truncations and purges
 //! only removed entries of the same or earlier segments.
+//!
+//! A *frame* is one atomic write to the WAL. An entry is *live* until it is truncated or purged.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -31,8 +33,8 @@ const MISSING: EntryLocation = EntryLocation {
     length: 0,
 };
 
-/// Maximum number of entries in one group's log, including placeholders. No valid log comes close. The limit keeps an
-/// invalid index from allocating unbounded memory for placeholders.
+/// Maximum number of entries in one group's log, including placeholders. No valid log comes close. Without the limit, a
+/// corrupt log index could cause an unbounded allocation of placeholders.
 const MAX_ENTRIES: u64 = 1 << 26;
 
 /// The index of one group's log.
@@ -101,6 +103,7 @@ impl GroupIndex {
 
 /// The index of all groups' logs.
 #[derive(Debug, Default)]
+// RENAME: WalIndex
 pub(crate) struct Index {
     groups: BTreeMap<GroupId, GroupIndex>,
     /// Total size of the live entries in each segment. Segments without live entries are absent.
@@ -197,6 +200,7 @@ impl Index {
 
     /// Returns the first log index to keep in order to shrink the group's log to half of `max_bytes`, or `None` if the
     /// log does not exceed `max_bytes`.
+    // RENAME: first_index_to_keep
     pub(crate) fn trim_index(&self, group: GroupId, max_bytes: u64) -> Option<u64> {
         let group = self.groups.get(&group)?;
         let total_bytes: u64 = group.locations.iter().map(|location| u64::from(location.length)).sum();

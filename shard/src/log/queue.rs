@@ -2,6 +2,8 @@
 //!
 //! The thread implements group commit: it takes the queued operations of all Raft groups, writes them as one frame with
 //! one fsync, and then runs their callbacks. Between batches it compacts the WAL.
+//!
+//! A *frame* is one atomic write to the WAL.
 
 use std::io;
 use std::sync::Arc;
@@ -53,6 +55,7 @@ pub(crate) enum WriterRequest {
 ///
 /// The order of the parameters matters. They are dropped in reverse, so by the time a sender sees the queue close,
 /// `writer` has released the WAL's directory lock.
+// RENAME: run_writer_loop
 pub(crate) fn run(mut queue: mpsc::Receiver<WriterRequest>, mut writer: Writer) {
     let mut stopping = false;
     while !stopping && let Some(first_request) = queue.blocking_recv() {

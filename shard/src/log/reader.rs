@@ -14,6 +14,7 @@ use super::segment;
 use crate::store::StoreError;
 
 /// State that the writer and all readers share.
+// RENAME: SharedState
 pub(super) struct Shared {
     /// The directory of the segments.
     pub(super) dir: PathBuf,

@@ -21,6 +21,8 @@ use super::damage::Damage;
 const FORMAT_VERSION: u8 = 1;
 /// Size of the format version and the checksum.
 const HEADER_BYTES: usize = 5;
+/// The log index in the key of a metadata record. Only entries have a real index.
+pub(crate) const METADATA_INDEX: u64 = 0;
 
 /// What a record contains. The discriminants are part of the on-disk format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,12 +116,12 @@ mod tests {
     };
 
     fn decode_vote(group: GroupId, record: &[u8]) -> Result<RaftVote, Damage> {
-        decode_record(group, RecordKind::Vote, 0, record)
+        decode_record(group, RecordKind::Vote, METADATA_INDEX, record)
     }
 
     #[test]
     fn damaged_and_misplaced_records_are_rejected() {
-        let record = encode_record(7, RecordKind::Vote, 0, &VOTE);
+        let record = encode_record(7, RecordKind::Vote, METADATA_INDEX, &VOTE);
         assert_eq!(decode_vote(7, &record).unwrap(), VOTE);
         assert!(decode_vote(8, &record).is_err());
         assert!(decode_vote(7, &record[..4]).is_err());

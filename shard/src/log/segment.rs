@@ -1,6 +1,8 @@
 //! Names and headers of the WAL's segment files.
 //!
 //! Segments are numbered consecutively. A file's name is its number in eight hexadecimal digits, as in `0000000a.log`.
+//!
+//! The header is followed by *frames*, each of which is one atomic write.
 
 use std::fs::File;
 use std::io;

@@ -3,6 +3,8 @@
 //! Compaction has two parts. It *deletes* the oldest segments once they have no live entries. If a few live entries
 //! keep an old segment from being deleted, it *rewrites* them: it appends copies, a chunk at a time, which replace the
 //! originals in the index.
+//!
+//! A *frame* is one atomic write. An entry is *live* until it is truncated or purged.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -81,7 +83,8 @@ impl Writer {
         let active = match last_segment {
             Some(segment) => segment,
             None => {
-                let segment = create_segment(&reader, 0, next_frame, None)?;
+                let first_segment_number = 0;
+                let segment = create_segment(&reader, first_segment_number, next_frame, None)?;
                 next_frame += 1;
                 segment
             }
@@ -126,7 +129,8 @@ impl Writer {
     /// Fails on an I/O error, now or in any earlier operation: after the first failure, the WAL rejects all writes.
     pub(crate) fn compact(&mut self, is_idle: impl Fn() -> bool) -> Result<(), StoreError> {
         self.run_unless_failed(|writer| {
-            // The segments that receive this call's copies are not rewritten by it, so the loop terminates.
+            // Rewrite only segments that are older than the active segment. This call then never copies an entry twice,
+            // so the loop terminates.
             let end_segment = writer.active.number;
             loop {
                 writer.delete_obsolete_segments()?;
@@ -179,8 +183,8 @@ impl Writer {
         let active = &mut self.active;
         let bytes = encode_frame(contents, active.write_offset, active.salt, self.next_frame);
         active.file.write_all_at(&bytes, active.write_offset as u64)?;
-        // The injected `no-fsync` fault still fsyncs frames without entries, because a node that loses its votes cannot
-        // restart.
+        // Tests can inject a `no-fsync` fault, which skips the fsync. Frames without entries are fsynced even then,
+        // because they may hold votes, and a node that loses its votes cannot restart.
         if !crate::broken::skips_fsync() || contents.entries.is_empty() {
             active.file.sync_data()?;
         }

@@ -44,7 +44,7 @@ impl Batch {
     }
 }
 
-/// Point lookups, for code that reads either a [`TableView`] or a [`Staged`] table.
+/// Point lookups, for code that reads either a [`TableView`] or a [`StagedTable`].
 pub(crate) trait Lookup {
     /// Returns the value of `key`, if it exists.
     ///
@@ -60,6 +60,7 @@ impl Lookup for TableView {
 }
 
 /// A table overlaid with a batch that has not been applied yet. Lookups see the batch's changes (read-your-writes).
+// RENAME: StagedTable
 pub(crate) struct Staged<'a> {
     pub(crate) table: &'a TableView,
     pub(crate) batch: Batch,

@@ -1,5 +1,7 @@
-//! Detects damage that fjall would miss or mistake for a torn write, and repairs torn writes that it would mistake for
-//! damage.
+//! Integrity checks for fjall, the LSM storage engine.
+//!
+//! fjall misses some corruption, or mistakes it for a torn write; this module detects such corruption. fjall also
+//! rejects some harmless torn writes as corruption; this module repairs them.
 //!
 //! This module parses fjall's files directly, so it depends on the on-disk format of the pinned fjall version:
 //!

@@ -61,14 +61,14 @@ pub(super) fn recover(path: &Path, open: impl Fn(&Path) -> fjall::Result<Databas
 
 /// Advances the sequence number past any that were used before the restart.
 ///
-/// fjall resumes counting from the newest entry of any table, and forgets the sequence numbers that it has used since
-/// then to create and drop tables. If a new table reused the ID of a dropped one, it would appear older than that drop,
-/// and the next startup would delete it.
+/// After a restart, fjall resumes counting from the newest entry in any table. Creating and dropping tables also uses
+/// sequence numbers, but fjall ignores those, so it can assign them again. A new table that reuses the ID of a dropped
+/// table could then appear older than the drop, and the next startup would delete it.
 pub(super) fn skip_used_sequence_numbers(path: &Path, database: &Database) -> fjall::Result<()> {
     let next_sequence = database.seqno() + SEQUENCE_NUMBER_GAP;
     database.supervisor.seqno.fetch_max(next_sequence);
 
-    // Write an entry, so that the next startup resumes from here even if nothing else is written.
+    // Write an arbitrary entry, so that the next startup resumes from here even if nothing else is written.
     database
         .keyspace(STARTUP_TABLE, KeyspaceCreateOptions::default)?
         .insert("newest", "")?;

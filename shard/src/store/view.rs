@@ -1,9 +1,11 @@
 //! Reads a table, either its latest state or a point-in-time snapshot.
 //!
-//! As long as one of fjall's own snapshots exists, fjall keeps all later writes to all tables in memory, so a slow
-//! reader could exhaust the memory. A snapshot view therefore holds a fjall snapshot only for a while, because it makes
-//! point lookups fast. Once about a memtable of data has been written, the [`SnapshotTracker`] releases it. From then
-//! on, the view reads directly from the memtables and SSTables that the table had when the view was created.
+//! The storage engine, fjall, has its own snapshots, which make point lookups fast. While such a snapshot exists,
+//! however, fjall keeps all later writes to all tables in memory, so a slow reader could exhaust the memory.
+//!
+//! A view therefore holds a fjall snapshot only at first. Once about a memtable of data has been written, the
+//! [`SnapshotTracker`] releases the snapshot. From then on, the view reads directly from the memtables and SSTables
+//! that the table had when the view was created.
 
 use std::collections::HashMap;
 use std::ops::{Bound, RangeBounds};
@@ -33,7 +35,7 @@ pub(super) struct FrozenTable {
     scan: Box<ScanFn>,
     /// fjall's snapshot, until it is released. Unlike a scan, a lookup through it uses the Bloom filters.
     snapshot: RwLock<Option<Snapshot>>,
-    /// Id and size in bytes of each SSTable when the view was pinned. Empty if it is not pinned.
+    /// ID and size in bytes of each SSTable when the view was pinned. Empty if it is not pinned.
     pinned_sstables: Mutex<Vec<(TableId, u64)>>,
 }
 
@@ -75,7 +77,7 @@ impl SnapshotTracker {
     }
 }
 
-/// Read access to a table: either a snapshot from [`super::Table::view`], or the table's latest state.
+/// Read access to a table: either a snapshot from [`super::Table::snapshot_view`], or the table's latest state.
 #[derive(Clone)]
 pub struct TableView {
     /// The snapshot's state, or `None` if the view reads the latest state.
@@ -126,7 +128,8 @@ impl TableView {
     /// snapshot.
     ///
     /// A pinned view releases its fjall snapshot at once, so it retains no later writes at all. It also supports
-    /// [`TableView::replaced_bytes`].
+    /// [`TableView::retained_disk_bytes`].
+    // RENAME: into_pinned
     pub fn pinned(mut self) -> Self {
         let frozen = self.frozen.take().unwrap_or_else(|| self.freeze());
         let sstables = self.current_sstables();
@@ -141,6 +144,7 @@ impl TableView {
 
     /// Returns the approximate size of the SSTables that compaction has replaced since this view was pinned. They stay
     /// on disk until the view is dropped. Returns 0 if the view is not pinned.
+    // RENAME: retained_disk_bytes
     pub fn replaced_bytes(&self) -> u64 {
         let Some(frozen) = &self.frozen else { return 0 };
 
@@ -206,6 +210,7 @@ impl TableView {
 
     /// Iterates over the entries whose keys start with `prefix`, in ascending key order. The iterator ends after its
     /// first error.
+    // RENAME: scan_prefix
     pub fn prefix(&self, prefix: &[u8]) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<> {
         self.range(prefix_to_range(prefix))
     }

@@ -72,16 +72,19 @@ fn compare_integer_with_float(n: i64, Float(x): Float) -> Ordering {
     }
 
     let floor = x.floor();
-    let fraction = if x > floor { Ordering::Less } else { Ordering::Equal };
-    n.cmp(&(floor as i64)).then(fraction)
+    // If `n` equals the integer part of `x`, any fractional part makes `x` the greater value.
+    let order_on_tie = if x > floor { Ordering::Less } else { Ordering::Equal };
+    n.cmp(&(floor as i64)).then(order_on_tie)
 }
 
 /// A range of values, which may be open at either end.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bounds {
-    /// The lower bound, and whether a value equal to it is inside (`Equal`) or below (`Less`).
+    /// The lower bound, with the position of a value that equals it: `Equal` if the bound is inclusive, and `Less` if
+    /// it is exclusive.
     lower: Option<(Scalar, Ordering)>,
-    /// The upper bound, and whether a value equal to it is inside (`Equal`) or above (`Greater`).
+    /// The upper bound, with the position of a value that equals it: `Equal` if the bound is inclusive, and `Greater`
+    /// if it is exclusive.
     upper: Option<(Scalar, Ordering)>,
 }
 
@@ -112,6 +115,7 @@ impl Bounds {
     /// Returns `Less` if `value` is below the range, `Equal` if it is inside, and `Greater` if it is above.
     /// Returns `None` if it is not comparable with the bounds.
     pub(super) fn compare(&self, value: Scalar) -> Option<Ordering> {
+        // Returns `outside` if the value violates the bound, and `Equal` if it satisfies the bound.
         let check_bound = |bound: Option<(Scalar, Ordering)>, outside: Ordering| match bound {
             None => Some(Ordering::Equal),
             Some((bound, if_equal)) => Some(match value.compare(bound)? {

@@ -1,4 +1,6 @@
 //! The index of one attribute, with a separate structure for each type of value.
+//!
+//! A *row* is the dense number that identifies a record within the index.
 
 use std::cmp::Ordering;
 
@@ -16,7 +18,9 @@ use super::texts::Texts;
 pub(super) struct Column {
     /// Rows that have the attribute, of any type.
     pub(super) present: Posting,
+    // RENAME: false_rows
     pub(super) falses: Posting,
+    // RENAME: true_rows
     pub(super) trues: Posting,
     pub(super) texts: Texts,
     pub(super) integers: SortedValues<i64>,
@@ -40,7 +44,8 @@ impl Column {
 
     /// Undoes [`Column::insert`].
     ///
-    /// The row must have this `value`. Otherwise, it may lose some of its words, or a different number or timestamp.
+    /// `value` must be the value that was inserted for the row. This is not checked, and a different value corrupts the
+    /// row's entries.
     pub(super) fn remove(&mut self, row: u32, value: &AttributeValue) {
         self.present.remove(row);
         match &value.kind {
@@ -65,6 +70,7 @@ impl Column {
         self.present.remove_all(rows)
     }
 
+    // RENAME: present_rows
     pub(super) fn present(&self) -> RoaringBitmap {
         self.present.to_rows()
     }
@@ -97,7 +103,7 @@ impl Column {
             | self.times.in_range(row_count, |time| compare(Scalar::Time(time)))
     }
 
-    /// Renumbers the rows as [`super::posting::renumbered`] does. Returns whether any row is left.
+    /// Replaces each row with `row_map[row]`, and drops the rows without a mapping. Returns whether any row is left.
     pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
         self.falses.renumber(row_map);
         self.trues.renumber(row_map);

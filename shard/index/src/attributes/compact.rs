@@ -2,6 +2,9 @@
 //!
 //! A compaction builds a renumbered copy of the index, one column at a time. Meanwhile, the index logs its changes. At
 //! the end, the log is replayed on the copy, which then replaces the index.
+//!
+//! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
+//! order.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +15,15 @@ use roaring::RoaringBitmap;
 use super::{AttributeIndex, Inserted, dense_row_map};
 
 /// The minimum number of removed records that triggers a compaction.
-const MIN_REMOVED: usize = 4096;
+const MIN_REMOVED_RECORDS: usize = 4096;
 
-/// A change that was made during a compaction. Removals are not logged, because `live_rows` reveals them.
+/// A change that was made during a compaction. Removals are not logged; they are found by comparing `live_rows` before
+/// and after.
 pub(super) enum Change {
     Added {
         key: u64,
         id: String,
+        // RENAME: insertion
         inserted: Option<Inserted>,
         attributes: BTreeMap<String, AttributeValue>,
     },
@@ -28,6 +33,7 @@ pub(super) enum Change {
         new: BTreeMap<String, AttributeValue>,
     },
     /// The attribute with this name was removed from all records.
+    // RENAME: AttributeDropped
     Dropped(String),
 }
 
@@ -49,9 +55,14 @@ pub fn compact(index: &RwLock<AttributeIndex>) {
     drop(guard);
 
     let row_map = dense_row_map(&live_rows, keys.len());
+    // A compaction adds no rows, so the ID for added rows is never used.
+    let added_row_id = b"";
     let mut compacted = AttributeIndex {
         keys: live_rows.iter().map(|row| keys.key(row)).collect(),
-        ids: index.read().ids.renumbered(&row_map, live_rows.len() as usize, b""),
+        ids: index
+            .read()
+            .ids
+            .renumbered(&row_map, live_rows.len() as usize, added_row_id),
         live_rows: (0..live_rows.len() as u32).collect(),
         generation: generation + 1,
         ..AttributeIndex::default()
@@ -81,10 +92,11 @@ impl AttributeIndex {
     fn is_mostly_removed(&self) -> bool {
         let live_count = self.len();
         let removed_count = self.keys.len() - live_count;
-        removed_count >= MIN_REMOVED.max(live_count)
+        removed_count >= MIN_REMOVED_RECORDS.max(live_count)
     }
 
-    /// Applies to this copy all removals and `changes` that `source` has seen since its live rows were `initial_rows`.
+    /// Brings this compacted copy up to date with `source`. `initial_rows` are the rows that were live in `source` when
+    /// the compaction began, and `changes` is its log since then.
     fn catch_up(&mut self, source: &Self, initial_rows: &RoaringBitmap, changes: Vec<Change>) {
         let removed_rows = initial_rows - &source.live_rows;
         for row in &removed_rows {
@@ -102,9 +114,9 @@ impl AttributeIndex {
                 Change::Added {
                     key,
                     id,
-                    inserted,
+                    inserted: insertion,
                     attributes,
-                } if is_live(key) => self.add(key, &id, inserted, &attributes),
+                } if is_live(key) => self.add(key, &id, insertion, &attributes),
                 Change::Added { .. } => {}
                 Change::Updated { key, old, new } => self.replay_update(key, old, new),
                 Change::Dropped(name) => self.remove_attribute(&name),

@@ -15,30 +15,43 @@ use super::keys::Keys;
 use super::sorted_values::SortedValues;
 use super::{AttributeIndex, Selection};
 
+/// The candidates are pruned when there are this many times as many as were requested.
+const PRUNE_FACTOR: usize = 8;
+
 /// The value of a facet.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CountedValue {
     /// A value that the index stores in full.
+    // RENAME: Inline
     Known(AttributeValue),
-    /// A string, identified by the key of a record that has it, and by its digest. The index truncates long strings, so
-    /// the caller loads that record and calls [`CountedValue::text_in`].
-    StringOf(u64, StringDigest),
+    /// A reference to a string. The index truncates long strings, so the caller must load the record and call
+    /// [`CountedValue::resolve_string`].
+    StringOf {
+        /// The key of a record that has the string.
+        record_key: u64,
+        /// The digest of the string, which tells it apart from the other strings in a list.
+        digest: StringDigest,
+    },
 }
 
 impl CountedValue {
-    /// Finds the string of a [`CountedValue::StringOf`] in `value`, which is the attribute's value in the referenced record.
+    /// Finds the string of a [`CountedValue::StringOf`] in `value`, which is the attribute's value in the referenced
+    /// record.
+    // RENAME: resolve_string
     pub fn text_in<'a>(&self, value: &'a AttributeValue) -> Option<&'a str> {
-        let Self::StringOf(_, wanted) = self else { return None };
+        let Self::StringOf { digest, .. } = self else {
+            return None;
+        };
         omma_common::words::strings(value)
             .iter()
-            .find(|text| string_digest(text) == *wanted)
+            .find(|text| string_digest(text) == *digest)
             .map(String::as_str)
     }
 
     fn tie_break(&self) -> TieBreak {
         match self {
             Self::Known(value) => tie_break(value),
-            Self::StringOf(_, digest) => TieBreak::String(*digest),
+            Self::StringOf { digest, .. } => TieBreak::String(*digest),
         }
     }
 }
@@ -46,7 +59,9 @@ impl CountedValue {
 impl AttributeIndex {
     /// Returns the `limit` most frequent values of `attribute` with their counts, and whether more values exist.
     ///
-    /// Timestamps are rounded down to the start of their `period`. The selection must be current.
+    /// Timestamps are rounded down to the start of their `period`. The index must not have changed since `selection`
+    /// was computed.
+    // RENAME: facet_counts
     pub fn counts(
         &self,
         attribute: &str,
@@ -66,11 +81,11 @@ impl AttributeIndex {
 
         let mut counts = Vec::new();
         let mut distinct_count = 0;
-        for counted in column_counts(column, selection, period, &self.keys) {
-            counts.push(counted);
+        for facet in column_counts(column, selection, period, &self.keys) {
+            counts.push(facet);
             distinct_count += 1;
             // Pruning from time to time bounds the memory for attributes with many distinct strings.
-            if counts.len() / 8 > limit {
+            if counts.len() / PRUNE_FACTOR > limit {
                 keep_most_frequent(&mut counts);
             }
         }
@@ -106,9 +121,13 @@ fn column_counts(
         .into_iter()
         .map(|((seconds, nanos), count)| (Kind::TimestampValue(Timestamp { seconds, nanos }), count));
 
-    let strings = column.texts.strings.iter_from(&[]).filter_map(|(key, rows)| {
+    let strings = column.texts.strings.iter().filter_map(|(key, rows)| {
         let (count, first_row) = rows.intersect(selected);
-        first_row.map(|row| (CountedValue::StringOf(keys.key(row), super::texts::digest(key)), count))
+        let value = CountedValue::StringOf {
+            record_key: keys.key(first_row?),
+            digest: super::texts::digest(key),
+        };
+        Some((value, count))
     });
 
     booleans
@@ -136,6 +155,7 @@ fn count_by_period(
     let mut counts = HashMap::new();
     for (seconds, count) in counts_by_day {
         let rfc3339 = Timestamp { seconds, nanos: 0 }.to_string();
+        // Keep the `YYYY-MM` or `YYYY` prefix of the date.
         let first_day = match period {
             Period::Month => format!("{rfc3339:.7}-01"),
             Period::Year => format!("{rfc3339:.4}-01-01"),
@@ -147,7 +167,7 @@ fn count_by_period(
     counts
 }
 
-/// Counts the selected rows for each bucket that `bucket_of` assigns their values to.
+/// Groups the selected rows by `bucket_of(value)`, and counts the rows in each bucket.
 fn count_by<T: Ord + Copy, K: Hash + Eq>(
     values: &SortedValues<T>,
     is_selected: impl Fn(u32) -> bool,

@@ -1,8 +1,12 @@
-//! A term dictionary: a sorted map from byte strings to sets of rows. It holds the strings or the words of an attribute.
+//! A term dictionary: a sorted map from byte strings to sets of rows. It holds the strings or the words of an
+//! attribute.
 //!
-//! Most keys have a single row, so entries are packed into blocks, where such an entry takes only six bytes more than its
+//! Most keys have a single row, so entries are packed into blocks, where such an entry takes only six bytes more than
+//! its
 //! key. An entry consists of the key's length (one byte), the key, the number of rows (one byte), and the rows as
 //! ascending little-endian `u32`s. A key with many rows has an entry without rows, and a bitmap in a separate table.
+//!
+//! A *row* is the dense number that identifies a record within the attribute index.
 
 use std::collections::HashMap;
 
@@ -14,7 +18,7 @@ use super::{ALLOCATION_BYTES, table_bytes};
 /// The maximum length of a key, which must fit into one byte.
 pub(super) const MAX_KEY_BYTES: usize = u8::MAX as usize;
 /// A block that grows beyond this size is split.
-const BLOCK_BYTES: usize = if cfg!(test) { 64 } else { 1024 };
+const MAX_BLOCK_BYTES: usize = if cfg!(test) { 64 } else { 1024 };
 /// The maximum number of rows that are stored in an entry. A key with more rows gets a bitmap.
 const MAX_INLINE_ROWS: usize = if cfg!(test) { 5 } else { 128 };
 /// The spare capacity that a block gets when it grows. Doubling the capacity would waste too much memory.
@@ -39,6 +43,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Returns the number of rows that are also in `other`, and the first of these rows.
+    // RENAME: intersection_len_and_first
     pub(super) fn intersect(self, other: &RoaringBitmap) -> (u64, Option<u32>) {
         let common_rows = || self.iter().filter(|row| other.contains(*row));
         let count = match self {
@@ -94,7 +99,7 @@ fn entries(block: &[u8], mut offset: usize) -> impl Iterator<Item = Entry<'_>> {
 }
 
 /// The position at which a key is stored, or would have to be inserted.
-struct Slot<'a> {
+struct KeyPosition<'a> {
     block_index: usize,
     /// The offset within the block.
     offset: usize,
@@ -112,7 +117,7 @@ pub(super) struct Dictionary {
 }
 
 impl Dictionary {
-    fn find(&self, key: &[u8]) -> Slot<'_> {
+    fn find(&self, key: &[u8]) -> KeyPosition<'_> {
         let starts_at_or_before_key = |block: &Vec<u8>| {
             let first_key = &block[1..][..usize::from(block[0])];
             first_key <= key
@@ -121,7 +126,7 @@ impl Dictionary {
         let block = self.blocks.get(block_index).map_or(&[][..], Vec::as_slice);
 
         let next_entry = entries(block, 0).find(|entry| entry.key >= key);
-        Slot {
+        KeyPosition {
             block_index,
             offset: next_entry.as_ref().map_or(block.len(), |entry| entry.start),
             entry: next_entry.filter(|entry| entry.key == key),
@@ -141,11 +146,16 @@ impl Dictionary {
         self.find(key).entry.map(|entry| self.rows(&entry))
     }
 
+    /// Iterates in order over all keys, with their rows.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], Rows<'_>)> {
+        self.iter_from(&[])
+    }
+
     /// Iterates in order over the keys that are greater than or equal to `first`, with their rows.
     pub(super) fn iter_from<'a>(&'a self, first: &[u8]) -> impl Iterator<Item = (&'a [u8], Rows<'a>)> + use<'a> {
-        let slot = self.find(first);
-        let offsets = std::iter::once(slot.offset).chain(std::iter::repeat(0));
-        self.blocks[slot.block_index..]
+        let position = self.find(first);
+        let offsets = std::iter::once(position.offset).chain(std::iter::repeat(0));
+        self.blocks[position.block_index..]
             .iter()
             .zip(offsets)
             .flat_map(|(block, offset)| entries(block, offset))
@@ -153,6 +163,7 @@ impl Dictionary {
     }
 
     /// Iterates over the rows of each key that begins with `prefix`.
+    // RENAME: rows_with_prefix
     pub(super) fn beginning_with<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = Rows<'a>> {
         self.iter_from(prefix)
             .take_while(move |(key, _)| key.starts_with(prefix))
@@ -187,7 +198,7 @@ impl Dictionary {
 
     /// Applies `update` to the rows of a key that has no bitmap.
     fn update_inline_rows(&mut self, key: &[u8], update: impl FnOnce(&mut Vec<u32>)) {
-        let Slot {
+        let KeyPosition {
             block_index,
             offset,
             entry,
@@ -203,7 +214,7 @@ impl Dictionary {
     ///
     /// Returns `false`, and changes nothing, if the key is too long or is not greater than all existing keys.
     pub(super) fn push(&mut self, key: &[u8], rows: &[u32]) -> bool {
-        let Slot {
+        let KeyPosition {
             block_index,
             offset,
             entry,
@@ -248,7 +259,7 @@ impl Dictionary {
 
         if new_length == 0 {
             self.blocks.remove(block_index);
-        } else if new_length > BLOCK_BYTES {
+        } else if new_length > MAX_BLOCK_BYTES {
             self.split_block(block_index);
         }
     }
@@ -267,11 +278,12 @@ impl Dictionary {
         self.blocks.insert(block_index + 1, second_half);
     }
 
-    /// Replaces each row with `new_row(row)`, or drops it if that is `None`. The mapping must preserve the order of rows.
+    /// Replaces each row with `new_row(row)`, or drops it if that is `None`. The mapping must preserve the order of
+    /// rows.
     pub(super) fn map_rows(&mut self, new_row: impl Fn(u32) -> Option<u32>) {
         let mut mapped = Self::default();
         let mut mapped_rows = Vec::new();
-        for (key, rows) in self.iter_from(&[]) {
+        for (key, rows) in self.iter() {
             mapped_rows.clear();
             mapped_rows.extend(rows.iter().filter_map(&new_row));
 

@@ -4,6 +4,9 @@ use parking_lot::RwLock;
 
 use super::{AttributeIndex, export};
 
+/// An arbitrary key to remove before the export, so that the export may have to skip a removed record.
+const REMOVED_KEY: u64 = 4096;
+
 /// If `bytes` are a valid index, exports and restores it, then inserts and removes a record.
 ///
 /// # Panics
@@ -12,7 +15,7 @@ pub fn attributes(bytes: &[u8]) {
     let Ok(mut index) = AttributeIndex::restore(bytes) else {
         return;
     };
-    index.remove(4096);
+    index.remove(REMOVED_KEY);
 
     let index = RwLock::new(index);
     let first_export = exported(&index);
@@ -33,6 +36,7 @@ pub fn attributes(bytes: &[u8]) {
 ///
 /// # Panics
 /// If the index is compacted during the export.
+// RENAME: export_to_bytes
 pub fn exported(index: &RwLock<AttributeIndex>) -> Vec<u8> {
     let mut bytes = Vec::new();
     export(index, &mut bytes).unwrap_or_else(|e| panic!("{e}"));

@@ -45,8 +45,11 @@ pub(super) fn matches(circle: &WithinCondition, attributes: &BTreeMap<String, At
 /// Returns the rows whose locations are inside the circle.
 ///
 /// The distance is only computed for rows in the band of latitudes that the circle covers.
-pub(super) fn rows_within<'a>(circle: &WithinCondition, column: impl Fn(&str) -> Option<&'a Column>) -> RoaringBitmap {
-    let [Some(latitudes), Some(longitudes)] = attribute_names(circle).map(|name| column(&name)) else {
+pub(super) fn rows_within<'a>(
+    circle: &WithinCondition,
+    find_column: impl Fn(&str) -> Option<&'a Column>,
+) -> RoaringBitmap {
+    let [Some(latitudes), Some(longitudes)] = attribute_names(circle).map(|name| find_column(&name)) else {
         return RoaringBitmap::new();
     };
     let radius_degrees = (circle.meters / EARTH_RADIUS_METERS).to_degrees() + MARGIN_DEGREES;
@@ -62,11 +65,12 @@ pub(super) fn rows_within<'a>(circle: &WithinCondition, column: impl Fn(&str) ->
             ControlFlow::Continue(())
         }
     };
+    let descending = false;
     latitudes
         .floats
-        .visit(false, |x| x.0 < min_latitude, |x, row| add_candidate(x.0, row));
+        .visit(descending, |x| x.0 < min_latitude, |x, row| add_candidate(x.0, row));
     latitudes.integers.visit(
-        false,
+        descending,
         |n| (n as f64) < min_latitude,
         |n, row| add_candidate(n as f64, row),
     );
@@ -107,7 +111,8 @@ mod tests {
             ((89.5, 0.0), (89.5, 180.0), 111.2),
         ] {
             assert_eq!(
-                [990.0, 1010.0].map(|meters| contains(&circle(from.0, from.1, km * meters), to.0, to.1)),
+                // The point is outside a circle that is 1 % too small, and inside a circle that is 1 % too large.
+                [990.0, 1010.0].map(|meters_per_km| contains(&circle(from.0, from.1, km * meters_per_km), to.0, to.1)),
                 [false, true]
             );
         }

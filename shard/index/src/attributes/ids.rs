@@ -1,4 +1,4 @@
-//! Maps rows to image IDs.
+//! Maps rows to image IDs. A *row* is the dense number that identifies a record within the attribute index.
 
 /// The number of rows per chunk.
 const CHUNK_ROWS: usize = 4096;
@@ -44,21 +44,22 @@ impl Ids {
         &chunk.text[start as usize..chunk.ends[index] as usize]
     }
 
-    /// Returns the IDs of `row_count` rows after applying `row_map`, which must preserve their order.
+    /// Returns a copy with `row_count` rows, in which the ID of each old row has moved to `row_map[row]`. The mapping
+    /// must preserve the order of rows.
     ///
-    /// A new row that no old row maps to gets the ID `new_id`.
-    pub(super) fn renumbered(&self, row_map: &[Option<u32>], row_count: usize, new_id: &[u8]) -> Self {
+    /// Any rows that the mapping leaves unfilled get the ID `added_row_id`.
+    pub(super) fn renumbered(&self, row_map: &[Option<u32>], row_count: usize, added_row_id: &[u8]) -> Self {
         let mut ids = Self::default();
         for (old_row, new_row) in (0..).zip(row_map) {
             let Some(new_row) = *new_row else { continue };
             while ids.len() < new_row as usize {
-                ids.push(new_id);
+                ids.push(added_row_id);
             }
             ids.push(self.get(old_row));
         }
 
         while ids.len() < row_count {
-            ids.push(new_id);
+            ids.push(added_row_id);
         }
         ids
     }

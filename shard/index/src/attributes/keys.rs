@@ -1,4 +1,7 @@
 //! Maps rows to record keys, and keys to rows.
+//!
+//! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
+//! order.
 
 use std::sync::Arc;
 
@@ -52,7 +55,8 @@ impl Keys {
             .map_or_else(|| self.tail[row % CHUNK_KEYS], |chunk| chunk[row % CHUNK_KEYS])
     }
 
-    /// Counts the rows whose keys are less than or equal to `key`. This is also the first row with a greater key.
+    /// Counts the rows whose keys are less than or equal to `key`. Rows start at 0, so the count is also the number of
+    /// the first row with a greater key.
     pub(super) fn count_at_most(&self, key: u64) -> u32 {
         let chunk = self.full_chunks.partition_point(|chunk| chunk[CHUNK_KEYS - 1] <= key);
         let keys = self.full_chunks.get(chunk).map_or(self.tail.as_slice(), |chunk| chunk);

@@ -1,12 +1,13 @@
 //! The attribute index of one collection in one replica. It finds the records that match a filter or contain keywords.
 //!
-//! Each record has a *row*, a dense number like a document ID in Lucene. Rows ascend with the records' keys, and a record
-//! keeps its row when its attributes change. Each attribute has a [`column::Column`], which holds posting lists for
-//! strings, words and booleans, and sorted lists for numbers and timestamps.
+//! The caller identifies each record by a 64-bit *key*. Internally each record has a *row*, a dense number like a
+//! document ID in Lucene. Rows are assigned in key order, and a record keeps its row when its attributes change. Each
+//! attribute has a [`column::Column`], which holds posting lists for strings, words and booleans, and sorted lists for
+//! numbers and timestamps.
 //!
 //! Removing a record only clears its bit in `live_rows`, with which every result is intersected. [`compact()`] later
-//! drops the removed rows and renumbers the others. A [`Selection`] is called *current* if the index has not changed
-//! since it was made. Most methods that take a selection require that, because they compare row numbers.
+//! drops the removed rows and renumbers the others. A [`Selection`] holds row numbers, so most methods that take a
+//! selection require that the index has not changed since the selection was computed.
 //!
 //! The index knows only keys, IDs and attributes, and nothing about storage, vectors or Raft.
 //!
@@ -57,15 +58,16 @@ pub use selection::Selection;
 pub use stored::export;
 
 /// The allocator's approximate overhead for a small allocation.
+// RENAME: ALLOCATION_OVERHEAD_BYTES
 const ALLOCATION_BYTES: usize = 24;
 
 /// A function that returns the key of the record with a given image ID.
+// RENAME: KeyLookup
 pub type KeyOf<'a> = &'a dyn Fn(&str) -> Option<u64>;
 
 /// An in-memory index over the attributes of a collection's records.
 ///
-/// Keys should be inserted in ascending order, as the log assigns them. Inserting a smaller key works, but renumbers all
-/// rows.
+/// Keys should be inserted in ascending order. Inserting a smaller key works, but renumbers all rows.
 #[derive(Default)]
 pub struct AttributeIndex {
     keys: Keys,
@@ -85,18 +87,19 @@ impl AttributeIndex {
         &mut self,
         key: u64,
         id: &str,
-        inserted: Inserted,
+        insertion: Inserted,
         attributes: &BTreeMap<String, AttributeValue>,
     ) {
-        self.add(key, id, Some(inserted), attributes);
+        self.add(key, id, Some(insertion), attributes);
     }
 
     /// Like [`AttributeIndex::insert_image`], but for a record without an image ID or an insertion time.
     pub fn insert(&mut self, key: u64, attributes: &BTreeMap<String, AttributeValue>) {
-        self.add(key, "", None, attributes);
+        let no_id = "";
+        self.add(key, no_id, None, attributes);
     }
 
-    fn add(&mut self, key: u64, id: &str, inserted: Option<Inserted>, attributes: &BTreeMap<String, AttributeValue>) {
+    fn add(&mut self, key: u64, id: &str, insertion: Option<Inserted>, attributes: &BTreeMap<String, AttributeValue>) {
         if self.keys.row_of(key).is_some() {
             return;
         }
@@ -114,7 +117,7 @@ impl AttributeIndex {
             changes.push(Change::Added {
                 key,
                 id: id.to_owned(),
-                inserted,
+                inserted: insertion,
                 attributes: attributes.clone(),
             });
         }
@@ -132,9 +135,9 @@ impl AttributeIndex {
             column.texts.insert_id(row, id);
             column.present.insert(row);
         }
-        if let Some(inserted) = inserted {
+        if let Some(insertion) = insertion {
             let column = self.columns.entry(INSERTION.to_owned()).or_default();
-            column.times.insert(inserted.as_time(), row);
+            column.times.insert(insertion.as_time(), row);
             column.present.insert(row);
         }
     }
@@ -166,12 +169,14 @@ impl AttributeIndex {
         self.to_selection(self.evaluate(filter, None) & &self.live_rows)
     }
 
-    /// Like [`AttributeIndex::select`], but resolves IDs with `key_of` instead of scanning.
-    pub fn select_with(&self, filter: &Filter, key_of: KeyOf) -> Selection {
-        self.to_selection(self.evaluate(filter, Some(key_of)) & &self.live_rows)
+    /// Like [`AttributeIndex::select`], but resolves IDs with `key_lookup` instead of scanning.
+    // RENAME: select_with_key_lookup
+    pub fn select_with(&self, filter: &Filter, key_lookup: KeyOf) -> Selection {
+        self.to_selection(self.evaluate(filter, Some(key_lookup)) & &self.live_rows)
     }
 
     /// Like [`AttributeIndex::select`], but returns `None` if nothing matches, which avoids cloning the key table.
+    // RENAME: select_non_empty
     pub fn select_any(&self, filter: &Filter) -> Option<Selection> {
         let rows = self.evaluate(filter, None) & &self.live_rows;
         (!rows.is_empty()).then(|| self.to_selection(rows))
@@ -185,13 +190,16 @@ impl AttributeIndex {
         }
     }
 
-    /// Keeps only the records whose IDs `is_wanted` accepts. The selection must be current, and is scanned in full.
+    /// Keeps only the records whose IDs `is_wanted` accepts, by scanning the whole selection. The index must not have
+    /// changed since `selection` was computed.
     pub fn retain_ids(&self, selection: &mut Selection, is_wanted: impl Fn(&str) -> bool) {
         let has_wanted_id = |row: &u32| std::str::from_utf8(self.ids.get(*row)).is_ok_and(&is_wanted);
         selection.rows = selection.rows.iter().filter(has_wanted_id).collect();
     }
 
-    /// Returns the distinct integer values of `attribute` in a current `selection`, in ascending order.
+    /// Returns the distinct integer values of `attribute` among the selected records, in ascending order. The index
+    /// must not have changed since `selection` was computed.
+    // RENAME: distinct_integers
     pub fn integers(&self, attribute: &str, selection: &Selection) -> Vec<i64> {
         let Some(column) = self.columns.get(attribute) else {
             return Vec::new();
@@ -210,6 +218,7 @@ impl AttributeIndex {
     }
 
     /// Whether any live record has a timestamp at or before `until` in `attribute`. This takes microseconds.
+    // RENAME: has_timestamp_at_or_before
     pub fn has_time_until(&self, attribute: &str, until: &Timestamp) -> bool {
         let is_live = |row| self.live_rows.contains(row);
         self.columns
@@ -235,7 +244,7 @@ impl AttributeIndex {
     }
 
     /// Returns the rows that match `filter`. The result may include removed rows.
-    fn evaluate(&self, filter: &Filter, key_of: Option<KeyOf>) -> RoaringBitmap {
+    fn evaluate(&self, filter: &Filter, key_lookup: Option<KeyOf>) -> RoaringBitmap {
         let row_count = self.keys.len();
         match &filter.condition {
             None => self.live_rows.clone(),
@@ -251,8 +260,12 @@ impl AttributeIndex {
                 let distinct = list.values.iter().filter(|value| seen.insert(value_key(value)));
                 distinct.map(|value| column.equal_to(value, row_count)).union()
             }),
-            Some(Condition::Ids(list)) => match key_of {
-                Some(key_of) => list.ids.iter().filter_map(|id| self.keys.row_of(key_of(id)?)).collect(),
+            Some(Condition::Ids(list)) => match key_lookup {
+                Some(key_lookup) => list
+                    .ids
+                    .iter()
+                    .filter_map(|id| self.keys.row_of(key_lookup(id)?))
+                    .collect(),
                 None => {
                     let wanted: HashSet<&[u8]> = list.ids.iter().map(String::as_bytes).collect();
                     self.scan_ids(|id| wanted.contains(id))
@@ -278,14 +291,14 @@ impl AttributeIndex {
                     if intersection.is_empty() {
                         break;
                     }
-                    intersection &= self.evaluate(clause, key_of);
+                    intersection &= self.evaluate(clause, key_lookup);
                 }
                 intersection
             }
             Some(Condition::AnyOf(list)) => list.filters.iter().fold(RoaringBitmap::new(), |rows, clause| {
-                rows | self.evaluate(clause, key_of)
+                rows | self.evaluate(clause, key_lookup)
             }),
-            Some(Condition::Not(clause)) => &self.live_rows - self.evaluate(clause, key_of),
+            Some(Condition::Not(clause)) => &self.live_rows - self.evaluate(clause, key_lookup),
         }
     }
 
@@ -314,9 +327,9 @@ impl AttributeIndex {
     }
 
     /// Renumbers all rows according to `row_map`, which must preserve their order. Rows that map to `None` are dropped.
-    /// A new row that no old row maps to gets the ID `new_id`.
-    fn renumber(&mut self, keys: Vec<u64>, row_map: &[Option<u32>], new_id: &str) {
-        self.ids = self.ids.renumbered(row_map, keys.len(), new_id.as_bytes());
+    /// Any rows that the mapping leaves unfilled get the ID `added_row_id`.
+    fn renumber(&mut self, keys: Vec<u64>, row_map: &[Option<u32>], added_row_id: &str) {
+        self.ids = self.ids.renumbered(row_map, keys.len(), added_row_id.as_bytes());
         self.keys = keys.into_iter().collect();
         self.live_rows = posting::renumbered(&self.live_rows, row_map);
         self.columns.retain(|_, column| column.renumber(row_map));
@@ -334,6 +347,7 @@ fn dense_row_map(live_rows: &RoaringBitmap, row_count: usize) -> Vec<Option<u32>
 }
 
 /// Estimates the allocation of a hash table. Each bucket has a control byte, and one bucket in eight stays empty.
+// RENAME: hash_table_bytes
 fn table_bytes<K, V>(table: &HashMap<K, V>) -> usize {
     match table.capacity() {
         0 => 0,

@@ -1,4 +1,7 @@
 //! Keyset pagination over records, sorted by an attribute, by insertion time, by ID, or in a fixed pseudorandom order.
+//!
+//! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
+//! order.
 
 use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
@@ -10,7 +13,9 @@ use super::bounds::{Float, Scalar, Time};
 use super::sorted_values::SortedValues;
 
 /// The length of an encoded attribute value in a [`SortKey`].
-const VALUE_BYTES: usize = 13;
+const SORT_VALUE_BYTES: usize = 13;
+/// The sign bit of an `i64` or an `f64`.
+const SIGN_BIT: u64 = 1 << 63;
 
 /// The position of an image in a sorted list: its encoded sort value, if any, followed by its ID.
 ///
@@ -19,18 +24,23 @@ pub type SortKey = Vec<u8>;
 
 /// The internal attribute that holds the insertion time. It cannot collide with a user's attribute, whose name may not
 /// contain control characters.
+// RENAME: INSERTION_TIME_ATTRIBUTE
 pub const INSERTION: &str = "\0inserted";
 
 /// The position of an image in insertion order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+// RENAME: InsertionPosition
 pub struct Inserted {
     /// The insertion time, in any consistent unit.
+    // RENAME: time
     pub at: i64,
     /// Orders images with the same time. Must be less than 2³¹.
     pub tie_break: u32,
 }
 
 impl Inserted {
+    /// Packs the position into a timestamp, so that it can be indexed like one. The tie-breaker takes the place of the
+    /// nanoseconds.
     pub(super) fn as_time(self) -> Time {
         (self.at, (self.tie_break & (u32::MAX >> 1)) as i32)
     }
@@ -41,7 +51,8 @@ impl Inserted {
 pub struct Order<'a> {
     /// The attribute to sort by. Numbers come before timestamps, and records with any other value are omitted.
     ///
-    /// [`INSERTION`] sorts by insertion time, which an image keeps when it is replaced or moves to another group.
+    /// [`INSERTION_TIME_ATTRIBUTE`] sorts by insertion time, which an image keeps when it is replaced or moves to
+    /// another group.
     pub attribute: &'a str,
     /// Whether the greatest value comes first. Ties are always broken by ascending ID.
     pub descending: bool,
@@ -50,9 +61,11 @@ pub struct Order<'a> {
 /// Which page of a list to return.
 #[derive(Clone, Copy)]
 pub struct PageOptions<'a> {
-    /// Restricts the list to a selection, which must be current.
+    /// Restricts the list to a selection. The index must not have changed since the selection was computed.
+    // RENAME: selection
     pub among: Option<&'a super::Selection>,
     /// Restricts the list to the images whose IDs this function accepts.
+    // RENAME: id_filter
     pub is_wanted: &'a dyn Fn(&str) -> bool,
     /// The sort key of the last image on the previous page, or empty for the first page.
     pub after: &'a [u8],
@@ -63,7 +76,9 @@ pub struct PageOptions<'a> {
 impl AttributeIndex {
     /// Returns the sort keys and record keys of one page, sorted by an attribute.
     ///
-    /// This visits every record that has one of the values on the page.
+    /// Breaking ties by ID requires visiting all records with an equal value, so a page is slow if many records share a
+    /// value.
+    // RENAME: page_by_attribute
     pub fn page(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
         let Some(column) = self.columns.get(order.attribute) else {
             return Vec::new();
@@ -81,12 +96,14 @@ impl AttributeIndex {
         let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
         for row in selected {
+            // Without a sort value, the ID alone decides the order.
             page.offer([], row);
         }
         page.finish()
     }
 
-    /// Returns the sort keys and record keys of one page, sorted by a hash of the ID. This visits every selected record.
+    /// Returns the sort keys and record keys of one page, sorted by a hash of the ID. This visits every selected
+    /// record.
     pub fn page_shuffled(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
         let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
@@ -155,7 +172,7 @@ impl<'a, const N: usize> PageBuilder<'a, N> {
     }
 }
 
-impl PageBuilder<'_, VALUE_BYTES> {
+impl PageBuilder<'_, SORT_VALUE_BYTES> {
     /// Offers the `selected` rows, from the previous page's last value up to this page's last value.
     ///
     /// Rows with equal values are not sorted by ID, so all of them have to be offered.
@@ -173,6 +190,7 @@ impl PageBuilder<'_, VALUE_BYTES> {
             |value| encode(value)[..] < *start,
             |value, row| {
                 let value = encode(value);
+                // The empty ID sorts first, so this stops when no image with this value can be on the page.
                 if self.ends_before(&value, b"") {
                     return ControlFlow::Break(());
                 }
@@ -186,9 +204,9 @@ impl PageBuilder<'_, VALUE_BYTES> {
 }
 
 /// Encodes a value so that the bytes compare in list order.
-fn encode_sort_value(value: Scalar, descending: bool) -> [u8; VALUE_BYTES] {
-    let mut bytes = [0; VALUE_BYTES];
-    let (kind, major, minor) = sortable(value);
+fn encode_sort_value(value: Scalar, descending: bool) -> [u8; SORT_VALUE_BYTES] {
+    let mut bytes = [0; SORT_VALUE_BYTES];
+    let (kind, major, minor) = to_sortable_tuple(value);
     bytes[0] = kind;
     bytes[1..9].copy_from_slice(&major.to_be_bytes());
     bytes[9..].copy_from_slice(&minor.to_be_bytes());
@@ -196,7 +214,10 @@ fn encode_sort_value(value: Scalar, descending: bool) -> [u8; VALUE_BYTES] {
 }
 
 /// Maps a value to a type tag and two integers, which compare lexicographically in the same order as the values.
-fn sortable(value: Scalar) -> (u8, u64, u32) {
+fn to_sortable_tuple(value: Scalar) -> (u8, u64, u32) {
+    const NUMBER_TAG: u8 = 0;
+    const TIMESTAMP_TAG: u8 = 1;
+
     match value {
         // To sort among floats without losing precision, an integer is split into the greatest float that does not
         // exceed it, and the remainder.
@@ -207,10 +228,14 @@ fn sortable(value: Scalar) -> (u8, u64, u32) {
             } else {
                 nearest
             };
-            (0, sortable_float(floor), (i128::from(n) - floor as i128) as u32)
+            (
+                NUMBER_TAG,
+                sortable_float(floor),
+                (i128::from(n) - floor as i128) as u32,
+            )
         }
-        Scalar::Float(Float(x)) => (0, sortable_float(x), 0),
-        Scalar::Time((seconds, nanos)) => (1, (seconds as u64) ^ (1 << 63), nanos as u32),
+        Scalar::Float(Float(x)) => (NUMBER_TAG, sortable_float(x), 0),
+        Scalar::Time((seconds, nanos)) => (TIMESTAMP_TAG, (seconds as u64) ^ SIGN_BIT, nanos as u32),
     }
 }
 
@@ -218,7 +243,7 @@ fn sortable(value: Scalar) -> (u8, u64, u32) {
 fn sortable_float(x: f64) -> u64 {
     // Adding 0.0 turns -0.0 into 0.0.
     let bits = (x + 0.0).to_bits();
-    if bits >> 63 == 0 { bits | (1 << 63) } else { !bits }
+    if bits & SIGN_BIT == 0 { bits | SIGN_BIT } else { !bits }
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
-//! A posting list: the set of rows that have a certain value. A list with a single row is common, and needs no allocation.
+//! A posting list: the set of rows that have a certain value. A list with a single row is common, and needs no
+//! allocation.
+//!
+//! A *row* is the dense number that identifies a record within the attribute index.
 
 use roaring::RoaringBitmap;
 
@@ -6,6 +9,7 @@ use super::ALLOCATION_BYTES;
 
 /// A set of rows.
 #[derive(Debug, Clone, PartialEq)]
+// RENAME: PostingList
 pub(super) enum Posting {
     /// One row.
     One(u32),
@@ -26,14 +30,14 @@ impl Posting {
             Self::Many(rows) => {
                 rows.insert(row);
             }
-            Self::One(only) if *only == row => {}
-            Self::One(only) => *self = Self::Many([*only, row].into_iter().collect()),
+            Self::One(single_row) if *single_row == row => {}
+            Self::One(single_row) => *self = Self::Many([*single_row, row].into_iter().collect()),
         }
     }
 
     pub(super) fn remove(&mut self, row: u32) {
         match self {
-            Self::One(only) if *only == row => *self = Self::default(),
+            Self::One(single_row) if *single_row == row => *self = Self::default(),
             Self::One(_) => {}
             // An emptied bitmap would keep its allocation.
             Self::Many(rows) if rows.len() == 1 && rows.contains(row) => *self = Self::default(),
@@ -46,7 +50,7 @@ impl Posting {
     /// Removes all rows in `removed`, and returns whether any row is left.
     pub(super) fn remove_all(&mut self, removed: &RoaringBitmap) -> bool {
         match self {
-            Self::One(only) if removed.contains(*only) => *self = Self::default(),
+            Self::One(single_row) if removed.contains(*single_row) => *self = Self::default(),
             Self::One(_) => {}
             Self::Many(rows) => *rows -= removed,
         }
@@ -57,6 +61,7 @@ impl Posting {
         matches!(self, Self::Many(rows) if rows.is_empty())
     }
 
+    // RENAME: to_bitmap
     pub(super) fn to_rows(&self) -> RoaringBitmap {
         match self {
             Self::One(row) => RoaringBitmap::from_iter([*row]),
@@ -72,14 +77,14 @@ impl Posting {
         }
     }
 
-    /// Applies [`renumbered`] in place, and returns whether any row is left.
+    /// Applies [`renumber_rows`] in place, and returns whether any row is left.
     pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
         let rows = renumbered(&self.to_rows(), row_map);
         *self = match (rows.len(), rows.min()) {
             (1, Some(row)) => Self::One(row),
             _ => Self::Many(rows),
         };
-        *self != Self::default()
+        !self.is_empty()
     }
 
     /// Estimates the allocated memory.
@@ -100,6 +105,7 @@ pub(super) fn bitmap_bytes(rows: &RoaringBitmap) -> usize {
 }
 
 /// Replaces each row with `row_map[row]`, and drops the rows that map to `None` or are beyond the end of the map.
+// RENAME: renumber_rows
 pub(super) fn renumbered(rows: &RoaringBitmap, row_map: &[Option<u32>]) -> RoaringBitmap {
     rows.iter()
         .filter_map(|row| row_map.get(row as usize).copied().flatten())

@@ -33,14 +33,14 @@ fn value(rng: &mut StdRng) -> AttributeValue {
 }
 
 fn text(rng: &mut StdRng) -> String {
-    let long = |end: &str| format!("{}{end}", "red ".repeat(40));
+    let long_text = |end: &str| format!("{}{end}", "red ".repeat(40));
     [
         String::new(),
         "red".into(),
         "green".into(),
         "Red".into(),
-        long("green"),
-        long("re"),
+        long_text("green"),
+        long_text("re"),
     ]
     .choose(rng)
     .unwrap()
@@ -55,7 +55,9 @@ pub(crate) fn attributes(rng: &mut StdRng) -> BTreeMap<String, AttributeValue> {
     (0..rng.random_range(0..3)).map(|_| (name(rng), value(rng))).collect()
 }
 
+/// Generates a filter with at most `depth` levels of nested clauses.
 pub(crate) fn filter(rng: &mut StdRng, depth: usize) -> Filter {
+    // The last three kinds of condition contain other filters.
     let kind_count = if depth == 0 { 6 } else { 9 };
     let clauses = |rng: &mut StdRng| FilterList {
         filters: (0..rng.random_range(1..4)).map(|_| filter(rng, depth - 1)).collect(),

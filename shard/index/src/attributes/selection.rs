@@ -1,4 +1,7 @@
 //! The result of a filter.
+//!
+//! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
+//! order.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -12,6 +15,7 @@ use crate::AllowList;
 pub struct Selection {
     pub(super) rows: RoaringBitmap,
     pub(super) keys: Keys,
+    /// Identifies the numbering of `rows`. The index increments its generation whenever it renumbers its rows.
     pub(super) generation: u64,
 }
 
@@ -26,13 +30,15 @@ impl Selection {
         self.rows.is_empty()
     }
 
-    /// Returns the selectivity, from 0 to 1. The denominator includes removed records that have not been compacted away.
+    /// Returns the selectivity, from 0 to 1. The denominator includes removed records that have not been compacted
+    /// away.
+    // RENAME: selectivity
     pub fn share(&self) -> f64 {
         self.len() as f64 / self.keys.len().max(1) as f64
     }
 
     /// Converts a range of keys to the corresponding range of rows.
-    fn rows_of(&self, keys: RangeInclusive<u64>) -> Range<u32> {
+    fn row_range(&self, keys: RangeInclusive<u64>) -> Range<u32> {
         let start = keys
             .start()
             .checked_sub(1)
@@ -62,7 +68,8 @@ impl Selection {
         }
     }
 
-    /// Deselects the records in `other`, which must come from the same index, but may have been made at a different time.
+    /// Deselects the records in `other`, which must come from the same index, but may have been made at a different
+    /// time.
     pub fn remove_all(&mut self, other: &Self) {
         if self.generation == other.generation {
             self.rows -= &other.rows
@@ -86,13 +93,13 @@ impl AllowList for Selection {
         self.keys.row_of(key).is_some_and(|row| self.rows.contains(row))
     }
 
-    fn count(&self, within: RangeInclusive<u64>, _: usize) -> usize {
-        self.rows.range_cardinality(self.rows_of(within)) as usize
+    fn count(&self, key_range: RangeInclusive<u64>, _: usize) -> usize {
+        self.rows.range_cardinality(self.row_range(key_range)) as usize
     }
 
-    fn for_each(&self, within: RangeInclusive<u64>, visit: &mut dyn FnMut(usize, u64)) {
+    fn for_each(&self, key_range: RangeInclusive<u64>, visit: &mut dyn FnMut(usize, u64)) {
         self.rows
-            .range(self.rows_of(within))
+            .range(self.row_range(key_range))
             .for_each(|row| visit(row as usize, self.keys.key(row)));
     }
 }

@@ -1,7 +1,10 @@
 //! A range index for numbers and timestamps: a sorted list of values with their rows.
 //!
-//! Inserting into one long sorted list would be slow, so new values go to a short sorted buffer, which is merged into the
+//! Inserting into one long sorted list would be slow, so new values go to a short sorted buffer, which is merged into
+//! the
 //! main list from time to time. A range of values is one contiguous slice in each of the two lists.
+//!
+//! A *row* is the dense number that identifies a record within the attribute index.
 
 use std::cmp::Ordering;
 use std::ops::{ControlFlow, Range};
@@ -10,25 +13,26 @@ use std::sync::atomic::{AtomicUsize, Ordering as MemoryOrdering};
 
 use roaring::RoaringBitmap;
 
-/// The buffer is merged once it has at least this many values, and at least `1 / MERGE_DIVISOR` as many as the main list.
+/// The buffer is merged once it has at least this many values, and at least `1 / MERGE_DIVISOR` as many as the main
+/// list.
 const MERGE_MIN_VALUES: usize = 2048;
 const MERGE_DIVISOR: usize = 512;
 /// If at most `1 / SPARSE_DIVISOR` of all rows match, sorting them is faster than filling a dense bitset.
 const SPARSE_DIVISOR: usize = 512;
 /// The number of segments of the main list that have a precomputed bitset. Each bitset takes one bit per row.
-const SEGMENTS: usize = 16;
+const SEGMENT_COUNT: usize = 16;
 
 /// Sorted values of one type, each with its row. A row has at most one value.
 #[derive(Debug)]
 pub(super) struct SortedValues<T> {
     main: Vec<(T, u32)>,
     buffer: Vec<(T, u32)>,
-    /// The rows whose entries in `main` are deleted. Removing each entry at once would shift the whole list.
+    /// The rows whose entries in `main` are deleted. Removing an entry immediately would shift the rest of the list.
     tombstones: RoaringBitmap,
     /// The number of entries at the start of `main` that are known to be deleted, or to belong to removed records.
     dead_prefix_len: AtomicUsize,
-    /// For each of the [`SEGMENTS`], a bitset of all rows from the start of `main` to the end of that segment. The first
-    /// wide range query after a change of `main` builds them.
+    /// For each segment of `main`, a bitset of all rows from the start of `main` to the end of that segment. The
+    /// bitsets are built lazily, when a query first matches a wide range.
     prefix_bitsets: OnceLock<Vec<Vec<u8>>>,
 }
 
@@ -131,7 +135,8 @@ impl<T: Ord + Copy> SortedValues<T> {
 
     /// Returns the rows whose values are in a range.
     ///
-    /// `compare` returns `Less` for a value below the range, `Equal` inside it, and `Greater` above it. `row_count` must be
+    /// `compare` returns `Less` for a value below the range, `Equal` inside it, and `Greater` above it. `row_count`
+    /// must be
     /// greater than every row.
     pub(super) fn in_range(&self, row_count: usize, compare: impl Fn(T) -> Ordering) -> RoaringBitmap {
         let [main_range, buffer_range] = [&self.main, &self.buffer].map(|entries| {
@@ -140,7 +145,7 @@ impl<T: Ord + Copy> SortedValues<T> {
             start..start + length
         });
 
-        let main_rows = if main_range.len() * SEGMENTS > row_count {
+        let main_rows = if main_range.len() * SEGMENT_COUNT > row_count {
             self.wide_range_rows(row_count, main_range)
         } else {
             collect_rows(row_count, &self.main[main_range])
@@ -150,10 +155,11 @@ impl<T: Ord + Copy> SortedValues<T> {
 
     /// Returns the rows of a long `range` of the main list, using the precomputed bitsets.
     ///
-    /// A row occurs at most once in the list, so the result is the XOR of the rows before the range's start and the rows
+    /// A row occurs at most once in the list, so the result is the XOR of the rows before the range's start and the
+    /// rows
     /// before its end.
     fn wide_range_rows(&self, row_count: usize, range: Range<usize>) -> RoaringBitmap {
-        let segment_len = self.main.len().div_ceil(SEGMENTS);
+        let segment_len = self.main.len().div_ceil(SEGMENT_COUNT);
         let mut bits = vec![0u8; row_count.div_ceil(8)];
         let prefix_bitsets = self.prefix_bitsets.get_or_init(|| {
             let mut prefix = bits.clone();
@@ -189,8 +195,8 @@ impl<T: Ord + Copy> SortedValues<T> {
 
     /// Calls `visitor` with the values and rows of the main list, and then with those of the buffer.
     ///
-    /// Each list is visited in the requested order, from its first value for which `is_before_start` is false, until
-    /// `visitor` breaks.
+    /// Each list is visited in the requested order. The leading values that satisfy `is_before_start` are skipped, and
+    /// the visit of a list ends when `visitor` breaks.
     pub(super) fn visit(
         &self,
         descending: bool,
@@ -216,7 +222,7 @@ impl<T: Ord + Copy> SortedValues<T> {
         }
     }
 
-    /// Renumbers the rows as [`super::posting::renumbered`] does.
+    /// Replaces each row with `row_map[row]`, and drops the rows without a mapping.
     pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) {
         self.apply_tombstones();
         for entries in [&mut self.main, &mut self.buffer] {

@@ -3,6 +3,9 @@
 //! The format is a sequence of [`StoredAttributes`] messages, each prefixed with its length as a little-endian `u32`.
 //! Each message is a chunk that adds to the previous ones: first come the keys and IDs, and then the columns. An empty
 //! chunk marks the end. Removed records are left out, so the stored rows are consecutive.
+//!
+//! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
+//! order.
 
 use std::io::{Read, Write};
 
@@ -19,13 +22,14 @@ use super::posting::Posting;
 use super::{AttributeIndex, dense_row_map};
 
 /// The format version. An index with a different version is rebuilt from the records.
-const FORMAT: u32 = 5;
+const FORMAT_VERSION: u32 = 5;
 /// The maximum number of rows, or of values of one type, in a chunk.
-const CHUNK_ITEMS: usize = if cfg!(test) { 50 } else { 1 << 16 };
+const MAX_CHUNK_ITEMS: usize = if cfg!(test) { 50 } else { 1 << 16 };
 
 /// The error for bytes that are not a valid serialized index.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the attribute index is damaged or of another version: {0}")]
+// RENAME: RestoreError
 pub struct StoredError(String);
 
 fn damaged(reason: impl std::fmt::Display) -> StoredError {
@@ -34,7 +38,8 @@ fn damaged(reason: impl std::fmt::Display) -> StoredError {
 
 /// Serializes the index for [`AttributeIndex::restore`]. The output has no checksum.
 ///
-/// Searches and writes are blocked for at most the time it takes to copy one column. A record that is updated during the
+/// Searches and writes are blocked for at most the time it takes to copy one column. A record that is updated during
+/// the
 /// export may therefore be written with a mix of old and new values.
 ///
 /// # Errors
@@ -64,7 +69,7 @@ pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::R
         let guard = lock_same_generation()?;
         let mut chunk = StoredAttributes::default();
         let mut ids: Vec<u8> = Vec::new();
-        for row in rows.by_ref().take(CHUNK_ITEMS) {
+        for row in rows.by_ref().take(MAX_CHUNK_ITEMS) {
             let key = keys.key(row);
             chunk.key_deltas.push(key - previous_key);
             previous_key = key;
@@ -92,7 +97,7 @@ pub fn export(index: &RwLock<AttributeIndex>, out: &mut dyn Write) -> std::io::R
 }
 
 fn write_chunk(out: &mut dyn Write, mut chunk: StoredAttributes) -> std::io::Result<()> {
-    chunk.format = FORMAT;
+    chunk.format = FORMAT_VERSION;
     let bytes = chunk.encode_to_vec();
     out.write_all(&[&(bytes.len() as u32).to_le_bytes(), &bytes[..]].concat())
 }
@@ -114,8 +119,8 @@ fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Re
         ..StoredColumn::default()
     })?;
 
-    let mut strings = column.texts.strings.iter_from(&[]).map(serialize_posting);
-    let mut words = column.texts.words.iter_from(&[]).map(serialize_posting);
+    let mut strings = column.texts.strings.iter().map(serialize_posting);
+    let mut words = column.texts.words.iter().map(serialize_posting);
     let mut integers = column.integers.iter();
     let mut floats = column.floats.iter().map(|(value, row)| (value.0, row));
     let mut times = column
@@ -124,13 +129,13 @@ fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Re
         .map(|((seconds, nanos), row)| (seconds, nanos as u32, row));
     loop {
         let mut stored = StoredColumn {
-            strings: strings.by_ref().take(CHUNK_ITEMS).collect(),
-            words: words.by_ref().take(CHUNK_ITEMS).collect(),
+            strings: strings.by_ref().take(MAX_CHUNK_ITEMS).collect(),
+            words: words.by_ref().take(MAX_CHUNK_ITEMS).collect(),
             ..StoredColumn::default()
         };
-        (stored.integers, stored.integer_rows) = integers.by_ref().take(CHUNK_ITEMS).unzip();
-        (stored.floats, stored.float_rows) = floats.by_ref().take(CHUNK_ITEMS).unzip();
-        (stored.seconds, stored.nanos, stored.time_rows) = times.by_ref().take(CHUNK_ITEMS).collect();
+        (stored.integers, stored.integer_rows) = integers.by_ref().take(MAX_CHUNK_ITEMS).unzip();
+        (stored.floats, stored.float_rows) = floats.by_ref().take(MAX_CHUNK_ITEMS).unzip();
+        (stored.seconds, stored.nanos, stored.time_rows) = times.by_ref().take(MAX_CHUNK_ITEMS).collect();
 
         if stored == StoredColumn::default() {
             return Ok(());
@@ -193,8 +198,8 @@ impl AttributeIndex {
 
     /// Appends the keys and IDs in `chunk`.
     fn read_rows(&mut self, chunk: &StoredAttributes) -> Result<(), StoredError> {
-        for step in &chunk.key_deltas {
-            let key = self.keys.last().unwrap_or(0).checked_add(*step).filter(|_| *step > 0);
+        for delta in &chunk.key_deltas {
+            let key = self.keys.last().unwrap_or(0).checked_add(*delta).filter(|_| *delta > 0);
             self.keys.push(key.ok_or_else(|| damaged("the keys do not ascend"))?);
         }
 
@@ -202,12 +207,12 @@ impl AttributeIndex {
         for length in &chunk.id_lengths {
             let id = remaining
                 .split_off(..*length as usize)
-                .ok_or_else(|| damaged("an id is truncated"))?;
+                .ok_or_else(|| damaged("an ID is truncated"))?;
             self.ids.push(id);
         }
 
         if self.ids.len() != self.keys.len() || !remaining.is_empty() {
-            return Err(damaged("there are more ids than keys, or fewer"));
+            return Err(damaged("the numbers of IDs and keys differ"));
         }
         Ok(())
     }
@@ -223,8 +228,8 @@ fn read_chunk(input: &mut impl Read) -> Result<StoredAttributes, StoredError> {
     input.take(length as u64).read_to_end(&mut bytes).map_err(damaged)?;
 
     let chunk = StoredAttributes::decode(&bytes[..]).map_err(damaged)?;
-    if bytes.len() != length || chunk.format != FORMAT {
-        return Err(damaged("a piece is truncated, or of another format"));
+    if bytes.len() != length || chunk.format != FORMAT_VERSION {
+        return Err(damaged("a chunk is truncated, or has a different format version"));
     }
     Ok(chunk)
 }
@@ -274,7 +279,8 @@ fn read_bitmap(bytes: &[u8], row_count: u32) -> Result<Posting, StoredError> {
 fn read_postings(dictionary: &mut Dictionary, postings: Vec<StoredPosting>, row_count: u32) -> Result<(), StoredError> {
     for StoredPosting { key, mut rows, bitmap } in postings {
         if !bitmap.is_empty() {
-            // A damaged bitmap can have billions of rows. One too many is enough for the check below to fail.
+            // A damaged bitmap can have billions of rows, so read at most `row_count + 1`. That many rows cannot all be
+            // valid, and fail the check below.
             let bitmap = RoaringBitmap::deserialize_from(&bitmap[..]).map_err(damaged)?;
             rows = bitmap.iter().take(row_count as usize + 1).collect();
         }

@@ -1,4 +1,6 @@
 //! The inverted indexes of one attribute's strings, and of the words in them.
+//!
+//! A *row* is the dense number that identifies a record within the attribute index.
 
 use std::borrow::Cow;
 
@@ -11,25 +13,31 @@ use roaring::RoaringBitmap;
 
 use super::dictionary::{Dictionary, Rows, union};
 
-/// A pseudo word under which the rows with a long string are indexed.
-const LONG_MARKER: &[u8] = b"";
+/// A reserved entry of the word dictionary, which lists the rows whose text is long. Keyword matches in long text score
+/// lower.
+const LONG_TEXT_KEY: &[u8] = b"";
+/// The first character of the CJK blocks in Unicode.
+const FIRST_CJK_CHARACTER: &str = "\u{2e80}";
 
+/// The term dictionaries of one attribute.
 #[derive(Clone, Default)]
+// RENAME: TextIndex
 pub(super) struct Texts {
-    /// Whole strings, including the items of lists, indexed by their [`key`].
+    /// Whole strings, including the items of lists, indexed by their [`dictionary_key`].
     pub(super) strings: Dictionary,
     pub(super) words: Dictionary,
 }
 
 /// Returns the dictionary key of a string: the string itself if it is short, and otherwise its prefix and its digest.
-fn key(text: &str) -> Cow<'_, [u8]> {
+fn dictionary_key(text: &str) -> Cow<'_, [u8]> {
     match text.as_bytes().split_at_checked(MAX_PREFIX_BYTES) {
         Some((prefix, [_, ..])) => [prefix, &string_digest(text)].concat().into(),
         _ => text.as_bytes().into(),
     }
 }
 
-/// Returns the digest of the string with this [`key`].
+/// Returns the digest of the string with this [`dictionary_key`].
+// RENAME: digest_from_key
 pub(super) fn digest(key: &[u8]) -> StringDigest {
     let stored = key.last_chunk().filter(|_| key.len() > MAX_PREFIX_BYTES);
     stored
@@ -39,11 +47,11 @@ pub(super) fn digest(key: &[u8]) -> StringDigest {
 
 impl Texts {
     pub(super) fn insert(&mut self, row: u32, value: &AttributeValue) {
-        self.change(value, |dictionary, key| dictionary.insert(key, row));
+        self.for_each_key(value, |dictionary, key| dictionary.insert(key, row));
     }
 
     pub(super) fn remove(&mut self, row: u32, value: &AttributeValue) {
-        self.change(value, |dictionary, key| dictionary.remove(key, row));
+        self.for_each_key(value, |dictionary, key| dictionary.remove(key, row));
     }
 
     /// Indexes only the words of an image ID, because whole IDs are stored separately.
@@ -51,25 +59,30 @@ impl Texts {
         words::tokenize_document(id, |word| self.words.insert(word.as_bytes(), row));
     }
 
-    fn change(&mut self, value: &AttributeValue, change: impl Fn(&mut Dictionary, &[u8])) {
+    /// Calls `update` with each key under which `value` is indexed, and the dictionary for that key.
+    fn for_each_key(&mut self, value: &AttributeValue, update: impl Fn(&mut Dictionary, &[u8])) {
         for text in words::strings(value) {
-            change(&mut self.strings, &key(text));
-            words::tokenize_document(text, |word| change(&mut self.words, word.as_bytes()));
+            update(&mut self.strings, &dictionary_key(text));
+            words::tokenize_document(text, |word| update(&mut self.words, word.as_bytes()));
         }
         if score::is_long(value) {
-            change(&mut self.words, LONG_MARKER);
+            update(&mut self.words, LONG_TEXT_KEY);
         }
     }
 
+    // RENAME: rows_equal_to
     pub(super) fn equal_to(&self, text: &str) -> RoaringBitmap {
-        union(self.strings.get(&key(text)))
+        union(self.strings.get(&dictionary_key(text)))
     }
 
     /// Returns the rows with a string that begins with `text`, which must not exceed [`MAX_PREFIX_BYTES`].
+    // RENAME: rows_with_prefix
     pub(super) fn beginning_with(&self, text: &str) -> RoaringBitmap {
         union(self.strings.beginning_with(text.as_bytes()))
     }
 
+    /// Returns the rows that contain every word of `text`.
+    // RENAME: rows_with_all_words
     pub(super) fn containing(&self, text: &str) -> RoaringBitmap {
         let rows_with_word = |word: &String| union(self.words.get(word.as_bytes()));
         words::tokenize_query(text)
@@ -80,12 +93,13 @@ impl Texts {
     }
 
     /// Returns the rows whose values satisfy [`score::is_long`].
+    // RENAME: long_text_rows
     pub(super) fn long(&self) -> RoaringBitmap {
-        union(self.words.get(LONG_MARKER))
+        union(self.words.get(LONG_TEXT_KEY))
     }
 
-    /// Returns the rows that match the query word, for each kind of match. A row may also be listed under a weaker
-    /// kind.
+    /// Returns the rows that match the query word exactly, by prefix, and with a typo. The sets may overlap: for
+    /// example, an exact match can also be a prefix match.
     pub(super) fn matching_rows(&self, query: &Word) -> [(TextMatchKind, RoaringBitmap); 3] {
         let text = &query.text;
         let get = |word: &str| self.words.get(word.as_bytes());
@@ -105,20 +119,22 @@ impl Texts {
         ]
     }
 
-    /// Returns the rows of the words that are one edit away from `word`. At each position, it tries a deletion, a
-    /// transposition, and substitutions and insertions of the characters that follow this prefix in the dictionary.
+    /// Returns the rows of the words that are one edit away from `word`.
+    ///
+    /// At each position, this tries a deletion, a transposition, substitutions and insertions. It substitutes or
+    /// inserts only characters that continue some word in the dictionary.
     fn within_one_edit(&self, word: &str) -> Vec<Rows<'_>> {
         let mut matches = Vec::new();
         let mut look_up = |parts: &[&str]| matches.extend(self.words.get(parts.concat().as_bytes()));
         for offset in word.char_indices().map(|(offset, _)| offset).chain([word.len()]) {
             let (before, suffix) = word.split_at(offset);
-            let (current, after) = first_and_rest(suffix);
-            let (next, rest) = first_and_rest(after);
-            look_up(&[before, after]);
-            look_up(&[before, next, current, rest]);
+            let (current, after) = split_first_char(suffix);
+            let (next, rest) = split_first_char(after);
+            look_up(&[before, after]); // Deletion
+            look_up(&[before, next, current, rest]); // Transposition
             for other in self.characters_after(before) {
-                look_up(&[before, other, after]);
-                look_up(&[before, other, suffix]);
+                look_up(&[before, other, after]); // Substitution
+                look_up(&[before, other, suffix]); // Insertion
             }
         }
         matches
@@ -127,12 +143,14 @@ impl Texts {
     /// Returns the characters that follow `prefix` in some word. CJK characters are excluded, because there are
     /// thousands.
     fn characters_after<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
-        let mut first = [prefix.as_bytes(), &[0]].concat();
+        // Start just after the word that equals `prefix`.
+        let mut seek_key = [prefix.as_bytes(), &[0]].concat();
         std::iter::from_fn(move || {
-            let (key, _) = self.words.iter_from(&first).next()?;
-            let (next, _) = first_and_rest(str::from_utf8(key).ok()?.strip_prefix(prefix)?);
-            first = [prefix.as_bytes(), next.as_bytes(), &[u8::MAX]].concat();
-            Some(next).filter(|next| *next < "\u{2e80}")
+            let (key, _) = self.words.iter_from(&seek_key).next()?;
+            let (next, _) = split_first_char(str::from_utf8(key).ok()?.strip_prefix(prefix)?);
+            // Skip all other words that continue with this character.
+            seek_key = [prefix.as_bytes(), next.as_bytes(), &[u8::MAX]].concat();
+            (next < FIRST_CJK_CHARACTER).then_some(next)
         })
     }
 
@@ -147,6 +165,6 @@ impl Texts {
     }
 }
 
-fn first_and_rest(text: &str) -> (&str, &str) {
+fn split_first_char(text: &str) -> (&str, &str) {
     text.split_at(text.chars().next().map_or(0, char::len_utf8))
 }

@@ -1,5 +1,8 @@
 //! Finds the records that match a keyword query, and groups them by score. The scores must equal those of
 //! [`score::of_image`].
+//!
+//! A record earns integer *points* for each query word that it matches, and its score follows from their sum. The index
+//! identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key order.
 
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -15,30 +18,32 @@ type RowsByPoints = BTreeMap<u32, RoaringBitmap>;
 
 impl AttributeIndex {
     /// Returns the matching records in tiers of equal score, best first. The tiers are disjoint and not empty.
+    // RENAME: keyword_score_tiers
     pub fn tiers(&self, query: &Words) -> Vec<(f32, Selection)> {
         let max_points = score::most_points(&query.words);
         let mut matches_by_word: Vec<_> = query
             .words
             .iter()
-            .map(|word| self.by_points(word, &query.attributes))
+            .map(|word| self.match_word(word, &query.attributes))
             .collect();
-        let highest = |word_rows: &RowsByPoints| word_rows.last_key_value().map_or(0, |(points, _)| *points);
-        matches_by_word.sort_by_key(|word_rows| std::cmp::Reverse(highest(word_rows)));
+        let best_points = |word_rows: &RowsByPoints| word_rows.last_key_value().map_or(0, |(points, _)| *points);
+        matches_by_word.sort_by_key(|word_rows| std::cmp::Reverse(best_points(word_rows)));
 
         // Add one word at a time, and drop rows that cannot reach the minimum score with the remaining words.
-        let mut remaining_points = matches_by_word.iter().map(highest).sum::<u32>();
-        let mut sums = RowsByPoints::new();
-        let mut seen = RoaringBitmap::new();
+        let mut remaining_points = matches_by_word.iter().map(best_points).sum::<u32>();
+        let mut rows_by_total = RowsByPoints::new();
+        let mut matched_rows = RoaringBitmap::new();
         for word_matches in &matches_by_word {
-            remaining_points -= highest(word_matches);
-            let can_match = |points: u32| score::of_points(points + remaining_points, max_points).is_some();
-            let mut next = RowsByPoints::new();
+            remaining_points -= best_points(word_matches);
+            let can_reach_min_score = |points: u32| score::of_points(points + remaining_points, max_points).is_some();
+            let mut next_totals = RowsByPoints::new();
             let mut add = |points: u32, rows: RoaringBitmap| {
-                if !rows.is_empty() && can_match(points) {
-                    *next.entry(points).or_default() |= rows;
+                if !rows.is_empty() && can_reach_min_score(points) {
+                    *next_totals.entry(points).or_default() |= rows;
                 }
             };
-            for (sum, mut rows) in sums {
+            // Rows that matched an earlier word gain this word's points if they match it too.
+            for (sum, mut rows) in rows_by_total {
                 for (points, word_rows) in word_matches {
                     let both = &rows & word_rows;
                     rows -= &both;
@@ -46,52 +51,43 @@ impl AttributeIndex {
                 }
                 add(sum, rows);
             }
-            for (points, word_rows) in word_matches.iter().filter(|(points, _)| can_match(**points)) {
-                add(*points, word_rows - &seen);
+            // Rows for which this is the first matching word start with its points.
+            for (points, word_rows) in word_matches.iter().filter(|(points, _)| can_reach_min_score(**points)) {
+                add(*points, word_rows - &matched_rows);
             }
             for word_rows in word_matches.values() {
-                seen |= word_rows;
+                matched_rows |= word_rows;
             }
-            sums = next;
+            rows_by_total = next_totals;
         }
 
         let mut tiers: Vec<(f32, Selection)> = Vec::new();
-        for (score, rows) in sums
+        for (score, rows) in rows_by_total
             .into_iter()
             .rev()
             .filter_map(|(sum, rows)| Some((score::of_points(sum, max_points)?, rows)))
         {
             match tiers.last_mut() {
                 Some((last, tier)) if *last == score => tier.rows |= rows,
-                _ => tiers.push((
-                    score,
-                    Selection {
-                        rows,
-                        keys: self.keys.clone(),
-                        generation: self.generation,
-                    },
-                )),
+                _ => tiers.push((score, self.to_selection(rows))),
             }
         }
         tiers
     }
 
     /// Returns the records that score at least `min_score`.
+    // RENAME: select_by_keywords
     pub fn matching(&self, query: &Words, min_score: f32) -> Selection {
         let rows = self
             .tiers(query)
             .into_iter()
             .filter(|(score, _)| *score >= min_score)
             .fold(RoaringBitmap::new(), |union, (_, tier)| union | tier.rows);
-        Selection {
-            rows,
-            keys: self.keys.clone(),
-            generation: self.generation,
-        }
+        self.to_selection(rows)
     }
 
     /// Returns the live rows that match one word, grouped by the points of their best match.
-    fn by_points(&self, word: &Word, attributes: &[String]) -> RowsByPoints {
+    fn match_word(&self, word: &Word, attributes: &[String]) -> RowsByPoints {
         let mut matches = RowsByPoints::new();
         for (name, column) in attributes.iter().filter_map(|name| self.columns.get_key_value(name)) {
             let integer_match = integer(&word.text).map(|value| {
@@ -107,43 +103,46 @@ impl AttributeIndex {
                 .chain(integer_match)
                 .filter(|(_, rows)| !rows.is_empty())
             {
+                // A match in a file path or in long text is weak, and earns fewer points.
                 let weak_matches = if score::is_path(name) {
                     rows.clone()
                 } else {
                     column.texts.long() & &rows
                 };
-                *matches.entry(score::points(word, kind, false)).or_default() |= rows - &weak_matches;
-                *matches.entry(score::points(word, kind, true)).or_default() |= weak_matches;
+                let strong_matches = rows - &weak_matches;
+                for (is_weak, rows) in [(false, strong_matches), (true, weak_matches)] {
+                    *matches.entry(score::points(word, kind, is_weak)).or_default() |= rows;
+                }
             }
         }
 
-        let mut better = RoaringBitmap::new();
+        // Keep each row only under its highest number of points.
+        let mut ranked_rows = RoaringBitmap::new();
         for rows in matches.values_mut().rev() {
-            *rows -= &better;
+            *rows -= &ranked_rows;
             *rows &= &self.live_rows;
-            better |= &*rows;
+            ranked_rows |= &*rows;
         }
         matches.retain(|_, rows| !rows.is_empty());
         matches
     }
 
     /// Returns the keys of the first `limit` selected records in ID order that satisfy `is_wanted`. This scans the
-    /// whole selection. If the selection predates a compaction, the records that it dropped are skipped.
+    /// whole selection. The selection may be older than the index; records that have since been compacted away are
+    /// skipped.
     pub fn first_by_id(&self, selection: &Selection, limit: usize, is_wanted: impl Fn(u64, &str) -> bool) -> Vec<u64> {
         let mut heap = BinaryHeap::new();
         for selected_row in &selection.rows {
-            let is_current = selection.generation == self.generation;
-            let Some(row) = (if is_current {
+            let current_row = if selection.generation == self.generation {
                 Some(selected_row)
             } else {
                 self.keys.row_of(selection.keys.key(selected_row))
-            }) else {
-                continue;
             };
+            let Some(row) = current_row else { continue };
+
             let id = self.ids.get(row);
-            if (heap.len() < limit || heap.peek().is_some_and(|(last, _)| id < *last))
-                && str::from_utf8(id).is_ok_and(|id| is_wanted(self.keys.key(row), id))
-            {
+            let is_among_first = heap.len() < limit || heap.peek().is_some_and(|(last, _)| id < *last);
+            if is_among_first && str::from_utf8(id).is_ok_and(|id| is_wanted(self.keys.key(row), id)) {
                 heap.push((id, row));
                 if heap.len() > limit {
                     heap.pop();
@@ -192,7 +191,7 @@ mod tests {
             queries in prop::collection::vec((TEXT, any::<u64>()), 8),
         ) {
             let mut index = AttributeIndex::default();
-            let mut live_rows = Vec::new();
+            let mut live_records = Vec::new();
             for (key, (id, old, new, operation)) in (1..).zip(&records) {
                 index.insert_image(key, id, crate::attributes::Inserted { at: 0, tie_break: 0 }, old);
                 match operation {
@@ -201,18 +200,19 @@ mod tests {
                     _ => {}
                 }
                 if *operation > 0 {
-                    live_rows.push((key, id, if *operation > 2 { old } else { new }));
+                    live_records.push((key, id, if *operation > 2 { old } else { new }));
                 }
             }
             let index = RwLock::new(index);
             let restored = AttributeIndex::restore(&exported(&index)[..]).unwrap();
             for (text, bits) in queries {
+                // Two random bits for each word decide whether it is common, quoted, or neither.
                 let flags = |position: usize| bits >> (position % 32 * 2) & 3;
                 let word = |(position, text)| Word { text, is_common: flags(position) == 0, is_quoted: flags(position) == 1, ..Word::default() };
                 let mut words: Vec<_> = words::tokenize_query(&text).into_iter().enumerate().map(word).collect();
                 words::add_compounds(&mut words);
                 let query = Words { words, attributes: words::DEFAULT_ATTRIBUTES.map(Into::into).into() };
-                let scored = live_rows.iter().filter_map(|(key, id, values)| Some((*key, score::of_image(&query, id, values)?.0)));
+                let scored = live_records.iter().filter_map(|(key, id, values)| Some((*key, score::of_image(&query, id, values)?.0)));
                 let expected: Vec<_> = scored.collect();
                 for index in [&*index.read(), &restored] {
                     let tiers = index.tiers(&query);
@@ -222,7 +222,7 @@ mod tests {
                     prop_assert_eq!(&actual, &expected, "{:?}", query);
                 }
             }
-            let mut by_id: Vec<_> = live_rows.iter().filter(|(key, ..)| *key != 2).map(|(key, id, _)| (*id, *key)).collect();
+            let mut by_id: Vec<_> = live_records.iter().filter(|(key, ..)| *key != 2).map(|(key, id, _)| (*id, *key)).collect();
             by_id.sort();
             let first = restored.first_by_id(&restored.select(&Default::default()), 3, |key, _| key != 2);
             prop_assert_eq!(first, by_id.iter().take(3).map(|(_, key)| *key).collect::<Vec<_>>());

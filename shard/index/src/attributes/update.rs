@@ -1,4 +1,7 @@
 //! Updates the attributes of records in place, without changing their rows.
+//!
+//! The index identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key
+//! order.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +45,9 @@ impl AttributeIndex {
 
     /// Removes all attributes from the records with these `keys`, without needing their values.
     ///
-    /// This scans the whole index. It must not be called during a compaction, because it is not logged.
+    /// This scans the whole index. It must not be called during a compaction, because the change is not added to the
+    /// compaction log and would be lost.
+    // RENAME: clear_attributes
     pub fn clear(&mut self, keys: impl Iterator<Item = u64>) {
         let rows: RoaringBitmap = keys.filter_map(|key| self.keys.row_of(key)).collect();
         if !rows.is_empty() {
@@ -59,8 +64,10 @@ impl AttributeIndex {
         self.columns.remove(name);
     }
 
-    /// Replays an update on a copy of the index that may already reflect it, in some columns or in all, and possibly later
-    /// updates as well.
+    /// Replays an update on the copy of the index that a compaction has built.
+    ///
+    /// The columns were copied at different times, so each column may or may not contain this update already, and even
+    /// later updates.
     pub(super) fn replay_update(&mut self, key: u64, mut old: Attributes, mut new: Attributes) {
         let unchanged: Vec<String> = old
             .iter()

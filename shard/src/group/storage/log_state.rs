@@ -10,7 +10,7 @@ use crate::group::error::GroupError;
 use crate::group::types::{LogId, Vote};
 use crate::group::wire;
 use crate::log::damage::Damage;
-use crate::log::record::{RecordKind, damaged, decode_record};
+use crate::log::record::{METADATA_INDEX, RecordKind, damaged, decode_record};
 
 /// The state of one group's log, including the effects of operations that are queued but not durable yet.
 #[derive(Default)]
@@ -23,7 +23,8 @@ pub(in crate::group) struct GroupLogState {
     pub(super) persisted_committed: Option<LogId>,
     /// Log ID of the last purged entry.
     pub(in crate::group) purged: Option<LogId>,
-    /// The highest log ID of any earlier log of this group that was erased on this node.
+    /// If this node has erased the group's log, for example because it was damaged, the highest log ID that the erased
+    /// log had reached.
     pub(super) erased: Option<LogId>,
     /// Index of the first entry, if there is one.
     pub(in crate::group) first_index: u64,
@@ -131,5 +132,5 @@ fn read_metadata<M: Message + Default>(
     let Some(record) = index.group_metadata(group, kind as u8) else {
         return Ok(None);
     };
-    decode_record(group, kind, 0, record).map(Some)
+    decode_record(group, kind, METADATA_INDEX, record).map(Some)
 }

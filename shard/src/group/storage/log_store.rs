@@ -31,7 +31,7 @@ use crate::group::types::{Entry, LogId, TypeConfig, Vote};
 use crate::group::wire;
 use crate::log::Change;
 use crate::log::queue::{CompletionCallback, WriteOperation, WriterRequest};
-use crate::log::record::{RecordKind, encode_record};
+use crate::log::record::{METADATA_INDEX, RecordKind, encode_record};
 
 /// Size limit for one group's entry cache. Entries that are not durable yet can exceed it.
 const MAX_CACHED_BYTES: usize = 32 << 20;
@@ -89,7 +89,7 @@ impl LogStore {
     /// Returns the change that sets the group's metadata record of the given `kind`, or removes it if `message` is
     /// `None`.
     fn metadata_change(&self, kind: RecordKind, message: Option<impl Message>) -> Change {
-        let record = message.map(|message| encode_record(self.group, kind, 0, &message));
+        let record = message.map(|message| encode_record(self.group, kind, METADATA_INDEX, &message));
         Change::GroupMetadata {
             group: self.group,
             kind: kind as u8,
@@ -151,8 +151,7 @@ impl LogStore {
         receiver.await.map_err(|_| closed_error())?
     }
 
-    /// Returns whether this replica may vote for a candidate whose log ends at `candidate_last_log_id`. Pass `None` to
-    /// check whether it may vote for itself.
+    /// Returns whether this replica may vote for a candidate whose log ends at `candidate_last_log_id`.
     ///
     /// Raft's election restriction forbids voting for a candidate whose log is less up to date than the voter's
     /// (section 3.6.1 of Ongaro, "Consensus: Bridging Theory and Practice"). Erasing the log must not weaken that, so
@@ -162,6 +161,11 @@ impl LogStore {
         state.last_log_id.max(candidate_last_log_id) >= state.erased
     }
 
+    /// Returns whether this replica may start an election. After its log was erased, it must first catch up again.
+    pub(in crate::group) fn may_vote_for_self(&self) -> bool {
+        let state = self.state.lock();
+        state.last_log_id >= state.erased
+    }
     /// Durably removes all entries. It keeps the vote, and records the last log ID for [`Self::may_vote_for`]. The
     /// replica must not be running.
     ///

@@ -4,9 +4,10 @@
 //! group's [`Activity`]: more while a snapshot is being sent, and almost none once the group is idle and no follower
 //! lags.
 //!
-//! A snapshot covers the log up to the point at which its transfer started. If the entries after that were purged
-//! before the follower needs them, the leader would have to send another snapshot, and under constant writes this would
-//! never end. When disk space runs low, they are purged regardless, because accepting writes is more important.
+//! A snapshot covers the log up to the point at which its transfer started, so the follower needs all later entries
+//! afterwards. If these entries were purged, the leader would have to send another snapshot, and under constant writes
+//! this would never end. They are therefore retained unless disk space runs low, because accepting writes is more
+//! important.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,9 +33,13 @@ const RETENTION_AFTER_TRANSFER: Duration = Duration::from_secs(60);
 /// A group is idle once it has had no new entries for this long.
 const IDLE_AFTER: Duration = Duration::from_secs(20);
 /// Size limit for the log of an idle group.
-const IDLE_LOG_BYTES: u64 = 256 << 10;
+const MAX_IDLE_LOG_BYTES: u64 = 256 << 10;
 /// Minimum time between two checks of a group's log.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// A purge must remove at least `1 / MIN_PURGE_DIVISOR` of the entries that are written between two flushes.
+const MIN_PURGE_DIVISOR: u64 = 8;
+/// While disk space is low, the size limit of the log is divided by this number.
+const LOW_SPACE_DIVISOR: u64 = 4;
 
 /// Tracks the outgoing snapshot transfers of one replica. Clones share the state.
 #[derive(Debug, Clone, Default)]
@@ -86,11 +91,11 @@ impl Drop for TransferGuard {
 ///
 /// - By count: retain `retained_entries` before `flushed_index`, and purge only if more than `min_batch` entries can
 ///   go.
-/// - By size: if the log is too large, `trim_index` is the first entry to retain.
+/// - By size: if the log is too large, purge all entries before `first_index_to_keep`.
 fn purge_target(
     flushed_index: Option<u64>,
     purged_index: Option<u64>,
-    trim_index: Option<u64>,
+    first_index_to_keep: Option<u64>,
     retained_entries: u64,
     min_batch: u64,
 ) -> Option<u64> {
@@ -100,7 +105,7 @@ fn purge_target(
     let by_count = flushed_index
         .checked_sub(retained_entries)
         .filter(|target| *target >= first_index + min_batch);
-    let by_size = trim_index
+    let by_size = first_index_to_keep
         .and_then(|first_retained| first_retained.checked_sub(1))
         .map(|target| target.min(flushed_index))
         .filter(|target| *target >= first_index);
@@ -141,11 +146,11 @@ struct Retention {
 impl Retention {
     fn new(activity: Activity, disk_space: DiskSpaceLevel, timings: &RaftTimings) -> Self {
         let has_ample_space = disk_space == DiskSpaceLevel::Ample;
-        let reduced_max_bytes = timings.keep_log_bytes / 4;
+        let reduced_max_bytes = timings.keep_log_bytes / LOW_SPACE_DIVISOR;
         match activity {
             Activity::Idle => Self {
                 entries: timings.keep_logs,
-                max_bytes: IDLE_LOG_BYTES.min(reduced_max_bytes),
+                max_bytes: MAX_IDLE_LOG_BYTES.min(reduced_max_bytes),
             },
             Activity::SendingSnapshot if has_ample_space => Self {
                 entries: timings.keep_logs.saturating_mul(TRANSFER_RETENTION_FACTOR),
@@ -181,7 +186,7 @@ pub(in crate::group) async fn run_purge_loop(
     }
 
     let mut metrics = raft.metrics();
-    let min_batch = (timings.snapshot_every / 8).max(1);
+    let min_batch = (timings.snapshot_every / MIN_PURGE_DIVISOR).max(1);
     let mut last_log_index = None;
     let mut last_entry_at = Instant::now();
     loop {
@@ -202,14 +207,14 @@ pub(in crate::group) async fn run_purge_loop(
         let activity = Activity::classify(is_sending_snapshot, follower_lags, last_entry_at.elapsed());
 
         // Checking the free disk space and summing the sizes of all entries can block.
-        let (retention, trim_index) = {
+        let (retention, first_index_to_keep) = {
             let log_reader = log_reader.clone();
             let timings = timings.clone();
             let disk_space = disk_space.clone();
             blocking(move || {
                 let retention = Retention::new(activity, disk_space.assess(), &timings);
-                let trim_index = log_reader.index().trim_index(group, retention.max_bytes);
-                (retention, trim_index)
+                let first_index_to_keep = log_reader.index().trim_index(group, retention.max_bytes);
+                (retention, first_index_to_keep)
             })
             .await
         };
@@ -221,13 +226,20 @@ pub(in crate::group) async fn run_purge_loop(
         };
 
         let mut has_stopped = false;
-        if let Some(target) = purge_target(flushed_index, purged_index, trim_index, retention.entries, min_batch) {
+        if let Some(target) = purge_target(
+            flushed_index,
+            purged_index,
+            first_index_to_keep,
+            retention.entries,
+            min_batch,
+        ) {
             has_stopped = raft.trigger().purge_log(target).await.is_err();
         }
 
         // If the size limit requires purging entries that are not flushed yet, start a flush, unless one is already
         // running.
-        let needs_flush = trim_index.is_some_and(|trim| flushed_index.is_none_or(|flushed| flushed + 1 < trim));
+        let needs_flush =
+            first_index_to_keep.is_some_and(|first_kept| flushed_index.is_none_or(|flushed| flushed + 1 < first_kept));
         if needs_flush {
             has_stopped |= raft.trigger().snapshot().await.is_err();
         }
@@ -260,7 +272,8 @@ mod tests {
 
     #[test]
     fn purge_by_size_stops_at_the_flushed_index() {
-        let trimming = |flushed, purged, trim_index| purge_target(flushed, purged, Some(trim_index), 10, 5);
+        let trimming =
+            |flushed, purged, first_index_to_keep| purge_target(flushed, purged, Some(first_index_to_keep), 10, 5);
 
         assert_eq!(trimming(Some(9), None, 8), Some(7));
         assert_eq!(trimming(Some(9), None, 20), Some(9));
@@ -296,7 +309,7 @@ mod tests {
             Retention::new(activity, DiskSpaceLevel::Ample, &timings).max_bytes
         };
 
-        assert_eq!(max_bytes(false, IDLE_AFTER), IDLE_LOG_BYTES);
+        assert_eq!(max_bytes(false, IDLE_AFTER), MAX_IDLE_LOG_BYTES);
         assert_eq!(max_bytes(true, IDLE_AFTER), timings.keep_log_bytes);
         assert_eq!(max_bytes(false, IDLE_AFTER / 2), timings.keep_log_bytes);
     }

@@ -46,7 +46,7 @@ impl SharedLog {
 
         let registry = DamageRegistry::default();
         for (group, index) in suspect_entries {
-            // A later frame may have truncated or purged the entry.
+            // A later write may have truncated or purged the entry.
             if let Some(record) = reader.read_entry(group, index)?
                 && let Err(damage) = decode_entry_record(group, index, &record)
             {

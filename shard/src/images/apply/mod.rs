@@ -38,7 +38,7 @@ pub(super) fn apply(
     entries: &[CommittedEntry],
     raft_state: &Bytes,
 ) -> Result<Vec<Bytes>, StateError> {
-    let Some(applied) = entries.last().map(|entry| entry.index) else {
+    let Some(applied_index) = entries.last().map(|entry| entry.index) else {
         return Ok(Vec::new());
     };
     let _apply_lock = data.apply_lock.lock();
@@ -62,21 +62,26 @@ pub(super) fn apply(
         }
     }
 
-    commit(data, changes, applied, raft_state)?;
+    commit(data, changes, applied_index, raft_state)?;
     data.digest_history.lock().add(digests);
     Ok(outcomes)
 }
 
-/// Writes the changes of all entries up to log index `applied`, and makes them visible. The caller holds the apply
+/// Writes the changes of all entries up to log index `applied_index`, and makes them visible. The caller holds the apply
 /// lock.
-fn commit(data: &ReplicaData, changes: PendingChanges<'_>, applied: u64, raft_state: &Bytes) -> Result<(), StateError> {
+fn commit(
+    data: &ReplicaData,
+    changes: PendingChanges<'_>,
+    applied_index: u64,
+    raft_state: &Bytes,
+) -> Result<(), StateError> {
     let PendingChanges {
         staged,
         collections,
         index_changes,
         subscriptions,
         slots,
-        forgotten,
+        forgotten: forgotten_index,
         removed_bytes,
         ..
     } = changes;
@@ -91,23 +96,26 @@ fn commit(data: &ReplicaData, changes: PendingChanges<'_>, applied: u64, raft_st
         if changed_count > 0
             && let Some(indexes) = data.collections.live(*uid)
         {
-            batch.insert(keys::changed_documents(*uid, applied), message_with_checksum(&changed));
+            batch.insert(
+                keys::changed_documents(*uid, applied_index),
+                message_with_checksum(&changed),
+            );
             indexes.changed.fetch_add(changed_count as u64, Ordering::Relaxed);
         }
     }
     batch.insert(keys::RAFT, with_checksum(raft_state));
-    batch.insert(keys::APPLIED, with_checksum(&applied.to_be_bytes()));
+    batch.insert(keys::APPLIED, with_checksum(&applied_index.to_be_bytes()));
 
-    data.recent_events.lock().note(applied, subscriptions);
+    data.recent_events.lock().note(applied_index, subscriptions);
     data.publish(PreparedBatch {
-        applied,
+        applied: applied_index,
         slots,
         batch,
         removed_bytes,
         collections,
         index_changes,
     })?;
-    data.forgotten.store(forgotten, Ordering::Relaxed);
+    data.forgotten.store(forgotten_index, Ordering::Relaxed);
     Ok(())
 }
 

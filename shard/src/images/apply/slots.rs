@@ -116,7 +116,7 @@ impl PendingChanges<'_> {
         Ok(())
     }
 
-    /// Deletes images whose slots have moved to another group. Ids in other slots are ignored.
+    /// Deletes images whose slots have moved to another group. IDs in other slots are ignored.
     // RENAME: purge_moved_records
     pub(super) fn purge(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
         let mut deleted_count = 0;

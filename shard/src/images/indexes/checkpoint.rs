@@ -391,13 +391,13 @@ pub(in crate::images) mod tests {
                 step();
             }
             remove_leftovers(&folder).unwrap();
-            assert_eq!(numbered_folders(&folder, 16).unwrap(), [(1, 1), (2, 1)]);
+            assert_eq!(numbered_folders(&folder, UID_RADIX).unwrap(), [(1, 1), (2, 1)]);
             assert_eq!(read_newest(&folder).unwrap().0, first);
         }
         fs::create_dir(&second).unwrap();
         write_manifest(&second, b"complete").unwrap();
         remove_leftovers(&folder).unwrap();
-        assert_eq!(numbered_folders(&folder, 16).unwrap(), [(1, 2), (2, 1)]);
+        assert_eq!(numbered_folders(&folder, UID_RADIX).unwrap(), [(1, 2), (2, 1)]);
     }
 
     /// Flips one bit at a few offsets in each of the largest files.

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::StoredCollection;
 use omma_proto::v1::Quantization;
 
 use super::cache::RecordCache;
-use super::goals::Goals;
+use super::recall_targets::Goals;
 use crate::disk_space::DiskSpace;
 use crate::images::schema_of;
 use crate::memory::Memory;

@@ -10,5 +10,5 @@ pub(super) mod checkpoint;
 mod checkpoint_store;
 pub(super) mod collection;
 pub(super) mod config;
-pub(super) mod goals;
+pub(super) mod recall_targets;
 pub(super) mod vector;

@@ -4,8 +4,8 @@
 //! checkpoints, and removes dropped collections, dropped fields and the saved results of requests that can no longer be
 //! retried. Reads never depend on it for correctness: they search unindexed embeddings exactly.
 
-mod codes;
 mod compaction;
+mod dequantization;
 mod graphs;
 mod outcomes;
 
@@ -86,7 +86,7 @@ fn run(replica: &Replica, stop_receiver: mpsc::Receiver<()>) {
         last_memory_release: Instant::now(),
         blocked_work: HashSet::new(),
         outcomes_removed_through: 0,
-        dequantize_backoff: codes::Backoff::default(),
+        dequantize_backoff: dequantization::Backoff::default(),
         last_applied: LastApplied {
             index: 0,
             time: Instant::now(),
@@ -124,7 +124,7 @@ struct Schedule {
     blocked_work: HashSet<&'static str>,
     /// The log index up to which all expired request outcomes have been removed.
     outcomes_removed_through: u64,
-    dequantize_backoff: codes::Backoff,
+    dequantize_backoff: dequantization::Backoff,
     last_applied: LastApplied,
 }
 

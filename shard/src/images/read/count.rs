@@ -53,11 +53,11 @@ impl ImageState {
         period: Period,
         slots: Option<&SlotSet>,
     ) -> Result<CountGroupResponse, StateError> {
-        let (snapshot, (image_count, facets)) = self.snapshot_with(uid, slots, |selector| {
-            let selection = selector.select(filter.unwrap_or(&Filter::default()), None);
+        let (snapshot, (image_count, facets)) = self.snapshot_with(uid, slots, |evaluator| {
+            let selection = evaluator.select(filter.unwrap_or(&Filter::default()), None);
             let facets: Vec<_> = attributes
                 .iter()
-                .map(|name| selector.index.counts(name, &selection, period, MAX_FACET_VALUES))
+                .map(|name| evaluator.index.counts(name, &selection, period, MAX_FACET_VALUES))
                 .collect();
             (selection.len() as u64, facets)
         })?;
@@ -100,7 +100,7 @@ impl ImageState {
     /// Fails if the collection is dropped, any of `owned_slots` is not writable, or the table cannot be read.
     // RENAME: prepare_delete_by_filter
     pub fn matching(&self, uid: u64, filter: &Filter, owned_slots: &SlotSet) -> Result<DeleteRecords, StateError> {
-        let (snapshot, selection) = self.snapshot_with(uid, None, |selector| selector.satisfying(filter))?;
+        let (snapshot, selection) = self.snapshot_with(uid, None, |evaluator| evaluator.satisfying(filter))?;
         snapshot.check_owned(owned_slots)?;
 
         let images = snapshot.images();
@@ -132,7 +132,7 @@ impl ImageState {
         cursor: DocId,
         limit: usize,
     ) -> Result<(Vec<(DocId, String)>, usize), StateError> {
-        let (snapshot, selection) = self.snapshot_with(uid, Some(slots), |selector| selector.select(filter, None))?;
+        let (snapshot, selection) = self.snapshot_with(uid, Some(slots), |evaluator| evaluator.select(filter, None))?;
         snapshot.check_owned(slots)?;
 
         let mut matches = Vec::new();
@@ -192,7 +192,7 @@ impl Snapshot {
     fn resolve_facet_value(&self, name: &str, value: CountedValue) -> Result<Option<AttributeValue>, StateError> {
         match value {
             CountedValue::Known(inline) => Ok(Some(inline)),
-            CountedValue::StringOf(doc, _) => Ok(self
+            CountedValue::StringOf { record_key: doc, .. } => Ok(self
                 .attributes(doc)?
                 .get(name)
                 .and_then(|stored| value.text_in(stored))

@@ -94,8 +94,8 @@ impl ImageState {
     /// Lists the subscriptions that may have received events after log `index`. Does not read the table.
     pub fn poll_events(&self, index: u64) -> PollEventsResponse {
         let data = self.data();
-        let applied = data.applied();
-        data.recent_events.lock().after(index, applied)
+        let applied_index = data.applied();
+        data.recent_events.lock().after(index, applied_index)
     }
 
     /// Finds a batch of events to remove from a collection.

@@ -58,7 +58,7 @@ impl ImageState {
         uid: u64,
         options: &ListOptions<'_>,
     ) -> Result<(Snapshot, Vec<(SortKey, DocId)>), StateError> {
-        let select = |selector: Selecting| options.filter.map(|filter| selector.satisfying(filter));
+        let select = |evaluator: Selecting| options.filter.map(|filter| evaluator.satisfying(filter));
         if options.order.is_none() {
             let (snapshot, selection) = self.snapshot_with(uid, options.slots, select)?;
             if let Some(documents) = scan_in_id_order(&snapshot, selection.as_ref(), options)? {
@@ -66,28 +66,28 @@ impl ImageState {
             }
         }
 
-        self.snapshot_with(uid, options.slots, |selector| {
-            let is_wanted = &|id: &str| id.starts_with(options.id_prefix) && selector.wants(id);
-            let selection = select(selector);
+        self.snapshot_with(uid, options.slots, |evaluator| {
+            let id_filter = &|id: &str| id.starts_with(options.id_prefix) && evaluator.wants(id);
+            let selection = select(evaluator);
             let page_options = PageOptions {
                 among: selection.as_ref(),
-                is_wanted,
+                is_wanted: id_filter,
                 after: options.after,
                 count: options.count + 1,
             };
 
             let Some(order) = options.order else {
-                return selector.index.page_by_id(page_options);
+                return evaluator.index.page_by_id(page_options);
             };
             if order.shuffled {
-                return selector.index.page_shuffled(page_options);
+                return evaluator.index.page_shuffled(page_options);
             }
             let attribute = if order.by_create_time {
                 INSERTION
             } else {
                 &order.attribute
             };
-            selector.index.page(
+            evaluator.index.page(
                 Order {
                     attribute,
                     descending: order.descending,

@@ -3,8 +3,8 @@
 
 mod batch;
 pub(super) mod count;
+mod earlier_attempts;
 mod events;
-mod first_try;
 mod get;
 pub(super) mod list;
 mod nearest;

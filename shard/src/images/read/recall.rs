@@ -110,7 +110,7 @@ impl ImageState {
 /// Scans all embeddings that are older than the query, and returns the top `k` scores in descending order.
 ///
 /// No iterator is open while `may_continue` blocks, because it would retain old data in the store (see
-/// [`Table::view`]).
+/// [`Table::snapshot_view`]).
 fn exact_scores(
     table: &Table,
     sample: &RecallSample,

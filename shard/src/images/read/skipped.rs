@@ -87,8 +87,8 @@ impl ImageState {
             exists(SKIPPED),
             not(equals(SKIPPED, integer(SkipReason::NoThumbnail as i64))),
         ]);
-        let (snapshot, marked_for_retry) = self.snapshot_with(uid, Some(slots), |selector| {
-            selector.select(&skipped_with_thumbnail, None).len()
+        let (snapshot, marked_for_retry) = self.snapshot_with(uid, Some(slots), |evaluator| {
+            evaluator.select(&skipped_with_thumbnail, None).len()
         })?;
         Ok(snapshot.missing(THUMBNAIL, slots, exact)? + marked_for_retry as u64)
     }
@@ -96,8 +96,8 @@ impl ImageState {
     /// Returns the next documents in the range of `scan` that are marked for a retry.
     // RENAME: scan_marked_for_retry
     pub(crate) fn scan_marked(&self, uid: u64, scan: &Scan) -> Result<ScanResult, StateError> {
-        let (snapshot, marked_for_retry) = self.snapshot_with(uid, Some(&scan.slots), |selector| {
-            selector.select(&exists(SKIPPED), None)
+        let (snapshot, marked_for_retry) = self.snapshot_with(uid, Some(&scan.slots), |evaluator| {
+            evaluator.select(&exists(SKIPPED), None)
         })?;
         snapshot.check_owned(&scan.slots)?;
 

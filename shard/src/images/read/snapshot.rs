@@ -24,7 +24,7 @@ use crate::store::TableView;
 
 /// A consistent view of one collection, unaffected by entries that are applied later.
 ///
-/// An open snapshot retains old data in the store (see [`crate::store::Table::view`]), so it should be short-lived.
+/// An open snapshot retains old data in the store (see [`crate::store::Table::snapshot_view`]), so it should be short-lived.
 pub(crate) struct Snapshot {
     /// Keeps the table on disk, even if a Raft snapshot replaces the replica's state.
     pub(super) data: Arc<ReplicaData>,
@@ -79,7 +79,7 @@ impl ImageState {
         })?;
         let (slot_filter, selected) = selected?;
 
-        // Ids are hashed evenly over the slots, so the fraction of slots is also the fraction of images.
+        // IDs are hashed evenly over the slots, so the fraction of slots is also the fraction of images.
         let slot_fraction = match slots {
             Some(slots) if slot_filter.is_none() => slots.len() as f32 / SLOTS as f32,
             _ => 1.0,

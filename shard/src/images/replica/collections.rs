@@ -21,7 +21,7 @@ struct Entry {
 #[derive(Default)]
 struct CollectionTable {
     entries: BTreeMap<u64, Entry>,
-    /// Uids of the dropped collections. They are kept forever, so that a delayed write cannot recreate its collection.
+    /// UIDs of the dropped collections. They are kept forever, so that a delayed write cannot recreate its collection.
     /// Such a write can arrive at any time, for example from a coordinator that was paused.
     dropped: BTreeSet<u64>,
     /// Dropped collections whose records may still be stored.

@@ -60,6 +60,7 @@ pub(in crate::images) struct ReplicaData {
 /// The state as of the last published batch.
 // RENAME: PublishedState
 pub(super) struct Published {
+    // RENAME: applied_index
     pub(super) applied: u64,
     pub(super) slots: Arc<Slots>,
     /// A snapshot of the published table while the next batch is being written. `None` if the live table is current.
@@ -87,7 +88,7 @@ impl ReplicaData {
         mut preloaded: Preloaded,
     ) -> Result<Self, StateError> {
         let table = state_table(store, group, generation)?;
-        let applied = table
+        let applied_index = table
             .get(keys::APPLIED)?
             .map_or(Ok(0), |value| read_u64("index", &value))?;
         let slots = table
@@ -105,14 +106,14 @@ impl ReplicaData {
             collections: Collections::default(),
             apply_lock: Mutex::default(),
             published: Mutex::new(Published {
-                applied,
+                applied: applied_index,
                 slots,
                 table: None,
                 lease: Arc::default(),
             }),
             retired: Mutex::default(),
             digest_history: Mutex::default(),
-            recent_events: Mutex::new(RecentEvents::new(applied)),
+            recent_events: Mutex::new(RecentEvents::new(applied_index)),
             cache: config.record_cache.part(),
             removed_bytes: AtomicU64::new(removed_bytes),
             forgotten: AtomicU64::new(outcomes::open_table(&table)?),

@@ -2,7 +2,7 @@
 //! table.
 //!
 //! The *version* of a field value is the position in the Raft log of the write that stored it. The *watermark* of a
-//! checkpoint is the highest version that it contains.
+//! checkpoint is the version up to which it is complete.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

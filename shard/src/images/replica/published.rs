@@ -33,6 +33,7 @@ const ATTRIBUTE_LOCK_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A consistent view of one collection at one applied index.
 pub(in crate::images) struct CollectionView {
+    // RENAME: applied_index
     pub(in crate::images) applied: u64,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) table: TableView,
@@ -48,6 +49,7 @@ pub(in crate::images) struct CollectionView {
 
 /// The effects of a batch of log entries, ready to be published.
 pub(in crate::images) struct PreparedBatch {
+    // RENAME: applied_index
     pub(in crate::images) applied: u64,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) batch: Batch,
@@ -144,7 +146,7 @@ impl ReplicaData {
     /// Writes a batch to the table and the indexes, and makes it visible to new reads. The caller holds the apply lock.
     pub(in crate::images) fn publish(&self, next: PreparedBatch) -> Result<(), StateError> {
         let PreparedBatch {
-            applied,
+            applied: applied_index,
             slots,
             batch,
             removed_bytes,
@@ -160,7 +162,13 @@ impl ReplicaData {
 
         let mut retired = Vec::new();
         for (indexes, changes) in indexes.iter().zip(index_changes.values()) {
-            self.update_vector_indexes(indexes, &collections[&indexes.uid], changes, applied, &mut retired)?;
+            self.update_vector_indexes(
+                indexes,
+                &collections[&indexes.uid],
+                changes,
+                applied_index,
+                &mut retired,
+            )?;
         }
 
         // Reads keep using a snapshot of the old table until the batch is published.
@@ -171,17 +179,17 @@ impl ReplicaData {
         let mut attribute_locks = Vec::new();
         let deadline = Instant::now() + ATTRIBUTE_LOCK_TIMEOUT;
         for (indexes, changes) in indexes.iter().zip(index_changes.into_values()) {
-            if indexes.defer(applied, changes, &self.table)
+            if indexes.defer(applied_index, changes, &self.table)
                 && let Some(mut attributes) = indexes.attributes.try_write_until(deadline)
             {
-                indexes.catch_up(&mut attributes, applied)?;
+                indexes.catch_up(&mut attributes, applied_index)?;
                 attribute_locks.push(attributes);
             }
         }
 
         let mut published = self.published.lock();
         let dropped_indexes = self.collections.update(collections.into_values());
-        published.applied = applied;
+        published.applied = applied_index;
         published.slots = slots;
         published.table = None;
         // New reads get a new lease, so the old one expires when the last earlier read finishes.
@@ -209,7 +217,7 @@ impl ReplicaData {
         indexes: &Indexes,
         stored: &StoredCollection,
         changes: &[IndexChange],
-        applied: u64,
+        applied_index: u64,
         retired: &mut Vec<(Weak<VectorIndex>, ValuePlace)>,
     ) -> Result<(), StateError> {
         for change in changes {
@@ -223,7 +231,7 @@ impl ReplicaData {
                         .insert(doc, value.version, &open_embeddings(&value.bytes)?);
                 }
                 IndexChange::RemoveEmbeddings { field, version } if let Some(vector) = indexes.vector(field) => {
-                    vector.retire(version, applied);
+                    vector.retire(version, applied_index);
                     retired.push((Arc::downgrade(&vector), (indexes.uid, field, version)));
                 }
                 _ => {}

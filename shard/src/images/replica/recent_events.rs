@@ -19,9 +19,9 @@ pub(in crate::images) struct RecentEvents {
 }
 
 impl RecentEvents {
-    pub(super) fn new(applied: u64) -> Self {
+    pub(super) fn new(applied_index: u64) -> Self {
         Self {
-            tracked_since: applied,
+            tracked_since: applied_index,
             last_event_index: HashMap::new(),
         }
     }

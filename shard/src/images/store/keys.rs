@@ -9,17 +9,17 @@
 //! | `m` | name | replica metadata, such as the Raft state and the applied index: see the constants |
 //! | `c` | uid | collection |
 //! | `e` | uid | empty; marks a dropped collection whose records have all been removed |
-//! | `i` | uid, image id | document id |
-//! | `r` | uid, document id | record |
-//! | `v` | uid, field id, document id | version and value |
-//! | `l` | uid, field id, version | document id, for embeddings that were written after their document was created |
-//! | `t` | uid, field id, version | empty; a tombstone for removed embeddings that an HNSW graph may still hold |
-//! | `x` | uid, field id | empty; marks a dropped field whose values have not all been removed yet |
+//! | `i` | uid, image ID | document ID |
+//! | `r` | uid, document ID | record |
+//! | `v` | uid, field ID, document ID | version and value |
+//! | `l` | uid, field ID, version | document ID, for embeddings that were written after their document was created |
+//! | `t` | uid, field ID, version | empty; a tombstone for removed embeddings that an HNSW graph may still hold |
+//! | `x` | uid, field ID | empty; marks a dropped field whose values have not all been removed yet |
 //! | `n` | uid, log index | documents whose attributes may be out of date in the latest checkpoint |
-//! | `s` | uid, subscription id, origin group, version | event, or the head of an event log |
-//! | `q` | log index, plus a position if imported by a slot move | outcome of a request that had a request id |
-//! | `u` | uid, request id | log indexes and positions of the request's outcomes |
-//! | `d` | move id, uid, version | id of an image that was changed or removed while its slot was being exported |
+//! | `s` | uid, subscription ID, origin group, version | event, or the head of an event log |
+//! | `q` | log index, plus a position if imported by a slot move | outcome of a request that had a request ID |
+//! | `u` | uid, request ID | log indexes and positions of the request's outcomes |
+//! | `d` | move ID, uid, version | ID of an image that was changed or removed while its slot was being exported |
 
 use omma_common::ids::FieldId;
 use omma_proto::internal::v1::EventPosition;

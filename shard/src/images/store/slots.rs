@@ -30,7 +30,7 @@ pub(in crate::images) struct Slots {
     states: Option<Box<[SlotState]>>,
     /// The move in progress, if any.
     pub(in crate::images) current_move: Option<StoredSlotMove>,
-    /// Id of the most recent move that this group started. Move IDs must increase.
+    /// ID of the most recent move that this group started. Move IDs must increase.
     pub(in crate::images) last_move_id: u64,
     /// The slots that have taken part in a move, and for which this group may have records.
     moved_slots_with_records: SlotSet,

@@ -45,7 +45,7 @@ fn state_in_move(id: u64, report: &StepSlotsResponse, final_state: SlotState) ->
 
 /// Decides the next action from the states that both groups report.
 ///
-/// - `is_paused`: an operator has paused the move. This is ignored while writes to the slots are blocked, so that a
+/// - `is_paused`: resharding is paused. This is ignored while writes to the slots are blocked, so that a
 ///   pause never blocks them for longer.
 /// - `is_caught_up`: the target has copied nearly everything.
 /// - `is_purged`: the source has deleted the moved images.

@@ -46,7 +46,7 @@ proptest! {
         };
         let indexes = [index(&mut (0..kinds.len())), index(&mut (0..kinds.len()).rev())];
         let live = (0..kinds.len()).filter(|i| !removed.contains(i));
-        let mut all: Vec<_> = live.filter_map(|i| Some((sortable(Scalar::from_value(&value(i))?), i.to_string()))).collect();
+        let mut all: Vec<_> = live.filter_map(|i| Some((to_sortable_tuple(Scalar::from_value(&value(i))?), i.to_string()))).collect();
         all.sort_by(|a, b| if descending { b.0.cmp(&a.0) } else { a.0.cmp(&b.0) }.then(a.1.cmp(&b.1)));
         let mut listed = Vec::new();
         let mut after = Vec::new();
@@ -55,7 +55,7 @@ proptest! {
             prop_assert!(page.len() <= count);
             let Some((last, _)) = page.last() else { break };
             after.clone_from(last);
-            listed.extend(page.into_iter().map(|(sort_key, _)| sort_key[VALUE_BYTES..].to_vec()));
+            listed.extend(page.into_iter().map(|(sort_key, _)| sort_key[SORT_VALUE_BYTES..].to_vec()));
         }
         prop_assert_eq!(listed, all.into_iter().map(|(_, id)| id.into_bytes()).collect::<Vec<_>>());
     }
@@ -133,7 +133,10 @@ fn integers_and_floats_sort_together() {
         Scalar::Integer(4),
         Scalar::Integer((1 << 53) + 1),
     ];
-    let sorted = all.map(sortable);
+    let sorted = all.map(to_sortable_tuple);
     assert!(sorted.is_sorted(), "{sorted:?}");
-    assert_eq!(sortable(Scalar::Integer(3)), sortable(Scalar::Float(Float(3.0))));
+    assert_eq!(
+        to_sortable_tuple(Scalar::Integer(3)),
+        to_sortable_tuple(Scalar::Float(Float(3.0)))
+    );
 }
