@@ -14,8 +14,8 @@ pub(super) const FIRST_FRAME: u64 = 5;
 pub(super) const SEGMENT_HEADER_BYTES: usize = 32;
 /// Number of zeros after the last frame.
 const TRAILING_ZEROS: usize = 1024;
-/// Frames with a higher log index are not applied to the [`WalIndex`]. They would only make it allocate many placeholders,
-/// and a unit test already covers the limit on placeholders.
+/// Frames with a higher log index are not applied to the [`WalIndex`]. They would only make it allocate many
+/// placeholders, and a unit test already covers the limit on placeholders.
 const MAX_ENTRY_INDEX: u64 = 1 << 12;
 
 /// Fuzzes the encoding and decoding of frames, and the index.

@@ -111,6 +111,7 @@ impl<'a> PendingChanges<'a> {
             || matches!(&operation, Command::Delete(delete) if delete.is_partial);
         let is_delete = matches!(operation, Command::Delete(_));
         let mut outcome = self.execute_remaining(uid, index, operation, &stored, &known_effects)?;
+        // A request ID with a scope is valid across collections, so report the collection of the first attempt.
         if is_delete && request_scope != 0 {
             outcome.collection_uid = stored.first().map_or(uid, |first| first.collection_uid);
         }
@@ -126,6 +127,7 @@ impl<'a> PendingChanges<'a> {
                 fingerprint,
                 parts,
                 is_partial,
+                // Only outcomes that are imported from another group have a nonzero position.
                 position: 0,
             };
             outcomes::add(&mut self.staged.batch, stored, new_outcome);

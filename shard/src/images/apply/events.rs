@@ -82,7 +82,8 @@ impl PendingChanges<'_> {
     // RENAME: import_events
     pub(super) fn adopt_events(&mut self, uid: u64, command: AdoptEvents) -> Result<ImageOutcome, StateError> {
         let schema = command.schema.unwrap_or_default();
-        if schema.last_id == 0 || is_malformed(&schema, &[]) || command.events.len() > RECORDS_PER_COMMAND {
+        let is_schema_missing = schema.last_id == 0;
+        if is_schema_missing || is_malformed(&schema, &[]) || command.events.len() > RECORDS_PER_COMMAND {
             return Ok(rejected(ImageRejection::Invalid));
         }
         match self.set_schema(uid, &schema) {

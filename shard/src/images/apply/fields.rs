@@ -104,7 +104,8 @@ impl PendingChanges<'_> {
             }
         };
         let records: Vec<_> = command.values.iter().map(to_record).collect();
-        if schema.last_id == 0 || is_malformed(&schema, &records) {
+        let is_schema_missing = schema.last_id == 0;
+        if is_schema_missing || is_malformed(&schema, &records) {
             return Ok(rejected(ImageRejection::Invalid));
         }
         if let Err(reason) = self.set_current_schema(uid, &schema) {

@@ -67,8 +67,8 @@ pub(super) fn apply(
     Ok(outcomes)
 }
 
-/// Writes the changes of all entries up to log index `applied_index`, and makes them visible. The caller holds the apply
-/// lock.
+/// Writes the changes of all entries up to log index `applied_index`, and makes them visible. The caller holds the
+/// apply lock.
 fn commit(
     data: &ReplicaData,
     changes: PendingChanges<'_>,

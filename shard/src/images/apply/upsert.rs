@@ -42,7 +42,8 @@ impl PendingChanges<'_> {
             ..
         } = upsert;
         let schema = schema.unwrap_or_default();
-        if schema.last_id == 0 || is_malformed(&schema, &records) {
+        let is_schema_missing = schema.last_id == 0;
+        if is_schema_missing || is_malformed(&schema, &records) {
             return Ok(rejected(ImageRejection::Invalid));
         }
         if !records.iter().all(|record| self.slots.is_writable(slot_of(&record.id))) {

@@ -139,7 +139,9 @@ impl ImageState {
         for doc in selection.keys_after(cursor).take(limit) {
             matches.push((doc, snapshot.images().known_record(doc)?.id));
         }
-        let after_cursor = selection.count(cursor.saturating_add(1)..=DocId::MAX, usize::MAX);
+        // A selection counts exactly, and ignores the key count that other allow lists use for an estimate.
+        let unused_key_count = usize::MAX;
+        let after_cursor = selection.count(cursor.saturating_add(1)..=DocId::MAX, unused_key_count);
         Ok((matches, after_cursor.saturating_sub(limit)))
     }
 

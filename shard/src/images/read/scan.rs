@@ -57,7 +57,7 @@ impl Snapshot {
     /// Scans the documents after the cursor, oldest first.
     // RENAME: scan_for_backfill
     pub(crate) fn scan(&self, scan: &Scan) -> Result<ScanResult, StateError> {
-        self.collect_lacking(self.images().scan(scan.cursor.saturating_add(1), &[]), scan)
+        self.collect_lacking(self.images().scan_without_values(scan.cursor.saturating_add(1)), scan)
     }
 
     /// Scans the documents before the cursor, newest first. [`ScanResult::remaining`] is meaningless in the result.
@@ -125,7 +125,7 @@ impl Snapshot {
         }
 
         let mut count = 0;
-        for document in self.images().scan(0, &[]) {
+        for document in self.images().scan_without_values(0) {
             let Document { doc, record, .. } = document?;
             if slots.contains(slot_of(&record.id)) && self.lacks(field, doc)? {
                 count += 1;

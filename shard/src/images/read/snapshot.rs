@@ -24,7 +24,8 @@ use crate::store::TableView;
 
 /// A consistent view of one collection, unaffected by entries that are applied later.
 ///
-/// An open snapshot retains old data in the store (see [`crate::store::Table::snapshot_view`]), so it should be short-lived.
+/// An open snapshot retains old data in the store (see [`crate::store::Table::snapshot_view`]), so it should be
+/// short-lived.
 pub(crate) struct Snapshot {
     /// Keeps the table on disk, even if a Raft snapshot replaces the replica's state.
     pub(super) data: Arc<ReplicaData>,

@@ -76,8 +76,8 @@ impl ReplicaData {
     /// Returns a view of a collection at the last published index.
     ///
     /// # Errors
-    /// Returns [`StateError::Dropped`] if the collection is dropped. A caller with a stale cluster map may not know
-    /// that.
+    /// Returns [`StateError::CollectionDropped`] if the collection is dropped. A caller with a stale cluster map may
+    /// not know that.
     pub(in crate::images) fn view(&self, uid: u64) -> Result<CollectionView, StateError> {
         let published = self.published.lock();
         let collection = self.collections.stored(uid).unwrap_or_else(|| {

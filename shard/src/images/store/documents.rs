@@ -245,6 +245,11 @@ impl Images<'_, TableView> {
         }))
     }
 
+    /// Iterates over the documents from `first` on, in ascending order, without loading their values.
+    pub(in crate::images) fn scan_without_values(&self, first: DocId) -> Documents {
+        self.scan(first, &[])
+    }
+
     /// Iterates over the documents before `end`, newest first, without loading their values.
     // RENAME: scan_reverse
     pub(in crate::images) fn scan_back(&self, end: DocId) -> Documents {

@@ -89,6 +89,7 @@ pub(in crate::images) fn between(
     after: u64,
     until: u64,
 ) -> impl Iterator<Item = Result<StoredOutcome, StateError>> + Send + use<> {
+    // Position 0 is the first outcome of a log entry.
     let first = keys::outcome(after.saturating_add(1), 0);
     let end = keys::outcome(until.max(after).saturating_add(1), 0);
     table.range(first..end).map(|entry| read_message("outcome", &entry?.1))
@@ -104,14 +105,15 @@ pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
         return read_u64("index", &value);
     }
 
-    for outcome in between(&table.view(), 0, u64::MAX) {
+    let forgotten_index: u64 = 0;
+    for outcome in between(&table.view(), forgotten_index, u64::MAX) {
         let outcome = outcome?;
-        let request_outcomes = find_by_request(&**table, 0, scope_of(&outcome), &outcome.request_id)?;
+        let request_outcomes = find_by_request(&**table, forgotten_index, scope_of(&outcome), &outcome.request_id)?;
         let mut batch = Batch::default();
         add(&mut batch, request_outcomes, outcome);
         table.apply(batch)?;
     }
 
-    table.insert(keys::FORGOTTEN, with_checksum(&0u64.to_be_bytes()))?;
-    Ok(0)
+    table.insert(keys::FORGOTTEN, with_checksum(&forgotten_index.to_be_bytes()))?;
+    Ok(forgotten_index)
 }

@@ -20,7 +20,7 @@ impl ImageState {
     /// Opens a snapshot for a backup of the fields listed in `header`. The caller fills in the node ID of the response.
     ///
     /// # Errors
-    /// - [`StateError::Dropped`] if the collection is dropped.
+    /// - [`StateError::CollectionDropped`] if the collection is dropped.
     /// - [`StateError::FieldDropped`] if the group has seen a schema change that `header` lacks.
     /// - [`StateError::TooManyBackups`] if `tenant` has too many open snapshots.
     // RENAME: begin_backup

@@ -97,7 +97,7 @@ impl ImageState {
             next: (collection.uid + 1, 0),
         };
         let first_doc = if collection.uid == uid { start_doc } else { 0 };
-        for (scanned, document) in images.scan(first_doc, &[]).enumerate() {
+        for (scanned, document) in images.scan_without_values(first_doc).enumerate() {
             let Document { doc, record, .. } = document?;
             if scanned == MAX_SCANNED || purge.ids.len() == MAX_BATCH_ENTRIES {
                 purge.next = (collection.uid, doc);
@@ -280,7 +280,7 @@ impl ChangeReader<'_> {
 
     /// Reads the documents created during the pass, and returns whether they were read to the end.
     fn read_documents(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
-        for (scanned, document) in images.scan(self.cursor.key + 1, &[]).enumerate() {
+        for (scanned, document) in images.scan_without_values(self.cursor.key + 1).enumerate() {
             let Document { doc, record, .. } = document?;
             if keys::index_of(doc) > self.cursor.until {
                 break;

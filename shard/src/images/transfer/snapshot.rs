@@ -247,7 +247,7 @@ impl Receiver {
             Item::End(end) if end.records == self.record_count => self.has_ended = true,
             Item::End(end) => {
                 return Err(damaged(format!(
-                    "it has {} records of {}",
+                    "received {} records, but expected {}",
                     self.record_count, end.records
                 )));
             }
