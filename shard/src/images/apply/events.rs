@@ -56,7 +56,7 @@ impl Writer<'_, '_> {
 
 impl PendingChanges<'_> {
     /// Removes expired events, and the events of deleted subscriptions.
-    // RENAME: remove_events
+    // RENAME: delete_events
     pub(super) fn forget_events(&mut self, uid: u64, command: ForgetEvents) -> Result<ImageOutcome, StateError> {
         // Each replica removes the events of a dropped collection at its own pace, so they must not be read here.
         if self.is_dropped(uid) != Some(false) {
