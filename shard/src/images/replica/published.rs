@@ -7,7 +7,7 @@
 //! - The attribute index is updated in place, under its write lock, as the batch is published. A read therefore
 //!   evaluates its filters while it takes its snapshot, holding the read lock.
 //! - A vector index receives new values before the batch is published, and reads ignore versions that are too new. It
-//!   keeps removed values until all earlier reads have finished.
+//!   keeps removed values, marked as *retired*, until all earlier reads have finished.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -33,6 +33,7 @@ const ATTRIBUTE_LOCK_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A consistent view of one collection at one applied index.
 pub(in crate::images) struct CollectionView {
+    // RENAME: applied_index
     pub(in crate::images) applied: u64,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) table: TableView,
@@ -41,12 +42,14 @@ pub(in crate::images) struct CollectionView {
     /// `None` until the first write to the collection.
     pub(in crate::images) indexes: Option<Arc<Indexes>>,
     pub(in crate::images) vectors: BTreeMap<FieldId, Arc<VectorIndex>>,
-    /// Keeps values that are removed later in the vector indexes, for as long as this view exists.
+    /// While this lease exists, the vector indexes keep every value that the view can see, even if a later write
+    /// removes it.
     _lease: Arc<()>,
 }
 
 /// The effects of a batch of log entries, ready to be published.
 pub(in crate::images) struct PreparedBatch {
+    // RENAME: applied_index
     pub(in crate::images) applied: u64,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) batch: Batch,
@@ -65,6 +68,7 @@ impl ReplicaData {
     }
 
     /// The log index of the last published entry.
+    // RENAME: applied_index
     pub(in crate::images) fn applied(&self) -> u64 {
         self.published.lock().applied
     }
@@ -72,8 +76,8 @@ impl ReplicaData {
     /// Returns a view of a collection at the last published index.
     ///
     /// # Errors
-    /// Returns [`StateError::Dropped`] if the collection is dropped. A caller with a stale cluster map may not know
-    /// that.
+    /// Returns [`StateError::CollectionDropped`] if the collection is dropped. A caller with a stale cluster map may
+    /// not know that.
     pub(in crate::images) fn view(&self, uid: u64) -> Result<CollectionView, StateError> {
         let published = self.published.lock();
         let collection = self.collections.stored(uid).unwrap_or_else(|| {
@@ -101,9 +105,10 @@ impl ReplicaData {
         })
     }
 
-    /// Returns a view like [`Self::view`], and the result of running `select` on the attribute index at the same index.
+    /// Returns a view like [`Self::view`], and the result of running `select` on the attribute index as of that view.
     ///
     /// The attribute index is read-locked while `select` runs, which delays or defers updates to it.
+    // RENAME: view_and_select
     pub(in crate::images) fn view_with<T>(
         &self,
         uid: u64,
@@ -141,7 +146,7 @@ impl ReplicaData {
     /// Writes a batch to the table and the indexes, and makes it visible to new reads. The caller holds the apply lock.
     pub(in crate::images) fn publish(&self, next: PreparedBatch) -> Result<(), StateError> {
         let PreparedBatch {
-            applied,
+            applied: applied_index,
             slots,
             batch,
             removed_bytes,
@@ -157,7 +162,13 @@ impl ReplicaData {
 
         let mut retired = Vec::new();
         for (indexes, changes) in indexes.iter().zip(index_changes.values()) {
-            self.change_vectors(indexes, &collections[&indexes.uid], changes, applied, &mut retired)?;
+            self.update_vector_indexes(
+                indexes,
+                &collections[&indexes.uid],
+                changes,
+                applied_index,
+                &mut retired,
+            )?;
         }
 
         // Reads keep using a snapshot of the old table until the batch is published.
@@ -168,17 +179,17 @@ impl ReplicaData {
         let mut attribute_locks = Vec::new();
         let deadline = Instant::now() + ATTRIBUTE_LOCK_TIMEOUT;
         for (indexes, changes) in indexes.iter().zip(index_changes.into_values()) {
-            if indexes.defer(applied, changes, &self.table)
+            if indexes.defer(applied_index, changes, &self.table)
                 && let Some(mut attributes) = indexes.attributes.try_write_until(deadline)
             {
-                indexes.catch_up(&mut attributes, applied)?;
+                indexes.catch_up(&mut attributes, applied_index)?;
                 attribute_locks.push(attributes);
             }
         }
 
         let mut published = self.published.lock();
         let dropped_indexes = self.collections.update(collections.into_values());
-        published.applied = applied;
+        published.applied = applied_index;
         published.slots = slots;
         published.table = None;
         // New reads get a new lease, so the old one expires when the last earlier read finishes.
@@ -201,12 +212,12 @@ impl ReplicaData {
 
     /// Inserts new embeddings into the vector indexes. Marks removed embeddings as retired, and appends them to
     /// `retired`.
-    fn change_vectors(
+    fn update_vector_indexes(
         &self,
         indexes: &Indexes,
         stored: &StoredCollection,
         changes: &[IndexChange],
-        applied: u64,
+        applied_index: u64,
         retired: &mut Vec<(Weak<VectorIndex>, ValuePlace)>,
     ) -> Result<(), StateError> {
         for change in changes {
@@ -220,7 +231,7 @@ impl ReplicaData {
                         .insert(doc, value.version, &open_embeddings(&value.bytes)?);
                 }
                 IndexChange::RemoveEmbeddings { field, version } if let Some(vector) = indexes.vector(field) => {
-                    vector.retire(version, applied);
+                    vector.retire(version, applied_index);
                     retired.push((Arc::downgrade(&vector), (indexes.uid, field, version)));
                 }
                 _ => {}
@@ -233,9 +244,11 @@ impl ReplicaData {
     pub(in crate::images) fn remove_retired(&self) {
         let mut retired = self.retired.lock();
         while let Some(Retired { values, .. }) = retired.pop_front_if(|oldest| oldest.lease.strong_count() == 0) {
-            for (vector, place @ (_, _, version)) in values {
-                // Evict the value first. A read that no longer finds it marked as retired must then check the table.
-                self.cache.remove(place);
+            for (vector, cache_key) in values {
+                let (_, _, version) = cache_key;
+                // Evict the value from the cache first. Removing it from the index also clears its retired mark, after
+                // which a read would mistake a cached copy for a live value.
+                self.cache.remove(cache_key);
                 if let Some(vector) = vector.upgrade() {
                     vector.remove(version);
                 }
