@@ -1,12 +1,12 @@
-//! Deliberate faults, to show that the tests detect them. Only builds with the feature `broken` contain them; no other
-//! feature and no release includes it. The environment variable `OMMA_BROKEN` chooses the fault.
+//! Deliberate faults, which verify that the tests can detect bugs. The faults exist only in builds with the Cargo
+//! feature `broken`, which releases never enable. The environment variable `OMMA_BROKEN` selects the fault.
 
 /// Returns whether the fault `name` is enabled in this process.
 fn is_enabled(name: &str) -> bool {
     cfg!(feature = "broken") && std::env::var_os("OMMA_BROKEN").is_some_and(|fault| fault == name)
 }
 
-/// `stale-reads`: a replica serves what it has applied, without checking that it is fresh.
+/// `stale-reads`: a replica serves reads without checking that it is up to date.
 pub(crate) fn serves_stale_reads() -> bool {
     is_enabled("stale-reads")
 }
@@ -18,6 +18,7 @@ pub(crate) fn skips_fsync() -> bool {
 
 /// `forgotten-outcomes`: the node forgets the outcomes of some requests, so that their retries take effect again.
 pub(crate) fn forgets_outcome(request_id: &str) -> bool {
+    // The sum of the ID's bytes selects a quarter of the requests.
     is_enabled("forgotten-outcomes") && request_id.bytes().fold(0u8, u8::wrapping_add).is_multiple_of(4)
 }
 

@@ -18,6 +18,9 @@ use crate::runtime::cores;
 use omma_encoder::{Device, EncoderConfig, ModelSource};
 use omma_index::{DEFAULT_CODES_ABOVE_BYTES, DEFAULT_EXACT_BELOW, DEFAULT_SEGMENT_ROWS, Quantization};
 
+/// Without `--memory-limit-mib`, each cache defaults to at most the total memory divided by this.
+const CACHE_MEMORY_DIVISOR: u64 = 32;
+
 /// Flags of a shard node.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShardArgs {
@@ -238,7 +241,7 @@ pub struct ShardConfig {
     pub images: ImagesConfig,
     /// Free disk space.
     pub disk_space: DiskSpace,
-    /// Size of each store's cache, in bytes. The cache of embeddings for searches has the same size.
+    /// The size of the store's cache, in bytes. The cache of embeddings for searches has the same size.
     pub cache_bytes: usize,
     /// The settings of the encoder.
     pub encoder: EncoderConfig,
@@ -266,7 +269,7 @@ impl ShardArgs {
         let max_cache_bytes = process_memory
             .total()
             .filter(|_| self.memory_limit_mib.is_none())
-            .map_or(usize::MAX, |total| (total / 32) as usize);
+            .map_or(usize::MAX, |total| (total / CACHE_MEMORY_DIVISOR) as usize);
         let cache_bytes = self
             .cache_mib
             .map_or(memory.cache.min(max_cache_bytes), |mib| mib << 20);

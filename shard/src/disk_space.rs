@@ -35,6 +35,7 @@ pub struct DiskFull {
 pub struct DiskSpace {
     folder: PathBuf,
     /// Bytes that must stay free.
+    // RENAME: reserve_bytes
     pub(crate) reserve: u64,
     /// Overrides the measured free space in tests.
     free_override: Option<u64>,
@@ -57,12 +58,14 @@ impl DiskSpace {
     }
 
     /// Returns the free bytes available to this process, or `None` if they cannot be measured.
+    // RENAME: free_bytes
     pub(crate) fn free(&self) -> Option<u64> {
         let bytes = |disk: StatVfs| disk.f_bavail.saturating_mul(disk.f_frsize);
         self.free_override.or_else(|| statvfs(&self.folder).ok().map(bytes))
     }
 
     /// Classifies the space that is left for new images. `Ample` means at least 125% of the reserve.
+    // RENAME: level
     pub(crate) fn assess(&self) -> DiskSpaceLevel {
         match self.free() {
             Some(free) if free < self.reserve => DiskSpaceLevel::None,
@@ -72,11 +75,13 @@ impl DiskSpace {
     }
 
     /// Checks whether new images may be written.
+    // RENAME: check_room_for_images
     pub(crate) fn check_for_images(&self) -> Result<(), DiskFull> {
         self.check_free(self.reserve)
     }
 
     /// Checks whether an optional file of `bytes` may be written, such as a checkpoint.
+    // RENAME: check_room_for_optional_file
     pub(crate) fn check_for_file(&self, bytes: u64) -> Result<(), DiskFull> {
         if self.reserve == 0 {
             Ok(())
@@ -86,6 +91,7 @@ impl DiskSpace {
     }
 
     /// Checks whether `bytes` of a model may be written. They must leave room for new images.
+    // RENAME: check_room_for_model
     pub(crate) fn check_for_model(&self, bytes: u64) -> Result<(), DiskFull> {
         if self.reserve == 0 {
             Ok(())
@@ -95,11 +101,13 @@ impl DiskSpace {
     }
 
     /// Checks whether the log may grow.
+    // RENAME: check_room_for_log
     pub(crate) fn check_for_log(&self) -> Result<(), DiskFull> {
         self.check_free(self.reserve / 4)
     }
 
-    /// Passes if the free space cannot be measured: the write itself then reports what is wrong.
+    /// Checks that `required` bytes are free. Also succeeds if the free space cannot be measured, because the write
+    /// itself will then report any problem.
     fn check_free(&self, required: u64) -> Result<(), DiskFull> {
         match self.free() {
             Some(free) if free < required => Err(DiskFull {

@@ -7,6 +7,7 @@ use crate::group::state_machine::StateError;
 const FORMAT_VERSION: u8 = 1;
 const CRC_BYTES: usize = 4;
 
+/// Returns the error for corrupt stored data. `what` describes the data.
 pub(crate) fn damaged(what: &str, reason: impl Into<String>) -> StateError {
     StateError::Damaged {
         what: what.to_owned(),

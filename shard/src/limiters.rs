@@ -2,7 +2,7 @@
 //! crates manage their own queues.
 //!
 //! A [`FairSemaphore`] shares one pool of permits among all clients, whereas [`ClientSemaphores`] gives each client a
-//! separate pool.
+//! separate pool. A client is a tenant, or another caller that must not be able to starve the others.
 
 use std::sync::Arc;
 
@@ -87,15 +87,15 @@ impl ProposalLimiters {
     }
 }
 
-/// The limiters for concurrent job steps, by kind of job.
+/// The limiters for concurrent job steps, by kind of job. One tenant can hold half of a [`FairSemaphore`]'s permits.
 pub(crate) struct JobLimiters {
-    /// A tenant gets two permits, so that one step keeps the encoders busy while the other reads.
+    /// Backfills. A tenant gets two permits, so that one step keeps the encoders busy while another reads the store.
     pub(crate) backfills: FairSemaphore,
     /// Updates and deletions by filter.
     pub(crate) filter_jobs: FairSemaphore,
     /// One permit for each collection in each shard group, which serializes the steps of `filter_jobs`.
     pub(crate) filter_steps: ClientSemaphores,
-    /// Searches for duplicates. A tenant gets one permit, because these searches have the priority of requests.
+    /// Searches for duplicates. A tenant gets only one permit, because these searches compete with client requests.
     pub(crate) matches: FairSemaphore,
     /// Steps that form groups of duplicates.
     pub(crate) groupings: FairSemaphore,
@@ -103,7 +103,7 @@ pub(crate) struct JobLimiters {
 
 impl JobLimiters {
     pub(crate) fn new() -> Self {
-        // The quota on jobs bounds the queues.
+        // The queues need no limit, because the number of jobs is limited by a quota.
         let semaphore = |permits| FairSemaphore::new(permits, usize::MAX);
         Self {
             backfills: semaphore(4),

@@ -22,7 +22,7 @@ use crate::metrics::REJECTED;
 /// How long a node's report stays valid. Reports expire because the node may have failed.
 const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
-/// The tenants that have reached a storage limit on a node, by name.
+/// The tenants that have reached a storage limit on a node, keyed by tenant name.
 pub(crate) type QuotaViolations = BTreeMap<String, QuotaViolation>;
 
 /// A node's list of the tenants that have reached a storage limit.
@@ -32,6 +32,7 @@ struct Report {
 }
 
 /// Maps collections to their tenants, and tracks which tenants have reached a storage limit on which node.
+// RENAME: TenantAccounts
 pub(crate) struct Accounts {
     metadata: MetadataStateMachine,
     /// The latest report of this node and of each peer. Empty reports are not kept.
@@ -55,14 +56,16 @@ impl Accounts {
             .map(read)
     }
 
-    /// Returns the client ID under which work on a collection waits in fair queues: the ID of its tenant, or `uid` if
-    /// the collection is unknown.
+    /// Returns the client ID that fair queues use to schedule work on the collection `uid`. This is the ID of the
+    /// collection's tenant. If the collection is unknown, it is `uid` itself.
+    // RENAME: client_id_for_collection
     pub(crate) fn client_of(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::for_collection(entry)))
             .unwrap_or(uid)
     }
 
     /// Replaces the report of `node`, and removes all expired reports.
+    // RENAME: record_violations
     pub(crate) fn report(&self, node: NodeId, violations: QuotaViolations) {
         let mut reports = self.reports.lock();
         let received_at = Instant::now();
@@ -89,6 +92,7 @@ impl Accounts {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED`, `MEMORY_FULL` or `DISK_FULL` if the tenant has reached a limit on one of those nodes.
+    // RENAME: check_storage_limits
     pub(crate) fn check(&self, uid: u64, is_affected: impl Fn(NodeId) -> bool) -> Result<(), ApiError> {
         let reports = self.reports.lock();
         for (node, report) in reports.iter() {

@@ -1,7 +1,7 @@
 //! Decides which tenants have reached a limit on the memory or the disk of a node.
 //!
-//! There are two limits: an optional fixed quota for each tenant, and a reserve of free space that large tenants must
-//! leave to small ones.
+//! There are two limits. The first is an optional fixed quota for each tenant. The second is the reserve: the last
+//! `--tenant-reserve-percent` of a node's capacity, which only small tenants may use.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +12,23 @@ use omma_proto::internal::v1::quota_violation::Limit;
 use super::QuotaViolations;
 
 const MIB: u64 = 1 << 20;
-/// Once only the reserve is left, a tenant's limit is the free space divided by this, so the largest tenants stop
-/// first.
+/// When the free space falls below the reserve, each tenant is limited to `free space / RESERVE_DIVISOR`. The limit
+/// shrinks as the node fills up, so the writes of the largest tenants are rejected first.
 const RESERVE_DIVISOR: u64 = 4;
 /// The reserve never limits a tenant that uses at most this much.
 const SMALL_TENANT_BYTES: u64 = MIB;
 
 /// The usage and the limits of a node's memory or disk.
 #[derive(Debug, Clone, Copy)]
+// RENAME: ResourceUsage
 pub(crate) struct Space {
+    /// True for memory, and false for the disk.
     pub(crate) is_memory: bool,
     /// The bytes that the node uses.
+    // RENAME: used_bytes
     pub(crate) used: u64,
     /// The bytes that are left until the node rejects the writes of all tenants.
+    // RENAME: free_bytes
     pub(crate) free: u64,
     /// The most that one tenant may use.
     pub(crate) quota_mib: Option<u64>,
@@ -33,7 +37,7 @@ pub(crate) struct Space {
 }
 
 impl Space {
-    fn is_within_reserve(self) -> bool {
+    fn is_free_space_below_reserve(self) -> bool {
         let capacity = self.used.saturating_add(self.free);
         self.free < capacity / 100 * self.reserve_percent
     }
@@ -42,12 +46,12 @@ impl Space {
     /// only if a limit can apply. The empty name stands for collections without a tenant, which are never limited.
     pub(crate) fn violations<'a>(self, measure: impl FnOnce() -> BTreeMap<&'a str, u64>) -> QuotaViolations {
         let mut violations = QuotaViolations::new();
-        if self.quota_mib.is_none() && !self.is_within_reserve() {
+        if self.quota_mib.is_none() && !self.is_free_space_below_reserve() {
             return violations;
         }
 
         let usage_by_tenant = measure();
-        let enforces_reserve = self.is_within_reserve() && usage_by_tenant.len() > 1;
+        let enforces_reserve = self.is_free_space_below_reserve() && usage_by_tenant.len() > 1;
         let reserve_limit_bytes = (self.free / RESERVE_DIVISOR).max(SMALL_TENANT_BYTES);
         for (tenant, used_bytes) in usage_by_tenant {
             if tenant.is_empty() {

@@ -1,8 +1,8 @@
 //! Estimates how expensive a command is for the replicas that apply it.
 //!
-//! A group applies its commands sequentially, so a tenant may only have commands up to a [`BUDGET`] in flight in each
-//! group. Its other commands wait outside the log, where they do not delay other tenants. One unit of cost is a KiB of
-//! data or one key in the store.
+//! A shard group applies its commands sequentially, so expensive commands delay all tenants. The total cost of a
+//! tenant's in-flight commands is therefore limited to [`BUDGET`] in each group. Further commands wait before they
+//! enter the Raft log. One unit of cost is a KiB of data or one key in the store.
 
 use omma_proto::internal::v1::UpsertRecord;
 use omma_proto::internal::v1::image_command::Command;
@@ -14,7 +14,7 @@ pub(crate) const BUDGET: u32 = 8192;
 const COMMAND_COST: usize = 32;
 /// The cost of an image's keys, and of its rows in the indexes.
 const IMAGE_COST: usize = 8;
-/// The cost of an event's key and digest.
+/// The cost of storing and hashing one subscription event.
 const EVENT_COST: usize = 2;
 const KIB: usize = 1024;
 

@@ -44,7 +44,7 @@ impl Admission {
 
         replica.read_barrier(Barrier::Linearizable, deadline).await?;
         let metadata = self.cluster.metadata.current();
-        // The dry run holds the permit, even if the caller is cancelled.
+        // Move the permit into the dry run, so that it stays held even if the caller is cancelled.
         let (bytes, dry_run, permit) = blocking(move || {
             let bytes = command.encode_to_vec();
             let dry_run = quotas::dry_run(&metadata, command, &quotas);

@@ -116,15 +116,16 @@ impl Admission {
 
     /// Rejects new images if this node's disk is nearly full, or if no majority of voters has enough disk space.
     fn check_disk_space(&self, state: &GroupState) -> Result<(), ApiError> {
-        let full_peers = self.peer_pressure.peers_with_full_disks(&state.voters);
+        let peers_with_full_disks = self.peer_pressure.peers_with_full_disks(&state.voters);
         let message = match self.cluster.config.disk_space.check_for_images() {
             Err(error) => error.to_string(),
-            Ok(()) if can_acknowledge(state.voters.len(), full_peers.len()) => return Ok(()),
+            Ok(()) if can_acknowledge(state.voters.len(), peers_with_full_disks.len()) => return Ok(()),
             Ok(()) => {
-                let full_peers: Vec<String> = full_peers.iter().map(|node| format!("{node:x}")).collect();
+                let peers_with_full_disks: Vec<String> =
+                    peers_with_full_disks.iter().map(|node| format!("{node:x}")).collect();
                 format!(
                     "the disks of the nodes {} are nearly full: free up space on them",
-                    full_peers.join(", ")
+                    peers_with_full_disks.join(", ")
                 )
             }
         };
@@ -154,9 +155,9 @@ async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Dea
         .with("unindexed", unindexed))
 }
 
-/// Returns whether a majority of `voters` can acknowledge a write if `full_peers` of them are out of disk space.
-fn can_acknowledge(voters: usize, full_peers: usize) -> bool {
-    full_peers == 0 || voters.saturating_sub(full_peers) * 2 > voters
+/// Returns whether a majority of `voters` has the disk space to acknowledge a write.
+fn can_acknowledge(voters: usize, peers_with_full_disks: usize) -> bool {
+    peers_with_full_disks == 0 || voters.saturating_sub(peers_with_full_disks) * 2 > voters
 }
 
 #[cfg(test)]
@@ -164,12 +165,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_write_waits_for_the_index_but_leaves_its_caller_time() {
+    async fn a_write_waits_for_indexing_for_at_most_a_quarter_of_its_timeout() {
         // The backlog shrinks by one image between two polls.
         let wait = async |backlog: usize, milliseconds| {
             let polls = std::cell::Cell::new(0);
             let deadline = Deadline::after(Duration::from_millis(milliseconds));
-            let outcome = wait_for_index(|| backlog - polls.replace(polls.get() + 1), 100, deadline).await;
+            let shrinking_backlog = || {
+                let previous_polls = polls.get();
+                polls.set(previous_polls + 1);
+                backlog - previous_polls
+            };
+            let outcome = wait_for_index(shrinking_backlog, 100, deadline).await;
             (outcome.err().map(|error| error.reason), polls.get())
         };
         assert_eq!(
@@ -182,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_must_have_room() {
+    fn a_majority_must_have_disk_space() {
         assert!(can_acknowledge(3, 0) && can_acknowledge(3, 1) && !can_acknowledge(3, 2));
         assert!(can_acknowledge(2, 0) && !can_acknowledge(2, 1));
         assert!(can_acknowledge(1, 0) && can_acknowledge(0, 0) && can_acknowledge(5, 2) && !can_acknowledge(5, 3));

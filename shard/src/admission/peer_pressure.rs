@@ -23,7 +23,7 @@ struct Report {
 }
 
 impl PeerPressure {
-    /// Records the resource state that a peer sent along with its digests.
+    /// Records a peer's disk and memory state, which is piggybacked on the periodic comparison of replica digests.
     pub(crate) fn record(&self, peer: NodeId, response: &GetDigestsResponse) {
         let report = Report {
             received_at: Instant::now(),

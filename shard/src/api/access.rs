@@ -130,17 +130,17 @@ pub(super) async fn authorize_and_serve(
     }
 
     let address = info.map(|info| info.address);
-    let holder = kind.map_or("not a peer certificate", PeerKind::uri);
+    let peer_kind = kind.map_or("not a peer certificate", PeerKind::uri);
     if let Some(LogPermit { skipped }) = REJECTION_LOG_LIMIT.try_acquire() {
         tracing::warn!(
             ?address,
-            holder,
+            peer_kind,
             path,
             skipped,
             "rejected a request that the caller's certificate does not allow"
         );
     }
-    let message = format!("the caller's certificate ({holder}) does not allow {path}");
+    let message = format!("the caller's certificate ({peer_kind}) does not allow {path}");
     Ok(ApiError::new(Reason::PermissionDenied, message).to_status().into_http())
 }
 

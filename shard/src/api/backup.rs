@@ -15,8 +15,8 @@ use crate::replicas::propose::{command_for, upsert_records};
 use crate::replicas::split;
 use crate::runtime::blocking;
 
-/// The approximate size of the records in one response. It is far below the message limit, so a large record still
-/// fits.
+/// The approximate size of the records in one response. It is far below the message size limit, because the last record
+/// of a page may exceed it.
 const PAGE_BYTES: usize = 4 << 20;
 
 impl ShardApi {

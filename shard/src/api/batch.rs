@@ -1,4 +1,5 @@
-//! Converts the images of an upsert into records, as many as the deadline allows.
+//! Converts the images of an upsert into records, which hold the computed field values that Raft replicates. If the
+//! deadline passes, the images that were finished in time are still stored.
 
 use futures::StreamExt;
 use omma_common::error::{ApiError, Reason};
@@ -26,7 +27,8 @@ impl Batch {
     /// a timeout, an overloaded encoder or a killed decoder.
     ///
     /// # Errors
-    /// Any other error fails the whole request, so that it is retried. So does a transient error if no image succeeded.
+    /// Any other error fails the whole request, so that it is retried. A transient error also fails the whole request
+    /// if no image succeeded.
     pub(super) async fn prepare(builder: &RecordBuilder<'_>, images: Vec<NewImage>) -> ApiResult<Self> {
         let wants_duplicates: Vec<_> = images.iter().map(|image| image.find_duplicates).collect();
         let mut batch = Self::default();
@@ -98,8 +100,8 @@ fn is_transient(reason: Reason) -> bool {
     )
 }
 
-/// Returns whether the error of the image at `position` fails the whole request. An overloaded encoder does so only for
-/// the first image, when no work has been done yet.
+/// Returns whether the error of the image at `position` fails the whole request. An overloaded encoder fails the
+/// request only at the first image, when no work has been done yet.
 fn fails_request(reason: Reason, position: usize) -> bool {
     match reason {
         Reason::Overloaded => position == 0,

@@ -14,14 +14,15 @@ use omma_proto::v1::DuplicatesOfImage;
 use super::read::barrier;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::cluster::remote_collection::Purpose;
-use crate::features::duplicates::{Finder, Subject, changes, kept_copies};
+use crate::features::duplicates::{DedupImage, DuplicateFinder, changes, kept_copies};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
 use crate::inference::count_rejection;
 use crate::runtime::blocking;
 
 impl ShardApi {
-    /// Finds the duplicates of the request's images, which may belong to any collection, and of its image file.
+    /// Finds the duplicates of each query image. A query image is either one of `request.images`, which may come from
+    /// any collection, or the image file in `request.content`.
     pub(super) async fn match_images(
         &self,
         request: MatchImagesRequest,
@@ -36,15 +37,16 @@ impl ShardApi {
         } = request;
         let node = &*self.node;
         let (_, header) = self.local_replica(header)?;
-        let finder = Finder::new(node, header, Purpose::Request { client }, deadline)?;
+        let finder = DuplicateFinder::new(node, header, Purpose::Request { client }, deadline)?;
 
-        let mut subjects: Vec<_> = images
+        let mut query_images: Vec<_> = images
             .iter()
-            .map(|image| Subject::from_image(image, finder.field()))
+            .map(|image| DedupImage::from_image(image, finder.field()))
             .collect();
+        // An image is never reported as its own duplicate. The IDs of images from elsewhere must not trigger that rule.
         if !are_stored {
-            for subject in &mut subjects {
-                subject.id.clear();
+            for query_image in &mut query_images {
+                query_image.id.clear();
             }
         }
 
@@ -53,10 +55,11 @@ impl ShardApi {
             let model = finder.model_space().and_then(|space| node.models.get(space));
             let flow = Flow { client, urgent: true };
             let digest = blake3::hash(&content);
+            let with_thumbnail = true;
             let encoded = node
                 .inference
                 .encoder
-                .encode(content, model.as_slice(), flow, deadline, true)
+                .encode(content, model.as_slice(), flow, deadline, with_thumbnail)
                 .await
                 .inspect_err(count_rejection)?;
 
@@ -67,11 +70,12 @@ impl ShardApi {
             if let Some(embeddings) = encoded.embeddings.first() {
                 values.insert(finder.field(), embeddings.to_value());
             }
-            subjects.push(Subject::new("", digest.as_bytes(), &values, finder.field()));
+            // An uploaded file has no image ID.
+            query_images.push(DedupImage::new("", digest.as_bytes(), &values, finder.field()));
         }
 
         let ids = images.into_iter().map(|image| image.id).chain([String::new()]);
-        let results = finder.find_duplicates(subjects).await?.into_iter().zip(ids);
+        let results = finder.find_duplicates(query_images).await?.into_iter().zip(ids);
         Ok(MatchImagesResponse {
             results: results.map(|(result, id)| DuplicatesOfImage { id, ..result }).collect(),
         })
@@ -99,8 +103,9 @@ impl ShardApi {
         Ok(ChangeDuplicatesResponse { applied_index })
     }
 
-    /// Looks up which hidden images have a kept copy in this shard group.
-    pub(super) async fn kept_copies(
+    /// Looks up the kept copies in this shard group. A kept copy is the visible image that represents its hidden
+    /// duplicates in search results.
+    pub(super) async fn get_kept_copies(
         &self,
         mut request: GetKeptCopiesRequest,
         deadline: Deadline,
@@ -123,7 +128,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<LocateImageResponse> {
         let LocateImageRequest {
-            part,
+            part: query_image,
             thumbnails,
             client,
         } = request;
@@ -131,7 +136,7 @@ impl ShardApi {
             .node
             .inference
             .comparer
-            .locate(part, thumbnails, client, deadline)
+            .locate(query_image, thumbnails, client, deadline)
             .await?;
         Ok(LocateImageResponse {
             boxes: (0..)
@@ -152,7 +157,7 @@ pub(super) async fn find_duplicates(
         return Ok(vec![DuplicatesOfImage::default(); records.len()]);
     }
 
-    let finder = Finder::new(
+    let finder = DuplicateFinder::new(
         builder.node,
         builder.header.clone(),
         Purpose::Request {
@@ -160,14 +165,14 @@ pub(super) async fn find_duplicates(
         },
         builder.deadline,
     )?;
-    let subject = |(record, wants_duplicates): (&ApiResult<UpsertRecord>, &bool)| match record {
+    let to_query_image = |(record, wants_duplicates): (&ApiResult<UpsertRecord>, &bool)| match record {
         Ok(record) if *wants_duplicates => {
-            Subject::new(&record.id, &record.content_digest, &record.values, finder.field())
+            DedupImage::new(&record.id, &record.content_digest, &record.values, finder.field())
         }
-        _ => Subject::default(),
+        _ => DedupImage::default(),
     };
     let mut results = finder
-        .find_duplicates(records.iter().zip(wants_duplicates).map(subject).collect())
+        .find_duplicates(records.iter().zip(wants_duplicates).map(to_query_image).collect())
         .await?;
 
     for (result, is_requested) in results.iter_mut().zip(wants_duplicates) {

@@ -35,13 +35,14 @@ impl ShardApi {
             .ok_or_else(|| self.node.inference.model_not_loaded(space_id))?;
         let TextEmbedding {
             embedding,
-            unknown,
+            unknown: unknown_words,
             colors,
         } = model
             .embed_text(&request.text, request.client, deadline)
             .await
             .inspect_err(count_rejection)?;
 
+        // Images that have the colors named in the text are preferred.
         let boost = features::colors::filter(&colors);
         let common_words = omma_encoder::common_words(&request.text);
         let subject = match embedding {
@@ -50,7 +51,7 @@ impl ShardApi {
         };
         Ok(EncodeTextResponse {
             subject: Some(subject),
-            unknown_words: unknown,
+            unknown_words,
             boost,
             common_words,
         })

@@ -37,6 +37,7 @@ pub(super) fn unknown_group(group: GroupId) -> ApiError {
 }
 
 /// Returns the error for an internal request that lacks a required field.
+// RENAME: missing_field
 pub(super) fn missing(field: &str) -> ApiError {
     ApiError::field(field, "is missing")
 }

@@ -1,4 +1,5 @@
-//! Handles the RPCs for subscriptions and their events.
+//! Handles the RPCs for subscriptions. A subscription is a stored query, and each new image that matches it generates
+//! an event.
 
 use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
@@ -14,12 +15,14 @@ use crate::replicas::propose::upsert_records;
 use crate::runtime::blocking;
 
 impl ShardApi {
-    /// Tells a group about a new subscription, so that it rejects upserts that were not matched against it.
+    /// Tells a shard group about a new subscription. From then on, the group accepts an upsert only if its images were
+    /// checked against this subscription.
     pub(super) async fn announce(&self, request: AnnounceRequest, deadline: Deadline) -> ApiResult<AnnounceResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         let uid = header.collection_uid;
 
-        // Wait for the metadata first. A group that is ahead of the metadata would reject all upserts.
+        // Wait until this node's metadata contains the subscription. Otherwise the node could not check images against
+        // it, and the group would reject all upserts.
         let subscriptions = self
             .node
             .upserter
@@ -30,7 +33,7 @@ impl ShardApi {
             last_subscription_id: Some(subscriptions.last_id),
             ..upsert_records(&header, Vec::new())
         };
-        shard.propose("", uid, Command::Upsert(upsert), deadline).await?;
+        shard.propose_internal(uid, Command::Upsert(upsert), deadline).await?;
         Ok(AnnounceResponse {})
     }
 

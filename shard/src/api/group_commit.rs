@@ -1,5 +1,5 @@
-//! Group commit for bulk uploads: aligns proposals to a shared tick, so that images that leave the encoder one by one
-//! share an fsync of the log.
+//! Group commit for bulk uploads. The encoder finishes images one at a time, and proposing each one immediately would
+//! cost one fsync per image. Proposals therefore wait for the next tick of a shared clock, and share one fsync.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -14,6 +14,7 @@ static CLOCK_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// Waits for the next tick, unless that would slow the client down. `backlog` is the time that the encoder needs for
 /// the client's other images. It is zero for a client that sends one image at a time.
+// RENAME: wait_for_tick
 pub(super) async fn delay(backlog: Duration, deadline: Deadline) {
     let wait = commit_delay(CLOCK_START.elapsed(), backlog.min(deadline.remaining()));
     if !wait.is_zero() {

@@ -71,8 +71,8 @@ impl GroupRead {
         Ok(budget.attach_to(GetImagesResponse { images }))
     }
 
-    /// Extends `filter` to exclude expired images. In the common case that there are none, returns it unchanged, which
-    /// is faster to evaluate.
+    /// Extends `filter` to exclude expired images. Usually no image has expired. The filter is then returned unchanged,
+    /// because it is faster to evaluate.
     fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
         match Expiry::from_header(&self.header)
             .filter(|expiry| self.state.has_expired(self.header.collection_uid, expiry))
@@ -97,6 +97,7 @@ impl GroupRead {
 
         let missing_counts = self.missing_counts();
         let page = match &request.skipped_by {
+            // List only the images that a backfill job has skipped.
             Some(job) => {
                 let cursor = job.cursors.get(&self.header.group_id).copied().unwrap_or(0);
                 self.state

@@ -172,7 +172,7 @@ shard_service! {
     search_groups(SearchGroupsRequest) -> SearchGroupsResponse = search_groups;
     match_images(MatchImagesRequest) -> MatchImagesResponse = match_images;
     change_duplicates(ChangeDuplicatesRequest) -> ChangeDuplicatesResponse = change_duplicates;
-    get_kept_copies(GetKeptCopiesRequest) -> GetKeptCopiesResponse = kept_copies;
+    get_kept_copies(GetKeptCopiesRequest) -> GetKeptCopiesResponse = get_kept_copies;
     locate_image(LocateImageRequest) -> LocateImageResponse = locate;
     encode_image(EncodeImageRequest) -> EncodeImageResponse = encode_image;
     encode_text(EncodeTextRequest) -> EncodeTextResponse = encode_text;
@@ -186,7 +186,7 @@ shard_service! {
     read_model_file(ReadModelFileRequest) -> ReadModelFileResponse = read_model_part;
     prepare_model(PrepareModelRequest) -> PrepareModelResponse = prepare_new_model;
     project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse = project;
-    read_weights(ReadWeightsRequest) -> ReadWeightsResponse = projection;
+    read_weights(ReadWeightsRequest) -> ReadWeightsResponse = read_weights;
     announce(AnnounceRequest) -> AnnounceResponse = announce;
     list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = list_events;
     poll_events(PollEventsRequest) -> PollEventsResponse = poll_events;
@@ -208,14 +208,14 @@ impl ShardApi {
     }
 
     async fn digest_history(&self, request: GetDigestsRequest, _: Deadline) -> ApiResult<GetDigestsResponse> {
-        let marks = self.node.cluster.digest_history(request.group_id).await;
-        let marks = marks.ok_or_else(|| errors::unknown_group(request.group_id))?;
+        let history = self.node.cluster.digest_history(request.group_id).await;
+        let history = history.ok_or_else(|| errors::unknown_group(request.group_id))?;
 
         let disk_nearly_full = self.node.config.disk_space.check_for_images().is_err();
         let memory_nearly_full = self.node.config.images.memory.check_for_images().is_err();
         let quota_violations = self.node.admission.accounts.violations_on(self.node.cluster.node_id);
         Ok(GetDigestsResponse {
-            marks,
+            marks: history,
             disk_nearly_full,
             memory_nearly_full,
             quota_violations,

@@ -1,4 +1,5 @@
-//! Handles the RPCs that upload, download and load model files, and that apply projections.
+//! Handles the RPCs that upload, download and load model files, and the RPCs that read or apply the weights of a field,
+//! such as a projection matrix.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
@@ -66,11 +67,15 @@ impl ShardApi {
         })
     }
 
-    pub(super) async fn projection(&self, request: ReadWeightsRequest, _: Deadline) -> ApiResult<ReadWeightsResponse> {
+    pub(super) async fn read_weights(
+        &self,
+        request: ReadWeightsRequest,
+        _: Deadline,
+    ) -> ApiResult<ReadWeightsResponse> {
         let weights = self
             .node
             .models
-            .projections
+            .weights
             .get(&request.weights.unwrap_or_default())
             .await?;
         Ok(ReadWeightsResponse {

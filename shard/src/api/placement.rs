@@ -1,5 +1,5 @@
-//! The placement service, through which the metadata leader moves replicas and slots. The leaders of the source and
-//! target groups execute a slot move in steps, each of which is replicated through the group's log.
+//! The placement service, through which the metadata leader moves replicas between nodes, and hash slots between shard
+//! groups. The source and target groups execute a slot move in steps, and replicate each step through their Raft logs.
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
@@ -14,6 +14,7 @@ use super::{ApiResult, RpcResult, errors};
 use crate::group::Barrier;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
+use crate::replicas::propose::NO_COLLECTION;
 use crate::runtime::blocking;
 
 fn local_replica(node: &Node, group: GroupId) -> ApiResult<LocalReplica> {
@@ -54,11 +55,16 @@ impl PlacementService for Node {
         let shard = local_replica(self, group_id)?;
         let step = step.unwrap_or_default();
 
+        // A step without an action only reads the state of the move.
         if step.action() == SlotAction::Unspecified {
             shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         } else {
-            match shard.propose("", 0, Command::StepSlots(step), deadline).await {
-                // The step is out of order. The response tells the caller the current state.
+            match shard
+                .propose_internal(NO_COLLECTION, Command::StepSlots(step), deadline)
+                .await
+            {
+                // Out-of-order steps share their error reason with outdated membership changes. This is not a failure:
+                // the response tells the caller the current state.
                 Err(error) if error.reason == Reason::MembersChanged => {}
                 Err(error) => return Err(error.into()),
                 Ok(_) => {}
@@ -97,9 +103,10 @@ impl PlacementService for Node {
 
         self.admission.check_capacity(&shard, collection_uid, deadline).await?;
         shard
-            .propose("", collection_uid, Command::Import(batch), deadline)
+            .propose_internal(collection_uid, Command::Import(batch), deadline)
             .await?;
-        let cursor = shard.state.slot_move().0.and_then(|slot_move| slot_move.cursor);
+        let (slot_move, _) = shard.state.slot_move();
+        let cursor = slot_move.and_then(|slot_move| slot_move.cursor);
         Ok(Response::new(ImportSlotsResponse { cursor }))
     }
 
@@ -125,7 +132,7 @@ impl PlacementService for Node {
 
         if !purge.ids.is_empty() {
             shard
-                .propose("", purge.uid, Command::Purge(PurgeRecords { ids: purge.ids }), deadline)
+                .propose_internal(purge.uid, Command::Purge(PurgeRecords { ids: purge.ids }), deadline)
                 .await?;
         }
         let (collection_uid, key) = purge.next;
@@ -148,7 +155,7 @@ impl PlacementService for Node {
         let export = blocking(move || shard.state.export_events((collection_uid, after.unwrap_or_default()))).await;
         let (collection_uid, batch) = export.map_err(ApiError::from)?.unzip();
         Ok(Response::new(ExportEventsResponse {
-            collection_uid: collection_uid.unwrap_or(0),
+            collection_uid: collection_uid.unwrap_or(NO_COLLECTION),
             batch,
         }))
     }
@@ -162,7 +169,7 @@ impl PlacementService for Node {
         } = request.into_inner();
         let batch = batch.ok_or_else(|| errors::missing("batch"))?;
         local_replica(self, group_id)?
-            .propose("", collection_uid, Command::AdoptEvents(batch), deadline)
+            .propose_internal(collection_uid, Command::AdoptEvents(batch), deadline)
             .await?;
         Ok(Response::new(ImportEventsResponse {}))
     }

@@ -23,6 +23,11 @@ use crate::node::Node;
 use crate::replicas::LocalReplica;
 use crate::store::StoreError;
 
+/// The space in a response that is left for the fields of the enclosing message.
+const ENVELOPE_BYTES: usize = 64 << 10;
+/// An upper bound for the size of the tag and length prefix of a protobuf field.
+const FIELD_PREFIX_BYTES: usize = 8;
+
 /// An admitted read of one group: the replica has passed the read barrier, and the read holds a permit. Its methods
 /// block.
 pub(super) struct GroupRead {
@@ -56,8 +61,8 @@ impl ShardApi {
         Ok(self.read_with_permit(replica, Arc::new(permit), deadline))
     }
 
-    /// Waits until the replica passes `barrier`, and checks that it has applied the slot changes in the sender's
-    /// cluster map. Without a barrier, any state of the replica is acceptable.
+    /// Waits until the replica passes `barrier`. Then checks that the replica's assignment of hash slots is at least as
+    /// recent as the one that the sender used for routing. Without a barrier, any state of the replica is acceptable.
     pub(super) async fn wait_for_barrier(
         &self,
         header: Option<GroupRequestHeader>,
@@ -134,8 +139,9 @@ impl GroupRead {
         Ok(budget.attach_to(message))
     }
 
-    /// Converts the error of a failed read. If this replica is damaged and others exist, it is scheduled for a rebuild,
-    /// and the error makes the coordinator retry on another replica.
+    /// Converts the error of a failed read. If this replica is damaged and the group has other replicas, this replica
+    /// is scheduled for a rebuild, and the error makes the coordinator retry elsewhere.
+    // RENAME: to_api_error
     pub(super) fn error(&self, error: StateError) -> ApiError {
         let is_damage = matches!(
             error,
@@ -157,16 +163,15 @@ pub(super) struct ResponseBudget {
 
 impl ResponseBudget {
     pub(super) fn new(limiters: &NodeLimiters, client: u64) -> Self {
-        // Leave 64 KiB for the fields of the enclosing message.
         Self {
-            remaining_bytes: MAX_MESSAGE_BYTES - (64 << 10),
+            remaining_bytes: MAX_MESSAGE_BYTES - ENVELOPE_BYTES,
             memory: limiters.response_memory.guard(client),
         }
     }
 
     /// Reserves space for one part of the response, including its protobuf tag and length.
     pub(super) fn reserve(&mut self, part: &impl Message) -> ApiResult<()> {
-        let bytes = part.encoded_len() + 8;
+        let bytes = part.encoded_len() + FIELD_PREFIX_BYTES;
         self.remaining_bytes = self
             .remaining_bytes
             .checked_sub(bytes)
@@ -190,6 +195,7 @@ impl ResponseBudget {
 }
 
 /// Returns the read barrier for a consistency level.
+// RENAME: barrier_for_consistency
 pub(super) fn barrier(consistency: i32, min_applied_index: u64) -> Barrier {
     match Consistency::try_from(consistency) {
         Ok(Consistency::Any) => Barrier::Any,

@@ -97,7 +97,7 @@ impl ShardApi {
             .images
             .iter()
             .zip(&request.request_fingerprints)
-            .map(|(image, intent)| replay_record(image, intent));
+            .map(|(image, fingerprint)| replay_record(image, fingerprint));
         let records: Vec<_> = images.chain(updates.iter().map(update::retry_key)).collect();
         let request_id = request.request_id.clone();
         Ok(self
@@ -147,7 +147,7 @@ fn read_stored_results(
     records: &[UpsertRecord],
 ) -> Result<ReplayUpsertResponse, StateError> {
     let first_attempt = state.first_try(header, request_id, records)?;
-    // During a slot move, outcomes can arrive before their images are readable in this group.
+    // While hash slots move to this group, the stored results of a request can arrive before its images are readable.
     if !first_attempt.effects.is_empty() {
         let ids: Vec<String> = records.iter().map(|record| record.id.clone()).collect();
         if !state.may_write(&ids) {

@@ -112,8 +112,10 @@ impl GroupRead {
         Ok(())
     }
 
-    /// Counts the images that lack each added field, omitting zeros. Call this before the read itself, so that a job
-    /// that finishes in between cannot make an incomplete result look complete.
+    /// Counts the images that lack a value for each user-defined field, omitting zeros.
+    ///
+    /// Call this before the read itself. Otherwise a backfill could finish between the read and the count, and an
+    /// incomplete result would look complete.
     pub(super) fn missing_counts(&self) -> BTreeMap<FieldId, u64> {
         let stored = self.state.collection(self.header.collection_uid).unwrap_or_default();
         let missing = |field: &Field| {
@@ -165,18 +167,18 @@ impl GroupRead {
             }
             let embedding = vector::from_bytes(&knn.embedding).ok()?;
 
-            // The index meets its recall target only for this group's expected share of the global top hits.
-            let k =
-                (query.limit as usize * options.slots.map_or(SLOTS as usize, SlotSet::len)).div_ceil(SLOTS as usize);
+            // The coordinator uses only some of this group's hits: a group with a quarter of the hash slots contributes
+            // about a quarter of the top hits. The recall target applies to that many hits.
+            let slot_count = options.slots.map_or(SLOTS as usize, SlotSet::len);
+            let k = (query.limit as usize * slot_count).div_ceil(SLOTS as usize);
             let hits = hits.iter().take(k).cloned().collect();
-            let applied = self.applied_index;
             Some(RecallSample {
                 uid,
                 field: knn.field_id,
                 query: embedding,
                 k,
                 hits,
-                applied,
+                applied: self.applied_index,
             })
         });
     }

@@ -1,5 +1,5 @@
-//! Searches several groups on this node in one request. Each group looks only for hits that beat those of the groups
-//! searched before it, so the total work is little more than that of a single group.
+//! Searches several shard groups on this node in one request. The hits found so far set a minimum score for the next
+//! group, so searching all groups costs little more than searching one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -45,8 +45,8 @@ impl ShardApi {
     }
 }
 
-/// Rejects requests that are meant for another cluster. A coordinator sends them if a new cluster has replaced the one
-/// that it knows, and both clusters use the same IDs for groups and collections.
+/// Rejects requests that are meant for another cluster. This happens if the cluster is recreated while a coordinator
+/// keeps running. The new cluster reuses the IDs of groups and collections, so such requests would otherwise succeed.
 ///
 /// A node that has lost its data belongs to no cluster until it has rejoined. It returns an error that makes the
 /// coordinator try another node.
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_node_of_another_cluster_returns_a_final_error() {
+    fn only_a_node_of_another_cluster_returns_a_non_retryable_error() {
         let reason = |requested, actual| check_cluster(requested, actual).err().map(|error| error.reason);
         assert_eq!(reason("ours", "ours"), None);
         assert_eq!(reason("ours", "theirs"), Some(Reason::WrongCluster));

@@ -1,5 +1,5 @@
-//! Handles attribute updates. They are replicated as upsert records, so retries, slot moves and events work the same
-//! way for both.
+//! Handles attribute updates. An update is replicated as a special upsert record, so updates and upserts share the code
+//! for retries, resharding and subscription events.
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
@@ -13,18 +13,21 @@ use super::write_result;
 use crate::replicas::propose::upsert_records;
 use crate::upsert::Upsert;
 
+const FINGERPRINT_BYTES: usize = 16;
+
 /// Removes the updates from a request, and converts them into records.
 pub(super) fn take_records(request: &mut UpsertImagesRequest) -> Vec<UpsertRecord> {
     let keep_gps = request.header.as_ref().is_some_and(|header| header.keep_gps);
     let record = |mut update: AttributeUpdate| {
-        let intent = Bytes::copy_from_slice(&blake3::hash(&update.encode_to_vec()).as_bytes()[..16]);
+        let digest = blake3::hash(&update.encode_to_vec());
+        let request_fingerprint = Bytes::copy_from_slice(&digest.as_bytes()[..FINGERPRINT_BYTES]);
         apply_gps_setting(&mut update.file_attributes, keep_gps);
         let id = std::mem::take(&mut update.id);
         let etag = std::mem::take(&mut update.if_match);
         let expected_etag = (!etag.is_empty()).then_some(etag);
         UpsertRecord {
             id,
-            request_fingerprint: intent,
+            request_fingerprint,
             expected_etag,
             update: Some(update),
             ..UpsertRecord::default()
@@ -66,6 +69,7 @@ impl ShardApi {
         };
         let (outcome, applied_index) = self.node.upserter.propose(&shard, upsert, deadline).await?;
 
+        // Records without an effect were not proposed, because the request generated too many subscription events.
         let results = keys
             .into_iter()
             .enumerate()

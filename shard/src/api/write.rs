@@ -78,13 +78,13 @@ impl ShardApi {
             group_commit::delay(self.node.inference.encoder.backlog(flow), builder.deadline).await;
         }
 
-        let mut intents = request.request_fingerprints.into_iter();
+        let mut fingerprints = request.request_fingerprints.into_iter();
         let mut records = Vec::new();
         for (record, duplicates) in prepared_records.iter().zip(duplicates) {
-            let intent = intents.next().unwrap_or_default();
+            let request_fingerprint = fingerprints.next().unwrap_or_default();
             if let Ok(record) = record {
                 records.push(UpsertRecord {
-                    request_fingerprint: intent,
+                    request_fingerprint,
                     duplicates: duplicates.duplicates,
                     duplicates_incomplete: duplicates.incomplete,
                     ..record.clone()
@@ -108,6 +108,7 @@ impl ShardApi {
             self.node.upserter.propose(&shard, upsert, deadline).await?
         };
 
+        // Records without an effect were not proposed, because the request generated too many subscription events.
         let mut effects = outcome.effects.iter().copied();
         let results = ids.into_iter().zip(prepared_records).map(|(id, record)| match record {
             Ok(record) => match effects.next() {
@@ -157,7 +158,7 @@ impl ShardApi {
     ) -> ApiResult<DropCollectionResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         shard
-            .propose("", header.collection_uid, Command::Drop(DropRecords {}), deadline)
+            .propose_internal(header.collection_uid, Command::Drop(DropRecords {}), deadline)
             .await?;
         Ok(DropCollectionResponse {})
     }

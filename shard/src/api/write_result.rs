@@ -13,9 +13,9 @@ pub(super) fn from_effect(
     outcome: &ImageOutcome,
 ) -> WriteResult {
     let id = record.id.clone();
-    let remark = outcome.details.get(&record.id).cloned().unwrap_or_default();
+    let details = outcome.details.get(&record.id).cloned().unwrap_or_default();
     if effect == 0 {
-        return from_error(id, &record_error(record, remark.problem()));
+        return from_error(id, &record_error(record, details.problem()));
     }
 
     let matches = outcome
@@ -24,7 +24,7 @@ pub(super) fn from_effect(
         .find(|matches| matches.id == id)
         .cloned()
         .unwrap_or_default();
-    let dropped_fields = remark
+    let dropped_fields = details
         .dropped_field_ids
         .iter()
         .filter_map(|id| Schema::from(header).get(*id));

@@ -19,7 +19,8 @@ use crate::metrics::{DIGEST_MISMATCHES, DIGESTS_COMPARED};
 
 const COMPARE_INTERVAL: Duration = Duration::from_secs(3);
 
-/// For each group that this node leads and each peer, whether the peer's replica differed at the last comparison.
+/// Maps a group and a peer to whether the peer's replica had diverged at the last comparison. Contains only the groups
+/// that this node leads.
 pub(crate) type Divergence = Mutex<BTreeMap<(GroupId, NodeId), bool>>;
 
 /// Periodically compares all replicas on this node with their peers. Never returns.

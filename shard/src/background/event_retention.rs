@@ -16,9 +16,10 @@ use crate::runtime::blocking;
 use crate::upsert::subscriptions::SubscriptionCache;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
-/// The maximum number of consecutive commands for one collection and group, so that the others are not starved.
-const MAX_COMMANDS: usize = 100;
+/// The maximum number of consecutive commands for one collection and group, so that other collections are not starved.
+const MAX_COMMANDS_PER_SWEEP: usize = 100;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
+const MICROS_PER_SECOND: i64 = 1_000_000;
 
 /// Periodically removes old events from the groups that this node leads. Never returns.
 pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, subscriptions: &SubscriptionCache) {
@@ -45,7 +46,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, su
 }
 
 async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metadata>) -> Result<(), ApiError> {
-    for _ in 0..MAX_COMMANDS {
+    for _ in 0..MAX_COMMANDS_PER_SWEEP {
         let state = shard.state.clone();
         let metadata = metadata.clone();
         let now = now_micros();
@@ -55,12 +56,7 @@ async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metada
         }
 
         shard
-            .propose(
-                "",
-                uid,
-                Command::ForgetEvents(events),
-                Deadline::after(PROPOSAL_TIMEOUT),
-            )
+            .propose_internal(uid, Command::ForgetEvents(events), Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
     }
     Ok(())
@@ -71,7 +67,10 @@ async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metada
 fn retention_cutoff(metadata: &Metadata, uid: u64, id: u64, now: i64) -> Option<i64> {
     let entries = collection_subscriptions(metadata, uid);
     match entries.binary_search_by_key(&id, |entry| entry.id) {
-        Ok(index) => Some(now - 1_000_000 * entries[index].subscription.as_ref()?.retention?.seconds),
+        Ok(index) => {
+            let retention = entries[index].subscription.as_ref()?.retention?;
+            Some(now - MICROS_PER_SECOND * retention.seconds)
+        }
         // A higher ID belongs to a subscription that is newer than this metadata, so all its events are kept.
         Err(_) => (id > last_id(metadata, uid).unwrap_or(0)).then_some(i64::MIN),
     }

@@ -23,8 +23,8 @@ use crate::runtime::blocking;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 /// Images are deleted this long after they expire, in case this node's clock is ahead. Reads ignore expired images.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
-/// The maximum number of consecutive commands for one collection and group, so that the others are not starved.
-const MAX_COMMANDS: usize = 100;
+/// The maximum number of consecutive commands for one collection and group, so that other collections are not starved.
+const MAX_COMMANDS_PER_SWEEP: usize = 100;
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Periodically deletes expired images. Never returns.
@@ -90,8 +90,8 @@ fn expiring_collections(metadata: &Metadata) -> Vec<(u64, String)> {
 
 /// Deletes the expired images of one collection in one group, and returns their number.
 async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Result<u64, ApiError> {
-    let mut deleted = 0;
-    for _ in 0..MAX_COMMANDS {
+    let mut deleted_count = 0;
+    for _ in 0..MAX_COMMANDS_PER_SWEEP {
         let state = shard.state.clone();
         let expiry = expiry.clone();
         let find_expired = move || {
@@ -108,11 +108,11 @@ async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Res
 
         // An image that has changed in the meantime is not deleted.
         let (outcome, _) = shard
-            .propose("", uid, Command::Delete(deletion), Deadline::after(PROPOSAL_TIMEOUT))
+            .propose_internal(uid, Command::Delete(deletion), Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
-        deleted += u64::from(outcome.deleted_count);
+        deleted_count += u64::from(outcome.deleted_count);
     }
-    Ok(deleted)
+    Ok(deleted_count)
 }
 
 #[cfg(test)]

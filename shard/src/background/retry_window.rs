@@ -1,7 +1,9 @@
-//! Removes the stored outcomes of requests that are older than `--retry-window`.
+//! Removes old request outcomes. A shard group stores the outcome of each write for `--retry-window`, so that a retry
+//! gets the same result.
 //!
-//! This does not depend on synchronized clocks: each node records the applied indexes of its replicas, and waits for
-//! the window to pass. A restart resets the wait, so outcomes may be kept longer than the window, but never shorter.
+//! This does not depend on synchronized clocks. Each node notes the applied log index of each replica, waits for the
+//! window to pass, and then removes the outcomes up to that index. A restart resets the wait, so outcomes may be kept
+//! longer than the window, but never shorter.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,6 +14,7 @@ use omma_proto::internal::v1::ForgetOutcomes;
 use omma_proto::internal::v1::image_command::Command;
 
 use crate::group::Role;
+use crate::replicas::propose::NO_COLLECTION;
 use crate::replicas::{LocalReplica, Replicas};
 use crate::runtime::blocking;
 
@@ -44,7 +47,9 @@ async fn remove_outcomes(shard: LocalReplica, until_index: u64) -> Result<(), Ap
     let state = shard.state.clone();
     if blocking(move || state.remembers_outcomes(until_index)).await? {
         let command = Command::Forget(ForgetOutcomes { until_index });
-        shard.propose("", 0, command, Deadline::after(PROPOSAL_TIMEOUT)).await?;
+        shard
+            .propose_internal(NO_COLLECTION, command, Deadline::after(PROPOSAL_TIMEOUT))
+            .await?;
     }
     Ok(())
 }

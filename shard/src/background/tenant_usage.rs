@@ -21,24 +21,27 @@ const MAX_INTERVAL: Duration = Duration::from_secs(5);
 /// Within these bounds, the interval is this multiple of the time that a measurement takes.
 const SLEEP_RATIO: u32 = 50;
 
-/// Returns the total size of each tenant's collections in `shards`. `bytes` measures one collection, given its UID.
+/// Returns the total size of each tenant's collections in `shards`. `collection_bytes` measures one collection, given
+/// its UID.
 pub(crate) fn bytes_by_tenant<'a>(
     metadata: &'a Metadata,
     shards: &[LocalReplica],
-    bytes: fn(&ImageState, u64) -> u64,
+    collection_bytes: fn(&ImageState, u64) -> u64,
 ) -> BTreeMap<&'a str, u64> {
     let mut sums = BTreeMap::new();
     for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
         *sums.entry(&*collection.tenant).or_default() += shards
             .iter()
-            .map(|shard| bytes(&shard.state, collection.uid))
+            .map(|shard| collection_bytes(&shard.state, collection.uid))
             .sum::<u64>();
     }
     sums
 }
 
-/// If disk space is low, aborts the backups of tenants whose snapshots pin more space than the tenant could use for
-/// storage. The disk quota does not apply, because a snapshot also pins the files of other tenants.
+/// Aborts the backups that pin too much disk space. A backup's snapshot keeps obsolete files from being deleted.
+///
+/// When the disk is nearly full (`--tenant-reserve-percent`), a tenant may pin only as many bytes as it may store. The
+/// tenant's fixed disk quota does not apply, because a snapshot also pins the files of other tenants.
 fn abort_oversized_backups(disk: Space, metadata: &Metadata, shards: &[LocalReplica]) {
     let violations = Space {
         quota_mib: None,

@@ -50,6 +50,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Returns the vector space of this node's default model.
+    // RENAME: default_vector_space
     pub(crate) fn encoder_space(&self) -> VectorSpace {
         let info = self.encoder.default_model().info();
         VectorSpace {
@@ -74,6 +75,7 @@ impl Cluster {
     }
 
     /// Returns this node's entry for the cluster map.
+    // RENAME: local_node_entry
     pub(crate) fn description(&self) -> internal::Node {
         let address = self.config.advertise.clone();
         let zone = self.config.flags.zone.clone();
@@ -100,6 +102,7 @@ impl Cluster {
     }
 
     /// Returns the response for nodes that are looking for a cluster.
+    // RENAME: discover_response
     pub(crate) async fn discovery(&self) -> DiscoverResponse {
         DiscoverResponse {
             node_id: self.node_id,

@@ -34,14 +34,15 @@ impl Cluster {
             .map(observe_replica);
         let mut replicas = join_all(reports).await;
 
-        // A leader rejects new images at `max_unindexed`, so a new leader should be well below that limit.
+        // A leader rejects new images when its indexing backlog reaches `--max-unindexed`. Only a replica that is well
+        // below that limit should become the leader.
         let max_unindexed = self.config.flags.max_unindexed as u64 / 2;
         let states: Vec<_> = shards.iter().map(|shard| shard.state.clone()).collect();
         let stats = blocking(move || states.iter().map(|state| state.stats()).collect::<Vec<_>>()).await;
 
         // A leader must be able to encode the images of its group.
         let can_encode = self.model_mismatch().is_none();
-        // The metadata group has no index, so its entry tells the planner only whether this node has the right model.
+        // The first entry is the metadata group, which has no vector index. Only the model decides its `may_lead`.
         replicas[0].may_lead = can_encode;
         for (replica, stats) in replicas.iter_mut().skip(1).zip(stats) {
             replica.applied_index = stats.applied;
@@ -122,7 +123,7 @@ fn all_applied(reports: &BTreeMap<NodeId, ObserveNodeResponse>, group: GroupId, 
 
 /// Returns a replica's Raft state. For shard groups, the caller adds the statistics of the images.
 async fn observe_replica(replica: &Replica) -> ObservedReplica {
-    let leads = replica.status().role == Role::Leader
+    let has_confirmed_leadership = replica.status().role == Role::Leader
         && replica
             .read_barrier(Barrier::Linearizable, Deadline::after(LEASE_CHECK_TIMEOUT))
             .await
@@ -132,7 +133,7 @@ async fn observe_replica(replica: &Replica) -> ObservedReplica {
     ObservedReplica {
         group_id: state.group,
         term: state.term,
-        is_leader: leads && state.role == Role::Leader,
+        is_leader: has_confirmed_leadership && state.role == Role::Leader,
         members_index: state.members_index,
         members_committed: state.members_committed,
         joint: state.joint,

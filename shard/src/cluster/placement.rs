@@ -87,8 +87,8 @@ impl Controller {
             return BUSY_INTERVAL;
         }
 
-        let nodes = self.view_nodes(&metadata, cluster.config.flags.replace_after);
-        let groups = self.view_groups(&reports);
+        let nodes = self.build_node_views(&metadata, cluster.config.flags.replace_after);
+        let groups = self.build_group_views(&reports);
         let may_transfer = self.transferred_at.elapsed() > TRANSFER_INTERVAL;
         let steps = plan(&ClusterView {
             metadata: &metadata,
@@ -97,7 +97,10 @@ impl Controller {
             may_transfer,
         });
 
-        let is_transfer = |step: &Step| matches!(step, Step::ChangeMembers(request) if matches!(request.change, Some(Change::TransferTo(_))));
+        let is_transfer = |step: &Step| match step {
+            Step::ChangeMembers(request) => matches!(request.change, Some(Change::TransferTo(_))),
+            _ => false,
+        };
         if steps.iter().any(is_transfer) {
             self.transferred_at = Instant::now();
         }
@@ -126,7 +129,7 @@ impl Controller {
 
     /// Builds the planner's view of each node. A node is lost after `replace_after` seconds without a response, or
     /// never if that is 0.
-    fn view_nodes(&self, metadata: &Metadata, replace_after: u64) -> BTreeMap<NodeId, NodeView> {
+    fn build_node_views(&self, metadata: &Metadata, replace_after: u64) -> BTreeMap<NodeId, NodeView> {
         let lost_after = Duration::from_secs(replace_after).max(OFFLINE_TIMEOUT);
         let view = |id: NodeId| {
             let (received_at, report) = self
@@ -156,7 +159,7 @@ impl Controller {
     }
 
     /// Builds the planner's view of each group whose leader has responded.
-    fn view_groups(&mut self, reports: &BTreeMap<NodeId, ObserveNodeResponse>) -> BTreeMap<GroupId, GroupView> {
+    fn build_group_views(&mut self, reports: &BTreeMap<NodeId, ObserveNodeResponse>) -> BTreeMap<GroupId, GroupView> {
         let replicas = reports
             .iter()
             .flat_map(|(id, report)| report.replicas.iter().map(move |replica| (*id, replica)));
@@ -177,11 +180,11 @@ impl Controller {
             }
 
             let replica_on = |id: &NodeId| reports.get(id)?.replicas.iter().find(|member| member.group_id == group);
-            let is_ready = |id: &NodeId| {
+            let is_caught_up = |id: &NodeId| {
                 replica_on(id).is_some_and(|member| member.applied_index + CAUGHT_UP_LAG >= replica.committed_index)
             };
             let members = replica.voter_ids.iter().chain(&replica.learner_ids);
-            let ready: BTreeSet<NodeId> = members.copied().filter(is_ready).collect();
+            let caught_up_members: BTreeSet<NodeId> = members.copied().filter(is_caught_up).collect();
             let view = GroupView {
                 leader,
                 stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
@@ -190,12 +193,12 @@ impl Controller {
                 joint: replica.joint,
                 voters: replica.voter_ids.iter().copied().collect(),
                 learners: replica.learner_ids.iter().copied().collect(),
-                fit_to_lead: ready
+                fit_to_lead: caught_up_members
                     .iter()
                     .copied()
                     .filter(|id| replica_on(id).is_some_and(|member| member.may_lead))
                     .collect(),
-                ready,
+                ready: caught_up_members,
                 images: replica.image_count,
             };
             (group, view)
@@ -256,7 +259,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_paused_leader_does_not_count_nodes_as_silent() {
+    async fn a_paused_leader_does_not_count_nodes_as_offline() {
         let mut controller = Controller::new();
         let received_at = controller.started_at;
         controller

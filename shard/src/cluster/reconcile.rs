@@ -23,6 +23,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const FALLBACK_INIT_DELAY: Duration = Duration::from_secs(5);
 
 /// Returns how many replicas may start concurrently. Each one reads its checkpoint with two threads.
+// RENAME: max_concurrent_starts
 pub(crate) fn concurrent_starts() -> usize {
     cores().div_ceil(2)
 }
@@ -118,6 +119,7 @@ async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
     let recoverable_groups =
         replica_safety::groups_led_elsewhere(&cluster.dialer, &metadata.nodes, cluster.node_id).await;
     for (group, damage) in damaged_groups {
+        // A replica that has lost its Raft vote could vote twice in one term if it were rebuilt.
         if !recoverable_groups.contains(&group) || damage.vote_lost {
             continue;
         }
@@ -143,7 +145,7 @@ async fn remove_unassigned_replicas(cluster: &Cluster, metadata: &Metadata) {
     for group_id in replicas.storage.inventory.groups() {
         let group = metadata.groups.iter().find(|group| group.group_id == group_id);
         match group {
-            // A retired group needs no replicas, regardless of its last membership.
+            // A group that was retired by resharding needs no replicas, regardless of its last membership.
             None if metadata.retired_group_ids.contains(&group_id) => replicas.stop(group_id).await,
             None => continue,
             Some(group) if is_placed_on(group, cluster.node_id) => continue,

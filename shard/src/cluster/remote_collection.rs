@@ -28,8 +28,8 @@ use tonic::{Response, Status};
 use super::Cluster;
 use crate::runtime::blocking;
 
-/// The maximum number of images in a request that returns thumbnails. A thumbnail from a backup can be as large as 1
-/// MB.
+/// The maximum number of images in a request that returns thumbnails. A thumbnail that was restored from a backup can
+/// be as large as 1 MB.
 const MAX_THUMBNAILS_PER_REQUEST: usize = 24;
 /// The maximum number of images in any other request.
 const MAX_IMAGES_PER_REQUEST: usize = 128;
@@ -43,7 +43,9 @@ const JOBS_CLIENT_ID: u64 = u64::MAX;
 
 /// Whether work is done for a client's request or for a background job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: Requester
 pub(crate) enum Purpose {
+    // RENAME: Client
     Request {
         client: u64,
     },
@@ -52,6 +54,7 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
+    // RENAME: client_id
     pub(crate) fn client(self) -> u64 {
         if let Self::Request { client } = self {
             client
@@ -67,18 +70,23 @@ pub(crate) struct RemoteCollection<'a> {
     pub(crate) metadata: Arc<Metadata>,
     /// The template for request headers, without the fields that are specific to a shard group.
     pub(crate) header: GroupRequestHeader,
-    pub(crate) purpose: Purpose,
+    pub(crate) requester: Purpose,
     pub(crate) deadline: Deadline,
 }
 
 impl<'a> RemoteCollection<'a> {
     /// Creates a client that uses the current cluster map.
-    pub(crate) fn new(cluster: &'a Cluster, header: GroupRequestHeader, purpose: Purpose, deadline: Deadline) -> Self {
+    pub(crate) fn new(
+        cluster: &'a Cluster,
+        header: GroupRequestHeader,
+        requester: Purpose,
+        deadline: Deadline,
+    ) -> Self {
         Self {
             cluster,
             metadata: cluster.metadata.current(),
             header,
-            purpose,
+            requester,
             deadline,
         }
     }
@@ -111,7 +119,7 @@ impl<'a> RemoteCollection<'a> {
             let requests = self.groups().into_iter().map(|group| {
                 let header = self.header_for(group);
                 let slots = group.slots.clone();
-                let client = self.purpose.client();
+                let client = self.requester.client();
                 let queries = embeddings.iter().map(query).collect();
                 (
                     group,
@@ -157,7 +165,7 @@ impl<'a> RemoteCollection<'a> {
             .into_iter()
             .map(|(group, ids)| {
                 let header = self.header_for(group);
-                let client = self.purpose.client();
+                let client = self.requester.client();
                 (
                     group,
                     GetImagesRequest {
@@ -183,7 +191,7 @@ impl<'a> RemoteCollection<'a> {
     pub(crate) async fn list(&self, group: &Group, request: ListGroupRequest) -> Result<ListGroupResponse, ApiError> {
         let header = self.header_for(group);
         let slots = group.slots.clone();
-        let client = self.purpose.client();
+        let client = self.requester.client();
         let request = ListGroupRequest {
             header,
             slots,
@@ -218,12 +226,16 @@ impl<'a> RemoteCollection<'a> {
         .map(drop)
     }
 
-    /// Returns the content keys that hidden images refer to, and that have no kept copy in any shard group.
+    /// Finds the kept copies that are missing from all shard groups, and returns their content hashes.
+    ///
+    /// A hidden duplicate refers to its kept copy, the visible image that represents it in search results. If the kept
+    /// copy has been deleted, the duplicate is an orphan, and must be shown again.
+    // RENAME: find_orphans
     pub(crate) async fn orphans(&self) -> Result<Orphans, ApiError> {
         let requests = self.groups().into_iter().map(|group| {
             let header = self.header_for(group);
             let slots = group.slots.clone();
-            let client = self.purpose.client();
+            let client = self.requester.client();
             (
                 group,
                 GetKeptCopiesRequest {
@@ -298,7 +310,7 @@ impl<'a> RemoteCollection<'a> {
             ));
         }
 
-        let concurrency = if self.purpose == Purpose::Job {
+        let concurrency = if self.requester == Purpose::Job {
             1
         } else {
             self.metadata.groups.len()

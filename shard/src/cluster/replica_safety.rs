@@ -30,6 +30,7 @@ pub(super) async fn groups_led_elsewhere(dialer: &Dialer, nodes: &[Node], local_
 }
 
 /// Fails if discarding all of this node's data could lose acknowledged writes. `addresses` lists other nodes.
+// RENAME: check_safe_to_discard
 pub(crate) async fn check_data_elsewhere(
     dialer: &Dialer,
     addresses: &[String],
@@ -50,10 +51,11 @@ pub(crate) async fn check_data_elsewhere(
             .ok_or_else(|| tonic::Status::unavailable("it has no metadata"))
     };
 
-    let mut last_error = "it has no peers (--peers)".to_owned();
+    // Any peer's metadata, even if it is stale, lists further nodes that may be the leader.
+    let linearizable = false;
     let mut known_addresses = addresses.to_vec();
     for address in addresses {
-        if let Ok(metadata) = fetch_metadata(address, false).await {
+        if let Ok(metadata) = fetch_metadata(address, linearizable).await {
             known_addresses.extend(
                 metadata
                     .nodes
@@ -65,9 +67,11 @@ pub(crate) async fn check_data_elsewhere(
         }
     }
 
+    // Only the metadata leader serves a linearizable request, and it knows the current placement of every group.
+    let linearizable = true;
+    let mut last_error = "it has no peers (--peers)".to_owned();
     for address in &known_addresses {
-        // Only the metadata leader serves a linearizable request, and it knows the current placement of every group.
-        match fetch_metadata(address, true).await {
+        match fetch_metadata(address, linearizable).await {
             Ok(metadata) => {
                 return check_leaders(
                     &metadata,

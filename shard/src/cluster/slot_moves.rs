@@ -1,5 +1,8 @@
-//! Moves slots between groups. For each move, the metadata leader sends the steps to the two groups in order, and
-//! copies the changes from the source to the target.
+//! Moves hash slots, and the images whose IDs hash to them, from a source shard group to a target group.
+//!
+//! The metadata leader copies the images in passes while writes continue. Each pass copies what has changed since the
+//! previous pass. Once a pass is small, writes are blocked for a final pass, the cluster map switches to the target,
+//! and the source purges its copy.
 //!
 //! The leader keeps no essential state in memory. Each group reports its progress, and rejects a step or a batch that
 //! is out of order. A new leader can therefore resume a move, and two concurrent leaders do no harm.
@@ -30,8 +33,10 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 const WAITING_INTERVAL: Duration = Duration::from_millis(200);
 /// The delay between rounds while slots are moving.
 const BUSY_INTERVAL: Duration = Duration::from_millis(5);
+/// The delay after a failed step.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a move runs before this node checks that it is still the metadata leader.
-const ROUND_TIME: Duration = Duration::from_millis(500);
+const MAX_ROUND_DURATION: Duration = Duration::from_millis(500);
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a copy pass with at most this many changes, writes are blocked for the final pass.
 const MAX_LAST_PASS_CHANGES: usize = 256;
@@ -67,9 +72,10 @@ struct SlotMover {
     source: GroupClient,
     target: GroupClient,
     /// The number of changes copied in the current pass, or `None` if a previous leader started the pass.
-    changes: Option<usize>,
+    changes_in_pass: Option<usize>,
     passes: u32,
-    caught_up: bool,
+    /// Whether the target is close enough to the source for the final pass.
+    is_caught_up: bool,
     /// The collection UID and key at which the source continues to purge records, or `None` once it has finished.
     purge_cursor: Option<(u64, u64)>,
     /// The collection UID and position of the last event that the target has imported.
@@ -141,17 +147,17 @@ impl SlotMover {
                 group: slot_move.to_group_id,
                 ..GroupClient::default()
             },
-            changes: None,
+            changes_in_pass: None,
             passes: 0,
-            caught_up: false,
+            is_caught_up: false,
             purge_cursor: Some((0, 0)),
             last_event: (0, None),
         }
     }
 
-    /// Advances the move for up to [`ROUND_TIME`], and returns how long to wait before the next round.
+    /// Advances the move for up to [`MAX_ROUND_DURATION`], and returns how long to wait before the next round.
     async fn run_round(&mut self, cluster: &Cluster) -> Duration {
-        let deadline = Instant::now() + ROUND_TIME;
+        let deadline = Instant::now() + MAX_ROUND_DURATION;
         while Instant::now() < deadline {
             let metadata = cluster.metadata.current();
             let Some(slot_move) = metadata
@@ -166,7 +172,7 @@ impl SlotMover {
                 Ok(false) => return WAITING_INTERVAL,
                 Err(reason) => {
                     tracing::info!(move_id = self.move_id, %reason, "a slot move step failed; will retry");
-                    return BUSY_INTERVAL * 4;
+                    return RETRY_INTERVAL;
                 }
             }
         }
@@ -192,7 +198,7 @@ impl SlotMover {
         match next_action(
             slot_move,
             metadata.moves_paused,
-            self.caught_up,
+            self.is_caught_up,
             is_purged,
             &source,
             &target,
@@ -259,8 +265,10 @@ impl SlotMover {
         Ok(true)
     }
 
-    /// Copies one batch of subscription events if the source has no slots left, because it may then be retired. Returns
-    /// `false` if there is nothing to copy.
+    /// Copies one batch of subscription events to the target, and returns `false` if there is nothing to copy.
+    ///
+    /// Events normally stay in the source group. They are copied only if it has no slots left, because the group may
+    /// then be removed.
     async fn copy_events(&mut self, cluster: &Cluster, metadata: &Metadata) -> Result<bool, String> {
         let has_slots = metadata
             .groups
@@ -315,11 +323,14 @@ impl SlotMover {
         let batch = export.batch.ok_or("an export without a batch")?;
         let next_cursor = batch.to.unwrap_or_default();
 
-        if cursor.until == 0 {
-            self.changes = Some(0);
+        // Between two passes, the `until` of the cursor is 0.
+        let starts_pass = cursor.until == 0;
+        let ends_pass = next_cursor.until == 0;
+        if starts_pass {
+            self.changes_in_pass = Some(0);
         }
         let batch_changes = batch.removed_ids.len() + batch.records.len() + batch.outcomes.len();
-        self.changes = self.changes.map(|changes| changes + batch_changes);
+        self.changes_in_pass = self.changes_in_pass.map(|changes| changes + batch_changes);
 
         // If the cursor stays the same, there was nothing new.
         if next_cursor != cursor {
@@ -337,10 +348,10 @@ impl SlotMover {
             import.map_err(|error| self.target.fail_over(&error))?;
         }
 
-        if next_cursor.until == 0 {
+        if ends_pass {
             self.passes += 1;
-            let is_final_pass = |changes: usize| changes <= MAX_LAST_PASS_CHANGES || self.passes >= MAX_PASSES;
-            self.caught_up = self.changes.is_some_and(is_final_pass);
+            let allows_final_pass = |changes: usize| changes <= MAX_LAST_PASS_CHANGES || self.passes >= MAX_PASSES;
+            self.is_caught_up = self.changes_in_pass.is_some_and(allows_final_pass);
         }
         Ok(())
     }

@@ -1,4 +1,7 @@
-//! The interface that field sources implement, and the image data that is available to them.
+//! The interface for computed fields.
+//!
+//! A field's [`Source`] says what generates its values, for example an embedding model or OCR. The source's [`Deriver`]
+//! computes the value for one image, from the data in an [`ImageContext`].
 
 use std::collections::BTreeMap;
 
@@ -26,12 +29,14 @@ pub(crate) struct Source {
     /// The name by which `Field.source` refers to this source.
     pub(crate) name: &'static str,
     /// The kind and a description of the values, if users can add this source to a collection by name.
+    // RENAME: user_addable
     pub(crate) addable: Option<(FieldKind, &'static str)>,
     /// Computes the values. `None` if a dedicated job sets them.
     pub(crate) deriver: Option<&'static dyn Deriver>,
     /// For the kind `ATTRIBUTES`, the names of the attributes. They are stored as `<field>.<name>`.
     pub(crate) attributes: &'static [&'static str],
     /// Whether the source requires a label attribute.
+    // RENAME: requires_labels
     pub(crate) has_labels: bool,
 }
 
@@ -54,6 +59,8 @@ impl Source {
         }
     }
 
+    /// Lets users add a field with this source to a collection by the source's name.
+    // RENAME: user_addable
     pub(crate) const fn addable(self, kind: FieldKind, description: &'static str) -> Self {
         Self {
             addable: Some((kind, description)),
@@ -62,6 +69,7 @@ impl Source {
     }
 
     /// Creates a source of numbers that users can add by name, without any settings.
+    // RENAME: numeric
     pub(crate) const fn number(name: &'static str, description: &'static str, deriver: &'static dyn Deriver) -> Self {
         Self::new(name, deriver).addable(FieldKind::Number, description)
     }
@@ -70,37 +78,37 @@ impl Source {
 /// What the values of a field are computed from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Input {
-    /// The decoder's output, [`Draft::decoded`]. Available only during a write.
+    /// The decoder's output, [`ImageContext::decoded`]. Available only during a write.
     Decoded,
-    /// The original image file, [`Draft::content`]. Available only during a write.
+    /// The original image file, [`ImageContext::content`]. Available only during a write.
     Original,
-    /// The image file during a write, or the thumbnail during a backfill. See [`Draft::embed`].
+    /// The image file during a write, or the thumbnail during a backfill. See [`ImageContext::embed`].
     OriginalOrThumbnail,
-    /// The thumbnail, either encoded ([`Draft::thumbnail`]) or decoded ([`Draft::pixels`]).
+    /// The thumbnail, either encoded ([`ImageContext::thumbnail`]) or decoded ([`ImageContext::pixels`]).
     Thumbnail,
-    /// The value of another field, from [`Draft::values`].
+    /// The value of another field, from [`ImageContext::values`].
     Field,
-    /// The nearest images, [`Draft::neighbors`]. Available only in a job, so the field is computed in the background.
+    /// The nearest images, [`ImageContext::neighbors`]. Available only in a job, so the field is computed in the background.
     Neighbors,
 }
 
-/// The result of [`Deriver::derive`]. With `async_trait` instead, the compiler would prove for each deriver that the
-/// whole [`Node`] is `Sync`, which takes seconds.
+/// The result of [`Deriver::derive`]. The trait avoids `async_trait` to save seconds of compile time: the compiler
+/// would prove for each deriver that the whole [`Node`] is `Sync`.
 pub(crate) type ValueFuture<'a> = BoxFuture<'a, Result<Bytes, ApiError>>;
 
 /// Computes the values of a field: on the leader before it proposes a write, and in the job that backfills the field.
 pub(crate) trait Deriver: Sync {
     fn input(&self) -> Input;
 
-    /// Returns the parts of the image that the field's model embeds. This lets a write decode the image once for all
-    /// models.
+    /// Returns which crops of the image the field's model embeds, or `None` if the field has no embedding model. Knowing
+    /// this in advance lets a write decode the image once for all models.
     fn parts(&self) -> Option<ImageParts> {
         None
     }
 
     /// Returns whether the stored value must be recomputed although the image file is unchanged. `image` holds the
     /// stored values.
-    fn is_outdated(&self, _image: &Draft<'_>) -> bool {
+    fn is_outdated(&self, _image: &ImageContext<'_>) -> bool {
         false
     }
 
@@ -108,7 +116,7 @@ pub(crate) trait Deriver: Sync {
     ///
     /// # Errors
     /// An error with the code `INVALID_ARGUMENT` means that the image is unusable. Other errors are retried.
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a>;
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a>;
 }
 
 /// A deriver that computes a finite number from the thumbnail's pixels, on a blocking thread.
@@ -119,7 +127,7 @@ impl Deriver for PixelMetric {
         Input::Thumbnail
     }
 
-    fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let metric = self.0;
             let pixels = image.pixels().await?;
@@ -143,7 +151,7 @@ pub(crate) fn encode_attributes<const N: usize>(
 }
 
 /// An image whose field values are being computed.
-pub(crate) struct Draft<'a> {
+pub(crate) struct ImageContext<'a> {
     pub(crate) node: &'a Node,
     /// The client and the priority for the encoder's queues.
     pub(crate) flow: Flow,
@@ -166,8 +174,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) embeddings: BTreeMap<FieldId, Embeddings>,
 }
 
-impl<'a> Draft<'a> {
-    /// Creates a draft that has only `values`.
+impl<'a> ImageContext<'a> {
+    /// Creates a context that has only `values`.
     pub(crate) fn new(node: &'a Node, flow: Flow, deadline: Deadline, values: Values) -> Self {
         Self {
             node,
@@ -191,6 +199,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Decodes the thumbnail in the sandbox. The result has at least one pixel.
+    // RENAME: decode_thumbnail
     pub(crate) async fn pixels(&self) -> Result<RgbImage, ApiError> {
         self.node
             .inference

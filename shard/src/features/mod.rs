@@ -66,6 +66,7 @@ pub(crate) fn find_deriver(field: FieldView) -> Result<Option<&'static dyn Deriv
 }
 
 /// Describes the sources that users can add to a collection by name.
+// RENAME: user_addable_sources
 pub(crate) fn addable() -> Vec<FieldSource> {
     let describe = |source: &Source| {
         let (kind, description) = source.addable?;

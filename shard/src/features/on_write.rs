@@ -1,5 +1,5 @@
-//! Converts the images of an upsert into records by computing their field values. Each image is decoded once for all
-//! fields.
+//! Converts the images of an upsert into records by computing their field values. Each computed field has a [`Deriver`]
+//! that produces its value. An image is decoded only once for all fields.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -20,7 +20,7 @@ use omma_proto::v1::new_image::Data;
 use omma_proto::v1::{Embedding, NewImage};
 use prost::Message;
 
-use super::deriver::{Deriver, Draft, Input};
+use super::deriver::{Deriver, ImageContext, Input};
 use super::find_deriver;
 use crate::group::state_machine::StateError;
 use crate::images::ImageState;
@@ -53,7 +53,7 @@ impl<'a> RecordBuilder<'a> {
     }
 
     async fn build_record(&self, position: usize, mut image: NewImage) -> Result<UpsertRecord, ApiError> {
-        let mut draft = Draft::new(
+        let mut context = ImageContext::new(
             self.node,
             self.flow,
             self.deadline,
@@ -66,22 +66,24 @@ impl<'a> RecordBuilder<'a> {
             image
                 .file_attributes
                 .extend(file_attributes::boxes_attribute(&image.boxes));
-            draft.content = content;
-            draft.sent_file_attributes = image.file_attributes;
-            draft.keep_gps = self.header.keep_gps;
-            content_digest = self.reuse_stored_values(&image.id, image.reencode, &mut draft).await?;
-            self.apply_rename_token(&image.rename_token, &content_digest, &mut draft);
+            context.content = content;
+            context.sent_file_attributes = image.file_attributes;
+            context.keep_gps = self.header.keep_gps;
+            content_digest = self
+                .reuse_stored_values(&image.id, image.reencode, &mut context)
+                .await?;
+            self.apply_rename_token(&image.rename_token, &content_digest, &mut context);
 
             // Fields that are computed from the image file come first, because the others depend on them.
-            let content_tasks = self.plan_and_decode(position, &mut draft).await?;
+            let content_tasks = self.plan_and_decode(position, &mut context).await?;
             tasks.splice(..0, content_tasks);
         }
 
         for (field, deriver) in tasks {
-            let has_input = |input: FieldView| draft.values.get(&input.id).is_some_and(|value| !value.is_empty());
+            let has_input = |input: FieldView| context.values.get(&input.id).is_some_and(|value| !value.is_empty());
             if field.computed_from().is_none_or(has_input) {
-                let value = deriver.derive(field, &draft).await?;
-                draft.values.insert(field.id, value);
+                let value = deriver.derive(field, &context).await?;
+                context.values.insert(field.id, value);
             }
         }
 
@@ -96,7 +98,7 @@ impl<'a> RecordBuilder<'a> {
         Ok(UpsertRecord {
             id: image.id,
             mode: mode.into(),
-            values: draft.values,
+            values: context.values,
             keeps_content: content_digest.is_empty() && mode != UpsertMode::Update && !image.drop_content,
             content_digest,
             expected_etag,
@@ -151,16 +153,21 @@ impl<'a> RecordBuilder<'a> {
     }
 
     /// Returns the digest of the image file. If the stored image has the same digest, copies its derived values into
-    /// the draft, so that they are not recomputed. The command must include these values, because the stored image may
+    /// `context`, so that they are not recomputed. The command must include these values, because the stored image may
     /// be deleted before the command is applied.
     ///
-    /// With `reencode`, the draft gets only the file attributes that callers supplied.
-    async fn reuse_stored_values(&self, id: &str, reencode: bool, draft: &mut Draft<'_>) -> Result<Bytes, ApiError> {
+    /// With `reencode`, all values are recomputed. Only the file attributes that clients supplied earlier are copied.
+    async fn reuse_stored_values(
+        &self,
+        id: &str,
+        reencode: bool,
+        context: &mut ImageContext<'_>,
+    ) -> Result<Bytes, ApiError> {
         let derived_fields = Schema::from(self.header)
             .all()
             .filter(|field| field.origin() == Origin::Content && (!reencode || field.id == FILE));
         let fields: Vec<_> = derived_fields.map(|field| field.id).collect();
-        let content = draft.content.clone();
+        let content = context.content.clone();
         let state = self.state.clone();
         let uid = self.header.collection_uid;
         let id = id.to_owned();
@@ -176,40 +183,44 @@ impl<'a> RecordBuilder<'a> {
 
         let stored_values = stored.unwrap_or_default().values;
         if reencode {
-            draft.inherited_file_attributes = FileValue::from_values(&stored_values).supplied();
+            context.inherited_file_attributes = FileValue::from_values(&stored_values).supplied();
         } else {
-            draft.values.extend(stored_values);
+            context.values.extend(stored_values);
         }
         Ok(digest)
     }
 
-    /// Adds the values that a renamed image inherits, unless the upsert overrides them. The coordinator has validated
-    /// the token.
-    fn apply_rename_token(&self, encoded: &[u8], content_digest: &[u8], draft: &mut Draft<'_>) {
+    /// Adds the values from a rename token, unless the upsert overrides them. A client that renames an image passes
+    /// this token to carry over the values of the old ID. The coordinator has validated the token.
+    fn apply_rename_token(&self, encoded: &[u8], content_digest: &[u8], context: &mut ImageContext<'_>) {
         let token = RenameToken::decode(encoded)
             .ok()
             .filter(|token| token.content_digest == content_digest);
         let Some(token) = token else { return };
 
         let file_attributes = values::attributes_value(&token.values, FILE).attributes;
-        draft.inherited_file_attributes.extend(file_attributes);
+        context.inherited_file_attributes.extend(file_attributes);
 
         for (id, value) in token.values {
             if Schema::from(self.header).get(id).is_some_and(is_in_rename_token) {
-                draft.values.entry(id).or_insert(value);
+                context.values.entry(id).or_insert(value);
             }
         }
     }
 
     /// Returns the fields that must be computed from the image file. Decodes and embeds the file if any of them
     /// requires it.
-    async fn plan_and_decode(&self, position: usize, draft: &mut Draft<'_>) -> Result<Vec<Task<'a>>, ApiError> {
-        let is_stored = |field: FieldView| draft.values.contains_key(&field.id);
+    async fn plan_and_decode(
+        &self,
+        position: usize,
+        context: &mut ImageContext<'_>,
+    ) -> Result<Vec<Task<'a>>, ApiError> {
+        let is_stored = |field: FieldView| context.values.contains_key(&field.id);
         let tasks = self.tasks(|field, deriver| {
             if deriver.input() == Input::Field {
                 false
             } else if is_stored(field) {
-                deriver.is_outdated(draft)
+                deriver.is_outdated(context)
             } else {
                 !(field.background || (field.id == THUMBNAIL && self.header.without_thumbnails))
             }
@@ -219,7 +230,7 @@ impl<'a> RecordBuilder<'a> {
             let model = self
                 .node
                 .models
-                .for_parts(field.space_id(), deriver.parts()?, &draft.boxes())?;
+                .for_parts(field.space_id(), deriver.parts()?, &context.boxes())?;
             Some((field.id, model))
         };
         let (field_ids, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(model).unzip();
@@ -231,12 +242,14 @@ impl<'a> RecordBuilder<'a> {
         };
         let needs_thumbnail = (needs_input(Input::Thumbnail)
             || tasks.iter().any(|(field, _)| field.has_ocr_prefilter()))
-            && draft.thumbnail().is_empty();
+            && context.thumbnail().is_empty();
         if needs_thumbnail || needs_input(Input::Decoded) || !models.is_empty() {
-            draft.decoded = self.encode(position, &draft.content, &models, needs_thumbnail).await?;
-            draft.embeddings = field_ids
+            context.decoded = self
+                .encode(position, &context.content, &models, needs_thumbnail)
+                .await?;
+            context.embeddings = field_ids
                 .into_iter()
-                .zip(std::mem::take(&mut draft.decoded.embeddings))
+                .zip(std::mem::take(&mut context.decoded.embeddings))
                 .collect();
         }
         Ok(tasks)

@@ -21,9 +21,9 @@ pub(crate) struct Inference {
     pub(crate) encoder: Encoder,
     /// The encoder nodes that are connected to this node.
     pub(crate) encoder_nodes: EncoderNodes,
-    /// Compares thumbnails for requests.
+    /// Runs geometric verification of thumbnails for client requests.
     pub(crate) comparer: Comparer,
-    /// Compares thumbnails for background jobs.
+    /// Runs geometric verification of thumbnails for background jobs.
     pub(crate) job_comparer: Comparer,
     models: Arc<Models>,
     cluster: Arc<Cluster>,
@@ -35,8 +35,8 @@ impl Inference {
         Ok(Self {
             encoder,
             encoder_nodes: EncoderNodes::default(),
-            comparer: Comparer::start(false)?,
-            job_comparer: Comparer::start(true)?,
+            comparer: Comparer::start(/* background */ false)?,
+            job_comparer: Comparer::start(/* background */ true)?,
             models,
             cluster,
             balancer: LoadBalancer::default(),
@@ -66,13 +66,14 @@ impl Inference {
             ..
         } = request;
 
+        let quantize = false;
         if background {
             let embeddings = self
                 .encoder
                 .encode_in_background(content, &model, client, deadline)
                 .await?;
             return Ok(EncodeImageResponse {
-                embeddings: Some(embeddings.to_message(false)),
+                embeddings: Some(embeddings.to_message(quantize)),
                 ..Default::default()
             });
         }
@@ -88,7 +89,7 @@ impl Inference {
             embeddings: encoded
                 .embeddings
                 .first()
-                .map(|embeddings| embeddings.to_message(false)),
+                .map(|embeddings| embeddings.to_message(quantize)),
             thumbnail: encoded.thumbnail,
             decode_micros: encoded.decode.as_micros() as u64,
             queue_micros: encoded.queue.as_micros() as u64,

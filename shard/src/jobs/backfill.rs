@@ -1,11 +1,11 @@
 //! Backfills a field: each step computes and stores the values for a batch of existing images.
 //!
 //! The first pass runs from the newest image to the oldest, because recent images are searched most. A second pass runs
-//! forward from the oldest image. It counts the images that still lack the field as skipped, and then follows new
-//! writes.
+//! forward from the oldest image. Images whose value cannot be computed in this pass are counted as skipped. The second
+//! pass then continues with newly written images.
 //!
-//! Each value refers to a document ID, so it is discarded if the image file has been replaced in the meantime. The
-//! image's new document is then ahead of the cursor.
+//! An image gets a new, higher document ID when its file is replaced. A value that was computed for the old document ID
+//! is discarded, and the second pass reaches the new document later.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
-use super::{STEP_TIME, Step};
-use crate::features::deriver::Draft;
+use super::{Step, TARGET_STEP_DURATION};
+use crate::features::deriver::ImageContext;
 use crate::features::find_deriver;
 use crate::group::state_machine::StateError;
 use crate::images::{DocId, Document, Scan, ScanResult, schema_of};
@@ -33,13 +33,15 @@ use crate::runtime::{blocking, cores};
 
 /// The maximum number of images in one step.
 const MAX_IMAGES_PER_STEP: usize = 4096;
-/// The maximum number of images in flight to keep fast remote encoders busy. It is close to a tenant's share of an
-/// encoder's queue.
+/// The maximum number of images in flight. It is enough to keep fast remote encoders busy, and is close to the number
+/// of images that one tenant may have in an encoder's queue.
 const MAX_IN_FLIGHT: usize = 160;
 /// The maximum number of images in one command.
 const MAX_IMAGES_PER_COMMAND: usize = 512;
 /// The maximum number of floats in the embeddings of one command, which fill half of a message.
 const MAX_FLOATS_PER_COMMAND: usize = MAX_MESSAGE_BYTES / 2 / size_of::<f32>();
+/// The value of `JobPart.last_doc` before the first step.
+const NOT_STARTED: DocId = 0;
 /// The value of `JobPart.last_doc` after the backward pass has ended.
 const BACKWARD_PASS_DONE: DocId = 1;
 /// The timeout for computing the values of one step. On a busy node, jobs get only a share of the CPU.
@@ -62,7 +64,7 @@ impl Step<'_> {
         self.begin_read().await?;
         let state = self.shard.state.clone();
         let scan = self.next_scan(field);
-        let is_backward_pass = self.part.last_doc != BACKWARD_PASS_DONE;
+        let is_backward_pass = self.progress.last_doc != BACKWARD_PASS_DONE;
         let (batch, missing_count) = blocking(move || {
             let snapshot = state.snapshot_of(uid)?;
             let batch = if is_backward_pass {
@@ -86,8 +88,8 @@ impl Step<'_> {
         let mut unusable_count = 0;
         if count > 0 {
             // Update the progress first, so that it is correct even if the step fails.
-            self.part.finished = false;
-            self.part.remaining_count = missing_count.saturating_sub(self.part.skipped_count);
+            self.progress.finished = false;
+            self.progress.remaining_count = missing_count.saturating_sub(self.progress.skipped_count);
             self.node
                 .admission
                 .check_can_store(self.shard, uid, Deadline::after(Duration::ZERO))
@@ -96,38 +98,38 @@ impl Step<'_> {
         }
 
         let still_missing = missing_count.saturating_sub(count) + unusable_count;
-        let part = &mut *self.part;
+        let progress = &mut *self.progress;
         if is_backward_pass {
-            part.last_doc = if is_end { BACKWARD_PASS_DONE } else { cursor };
-            part.finished = false;
-            part.remaining_count = still_missing.saturating_sub(part.skipped_count);
+            progress.last_doc = if is_end { BACKWARD_PASS_DONE } else { cursor };
+            progress.finished = false;
+            progress.remaining_count = still_missing.saturating_sub(progress.skipped_count);
             return Ok(());
         }
 
-        part.skipped_count = if is_end {
+        progress.skipped_count = if is_end {
             still_missing
         } else {
-            still_missing.min(part.skipped_count + skipped_count + unusable_count)
+            still_missing.min(progress.skipped_count + skipped_count + unusable_count)
         };
         // An image that was replaced during this step may lack the field again, which only another step can detect.
         let all_processed = self.done_count + unusable_count == count;
-        part.cursor = cursor;
-        part.finished = is_end && all_processed;
-        part.remaining_count = still_missing - part.skipped_count;
+        progress.cursor = cursor;
+        progress.finished = is_end && all_processed;
+        progress.remaining_count = still_missing - progress.skipped_count;
         Ok(())
     }
 
     fn next_scan(&self, field: FieldView) -> Scan {
-        let images_per_step = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
-        let cursor = match self.part.last_doc {
-            0 => DocId::MAX,
-            BACKWARD_PASS_DONE => self.part.cursor,
+        let images_per_step = (self.progress.images_per_second * TARGET_STEP_DURATION.as_secs_f64()) as usize;
+        let cursor = match self.progress.last_doc {
+            NOT_STARTED => DocId::MAX,
+            BACKWARD_PASS_DONE => self.progress.cursor,
             last_doc => last_doc,
         };
         Scan {
             missing_field: field.id,
-            // OCR needs the original image file, which is not stored. Requiring the missing field itself makes the scan
-            // skip and count all such images.
+            // The scan skips and counts the images that lack the required field. A text field (OCR) cannot be
+            // backfilled, because original files are not stored. It therefore requires itself, which skips every image.
             required_field: Some(if field.is_text() {
                 field.id
             } else {
@@ -138,7 +140,7 @@ impl Step<'_> {
             last_doc: DocId::MAX,
             slots: self.slots.clone(),
             // The first step only counts, so that users immediately see the total amount of work.
-            limit: self.part.report_time.map_or(0, |_| {
+            limit: self.progress.report_time.map_or(0, |_| {
                 images_per_step.max(self.concurrency(field)).min(MAX_IMAGES_PER_STEP)
             }),
         }
@@ -172,11 +174,11 @@ impl Step<'_> {
             .collect();
         let concurrency = self.concurrency(field);
         let permit = self.permit.take();
-        let per_command =
+        let images_per_command =
             MAX_IMAGES_PER_COMMAND.min(MAX_FLOATS_PER_COMMAND / (field.dimension().max(1) * (MAX_REGIONS + 1)));
 
         // The channel lets inference continue while a command is being replicated.
-        let (sender, receiver) = mpsc::channel(per_command);
+        let (sender, receiver) = mpsc::channel(images_per_command);
         let compute = async move {
             let mut results = futures::stream::iter(tasks).buffer_unordered(concurrency);
             while let Some(result) = results.next().await {
@@ -189,7 +191,7 @@ impl Step<'_> {
         let store = async {
             let mut unusable_count = 0;
             let mut failure = None;
-            let mut chunks = ReceiverStream::new(receiver).chunks(per_command);
+            let mut chunks = ReceiverStream::new(receiver).chunks(images_per_command);
             while let Some(results) = chunks.next().await {
                 let mut values = Vec::new();
                 for result in results {
@@ -204,7 +206,8 @@ impl Step<'_> {
             }
             failure.map_or(Ok(unusable_count), Err)
         };
-        tokio::join!(compute, store).1
+        let ((), result) = tokio::join!(compute, store);
+        result
     }
 }
 
@@ -225,9 +228,9 @@ async fn compute(
         client: node.admission.accounts.client_of(header.collection_uid),
         urgent: false,
     };
-    let mut draft = Draft {
+    let mut context = ImageContext {
         job_image: Some((header, &document.record.id)),
-        ..Draft::new(node, flow, deadline, document.values)
+        ..ImageContext::new(node, flow, deadline, document.values)
     };
     let schema = Schema::from(header);
     let mut values = Values::new();
@@ -238,12 +241,12 @@ async fn compute(
         .collect();
     for target in targets {
         let Some(deriver) = find_deriver(target)? else { continue };
-        let value = match deriver.derive(target, &draft).await {
+        let value = match deriver.derive(target, &context).await {
             // Retry once. The decoder may have crashed for an unrelated reason, and a skipped image stays skipped.
-            Err(error) if error.reason.code() == Code::InvalidArgument => deriver.derive(target, &draft).await?,
+            Err(error) if error.reason.code() == Code::InvalidArgument => deriver.derive(target, &context).await?,
             value => value?,
         };
-        draft.values.insert(target.id, value.clone());
+        context.values.insert(target.id, value.clone());
         values.insert(target.id, value);
     }
 

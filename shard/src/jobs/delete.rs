@@ -8,7 +8,7 @@ use omma_common::error::ApiError;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::v1::Filter;
 
-use super::{PROPOSAL_TIMEOUT, STEP_TIME, Step};
+use super::{PROPOSAL_TIMEOUT, Step, TARGET_STEP_DURATION};
 use crate::cluster::remote_collection::{Purpose, RemoteCollection};
 use crate::images::MAX_DELETES;
 use crate::runtime::blocking;
@@ -18,9 +18,9 @@ const KEPT_COPIES_TIMEOUT: Duration = Duration::from_secs(60);
 impl Step<'_> {
     pub(super) async fn delete(&mut self, filter: &Filter) -> Result<(), ApiError> {
         let uid = self.uid;
-        let filter = &self.with_current_kept_copies(filter).await?;
+        let filter = &self.protect_last_copies(filter).await?;
         let step_start = Instant::now();
-        while step_start.elapsed() < STEP_TIME {
+        while step_start.elapsed() < TARGET_STEP_DURATION {
             let batch_start = Instant::now();
             self.begin_read().await?;
             let state = self.shard.state.clone();
@@ -32,34 +32,39 @@ impl Step<'_> {
             let mut deleted_count = 0;
             if count > 0 {
                 let deadline = Deadline::after(PROPOSAL_TIMEOUT);
-                let (outcome, index) = self.shard.propose("", uid, Command::Delete(deletion), deadline).await?;
+                let (outcome, index) = self
+                    .shard
+                    .propose_internal(uid, Command::Delete(deletion), deadline)
+                    .await?;
                 deleted_count = outcome.deleted_count as usize;
-                self.part.applied_index = index;
+                self.progress.applied_index = index;
                 self.done_count += deleted_count as u64;
             }
 
             // An image that has changed in the meantime was not deleted, but may still match.
             if count < MAX_DELETES && deleted_count == count {
-                self.part.finished = true;
-                self.part.remaining_count = 0;
+                self.progress.finished = true;
+                self.progress.remaining_count = 0;
                 return Ok(());
             }
-            // Leave the group to client requests for at least half of the time.
-            tokio::time::sleep(batch_start.elapsed().min(STEP_TIME)).await;
+            // Sleep as long as the batch took, so that client requests get at least half of the group's time.
+            tokio::time::sleep(batch_start.elapsed().min(TARGET_STEP_DURATION)).await;
         }
 
         let state = self.shard.state.clone();
         let filter = filter.clone();
         let slots = self.slots.clone();
         let remaining = blocking(move || state.count(uid, Some(&filter), &[], Some(&slots))).await?;
-        self.part.finished = false;
-        self.part.remaining_count = remaining.image_count;
+        self.progress.finished = false;
+        self.progress.remaining_count = remaining.image_count;
         Ok(())
     }
 
-    /// Restricts the conditions on the hidden mark in `filter` to the images whose kept copy exists now. An image that
-    /// is marked as hidden may have become the last copy. The coordinator rejects jobs that negate such a condition.
-    pub(super) async fn with_current_kept_copies(&self, filter: &Filter) -> Result<Filter, ApiError> {
+    /// Rewrites `filter` so that "is a hidden duplicate" matches an image only if its kept copy (the image that is shown
+    /// instead) still exists. Otherwise, deleting all hidden duplicates could delete the last copy of an image.
+    ///
+    /// Negations of this condition need no handling, because the coordinator rejects them.
+    pub(super) async fn protect_last_copies(&self, filter: &Filter) -> Result<Filter, ApiError> {
         let mut filter = filter.clone();
         if !mentions_hidden(&filter) {
             return Ok(filter);

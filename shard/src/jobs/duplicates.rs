@@ -14,9 +14,9 @@ use omma_proto::internal::v1::{ComputedValue, JobEntry, Matches};
 use omma_proto::v1::{JobState, SkipReason};
 
 use super::stall::{Severity, StepError};
-use super::{STEP_TIME, Step, progress, report};
+use super::{Step, TARGET_STEP_DURATION, progress, report};
 use crate::cluster::remote_collection::Purpose;
-use crate::features::duplicates::{Finder, Regrouping, Subject};
+use crate::features::duplicates::{DedupImage, DuplicateFinder, Regrouping};
 use crate::images::command::RECORDS_PER_COMMAND;
 use crate::images::{DocId, Document, Scan, ScanResult};
 use crate::runtime::blocking;
@@ -35,8 +35,8 @@ pub(super) struct Grouping {
 
 impl<'a> Step<'a> {
     /// Creates a finder that uses the collection's current schema.
-    fn finder(&self) -> Result<Finder<'a>, ApiError> {
-        Finder::new(
+    fn finder(&self) -> Result<DuplicateFinder<'a>, ApiError> {
+        DuplicateFinder::new(
             self.node,
             self.node.cluster.collection_header(self.uid)?,
             Purpose::Job,
@@ -50,14 +50,14 @@ impl<'a> Step<'a> {
         let finder = self.finder()?;
         self.begin_read().await?;
         let scan = self.next_images(finder.field());
-        if scan.limit > 0 && self.awaits_backfill(finder.field(), &scan).await? {
+        if scan.limit > 0 && self.must_wait_for_backfill(finder.field(), &scan).await? {
             return Ok(());
         }
 
         let state = self.shard.state.clone();
         let last_doc = scan.last_doc;
         let retry_scan = Scan {
-            cursor: self.part.retry_cursor,
+            cursor: self.progress.retry_cursor,
             last_doc: scan.cursor,
             ..scan.clone()
         };
@@ -84,8 +84,8 @@ impl<'a> Step<'a> {
             ..
         } = batch;
 
-        let subject = |document: &Document| {
-            Subject::new(
+        let to_query_image = |document: &Document| {
+            DedupImage::new(
                 &document.record.id,
                 &document.record.content_digest,
                 &document.values,
@@ -94,7 +94,7 @@ impl<'a> Step<'a> {
         };
         let mut matches = Vec::new();
         let result = finder
-            .find_matches(documents.iter().map(subject).collect(), &mut matches)
+            .find_matches(documents.iter().map(to_query_image).collect(), &mut matches)
             .await;
         self.permit = None;
 
@@ -109,46 +109,46 @@ impl<'a> Step<'a> {
         let state = self.shard.state.clone();
         let slots = self.slots.clone();
         let is_end = is_end && unprocessed.is_empty();
-        self.part.skipped_count = blocking(move || state.count_not_compared(uid, &slots, is_end)).await?;
+        self.progress.skipped_count = blocking(move || state.count_not_compared(uid, &slots, is_end)).await?;
 
         let cursor = match unprocessed.first() {
             Some(document) => document.doc - 1,
             None if is_end => cursor.max(last_doc),
             None => cursor,
         };
-        let part = &mut *self.part;
+        let progress = &mut *self.progress;
         if is_retry {
-            part.retry_cursor = cursor;
+            progress.retry_cursor = cursor;
         } else {
-            part.retry_cursor = DocId::MAX;
-            part.cursor = cursor;
+            progress.retry_cursor = DocId::MAX;
+            progress.cursor = cursor;
         }
-        part.last_doc = last_doc;
-        part.finished = is_end;
-        part.remaining_count = remaining + unprocessed.len() as u64;
+        progress.last_doc = last_doc;
+        progress.finished = is_end;
+        progress.remaining_count = remaining + unprocessed.len() as u64;
         self.done_count = processed.len() as u64;
-        self.has_advanced = result.is_ok();
+        self.made_progress = result.is_ok();
         result
     }
 
     fn next_images(&self, field: FieldId) -> Scan {
-        let images_per_step = (self.part.images_per_second * STEP_TIME.as_secs_f64()) as usize;
-        // Images written after the job's first step are left to the next job, so that this one ends under any write
-        // load.
-        let newest = (self.part.applied_index + 1) * RECORDS_PER_COMMAND as u64 - 1;
+        let images_per_step = (self.progress.images_per_second * TARGET_STEP_DURATION.as_secs_f64()) as usize;
+        // The job ignores images that are written after its first step, so that it ends under any write load. Each log
+        // entry owns a range of `RECORDS_PER_COMMAND` document IDs.
+        let newest_doc = (self.progress.applied_index + 1) * RECORDS_PER_COMMAND as u64 - 1;
         Scan {
             missing_field: MATCHES,
             required_field: None,
             fields: vec![FILE, THUMBNAIL, MATCHES, field],
-            cursor: self.part.cursor,
-            last_doc: if self.part.last_doc == 0 {
-                newest
+            cursor: self.progress.cursor,
+            last_doc: if self.progress.last_doc == 0 {
+                newest_doc
             } else {
-                self.part.last_doc
+                self.progress.last_doc
             },
             slots: self.slots.clone(),
             // The first step only counts, so that users immediately see the total amount of work.
-            limit: if self.part.last_doc == 0 {
+            limit: if self.progress.last_doc == 0 {
                 0
             } else {
                 images_per_step.clamp(MIN_IMAGES_PER_STEP, MAX_IMAGES_PER_STEP)
@@ -156,9 +156,9 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Returns whether a backfill has yet to compute `field` for images in the range of `job_scan`. Until then,
-    /// searches cannot find them as candidates. Fails if that backfill is paused or has failed.
-    async fn awaits_backfill(&self, field: FieldId, job_scan: &Scan) -> Result<bool, ApiError> {
+    /// Returns whether this job must wait for a backfill of `field`, because images in the range of `job_scan` have no
+    /// embedding yet. Searches could not find these images. Fails if the backfill is paused or has failed.
+    async fn must_wait_for_backfill(&self, field: FieldId, job_scan: &Scan) -> Result<bool, ApiError> {
         let uid = self.uid;
         let metadata = self.node.cluster.metadata.current();
         let state = self.shard.state.clone();
@@ -170,7 +170,7 @@ impl<'a> Step<'a> {
             return Ok(false);
         };
 
-        let cursor = progress::resume(job, self.part.group_id, &self.part.slots).cursor;
+        let cursor = progress::resume(job, self.progress.group_id, &self.progress.slots).cursor;
         let scan = Scan {
             missing_field: field,
             required_field: Some(THUMBNAIL),
@@ -208,7 +208,7 @@ impl<'a> Step<'a> {
         };
 
         while !work.is_done() {
-            if started_at.elapsed() >= STEP_TIME {
+            if started_at.elapsed() >= TARGET_STEP_DURATION {
                 return Ok(());
             }
             self.shard.replica.check_leader()?;
@@ -216,15 +216,15 @@ impl<'a> Step<'a> {
             work.check_memory(&finder)
                 .map_err(|error| StepError(Severity::Permanent, error))?;
             work.advance(&finder).await?;
-            self.has_advanced = true;
+            self.made_progress = true;
         }
         Ok(report::complete_duplicates(self.node, job_id).await?)
     }
 }
 
-/// Returns the value that stores `matches` for a document, or `None` if it is unchanged. Sets a skip reason if a later
-/// job may find more matches.
-fn changed_value(finder: &Finder, document: &Document, mut matches: Matches) -> Option<ComputedValue> {
+/// Returns the field value that stores `matches` for a document, or `None` if the stored value is the same. If the
+/// image lacks a thumbnail or an embedding, it is marked as skipped, so that a later job tries it again.
+fn changed_value(finder: &DuplicateFinder, document: &Document, mut matches: Matches) -> Option<ComputedValue> {
     let may_get_thumbnail = !document.record.content_digest.is_empty() && !finder.collection.header.without_thumbnails;
     let has_thumbnail = document.values.contains_key(&THUMBNAIL);
     let has_embedding = document.values.contains_key(&finder.field());

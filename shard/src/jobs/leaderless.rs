@@ -10,12 +10,15 @@ use omma_proto::v1::JobState;
 use super::{PROPOSAL_TIMEOUT, progress, report};
 use crate::node::Node;
 
+/// How often jobs are checked within one `--job-progress-deadline`.
+const CHECKS_PER_DEADLINE: u32 = 10;
+
 /// Checks for stuck jobs whenever this node leads the metadata group. Never returns.
 pub(super) async fn watch(node: &Node) {
     let deadline = Duration::from_secs(node.config.flags.job_progress_deadline);
     let mut stuck_since = HashMap::new();
     loop {
-        tokio::time::sleep(deadline / 10).await;
+        tokio::time::sleep(deadline / CHECKS_PER_DEADLINE).await;
         let metadata = node.cluster.metadata.current();
         let previously_stuck = std::mem::take(&mut stuck_since);
         let running_jobs: Vec<&JobEntry> = metadata

@@ -1,5 +1,7 @@
-//! Runs jobs. The leader of each shard group takes steps in the group's slots, and reports them to the metadata group
-//! (`metadata/jobs.rs`). Steps are idempotent, so a new leader continues from the latest report.
+//! Runs jobs: durable background work on a collection, such as a backfill or a deletion by filter.
+//!
+//! The leader of each shard group processes the group's images in short steps, and reports each step to the metadata
+//! group (`metadata/jobs.rs`). Steps are idempotent, so a new leader continues from the latest report.
 //!
 //! Work on an image has three outcomes. If it succeeds, the cursor advances. If it fails temporarily, the cursor stays,
 //! and `stall` decides how long the job retries. If it is impossible, the image is counted as skipped, and can be
@@ -46,13 +48,15 @@ use crate::node::Node;
 use crate::replicas::LocalReplica;
 use crate::runtime::blocking;
 
-/// How long a step should take. This is also the delay of reports, pauses and cancellations.
-const STEP_TIME: Duration = Duration::from_secs(2);
+/// How long a step should take. Progress reports, pauses and cancellations take effect only between steps.
+const TARGET_STEP_DURATION: Duration = Duration::from_secs(2);
 /// How often a node checks for groups that it has begun to lead, and a waiting job checks for new documents.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a waiting job takes a step while its collection does not change.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a step that found no work, a worker sleeps this many times as long as the step took.
+const IDLE_SLEEP_RATIO: u32 = 10;
 
 /// One step of a job in one shard group.
 struct Step<'a> {
@@ -63,23 +67,24 @@ struct Step<'a> {
     term: u64,
     /// The UID of the job's collection.
     uid: u64,
-    /// The slots that the group owns.
+    /// The hash slots that the group owns, which determine its images.
     slots: SlotSet,
     /// The job's progress in these slots, which the step updates.
-    part: &'a mut JobPart,
+    progress: &'a mut JobPart,
     /// The number of images that the step has processed, even if it fails afterward.
     done_count: u64,
     /// Whether the step has made progress that `done_count` does not show.
-    has_advanced: bool,
+    made_progress: bool,
     /// The collection's tenant.
     tenant: u64,
     /// The step's permit, which it may release early.
     permit: Option<Permits>,
-    /// The state that the last stage of finding duplicates keeps between steps.
+    /// The state of a duplicate detection job's grouping phase, which is kept between steps.
     grouping: &'a mut Option<Grouping>,
 }
 
 /// Runs the jobs of the groups that this node leads. Never returns.
+// RENAME: run_jobs
 pub(crate) async fn drive(node: &Node) {
     tokio::join!(start_workers(node), leaderless::watch(node));
 }
@@ -118,11 +123,11 @@ fn is_leader(shard: &LocalReplica) -> bool {
     shard.replica.status().role == Role::Leader
 }
 
-/// Takes steps for as long as this node leads the group, and the job has work in it.
+/// Runs steps for as long as this node leads the group, and the job has work in the group.
 async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPermits) {
     let progress_deadline = Duration::from_secs(node.config.flags.job_progress_deadline);
     let mut reporter = Reporter::new(node, job_id);
-    let mut part = JobPart::default();
+    let mut progress = JobPart::default();
     let mut stall = Stall::default();
     let mut attempt = None;
     let mut grouping = None;
@@ -141,11 +146,11 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             break;
         };
         let slots = progress::slots_of(&node.cluster.metadata.current(), group).to_vec();
-        if part.slots != slots {
-            part = progress::resume(&job, group, &slots);
+        if progress.slots != slots {
+            progress = progress::resume(&job, group, &slots);
         }
         if attempt.is_some_and(|previous| previous != job.attempt) {
-            stall.reset(&mut part);
+            stall.reset(&mut progress);
         }
         attempt = Some(job.attempt);
 
@@ -158,9 +163,9 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
             term: shard.replica.status().term,
             uid,
             slots: slot_set(&slots),
-            part: &mut part,
+            progress: &mut progress,
             done_count: 0,
-            has_advanced: false,
+            made_progress: false,
             tenant,
             permit,
             grouping: &mut grouping,
@@ -168,29 +173,31 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         let result = step.run(&job).await;
         let step_time = started_at.elapsed();
         let done_count = step.done_count;
-        let has_advanced = step.has_advanced || done_count > 0;
+        let made_progress = step.made_progress || done_count > 0;
         drop(step);
         drop(shard);
-        progress::record_step(&mut part, done_count, requested_at.elapsed());
+        progress::record_step(&mut progress, done_count, requested_at.elapsed());
 
         // An outage does not fail a job that has nothing to do.
-        let is_idle = job.state() == JobState::Waiting && part.finished;
+        let is_idle = job.state() == JobState::Waiting && progress.finished;
         let is_harmless =
-            |StepError(_, error): &StepError| has_advanced || (is_idle && error.reason.code() == Code::Unavailable);
+            |StepError(_, error): &StepError| made_progress || (is_idle && error.reason.code() == Code::Unavailable);
         let next_delay = match result {
-            Err(error) if !is_harmless(&error) => stall.record_failure(&mut part, &error, step_time, progress_deadline),
+            Err(error) if !is_harmless(&error) => {
+                stall.record_failure(&mut progress, &error, step_time, progress_deadline)
+            }
             _ => {
-                stall.reset(&mut part);
-                Ok(delay_after_step(&job, &part, has_advanced, step_time))
+                stall.reset(&mut progress);
+                Ok(delay_after_step(&job, &progress, made_progress, step_time))
             }
         };
-        reporter.record_step(&job, &mut part, done_count).await;
+        reporter.record_step(&job, &mut progress, done_count).await;
         if let Err(failure) = &next_delay {
             report::fail(node, &job, failure.clone()).await;
         }
         tokio::time::sleep(next_delay.unwrap_or(POLL_INTERVAL)).await;
 
-        // A tenant may have hundreds of jobs that only follow writes.
+        // An idle job skips steps until its collection changes, because a tenant may have hundreds of idle jobs.
         while is_idle
             && started_at.elapsed() < IDLE_INTERVAL
             && node
@@ -202,7 +209,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         }
     }
 
-    reporter.finish(&mut part).await;
+    reporter.finish(&mut progress).await;
     // Freeing millions of entries would block the runtime.
     blocking(move || drop(grouping)).await;
 }
@@ -218,16 +225,18 @@ fn job_with_work(node: &Node, job_id: u64, group: GroupId) -> Option<JobEntry> {
 }
 
 /// How long a worker waits after a successful step that took `step_time`.
-fn delay_after_step(job: &JobEntry, part: &JobPart, has_advanced: bool, step_time: Duration) -> Duration {
+fn delay_after_step(job: &JobEntry, progress: &JobPart, made_progress: bool, step_time: Duration) -> Duration {
     match job.work {
-        Some(Work::FindDuplicates(_)) if has_advanced && (!part.finished || job.work == GROUPING) => Duration::ZERO,
+        Some(Work::FindDuplicates(_)) if made_progress && (!progress.finished || job.work == GROUPING) => {
+            Duration::ZERO
+        }
         // The job waits for its next stage, or for another job.
-        Some(Work::FindDuplicates(_)) if part.finished => POLL_INTERVAL,
-        Some(Work::FindDuplicates(_)) => (step_time * 10).clamp(POLL_INTERVAL, STEP_TIME),
-        _ if !part.finished => Duration::ZERO,
-        _ if has_advanced => POLL_INTERVAL,
+        Some(Work::FindDuplicates(_)) if progress.finished => POLL_INTERVAL,
+        Some(Work::FindDuplicates(_)) => (step_time * IDLE_SLEEP_RATIO).clamp(POLL_INTERVAL, TARGET_STEP_DURATION),
+        _ if !progress.finished => Duration::ZERO,
+        _ if made_progress => POLL_INTERVAL,
         // Looking for work may be expensive while slots move.
-        _ => (step_time * 10).clamp(POLL_INTERVAL, 10 * STEP_TIME),
+        _ => (step_time * IDLE_SLEEP_RATIO).clamp(POLL_INTERVAL, IDLE_SLEEP_RATIO * TARGET_STEP_DURATION),
     }
 }
 
@@ -252,7 +261,8 @@ impl Step<'_> {
         }
     }
 
-    /// Waits for the last step of the previous job by filter, and confirms that `job` is still running: this node's
+    /// Begins a step of an update or deletion by filter. Such jobs must not overlap, so this waits for the last step of
+    /// the previous job. It then checks with the metadata leader that `job` is still running, because this node's
     /// metadata may be stale. The caller holds the returned lock until the end of its step.
     async fn begin_filter_step(&self, job: &JobEntry) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
         let lock = self
@@ -272,7 +282,7 @@ impl Step<'_> {
             .shard
             .replica
             .read_barrier(Barrier::Linearizable, Deadline::after(PROPOSAL_TIMEOUT));
-        self.part.applied_index = barrier.await?;
+        self.progress.applied_index = barrier.await?;
 
         if self.shard.replica.status().term != self.term {
             return Err(ApiError::new(
@@ -300,9 +310,9 @@ impl Step<'_> {
         });
         let (outcome, index) = self
             .shard
-            .propose("", self.uid, command, Deadline::after(PROPOSAL_TIMEOUT))
+            .propose_internal(self.uid, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
-        self.part.applied_index = index;
+        self.progress.applied_index = index;
         Ok(outcome
             .effects()
             .filter(|effect| *effect == WriteEffect::Updated)

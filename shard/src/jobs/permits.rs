@@ -1,7 +1,7 @@
 //! Limits the number of job steps that a node runs at once.
 //!
-//! A tenant can hold half of the permits of each kind, and holds each for one step. So however many jobs it has, and
-//! however long they are, the job of another tenant waits for a few steps at most.
+//! Each kind of job has its own semaphore. A tenant can hold at most half of a semaphore's permits, and releases each
+//! permit after one step. No matter how many jobs one tenant runs, other tenants therefore wait only a few steps.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -19,7 +19,7 @@ use crate::metadata::jobs::GROUPING;
 /// The permits for the job steps on one node.
 pub(super) struct StepPermits {
     limiters: JobLimiters,
-    /// The tenants with a grouping in progress, which holds its memory between steps.
+    /// The tenants whose duplicate detection is in its grouping phase. That phase holds memory between steps.
     grouping_tenants: Mutex<HashMap<u64, Weak<()>>>,
 }
 
@@ -42,8 +42,8 @@ impl StepPermits {
         semaphore.acquire(tenant).await
     }
 
-    /// Waits until no other job by filter is in a step on this collection in this shard group, which takes one step at
-    /// most.
+    /// Acquires the lock that serializes the steps of updates and deletions by filter, for one collection in one shard
+    /// group. The wait lasts one step at most.
     ///
     /// A canceled job finishes its current step while the next job in the queue is already running. Without this lock,
     /// that step could overwrite the changes of the later job.
@@ -52,7 +52,7 @@ impl StepPermits {
         self.limiters.filter_steps.acquire(key, 1).await
     }
 
-    /// Returns a guard that allows a tenant one grouping, or `None` while it still holds an earlier guard.
+    /// Limits a tenant to one grouping phase at a time. Returns a guard, or `None` if the tenant already holds one.
     pub(super) fn begin_grouping(&self, tenant: u64) -> Option<Arc<()>> {
         let mut tenants = self.grouping_tenants.lock();
         tenants.retain(|_, guard| guard.strong_count() > 0);
@@ -98,13 +98,15 @@ mod tests {
                 work,
                 ..JobEntry::default()
             };
-            let mut hundred = Box::pin(join_all((0..100).map(|_| permits.acquire(&job, 1))));
-            assert!(hundred.as_mut().now_or_never().is_none() && permits.acquire(&job, 1).now_or_never().is_none());
+            let mut hundred_jobs = Box::pin(join_all((0..100).map(|_| permits.acquire(&job, 1))));
+            assert!(
+                hundred_jobs.as_mut().now_or_never().is_none() && permits.acquire(&job, 1).now_or_never().is_none()
+            );
             assert!(permits.acquire(&job, 2).now_or_never().flatten().is_some(), "{job:?}");
         }
-        let long = permits.begin_grouping(1);
+        let guard = permits.begin_grouping(1);
         assert!(permits.begin_grouping(1).is_none() && permits.begin_grouping(2).is_some());
-        drop(long);
+        drop(guard);
         assert!(permits.begin_grouping(1).is_some());
     }
 }

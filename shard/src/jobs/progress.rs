@@ -1,4 +1,7 @@
 //! Derives a job's progress in one shard group from the reports in the metadata.
+//!
+//! A [`JobPart`] is the progress in a set of hash slots. Progress is tracked by slot instead of by shard group, because
+//! resharding can move slots to another group while the job runs.
 
 use std::time::Duration;
 
@@ -12,6 +15,7 @@ use crate::metadata::jobs::{GROUPING, may_step};
 const STALL_REPORT_SECONDS: f64 = 15.0;
 
 /// Returns the slots that the cluster map assigns to a group.
+// RENAME: group_slots
 pub(super) fn slots_of(metadata: &Metadata, group: GroupId) -> &[SlotRange] {
     metadata
         .groups
@@ -25,8 +29,10 @@ fn parts_in<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item
     job.parts.iter().filter(move |part| part.slots.iter().any(overlaps))
 }
 
-/// Returns whether the group's leader should run steps of the job. A backfill keeps running until the whole job ends,
-/// because new images may lack the field. The grouping phase runs in the group that owns slot 0.
+/// Returns whether the group's leader should run steps of the job.
+///
+/// Normally, a group has work until all its parts are finished. A backfill continues until the whole job ends, because
+/// new images may lack the field. The grouping phase of duplicate detection runs only in the group that owns slot 0.
 pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> bool {
     if job.work == GROUPING {
         return may_step(job) && slots_of(metadata, group).iter().any(|range| range.first == 0);
@@ -37,6 +43,7 @@ pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> b
 
 /// Returns the progress from which a new leader resumes. If some of the slots were moved here from another group, their
 /// images have new document IDs, so the job restarts from the beginning.
+// RENAME: resume_point
 pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobPart {
     let parts = parts_in(job, slots);
     let earliest = parts
@@ -57,6 +64,7 @@ pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> Job
 }
 
 /// Updates the moving average of the throughput in `part` after a step.
+// RENAME: update_throughput
 pub(super) fn record_step(part: &mut JobPart, done_count: u64, elapsed: Duration) {
     let rate = done_count as f64 / elapsed.as_secs_f64().max(1e-3);
     let is_first = part.images_per_second == 0.0;

@@ -1,4 +1,4 @@
-//! Reports the steps of a job to the metadata group.
+//! Reports the progress of a job to the metadata group. A [`JobPart`] is the progress in one shard group.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -82,6 +82,7 @@ impl<'a> Reporter<'a> {
 }
 
 /// Checks with the metadata leader that the job is still running.
+// RENAME: confirm_still_running
 pub(super) async fn confirm(node: &Node, job_id: u64) -> Result<(), ApiError> {
     propose(
         node,

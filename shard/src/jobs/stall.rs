@@ -9,9 +9,11 @@ use tonic::Code;
 /// The maximum length of an error message in the metadata, in bytes.
 const MAX_ERROR_BYTES: usize = 400;
 /// The number of consecutive failures after which an error is no longer considered a one-off.
-const CONFIRMING_FAILURES: u32 = 3;
+const MIN_REPEATED_FAILURES: u32 = 3;
 const MIN_RETRY_SECONDS: f64 = 0.5;
 const MAX_RETRY_SECONDS: f64 = 5.0;
+/// The delay before a retry is the duration of the stall divided by this, within the bounds above.
+const RETRY_DELAY_DIVISOR: f64 = 10.0;
 
 /// How likely it is that retrying a failed step will help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,23 +48,24 @@ impl<E: Into<ApiError>> From<E> for StepError {
 /// The failures of one job in one shard group since it last made progress. The duration of the stall is stored in the
 /// [`JobPart`], so that it survives a failover.
 #[derive(Debug, Default)]
+// RENAME: StallTracker
 pub(super) struct Stall {
     /// For each severity, the number of failures with that or a higher severity.
     failures: [u32; 3],
 }
 
 impl Stall {
-    pub(super) fn reset(&mut self, part: &mut JobPart) {
+    pub(super) fn reset(&mut self, progress: &mut JobPart) {
         self.failures = [0; 3];
-        part.stalled_seconds = 0.0;
-        part.last_error.clear();
+        progress.stalled_seconds = 0.0;
+        progress.last_error.clear();
     }
 
     /// Records a step that failed without progress. Returns the delay before the retry, or an error message if the job
     /// should fail. `deadline` is the value of `--job-progress-deadline`.
     pub(super) fn record_failure(
         &mut self,
-        part: &mut JobPart,
+        progress: &mut JobPart,
         step_error: &StepError,
         elapsed: Duration,
         deadline: Duration,
@@ -71,28 +74,29 @@ impl Stall {
         for count in &mut self.failures[..=*severity as usize] {
             *count += 1;
         }
-        let is_confirmed = self.failures[*severity as usize] >= CONFIRMING_FAILURES;
+        let is_repeated = self.failures[*severity as usize] >= MIN_REPEATED_FAILURES;
         let problem = &message[..message.floor_char_boundary(MAX_ERROR_BYTES)];
-        if is_confirmed && *severity != Severity::Busy {
-            problem.clone_into(&mut part.last_error);
+        if is_repeated && *severity != Severity::Busy {
+            problem.clone_into(&mut progress.last_error);
         }
 
+        // With a deadline of 5 minutes, these timeouts are 1 hour, 5 minutes and 15 seconds.
         let timeout = match severity {
             Severity::Busy => deadline * 12,
             Severity::Recoverable => deadline,
             Severity::Permanent => deadline / 20,
         };
-        let stalled_seconds = part.stalled_seconds + elapsed.as_secs_f64();
-        if is_confirmed && stalled_seconds >= timeout.as_secs_f64() {
+        let stalled_seconds = progress.stalled_seconds + elapsed.as_secs_f64();
+        if is_repeated && stalled_seconds >= timeout.as_secs_f64() {
             return Err(format!(
                 "shard group {} has made no progress for {stalled_seconds:.0} s: {problem}",
-                part.group_id
+                progress.group_id
             ));
         }
 
-        let wait_seconds = (stalled_seconds / 10.0).clamp(MIN_RETRY_SECONDS, MAX_RETRY_SECONDS);
+        let wait_seconds = (stalled_seconds / RETRY_DELAY_DIVISOR).clamp(MIN_RETRY_SECONDS, MAX_RETRY_SECONDS);
         let wait = Duration::try_from_secs_f64(wait_seconds).unwrap_or(deadline);
-        part.stalled_seconds = stalled_seconds + wait.as_secs_f64();
+        progress.stalled_seconds = stalled_seconds + wait.as_secs_f64();
         Ok(wait)
     }
 }
@@ -105,18 +109,18 @@ mod tests {
     /// error was shown to users before that.
     fn run_until_failure(reasons: &[Reason]) -> (u32, bool) {
         let mut stall = Stall::default();
-        let mut part = JobPart::default();
+        let mut progress = JobPart::default();
         let step_errors = reasons
             .iter()
             .cycle()
             .map(|reason| StepError::from(ApiError::new(*reason, "why")));
         let failure = step_errors.take(10_000).find_map(|error| {
             stall
-                .record_failure(&mut part, &error, Duration::ZERO, Duration::from_secs(300))
+                .record_failure(&mut progress, &error, Duration::ZERO, Duration::from_secs(300))
                 .err()
         });
         assert!(failure.unwrap().ends_with(": why"));
-        (part.stalled_seconds as u32, !part.last_error.is_empty())
+        (progress.stalled_seconds as u32, !progress.last_error.is_empty())
     }
 
     #[test]
@@ -139,16 +143,16 @@ mod tests {
 
     #[test]
     fn a_single_error_after_a_long_overload_does_not_fail_the_job() {
-        let mut part = JobPart {
+        let mut progress = JobPart {
             stalled_seconds: 1000.0,
             ..JobPart::default()
         };
         let election = ApiError::new(Reason::GroupUnavailable, "why").into();
         assert!(
             Stall::default()
-                .record_failure(&mut part, &election, Duration::ZERO, Duration::from_secs(300))
+                .record_failure(&mut progress, &election, Duration::ZERO, Duration::from_secs(300))
                 .is_ok()
         );
-        assert_eq!(part.last_error, "");
+        assert_eq!(progress.last_error, "");
     }
 }

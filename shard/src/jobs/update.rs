@@ -11,19 +11,20 @@ use omma_proto::v1::WriteEffect;
 use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
-use super::{STEP_TIME, Step};
+use super::{Step, TARGET_STEP_DURATION};
 use crate::replicas::propose::upsert_records;
 use crate::runtime::blocking;
 use crate::upsert::Upsert;
 
 /// The maximum number of images in one command.
-const MAX_IMAGES: usize = 512;
+const MAX_IMAGES_PER_COMMAND: usize = 512;
 /// The approximate maximum size of the attributes that one command writes.
-const MAX_BYTES: usize = 2 << 20;
+const MAX_BYTES_PER_COMMAND: usize = 2 << 20;
 /// The approximate maximum number of attributes and list items that one command sets or removes. Each has a fixed cost,
 /// regardless of its size.
-const MAX_VALUES: usize = 4096;
-/// The timeout of one command. A command that times out may still be applied. It is then repeated, and not counted.
+const MAX_VALUES_PER_COMMAND: usize = 4096;
+/// The timeout of one command. A command that times out may still be applied. Repeating it is harmless, but the job's
+/// count of updated images then misses these images.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Step<'_> {
@@ -31,33 +32,34 @@ impl Step<'_> {
         let uid = self.uid;
         let mut update = update.unwrap_or_default();
         let filter = Arc::new(
-            self.with_current_kept_copies(&update.condition.take().unwrap_or_default())
+            self.protect_last_copies(&update.condition.take().unwrap_or_default())
                 .await?,
         );
 
-        let bytes = update.encoded_len() + self.shard.state.mean_bytes(uid).0;
+        let (mean_attribute_bytes, _) = self.shard.state.mean_bytes(uid);
+        let bytes_per_image = update.encoded_len() + mean_attribute_bytes;
         let list_lengths = update.set.values().map(|value| match &value.kind {
             Some(Kind::StringListValue(list)) => list.values.len(),
             _ => 0,
         });
-        let values = update.set.len() + update.remove.len() + list_lengths.sum::<usize>();
-        let batch_size = (MAX_BYTES / bytes.max(1))
-            .min(MAX_VALUES / values.max(1))
-            .clamp(1, MAX_IMAGES);
+        let values_per_image = update.set.len() + update.remove.len() + list_lengths.sum::<usize>();
+        let batch_size = (MAX_BYTES_PER_COMMAND / bytes_per_image.max(1))
+            .min(MAX_VALUES_PER_COMMAND / values_per_image.max(1))
+            .clamp(1, MAX_IMAGES_PER_COMMAND);
 
         let step_start = Instant::now();
-        while step_start.elapsed() < STEP_TIME {
+        while step_start.elapsed() < TARGET_STEP_DURATION {
             let batch_start = Instant::now();
             self.begin_read().await?;
             let state = self.shard.state.clone();
             let scan_filter = filter.clone();
             let slots = self.slots.clone();
-            let cursor = self.part.cursor;
+            let cursor = self.progress.cursor;
             let (images, remaining) =
                 blocking(move || state.next_matching(uid, &scan_filter, &slots, cursor, batch_size)).await?;
-            self.part.finished = images.is_empty();
-            self.part.remaining_count = (images.len() + remaining) as u64;
-            if self.part.finished {
+            self.progress.finished = images.is_empty();
+            self.progress.remaining_count = (images.len() + remaining) as u64;
+            if self.progress.finished {
                 break;
             }
 
@@ -88,21 +90,22 @@ impl Step<'_> {
                 return Err(self.node.upserter.event_limit_error());
             };
 
-            self.has_advanced = true;
-            self.part.cursor = *last_doc;
-            self.part.remaining_count -= processed_count as u64;
+            self.made_progress = true;
+            self.progress.cursor = *last_doc;
+            self.progress.remaining_count -= processed_count as u64;
             // Finish without another scan. Otherwise the job would never end while new images keep arriving.
-            self.part.finished = self.part.remaining_count == 0;
-            if self.part.finished {
+            self.progress.finished = self.progress.remaining_count == 0;
+            if self.progress.finished {
                 break;
             }
-            // Leave the group to client requests for at least half of the time.
-            tokio::time::sleep(batch_start.elapsed().min(STEP_TIME)).await;
+            // Sleep as long as the batch took, so that client requests get at least half of the group's time.
+            tokio::time::sleep(batch_start.elapsed().min(TARGET_STEP_DURATION)).await;
         }
         Ok(())
     }
 
-    /// Proposes the updates, and returns the length of the prefix of the records that was processed.
+    /// Proposes the updates, and returns how many records were processed. The last records are left out if they would
+    /// generate too many subscription events.
     async fn propose_updates(&mut self, upsert: Upsert<'_>) -> Result<usize, ApiError> {
         let (outcome, index) = self
             .node
@@ -112,9 +115,9 @@ impl Step<'_> {
         let skipped = outcome
             .details
             .values()
-            .filter(|remark| remark.problem() != RecordProblem::ConditionNotMet);
-        self.part.applied_index = index;
-        self.part.skipped_count += skipped.count() as u64;
+            .filter(|details| details.problem() != RecordProblem::ConditionNotMet);
+        self.progress.applied_index = index;
+        self.progress.skipped_count += skipped.count() as u64;
         self.done_count += outcome
             .effects()
             .filter(|effect| *effect == WriteEffect::Updated)

@@ -1,11 +1,12 @@
-//! Reads from procfs and cgroups how much memory this process uses, and how much cgroup_files it may use.
+//! Reads from procfs and cgroups how much memory this process uses, and how much more it may use.
 //!
 //! The page cache counts as free, because the kernel can reclaim it.
 
 use std::path::Path;
 
-/// The headroom under one memory limit. Limits are ordered by it.
+/// The memory that is still available under one limit. Values are ordered by their free bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+// RENAME: Headroom
 pub(crate) struct Limit {
     /// The bytes that can still be allocated.
     pub(crate) free: u64,

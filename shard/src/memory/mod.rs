@@ -1,8 +1,8 @@
 //! A node's memory: its [`limits`], the [`shares`] of its components, and admission checks against the free memory.
 //!
-//! Indexes grow with the number of images, and a process that exceeds its limit is killed. A node therefore rejects new
-//! images while its free memory is below a reserve of a fifth of what it uses. The reserve covers writes in flight,
-//! checkpoints, and rebuilding a part of an index.
+//! Indexes grow with the number of images, and a process that exceeds its limit is killed. A node therefore keeps a
+//! *reserve* of free memory, equal to 20% of its current usage, and rejects new images if less is free. The reserve
+//! covers writes in flight, checkpoints, and rebuilding an index segment.
 
 mod limits;
 mod shares;
@@ -35,12 +35,13 @@ pub(crate) struct MemoryFull {
 
 /// Measures the memory of this process.
 ///
-/// This only works on Linux. On other systems, and with [`Memory::default`], all checks pass.
+/// This only works on Linux. On other systems, and with [`MemoryMonitor::default`], all checks pass.
 #[derive(Debug, Clone, Default)]
-pub struct Memory(Option<Arc<Gauge>>);
+// RENAME: MemoryMonitor
+pub struct Memory(Option<Arc<MonitorState>>);
 
 #[derive(Debug)]
-struct Gauge {
+struct MonitorState {
     max_bytes: Option<u64>,
     latest: Mutex<Measurement>,
 }
@@ -59,27 +60,29 @@ fn measure(max_bytes: Option<u64>) -> Measurement {
 }
 
 impl Memory {
-    /// Creates a gauge for a process that may use what its container and its machine allow, up to `max_bytes`.
+    /// Creates a monitor whose limit is the lowest of `max_bytes`, the container's limit and the machine's memory.
     pub(crate) fn new(max_bytes: Option<u64>) -> Self {
         let latest = Mutex::new(measure(max_bytes));
-        Self(Some(Arc::new(Gauge { max_bytes, latest })))
+        Self(Some(Arc::new(MonitorState { max_bytes, latest })))
     }
 
     fn usage(&self) -> Option<Usage> {
-        let gauge = self.0.as_ref()?;
-        let mut latest = gauge.latest.lock();
+        let state = self.0.as_ref()?;
+        let mut latest = state.latest.lock();
         if latest.time.elapsed() > MEASUREMENT_TTL {
-            *latest = measure(gauge.max_bytes);
+            *latest = measure(state.max_bytes);
         }
         latest.usage
     }
 
     /// Returns the limit with the least headroom.
+    // RENAME: min_headroom
     pub(crate) fn tightest(&self) -> Option<Limit> {
         self.usage().map(|usage| usage.tightest)
     }
 
     /// Returns the lowest limit in bytes, regardless of how much is in use.
+    // RENAME: limit_bytes
     pub(crate) fn total(&self) -> Option<u64> {
         self.usage().map(|usage| usage.total)
     }
@@ -89,8 +92,9 @@ impl Memory {
         self.usage().is_some_and(|usage| usage.tightest.free < usage.used)
     }
 
-    /// Whether the free memory would still be at least 1.25 times the used memory after allocating `bytes`. This leaves
-    /// a margin to [`Memory::is_half_full`].
+    /// Whether the free memory would still be at least 1.25 times the used memory after allocating `bytes`. The margin
+    /// ensures that the allocation does not make [`Self::is_half_full`] true.
+    // RENAME: has_ample_room_for
     pub(crate) fn has_plenty_for(&self, bytes: usize) -> bool {
         let Some(usage) = self.usage() else { return true };
         let free_after = usage.tightest.free.saturating_sub(bytes as u64);
@@ -107,6 +111,7 @@ impl Memory {
     ///
     /// # Errors
     /// Fails if less than the reserve is free.
+    // RENAME: check_room_for_images
     pub(crate) fn check_for_images(&self) -> Result<(), MemoryFull> {
         let Some(usage) = self.usage() else { return Ok(()) };
         require_free(usage, reserve(usage))
@@ -116,6 +121,7 @@ impl Memory {
     ///
     /// # Errors
     /// Fails if less than half of [`MIN_RESERVE_BYTES`] would remain free.
+    // RENAME: check_room_for_maintenance
     pub(crate) fn check_for_work(&self, bytes: usize) -> Result<(), MemoryFull> {
         let Some(usage) = self.usage() else { return Ok(()) };
         require_free(usage, bytes as u64 + MIN_RESERVE_BYTES / 2)
@@ -125,6 +131,7 @@ impl Memory {
     ///
     /// # Errors
     /// Fails if less than the reserve would remain free.
+    // RENAME: check_room_for_job
     pub(crate) fn check_for_job(&self, bytes: usize) -> Result<(), MemoryFull> {
         let Some(usage) = self.usage() else { return Ok(()) };
         require_free(usage, bytes as u64 + reserve(usage))

@@ -11,13 +11,17 @@ pub(crate) const MIN_MEMORY_MIB: u64 = 512;
 /// they grow with the data, into the memory that the budget leaves free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
-    /// The bytes for each of two caches, one of the store and one of the embeddings that searches read: 1/16 each.
+    /// The bytes for the store's cache, and again for the cache of embeddings that searches read: 1/16 each.
+    // RENAME: cache_bytes
     pub(crate) cache: usize,
     /// The bytes for decoding images: 1/2.
+    // RENAME: decode_bytes
     pub(crate) decode: u64,
     /// The bytes for image files that are waiting to be decoded: 1/8.
+    // RENAME: decode_queue_bytes
     pub(crate) waiting: usize,
     /// The bytes for read responses that have not been sent yet: 1/16.
+    // RENAME: response_bytes
     pub(crate) responses: usize,
 }
 
@@ -48,8 +52,9 @@ impl MemoryShares {
         }
     }
 
-    /// Returns the maximum number of pixels of an accepted image. The decoding share must fit such an image in any
-    /// format.
+    /// Returns the maximum number of pixels of an accepted image. The decoding share is enough to decode an image of
+    /// this size in any format.
+    // RENAME: max_image_pixels
     pub(crate) fn pixels(&self) -> u64 {
         let decodable_pixels = max_image_memory(self.decode) / MAX_DECODE_BYTES_PER_PIXEL;
         decodable_pixels.min(EncoderConfig::default().max_image_pixels)

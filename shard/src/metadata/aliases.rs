@@ -27,8 +27,9 @@ pub(super) fn check_not_alias(metadata: &Metadata, name: &str) -> Result<(), Met
 /// Creates an alias or points it to another collection, as an idempotent compare-and-swap.
 ///
 /// # Errors
-/// `StaleEpoch` if the alias does not point to `previous_collection`, which must be empty for a new alias. Also fails
-/// if the name is invalid or belongs to a collection, or if the target does not exist or is being deleted.
+/// `StaleEpoch`, the general rejection for outdated commands, if the alias does not point to `previous_collection`. For
+/// a new alias, `previous_collection` must be empty. Also fails if the name is invalid or belongs to a collection, or
+/// if the target does not exist or is being deleted.
 pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
     let SetAlias {
         name,
@@ -45,7 +46,7 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
     let target = live_collection(metadata, &collection)?.clone();
     match alias_position(metadata, &name) {
         Ok(position) if metadata.aliases[position].collection == collection => {
-            return Ok(Effect::without_job(target, false));
+            return Ok(Effect::unchanged(target));
         }
         Ok(position) if metadata.aliases[position].collection == previous_collection => {
             metadata.aliases[position].collection = collection;
@@ -55,7 +56,7 @@ pub(super) fn set(metadata: &mut Metadata, set: SetAlias) -> CommandResult {
         }
         _ => return Err(MetadataRejection::StaleEpoch),
     }
-    Ok(Effect::without_job(target, true))
+    Ok(Effect::changed(target))
 }
 
 /// Deletes an alias.
@@ -69,7 +70,7 @@ pub(super) fn delete(metadata: &mut Metadata, delete: &DeleteAlias) -> CommandRe
     }
 
     metadata.aliases.remove(position);
-    Ok(Effect::without_job(Collection::default(), true))
+    Ok(Effect::changed(Collection::default()))
 }
 
 #[cfg(test)]

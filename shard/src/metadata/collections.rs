@@ -14,8 +14,11 @@ use omma_proto::v1::{Collection, JobState};
 use super::effect::{CommandResult, Effect, collection_position, live_collection, live_entry};
 use super::{aliases, fields, jobs, subscriptions};
 
-/// Creates a collection. Its fields keep the states that they are given. Jobs start only for background fields that are
-/// ready; the caller must start the job of a field that is still backfilling.
+/// Creates a collection.
+///
+/// A background field is computed after each write, by a backfill job that never ends. This function starts that job
+/// for each background field in the state `READY`. A field in the state `BACKFILLING`, for example from a backup, keeps
+/// that state, and the caller must start its job.
 ///
 /// # Errors
 /// Fails if the name is invalid or taken, or if the fields are invalid or exceed a limit.
@@ -46,7 +49,7 @@ pub(super) fn create(metadata: &mut Metadata, requested: Option<Collection>) -> 
     }
     metadata.next_collection_uid += 1;
     metadata.collections.insert(position, entry);
-    Ok(Effect::without_job(collection, true))
+    Ok(Effect::changed(collection))
 }
 
 /// Returns a new entry with the settings of `requested`. Statistics are not stored: the coordinator adds them to
@@ -76,27 +79,27 @@ fn entry_without_fields(requested: &Collection, uid: u64) -> CollectionEntry {
 /// cannot be created.
 pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> CommandResult {
     // Work on a copy, because a rejected command must change nothing.
-    let mut draft = metadata.clone();
-    let saved = restore.collection.unwrap_or_default();
+    let mut updated = metadata.clone();
+    let backup = restore.collection.unwrap_or_default();
 
-    match create(&mut draft, Some(saved.clone())) {
+    match create(&mut updated, Some(backup.clone())) {
         Ok(_) | Err(MetadataRejection::CollectionExists) => {}
         Err(rejection) => return Err(rejection),
     }
-    if !schema::differences(live_collection(&mut draft, &saved.name)?, &saved).is_empty() {
+    if !schema::differences(live_collection(&mut updated, &backup.name)?, &backup).is_empty() {
         return Err(MetadataRejection::CollectionExists);
     }
-    fields::choose_default(live_entry(&mut draft, &saved.name)?, &saved.default_field)?;
+    fields::choose_default(live_entry(&mut updated, &backup.name)?, &backup.default_field)?;
 
-    let collection = live_collection(&mut draft, &saved.name)?.clone();
+    let collection = live_collection(&mut updated, &backup.name)?.clone();
     for mut entry in restore.subscriptions {
         entry.collection_uid = collection.uid;
         entry.field_id = subscribed_field_id(&collection, &entry)?;
-        subscriptions::restore(&mut draft, entry)?;
+        subscriptions::restore(&mut updated, entry)?;
     }
 
-    *metadata = draft;
-    Ok(Effect::without_job(collection, true))
+    *metadata = updated;
+    Ok(Effect::changed(collection))
 }
 
 /// Returns the ID that a subscription's field has in `collection`, or 0 if the subscription has no embedding.
@@ -171,8 +174,8 @@ pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleti
     Ok(Effect::without_job(collection, changed))
 }
 
-/// Removes a marked collection after all groups up to `last_group_id` have dropped its images. Groups that are added
-/// later cannot have any, because they get their slots from those groups.
+/// Completes the deletion of a collection, after all shard groups up to `last_group_id` have dropped its images. A
+/// group that is added after this command cannot have any of these images, because it gets its data from those groups.
 ///
 /// # Errors
 /// `StaleEpoch` if a newer group exists, which may still have images of the collection.
@@ -184,7 +187,7 @@ pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> Comm
         .position(|entry| entry.deleting && subscriptions::has_uid(entry, uid));
     let Some(position) = position else {
         // A concurrent deletion has already removed it.
-        return Ok(Effect::without_job(Collection::default(), false));
+        return Ok(Effect::unchanged(Collection::default()));
     };
     if metadata
         .groups
@@ -195,7 +198,7 @@ pub(super) fn remove(metadata: &mut Metadata, remove: &RemoveCollection) -> Comm
     }
 
     let collection = metadata.collections.remove(position).collection.unwrap_or_default();
-    // A new collection with the same name may have different readers, who must not see these jobs.
+    // Remove the job history too. The users of a new collection with the same name must not see it.
     metadata.jobs.retain(|job| job.collection_uid != uid);
-    Ok(Effect::without_job(collection, true))
+    Ok(Effect::changed(collection))
 }

@@ -14,6 +14,23 @@ pub(super) struct Effect {
 }
 
 impl Effect {
+    /// Returns the effect of a command that changed the metadata, and started no job.
+    pub(super) fn changed(collection: Collection) -> Self {
+        Self {
+            changed: true,
+            ..Self::unchanged(collection)
+        }
+    }
+
+    /// Returns the effect of a command that changed nothing.
+    pub(super) fn unchanged(collection: Collection) -> Self {
+        Self {
+            collection,
+            job_id: 0,
+            changed: false,
+        }
+    }
+
     pub(super) fn without_job(collection: Collection, changed: bool) -> Self {
         Self {
             collection,

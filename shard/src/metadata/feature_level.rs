@@ -5,8 +5,8 @@
 //! metadata leader raises it with a command once every node reports that it supports the new level. A replica that
 //! encounters an unknown level stops instead of diverging.
 //!
-//! Older versions drop the fields of the metadata that they do not know, so a command may write a new field only at a
-//! level that those versions do not support.
+//! Older versions of Omma drop unknown protobuf fields from the metadata. Writing a new field therefore also requires a
+//! new feature level.
 //!
 //! There is currently one level.
 
@@ -15,9 +15,11 @@ use omma_proto::internal::v1::Metadata;
 use crate::group::state_machine::StateError;
 
 /// The highest level that this version supports.
+// RENAME: MAX_FEATURE_LEVEL
 pub(crate) const NEWEST: u32 = 14;
 /// The lowest level that this version supports. Versions that support only lower levels interpret the log differently,
 /// and must never be in the same cluster as this one.
+// RENAME: MIN_FEATURE_LEVEL
 pub(crate) const OLDEST: u32 = NEWEST;
 /// The level of a cluster that has not been formed yet.
 const UNFORMED: u32 = 0;

@@ -1,4 +1,5 @@
-//! Commands that add and drop the fields of a collection, and the rules that choose its default field.
+//! Commands that add and drop the fields of a collection, and the rules that choose its default field. The default
+//! field is the vector field that a search uses if it names none.
 
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
@@ -12,11 +13,12 @@ use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Weights};
 use super::effect::{CommandResult, Effect, live_entry};
 use super::{jobs, models, subscriptions};
 
-/// Adds a field to the collection of `entry`, unless an identical field exists. Returns the field's id. Ids are never reused.
+/// Adds a field to the collection of `entry`, unless an identical field exists. Returns the field's ID. IDs are never
+/// reused.
 ///
 /// # Errors
-/// `FieldExists` if a different field has the same name or is a twin of the new one. Also fails if the field is invalid, or
-/// if the collection has too many fields.
+/// `FieldExists` if a different field has the same name, or computes the same values. Also fails if the field is
+/// invalid, or if the collection has too many fields.
 pub(super) fn insert(
     entry: &mut CollectionEntry,
     models: &[Model],
@@ -93,7 +95,8 @@ fn has_valid_output(field: FieldView) -> bool {
     }
 }
 
-/// Whether a field that needs an input has a suitable one. Regions must be in the vector space of their input.
+/// Whether a field that is computed from another field has a suitable input field. A regions field, which embeds parts
+/// of each image, must also use the vector space of its input.
 fn has_valid_input(field: FieldView) -> bool {
     if field.is_derived_attribute() && !has_base_vector_input(field) {
         return false;
@@ -120,7 +123,8 @@ fn can_run_in_background(field: FieldView, collection: &Collection) -> bool {
         || (field.origin() == Origin::Content && !collection.without_thumbnails && !field.is_text())
 }
 
-/// Whether the size of the weights matches their field. Their data must not be in the metadata.
+/// Whether the size of the weights, such as a projection matrix, matches their field. The metadata may hold only a
+/// reference to the weights, not their data.
 fn has_valid_weights(field: FieldView, weights: &Weights) -> bool {
     let size_bytes = weights.size_bytes as usize;
     has_base_vector_input(field)
@@ -241,7 +245,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         job.collection_uid == before.uid && matches!(job.work, Some(Work::Backfill(id)) if dropped_ids.contains(&id))
     };
     jobs::end_all(metadata, backfills_dropped_field, JobState::Cancelled, drop.time);
-    Ok(Effect::without_job(collection, true))
+    Ok(Effect::changed(collection))
 }
 
 fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRejection> {

@@ -8,7 +8,7 @@ use super::state::apply;
 /// Decodes `bytes` as length-delimited commands, and applies them to two replicas of initially empty metadata.
 ///
 /// # Panics
-/// If the replicas diverge, or if the metadata do not survive encoding and decoding.
+/// If the replicas diverge, or if the metadata does not survive encoding and decoding.
 pub fn metadata(bytes: &[u8]) {
     let mut metadata = Metadata::default();
     let mut replica = Metadata::default();

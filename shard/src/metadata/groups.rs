@@ -1,7 +1,7 @@
-//! Commands for resharding: they add and retire shard groups, and move slots between them.
+//! Commands for resharding: they add and retire shard groups, and move hash slots between them.
 //!
-//! Each command carries the epoch of the map or the ID of the slot move that it was planned for, so delayed and
-//! duplicated commands have no effect.
+//! Each command carries the epoch (version) of the cluster map, or the ID of the slot move, that it was planned for.
+//! Delayed and duplicated commands therefore have no effect.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! The state machine of jobs: their states, and their progress in each range of slots.
+//! The state machine of jobs. A job's progress consists of *parts* ([`JobPart`]). Each part covers a set of hash slots,
+//! and holds the latest report of the shard group that processes them.
 //!
 //! This module only keeps the records. The work itself is done by [`crate::jobs`].
 
@@ -24,8 +25,9 @@ use super::subscriptions::has_uid;
 use crate::images::slots::{slot_ranges, slot_set};
 
 /// The first stage of finding duplicates, in which each shard group looks for the copies of its images.
-const MATCHING: Work = Work::FindDuplicates(DuplicatesStage::Matching as i32);
+const MATCHING_STAGE: Work = Work::FindDuplicates(DuplicatesStage::Matching as i32);
 /// The second stage of finding duplicates, which forms the groups.
+// RENAME: GROUPING_STAGE
 pub(crate) const GROUPING: Option<Work> = Some(Work::FindDuplicates(DuplicatesStage::Grouping as i32));
 
 /// Whether a job is done or canceled. A failed job has not ended, because it can be resumed.
@@ -34,6 +36,7 @@ pub(super) fn has_ended(job: &JobEntry) -> bool {
 }
 
 /// Whether a step of the job may begin.
+// RENAME: is_runnable
 pub(crate) fn may_step(job: &JobEntry) -> bool {
     matches!(job.state(), JobState::Running | JobState::Waiting)
 }
@@ -91,7 +94,8 @@ pub(super) fn start_update(metadata: &mut Metadata, start: StartUpdate) -> Comma
 fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<Timestamp>) -> CommandResult {
     let collection = live_collection(metadata, uid)?.clone();
 
-    // Repeating a failed job replaces it, but only at the end of the queue: jobs behind it may rely on its changes.
+    // A new job replaces a failed job with the same work, if the failed job is the last in the queue. Otherwise the
+    // failed job must stay, because the jobs behind it may rely on its changes.
     let replaced_id = Queue::ByFilter(uid)
         .jobs(metadata)
         .last()
@@ -107,10 +111,10 @@ fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<T
     })
 }
 
-/// Returns a job that will look for duplicates among all images that are stored by now. Paused and failed jobs are
-/// replaced.
+/// Starts duplicate detection for all images that are currently stored. Paused and failed jobs are replaced.
 ///
-/// A running job ignores what was written after its start, so the request can only share a job that is still queued.
+/// If such a job is already queued, it is reused. A running job cannot be reused, because it ignores the images that
+/// were written after its start.
 ///
 /// # Errors
 /// Fails if the collection does not exist or is being deleted.
@@ -126,7 +130,7 @@ pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) 
         |job: &JobEntry| queue.contains(job) && matches!(job.state(), JobState::Paused | JobState::Failed);
     end_all(metadata, is_replaced, JobState::Cancelled, start.time);
 
-    let job_id = queued_id.unwrap_or_else(|| add(metadata, &collection, MATCHING, start.time));
+    let job_id = queued_id.unwrap_or_else(|| add(metadata, &collection, MATCHING_STAGE, start.time));
     Ok(Effect {
         collection,
         job_id,
@@ -141,8 +145,8 @@ pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDup
     Ok(true)
 }
 
-/// Starts the backfill of a field, and returns the ID of its job. A field has one job at a time: a running one
-/// continues, and any other is replaced.
+/// Starts the backfill of a field, and returns the ID of its job. A field has one job at a time. If its job is running,
+/// that job is reused. A job in any other state is replaced.
 pub(super) fn start_backfill(
     metadata: &mut Metadata,
     collection: &Collection,
@@ -190,6 +194,7 @@ fn add(metadata: &mut Metadata, collection: &Collection, work: Work, time: Optio
 }
 
 /// Ends the selected jobs that have not ended yet, starts the jobs that were queued behind them, and trims the history.
+// RENAME: end_matching_jobs
 pub(super) fn end_all(
     metadata: &mut Metadata,
     is_selected: impl Fn(&JobEntry) -> bool,
@@ -202,7 +207,7 @@ pub(super) fn end_all(
         }
         job.set_state(state);
         job.end_time = time;
-        // Filters may be large.
+        // Drop the filter, which may be large.
         if let Some(Work::DeleteMatching(encoded) | Work::UpdateMatching(encoded)) = &mut job.work {
             *encoded = Bytes::new();
         }
@@ -258,7 +263,7 @@ pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> ChangeResult {
         return Ok(false);
     }
 
-    // A queued search for duplicates would continue the same work, so its callers get the same error.
+    // A queued duplicate detection job would continue the same work and hit the same error, so it fails too.
     let duplicates_queue = finds_duplicates(job).then_some(Queue::Duplicates(job.collection_uid));
     for job in &mut metadata.jobs {
         let is_successor = job.state() == JobState::Queued && duplicates_queue.is_some_and(|queue| queue.contains(job));
@@ -315,7 +320,8 @@ fn remove_slots(part: &mut JobPart, removed: &SlotSet) {
     part.slots = slot_ranges(&after);
 }
 
-/// Gives a running or waiting job the state that follows from its parts. A finished backfill also completes its field.
+/// Updates the state of a running or waiting job from the progress of its parts. A backfill that has computed all
+/// values also marks its field as ready.
 fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
     let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && may_step(job)) else {
         return;
@@ -331,6 +337,7 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
 
     if let Some(Work::Backfill(field_id)) = job.work {
         job.set_state(JobState::Waiting);
+        // Wait until the skipped images are uploaded again or deleted.
         if job.parts.iter().any(|part| part.skipped_count > 0) {
             return;
         }
@@ -339,6 +346,7 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
         if let Some(entry) = metadata.collections.iter_mut().find(|entry| has_uid(entry, uid)) {
             fields::complete_backfill(entry, field_id);
             let mut all_fields = entry.collection.iter().flat_map(|collection| &collection.fields);
+            // The job of a background field never ends, because it also computes the values of future images.
             if all_fields.any(|field| field.id == field_id && field.background) {
                 return;
             }

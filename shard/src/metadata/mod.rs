@@ -1,6 +1,6 @@
 //! The metadata group: the Raft group that replicates collections, models, jobs, nodes and the cluster map.
 //!
-//! `state_machine` persists the metadata, and `state` dispatches each command to the module for its subject. Those
+//! `state_machine` persists the metadata, and `state` dispatches each command to the module that handles it. Those
 //! modules are deterministic: they do no I/O and read no clock, so all replicas compute the same state. A command that
 //! is rejected must leave the metadata unchanged.
 //!

@@ -13,6 +13,7 @@ use super::effect::ChangeResult;
 /// `ModelExists` if another model has the same name or the same vector space. Also fails if the model is invalid, or if
 /// the cluster has [`MAX_MODELS`] models.
 pub(super) fn upsert(metadata: &mut Metadata, model: Model) -> ChangeResult {
+    // Model names follow the same rules as collection names.
     if check_collection_name(&model.name).is_err() || !model.vector_space.as_ref().is_some_and(is_valid_space) {
         return Err(MetadataRejection::Invalid);
     }

@@ -1,7 +1,7 @@
 //! Commands that record replica moves and preferred leaders in the cluster map.
 //!
-//! Each command carries the epoch of the map that it was planned for, so delayed and duplicated commands have no
-//! effect.
+//! Each command carries the epoch (version) of the cluster map that it was planned for, so delayed and duplicated
+//! commands have no effect.
 
 use omma_proto::internal::v1::{BeginMove, EndMove, Metadata, MetadataRejection, PreferLeader};
 

@@ -1,7 +1,7 @@
 //! Commands that add nodes, change their states and remove them.
 //!
-//! A node normally goes from active to draining to drained, and is then removed. It becomes replaced when a node with a
-//! different ID announces its address.
+//! A node normally goes from `Active` to `Draining` to `Drained`, and is then removed. Its state becomes `Replaced` if
+//! a node with a different ID joins at the same address.
 
 use omma_proto::internal::v1::{Group, Metadata, MetadataRejection, Node, PutNode, SetNodeState};
 use omma_proto::v1::NodeState;
@@ -80,8 +80,9 @@ pub(super) fn upsert(metadata: &mut Metadata, upsert: PutNode) -> ChangeResult {
 /// Changes a node's state.
 ///
 /// # Errors
-/// `TooFewNodes` if draining would leave fewer active nodes than the replication factor. `NodeInUse` if a node that is
-/// not draining or still has replicas would become drained. `NodeNotFound` if the node is unknown or replaced.
+/// - `TooFewNodes` if draining would leave fewer active nodes than the replication factor.
+/// - `NodeInUse` if `Drained` is requested for a node that is not draining, or that still has replicas.
+/// - `NodeNotFound` if the node is unknown or replaced.
 pub(super) fn set_state(metadata: &mut Metadata, set: &SetNodeState) -> ChangeResult {
     let position = node_position(metadata, set.node_id).map_err(|_| MetadataRejection::NodeNotFound)?;
 

@@ -1,7 +1,10 @@
-//! Counts what each tenant has in the metadata, and decides whether a command may add to that.
+//! Enforces the quotas on resources in the metadata, such as collections, jobs and subscriptions.
 //!
-//! The leader applies a client's command to a copy, and compares the usage before and after. So no command needs a check of
-//! its own, and none can omit one.
+//! Each quota applies to the whole cluster. A tenant can use up to half of the capacity that other tenants are not
+//! using.
+//!
+//! The leader applies a client's command to a copy of the metadata, and compares the usage before and after. Commands
+//! therefore need no quota checks of their own.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -12,12 +15,13 @@ use omma_proto::v1::{Collection, Field};
 
 use super::{jobs, state, subscriptions};
 
-/// The least that each word of a field counts toward the quota on weights, in bytes. The words are stored in the metadata,
-/// and with few dimensions their weights alone would not bound them. 2 KiB are the weights of a word with 512 dimensions.
-const MIN_BYTES_PER_WORD: usize = 2 << 10;
+/// Each class name of a field (a tag, or a label on the embedding map) counts as at least this many bytes of weights.
+/// Otherwise a field with few dimensions could fill the metadata with names. This is the size of a 512-dimensional
+/// embedding.
+const MIN_BYTES_PER_CLASS: usize = 2 << 10;
 
 /// A collection, and everything that belongs to it.
-struct Holdings<'a> {
+struct CollectionResources<'a> {
     collection: &'a Collection,
     alias_count: usize,
     /// The jobs that have not ended.
@@ -25,7 +29,7 @@ struct Holdings<'a> {
     subscriptions: &'a [SubscriptionEntry],
 }
 
-impl Holdings<'_> {
+impl CollectionResources<'_> {
     fn background_fields(&self) -> impl Iterator<Item = &Field> {
         self.collection.fields.iter().filter(|field| field.background)
     }
@@ -42,13 +46,13 @@ impl Holdings<'_> {
     fn projection_bytes(&self) -> usize {
         let field_bytes = |field: &Field| {
             let weight_bytes = field.weights().map_or(0, |weights| weights.size_bytes as usize);
-            weight_bytes.max(field.class_names().len() * MIN_BYTES_PER_WORD)
+            weight_bytes.max(field.class_names().len() * MIN_BYTES_PER_CLASS)
         };
         self.collection.fields.iter().map(field_bytes).sum()
     }
 }
 
-/// Something of which a cluster has a limited amount.
+/// A kind of resource that has a quota.
 pub(crate) struct Resource {
     /// The label in metrics. Error messages use it with spaces instead of underscores.
     pub(crate) name: &'static str,
@@ -57,11 +61,11 @@ pub(crate) struct Resource {
     /// The amount that a flag value of 1 stands for.
     unit: u64,
     quota: fn(&Quotas) -> u64,
-    amount: fn(&Holdings) -> usize,
+    amount: fn(&CollectionResources) -> usize,
     advice: &'static str,
 }
 
-const END_A_JOB: &str = "wait for a job to end, or cancel one (`omma jobs`)";
+const JOB_QUOTA_ADVICE: &str = "wait for a job to end, or cancel one (`omma jobs`)";
 
 /// One entry for each limit in [`Quotas`].
 pub(crate) const RESOURCES: [Resource; 8] = [
@@ -78,7 +82,7 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         flag: "max-aliases",
         unit: 1,
         quota: |quotas| quotas.aliases,
-        amount: |holdings| holdings.alias_count,
+        amount: |resources| resources.alias_count,
         advice: "delete an alias",
     },
     Resource {
@@ -86,23 +90,23 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         flag: "max-jobs",
         unit: 1,
         quota: |quotas| quotas.jobs,
-        amount: |holdings| holdings.job_count(),
-        advice: END_A_JOB,
+        amount: |resources| resources.job_count(),
+        advice: JOB_QUOTA_ADVICE,
     },
     Resource {
         name: "filter_jobs",
         flag: "max-filter-jobs",
         unit: 1,
         quota: |quotas| quotas.filter_jobs,
-        amount: |holdings| holdings.open_jobs.iter().filter(|job| jobs::has_filter(job)).count(),
-        advice: END_A_JOB,
+        amount: |resources| resources.open_jobs.iter().filter(|job| jobs::has_filter(job)).count(),
+        advice: JOB_QUOTA_ADVICE,
     },
     Resource {
         name: "background_fields",
         flag: "max-background-fields",
         unit: 1,
         quota: |quotas| quotas.background_fields,
-        amount: |holdings| holdings.background_fields().count(),
+        amount: |resources| resources.background_fields().count(),
         advice: "drop such a field",
     },
     Resource {
@@ -110,7 +114,7 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         flag: "max-projection-mib",
         unit: 1 << 20,
         quota: |quotas| quotas.projection_mib,
-        amount: |holdings| holdings.projection_bytes(),
+        amount: |resources| resources.projection_bytes(),
         advice: "drop a tags, map or learned field",
     },
     Resource {
@@ -118,7 +122,7 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         flag: "max-subscriptions",
         unit: 1,
         quota: |quotas| quotas.subscriptions,
-        amount: |holdings| holdings.subscriptions.len(),
+        amount: |resources| resources.subscriptions.len(),
         advice: "delete a subscription",
     },
     Resource {
@@ -126,7 +130,7 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         flag: "max-subscription-mib",
         unit: 1 << 20,
         quota: |quotas| quotas.subscription_mib,
-        amount: |holdings| holdings.subscriptions.iter().map(subscriptions::size).sum(),
+        amount: |resources| resources.subscriptions.iter().map(subscriptions::size).sum(),
         advice: "delete a subscription",
     },
 ];
@@ -139,8 +143,8 @@ type Usage = [u64; RESOURCES.len()];
 enum Account<'a> {
     Cluster,
     Tenant(&'a str),
-    /// The collections that the caller's credentials name. Without this account, a key for the collections of ten tenants
-    /// could use ten shares, which leave almost nothing.
+    /// All collections that the caller's credentials list. Together, they have the same limit as one tenant. Otherwise
+    /// an API key for the collections of ten tenants could use almost the whole quota.
     Credentials,
 }
 
@@ -162,13 +166,13 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
 
     let mut usages = Vec::new();
     for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
-        let holdings = Holdings {
+        let resources = CollectionResources {
             collection,
             alias_count: alias_counts.get(collection.name.as_str()).copied().unwrap_or(0),
             open_jobs: open_jobs.remove(&collection.uid).unwrap_or_default(),
             subscriptions: subscriptions::collection_subscriptions(metadata, collection.uid),
         };
-        let usage = RESOURCES.map(|resource| (resource.amount)(&holdings) as u64);
+        let usage = RESOURCES.map(|resource| (resource.amount)(&resources) as u64);
         usages.push((collection, usage));
     }
     usages
@@ -210,11 +214,11 @@ pub(crate) fn dry_run(
     command: MetadataCommand,
     quotas: &Quotas,
 ) -> Result<MetadataOutcome, ApiError> {
-    let mut changed = metadata.clone();
-    let outcome = state::apply(&mut changed, metadata.version, command);
+    let mut updated = metadata.clone();
+    let outcome = state::apply(&mut updated, metadata.version, command);
 
     let before = usage_by_account(metadata, quotas);
-    let after = usage_by_account(&changed, quotas);
+    let after = usage_by_account(&updated, quotas);
     let total = after.get(&Account::Cluster).copied().unwrap_or_default();
     for (index, resource) in RESOURCES.iter().enumerate() {
         for (account, usage) in &after {
@@ -232,7 +236,7 @@ impl Resource {
     fn check(&self, account: Account, amount: u64, used_by_others: u64, quotas: &Quotas) -> Result<(), ApiError> {
         let quota = (self.quota)(quotas);
         let available = quota.saturating_mul(self.unit).saturating_sub(used_by_others);
-        // A tenant's first item may be the cluster's last.
+        // A tenant may use half of what is available. Its first item is exempt, so that the last free item can be used.
         let limit = if account == Account::Cluster || amount == 1 {
             available
         } else {
@@ -243,13 +247,13 @@ impl Resource {
         }
 
         let name = self.name.replace('_', " ");
-        let over_share = |subject: &str| {
-            format!("{subject} would have {amount} {name}, but may have {limit}: 50 % of what others are not using")
+        let describe_excess = |owner: &str| {
+            format!("{owner} would have {amount} {name}, but may have {limit}: 50 % of what others are not using")
         };
         let problem = match account {
             Account::Cluster => format!("the cluster has no room for more {name}"),
-            Account::Tenant(tenant) => over_share(&format!("the tenant {tenant:?}")),
-            Account::Credentials => over_share("the collections of these credentials"),
+            Account::Tenant(tenant) => describe_excess(&format!("the tenant {tenant:?}")),
+            Account::Credentials => describe_excess("the collections of these credentials"),
         };
         let message = format!("{problem} (--{} is {quota}): {}", self.flag, self.advice);
         Err(ApiError::new(Reason::QuotaExceeded, message).with_limit(self.flag, quota))

@@ -203,7 +203,7 @@ mod tests {
         }
     }
 
-    /// The metadata are sent as one message, and their snapshot is a single chunk.
+    /// The metadata is sent as one message, and its snapshot is a single chunk.
     #[test]
     fn the_largest_metadata_that_clients_can_make_fit_into_half_a_snapshot() {
         let mut metadata = testing::empty_cluster();

@@ -1,4 +1,4 @@
-//! Stores the responses to client requests, so that a retry gets the original response even if the data have changed
+//! Stores the responses to client requests, so that a retry gets the original response even if the data has changed
 //! since.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use super::effect::ChangeResult;
 const MAX_TOTAL_BYTES: usize = 1 << 20;
 /// Maximum size of one response.
 const MAX_RESPONSE_BYTES: usize = MAX_TOTAL_BYTES / 4;
-/// The least that a response counts toward [`MAX_TOTAL_BYTES`], which thereby also limits the number of responses.
+/// Each response counts as at least this many bytes, so [`MAX_TOTAL_BYTES`] also limits the number of responses.
 const MIN_CHARGED_BYTES: usize = MAX_TOTAL_BYTES / MAX_REMEMBERED_REQUESTS;
 
 /// Returns the encoded response to `request`, if it is stored.

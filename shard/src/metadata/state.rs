@@ -1,4 +1,4 @@
-//! Applies metadata commands: deduplicates retries, and dispatches each new command to the module for its subject.
+//! Applies metadata commands: deduplicates retries, and dispatches each new command to the module that handles it.
 
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::metadata_outcome::Outcome;
@@ -11,7 +11,7 @@ use super::{
     subscriptions,
 };
 
-/// Applies the command at log position `index`. If the metadata change, `index` becomes their version.
+/// Applies the command at log position `index`. If the metadata changes, `index` becomes its version.
 ///
 /// A retry of a remembered request is not executed again. Its outcome repeats the original one and includes the
 /// original command.
@@ -87,6 +87,7 @@ fn execute(metadata: &mut Metadata, command: Option<Command>) -> CommandResult {
         Some(Command::DeleteAlias(delete)) => aliases::delete(metadata, &delete),
         Some(Command::UpdateCollection(update)) => collections::update(metadata, update),
         Some(Command::SaveResponse(response)) => without_collection(saved_responses::store(metadata, response)),
+        // This command has no effect, except that its request ID is remembered.
         Some(Command::RememberRequest(_)) => without_collection(Ok(false)),
         Some(Command::PutModel(model)) => without_collection(models::upsert(metadata, model)),
         Some(Command::DeleteModel(delete)) => without_collection(models::delete(metadata, &delete.name)),

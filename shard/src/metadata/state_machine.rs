@@ -1,6 +1,6 @@
-//! Persists the metadata, and connects them to Raft.
+//! Persists the metadata, and connects it to Raft.
 //!
-//! The metadata are small, so every change rewrites them as a whole. Subscriptions are the exception: they have a
+//! The metadata is small, so every change rewrites all of it. Subscriptions are the exception: they have a
 //! separate key, which is written only when they change.
 
 use std::sync::Arc;
@@ -31,10 +31,10 @@ pub struct MetadataStateMachine {
 }
 
 impl MetadataStateMachine {
-    /// Loads the metadata from `store`. They are empty if none have been stored yet.
+    /// Loads the metadata from `store`. It is empty if none has been stored yet.
     ///
     /// # Errors
-    /// Fails if the metadata cannot be read, are corrupt, or have a feature level that this version does not support.
+    /// Fails if the metadata cannot be read, is corrupt, or has a feature level that this version does not support.
     pub fn open(store: Store) -> Result<Self, StateError> {
         let table = store.table(TABLE)?;
         let read = |key| {
@@ -60,7 +60,7 @@ impl MetadataStateMachine {
         self.current.borrow().clone()
     }
 
-    /// Returns a receiver that is notified whenever the metadata change.
+    /// Returns a receiver that is notified whenever the metadata changes.
     pub fn watch(&self) -> watch::Receiver<Arc<Metadata>> {
         self.current.subscribe()
     }
@@ -208,7 +208,7 @@ mod tests {
         assert!(apply(3, raise_to(feature_level::NEWEST + 1)).is_err_and(is_newer));
         assert_eq!(machine.current(), before);
 
-        // A newer version may also send its metadata in a snapshot, or leave them on the disk.
+        // A newer version may also send its metadata in a snapshot, or leave it on the disk.
         let newer_metadata = Metadata {
             feature_level: feature_level::NEWEST + 1,
             ..(*before).clone()

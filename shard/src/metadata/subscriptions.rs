@@ -1,4 +1,5 @@
-//! Commands that create and delete subscriptions.
+//! Commands that create and delete subscriptions. A subscription is a stored query, and each new image that matches it
+//! generates an event.
 //!
 //! The subscriptions of all collections are stored in one list, sorted by collection UID and then by ID.
 
@@ -38,10 +39,11 @@ pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
 }
 
 /// Returns the highest subscription ID that the collection has ever assigned, or `None` if the collection was deleted.
+// RENAME: last_subscription_id
 pub(crate) fn last_id(metadata: &Metadata, uid: u64) -> Option<u64> {
     match metadata.collections.iter().find(|entry| has_uid(entry, uid)) {
         Some(entry) => Some(entry.last_subscription_id),
-        // The collection is newer than these metadata, so none of its subscriptions are known yet.
+        // The collection is newer than this metadata, so none of its subscriptions are known yet.
         None if uid >= metadata.next_collection_uid => Some(0),
         None => None,
     }
@@ -54,7 +56,8 @@ fn subscription_name(entry: &SubscriptionEntry) -> &str {
         .map_or("", |subscription| &subscription.name)
 }
 
-/// The size of a subscription as limits count it, in bytes. Its IDs do not count, because a restore assigns new ones.
+/// Returns the bytes that a subscription counts toward quotas. Its IDs are excluded, because a restore changes them.
+// RENAME: quota_bytes
 pub(super) fn size(entry: &SubscriptionEntry) -> usize {
     let ids = SubscriptionEntry {
         id: entry.id,

@@ -26,6 +26,7 @@ pub(super) fn apply_at(metadata: &mut Metadata, index: u64, command: Command) ->
 }
 
 /// Returns a field whose embeddings the client supplies, in a vector space with the same name.
+// RENAME: client_supplied_field
 pub(crate) fn supplied(name: &str) -> Field {
     Field {
         name: name.into(),
@@ -41,6 +42,7 @@ pub(crate) fn supplied(name: &str) -> Field {
 }
 
 /// Returns a collection with `fields`, of which the first is the default field.
+// RENAME: collection_with_fields
 pub(crate) fn collection_of(name: &str, fields: Vec<Field>) -> Collection {
     Collection {
         name: name.into(),
@@ -50,11 +52,12 @@ pub(crate) fn collection_of(name: &str, fields: Vec<Field>) -> Collection {
     }
 }
 
-/// A collection with one [`supplied`] field.
+/// Returns a collection with one field, whose embeddings the client supplies.
 pub(crate) fn collection(name: &str) -> Collection {
     collection_of(name, vec![supplied("v")])
 }
 
+// RENAME: create_collection_command
 pub(crate) fn create(collection: Collection) -> Command {
     Command::CreateCollection(CreateCollection {
         collection: Some(collection),

@@ -16,10 +16,11 @@ const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// A model on this node. Dropping the entry aborts a running load and unloads the model.
+// RENAME: ModelEntry
 pub(super) struct Entry {
     /// The name and the files of the model.
     model: Model,
-    /// Until when the entry is kept although the model is not registered in the metadata.
+    /// The expiry time of a prepared model, which is loaded on trial before a client registers it in the metadata.
     pub(super) prepared_until: Option<Instant>,
     /// The result of the latest attempt that has finished.
     outcome: Arc<Mutex<Option<Result<Installed, ApiError>>>>,
@@ -69,6 +70,7 @@ impl Entry {
 
     /// Returns the loaded model, or the error of the latest attempt. Returns `None` until the first attempt has
     /// finished.
+    // RENAME: load_result
     pub(super) fn outcome(&self) -> Option<Result<Loaded, ApiError>> {
         let outcome = self.outcome.lock();
         match outcome.as_ref()? {

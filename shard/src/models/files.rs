@@ -4,7 +4,8 @@
 //! - `partial/` holds the files that are still being received from a client or a peer.
 //! - `folders/RANDOM/NAME` is the directory of a loaded model, which consists of symlinks into `files`.
 //!
-//! Only `files` survives a restart. A file is *registered* if a model or a projection in the metadata refers to it.
+//! Only `files` survives a restart. The store also holds the weights of fields, such as projection matrices. A file is
+//! *registered* if a model or a field in the cluster metadata refers to it.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -33,9 +34,9 @@ const MAX_PARTIAL_BYTES: u64 = 2 * MAX_MODEL_FILE_BYTES;
 const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 /// Maximum number of complete files that are not registered. Quotas limit the registered ones.
 const MAX_UNREGISTERED_FILES: usize = 2 * MAX_MODELS * MAX_MODEL_FILES;
-/// Maximum number of unregistered projections from one client. Canceled requests leave such files behind.
+/// Maximum number of unregistered weight files from one client. Canceled requests leave such files behind.
 const MAX_FILES_PER_CLIENT: usize = 2 * MAX_VECTOR_FIELDS;
-/// Maximum number of one client's projections that are still being received.
+/// Maximum number of one client's weight files that are still being received.
 const MAX_PARTIAL_FILES_PER_CLIENT: usize = MAX_PARTIAL_FILES / 4;
 
 /// The model files of this node.
@@ -53,7 +54,7 @@ struct State {
     partial: HashMap<Digest, PartialFile>,
     /// The files that were registered at the last sweep.
     registered: HashSet<Digest>,
-    /// The client that sent each unregistered projection.
+    /// The client that sent each unregistered weight file.
     senders: HashMap<Digest, u64>,
     /// Files outside the store that peers may read.
     external: HashMap<Digest, PathBuf>,
@@ -125,6 +126,7 @@ impl ModelFiles {
     }
 
     /// Whether there is a complete file with this digest and size. Its contents are not verified.
+    // RENAME: contains
     pub(super) fn has(&self, digest: Digest, size: u64) -> bool {
         self.path(digest).metadata().is_ok_and(|file| file.len() == size)
     }
@@ -144,6 +146,7 @@ impl ModelFiles {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if the client has too many unregistered files, and the errors of [`ModelFiles::store`].
+    // RENAME: store_for_client
     pub(crate) fn store_for(&self, client: Option<u64>, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
         let digest = model_files::check_part(part)?;
         let size = part.size_bytes;
@@ -170,7 +173,7 @@ impl ModelFiles {
             return Ok(received);
         }
 
-        // The file is taken out of the map, so that an error deletes it: it may then contain only some of the part.
+        // Take the file out of the map, so that it is deleted after an error. A failed write may leave it corrupt.
         let mut partial = match state.partial.remove(&digest).filter(|file| file.size == size) {
             Some(partial) => partial,
             None => {
@@ -227,6 +230,7 @@ impl ModelFiles {
     }
 
     /// Makes a file outside the store available to [`ModelFiles::read`].
+    // RENAME: add_external_file
     pub(super) fn serve_from(&self, digest: Digest, path: PathBuf) {
         self.state.lock().external.insert(digest, path);
     }
@@ -283,6 +287,7 @@ impl ModelFiles {
     ///
     /// # Errors
     /// Fails if a digest is malformed, or on a disk error.
+    // RENAME: create_model_directory
     pub(super) fn link(&self, name: &str, files: &[ModelFile]) -> Result<TempDir, ApiError> {
         let directory = self
             .ensure_directory("folders")
@@ -299,8 +304,9 @@ impl ModelFiles {
         Ok(directory)
     }
 
-    /// Deletes the files that are neither `registered` nor `prepared`. A file that used to be registered is deleted at
-    /// once, and any other file [`UNUSED_TTL`] after its last use.
+    /// Deletes the files that are neither `registered` nor `prepared` (needed by a model that is about to be
+    /// registered). A file that used to be registered is deleted at once. Any other file is deleted [`UNUSED_TTL`]
+    /// after its last use.
     pub(super) fn sweep(&self, registered: &HashSet<Digest>, prepared: &HashSet<Digest>, now: Instant) {
         let mut state = self.state.lock();
         state.partial.retain(|_, file| now < file.last_write + UNUSED_TTL);

@@ -36,6 +36,7 @@ const MIB: u64 = 1 << 20;
 
 /// A model that is ready to run.
 #[derive(Clone)]
+// RENAME: RunnableModel
 pub(super) enum Loaded {
     Embedding(LoadedModel),
     Ocr(Arc<OcrEngine>),
@@ -54,19 +55,20 @@ impl Loaded {
 }
 
 /// A loaded model, with the resources that must live as long as it does.
+// RENAME: InstalledModel
 pub(super) struct Installed {
     pub(super) model: Loaded,
-    /// The directory of symlinks to the files, from which jobs open more sessions later.
+    /// The directory of symlinks to the files. It must stay, because jobs open more inference sessions later.
     _directory: Option<TempDir>,
     /// The model's estimated memory in bytes. It counts toward the loader's total until this is dropped.
-    memory: Arc<u64>,
+    memory_bytes: Arc<u64>,
 }
 
 /// Downloads and loads models.
 pub(crate) struct Loader {
     pub(crate) encoder: Encoder,
     pub(crate) files: Arc<ModelFiles>,
-    /// The cluster metadata. On an encoder node, they contain only nodes and models.
+    /// The cluster metadata. On an encoder node, it contains only nodes and models.
     pub(crate) metadata: watch::Receiver<Arc<Metadata>>,
     pub(crate) dialer: Dialer,
     pub(crate) node_id: NodeId,
@@ -76,6 +78,7 @@ pub(crate) struct Loader {
     pub(crate) node_memory: Memory,
     /// The estimated bytes of each installed model. The lock is held during a load, so that concurrent loads cannot
     /// claim the same free memory.
+    // RENAME: memory_reservations
     pub(crate) memory: Mutex<Vec<Weak<u64>>>,
 }
 
@@ -150,9 +153,9 @@ impl Loader {
         let installed = Installed {
             model,
             _directory: directory,
-            memory: Arc::new(needed_bytes),
+            memory_bytes: Arc::new(needed_bytes),
         };
-        reservations.push(Arc::downgrade(&installed.memory));
+        reservations.push(Arc::downgrade(&installed.memory_bytes));
         Ok(installed)
     }
 
@@ -231,11 +234,11 @@ impl Loader {
     /// Downloads `file` from a peer. If that peer fails, the download resumes from the next one.
     async fn download(&self, file: &ModelFile) -> Result<(), ApiError> {
         let mut last_failure = "no reachable node has it; upload it again with `omma model add`".to_owned();
-        let mut tried = HashSet::new();
+        let mut tried_addresses = HashSet::new();
         // Probe again in each round, because the other probes would time out during a long download.
         while let Some((address, peer)) = self
             .peers_with(file)
-            .filter(|(address, _)| ready(!tried.contains(address)))
+            .filter(|(address, _)| ready(!tried_addresses.contains(address)))
             .next()
             .await
         {
@@ -246,7 +249,7 @@ impl Loader {
                 }
                 result => return result,
             }
-            tried.insert(address);
+            tried_addresses.insert(address);
         }
 
         let message = format!("cannot get its file {}: {last_failure}", file.path);
@@ -278,7 +281,7 @@ impl Loader {
     }
 }
 
-/// Ocr the part of `file` that starts at `offset` from a peer. Every failure is reported as `NODE_UNREACHABLE`.
+/// Reads the part of `file` that starts at `offset` from a peer. Every failure is reported as `NODE_UNREACHABLE`.
 async fn read_part(peer: &mut Peer, file: &ModelFile, offset: u64, timeout: Duration) -> Result<Bytes, ApiError> {
     let request = ReadModelFileRequest {
         digest: file.digest.clone().into(),
@@ -287,9 +290,9 @@ async fn read_part(peer: &mut Peer, file: &ModelFile, offset: u64, timeout: Dura
     let deadline = Deadline::after(timeout);
     let unreachable = |message: &str| ApiError::new(Reason::NodeUnreachable, message);
 
-    let call = peer.read_model_file(deadline.request(request));
+    let rpc = peer.read_model_file(deadline.request(request));
     let response = deadline
-        .run("reading a model's file", call)
+        .run("reading a model's file", rpc)
         .await
         .map_err(|timeout| unreachable(&timeout.message))?
         .map_err(|status| unreachable(status.message()))?;

@@ -6,13 +6,13 @@
 //! - `files` stores model files by digest.
 //! - `loader` downloads missing files from other nodes, and loads a model if enough memory is free.
 //! - `entry` holds the result for one model, and retries failures.
-//! - `projections` caches the weights of learned fields, which are stored like model files.
+//! - `weights` caches the weights of projection, tags and map fields, which are stored like model files.
 
 mod default_files;
 mod entry;
 mod files;
 mod loader;
-mod projections;
+mod weights;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -32,8 +32,8 @@ use omma_encoder::{Calibration, Framing, LoadedModel, ScoreScale};
 use omma_proto::internal::v1::{self as internal, ImageParts, Metadata, ModelTraits};
 use omma_proto::v1::{BoundingBox, Model, ModelFile, ModelStatus, VectorSpace};
 use parking_lot::RwLock;
-use projections::WeightsCache;
 use tokio::sync::watch;
+use weights::WeightsCache;
 
 use crate::metadata::fields;
 use crate::runtime::blocking;
@@ -43,14 +43,14 @@ const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);
 /// A prepared model that is not registered is unloaded this long after the last call to [`Models::prepare`].
 const PREPARED_TTL: Duration = Duration::from_secs(120);
 /// Maximum number of prepared models.
-const MAX_PREPARED: usize = 4;
+const MAX_PREPARED_MODELS: usize = 4;
 /// The longest time for which loading models can delay the readiness of a starting node.
 const MAX_STARTUP_TIME: Duration = Duration::from_secs(120);
 
 /// The models of this node.
 pub(crate) struct Models {
     loader: Arc<Loader>,
-    pub(crate) projections: WeightsCache,
+    pub(crate) weights: WeightsCache,
     /// One entry for each model except the default model.
     entries: RwLock<Vec<Entry>>,
     /// Whether the node has tried to load all models that were registered when it started.
@@ -63,7 +63,7 @@ impl Models {
     pub(crate) fn new(loader: Loader) -> Self {
         let loader = Arc::new(loader);
         Self {
-            projections: WeightsCache::new(loader.clone()),
+            weights: WeightsCache::new(loader.clone()),
             loader,
             entries: RwLock::default(),
             has_started: AtomicBool::new(false),
@@ -76,6 +76,7 @@ impl Models {
         self.loader.current_metadata()
     }
 
+    // RENAME: watch_metadata
     pub(crate) fn watch(&self) -> watch::Receiver<Arc<Metadata>> {
         self.loader.metadata.clone()
     }
@@ -84,17 +85,19 @@ impl Models {
         self.loader.files.clone()
     }
 
-    /// Returns the loaded model for a vector space, with the framing that applies to query images.
+    /// Returns the loaded model for a vector space, configured to crop images as for a query.
     pub(crate) fn get(&self, space_id: &str) -> Option<LoadedModel> {
         self.for_parts(space_id, ImageParts::Unspecified, &[])
     }
 
-    /// Returns the loaded model for a vector space, with the framing that embeds these `parts` of an image. `boxes` are
+    /// Returns the loaded model for a vector space, configured to crop and embed these `parts` of an image. `boxes` are
     /// the regions that the client has specified.
+    // RENAME: get_for_image_parts
     pub(crate) fn for_parts(&self, space_id: &str, parts: ImageParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
         let model_space_id = base_space_id(space_id);
         let framing = match parts {
             ImageParts::Regions => Framing::regions(boxes),
+            // A space ID without a suffix uses the model's default preprocessing.
             _ if model_space_id == space_id => Framing::Standard,
             ImageParts::Views => Framing::Views,
             ImageParts::Unspecified => Framing::Whole,
@@ -112,6 +115,7 @@ impl Models {
     }
 
     /// Returns the registered OCR model with this name, if it is loaded.
+    // RENAME: ocr_engine
     pub(crate) fn reader(&self, name: &str) -> Option<Arc<OcrEngine>> {
         let metadata = self.metadata();
         let model = metadata.models.iter().find(|model| model.name == name)?;
@@ -124,8 +128,8 @@ impl Models {
     /// Returns the loaded embedding models in order of precedence: the default model, registered models, prepared
     /// models.
     ///
-    /// The order matters because a rejected duplicate of a model has the same vector space, but may have a different
-    /// calibration or text encoder.
+    /// The order matters if a client tries to register the same weights twice. The second model is rejected, but stays
+    /// loaded for a while. It has the same vector space, but may have a different calibration or text encoder.
     fn embedding_models(&self) -> Vec<LoadedModel> {
         let entries = self.entries.read();
         let metadata = self.metadata();
@@ -142,6 +146,7 @@ impl Models {
     }
 
     /// Returns the registered embedding models that are loaded.
+    // RENAME: registered_embedding_models
     pub(crate) fn listed(&self) -> impl Iterator<Item = LoadedModel> + use<> {
         let metadata = self.metadata();
         let loaded: Vec<LoadedModel> = metadata
@@ -164,7 +169,8 @@ impl Models {
         }
     }
 
-    /// Returns the traits of the loaded embedding models, by the ID of their vector space.
+    /// Returns the score calibration and text support of each loaded embedding model, by the ID of its vector space.
+    // RENAME: traits_by_vector_space
     pub(crate) fn traits(&self) -> BTreeMap<String, ModelTraits> {
         let mut traits = BTreeMap::new();
         for model in self.embedding_models() {
@@ -220,7 +226,7 @@ impl Models {
     /// failed to load or is registered later, because other nodes can encode with that model meanwhile.
     pub(crate) fn startup_step(&self, metadata: &Metadata) -> Option<String> {
         let is_pending = |model: &&Model| !self.has_started.load(Ordering::Relaxed) && self.outcome(model).is_none();
-        added_models(metadata)
+        non_default_models(metadata)
             .find(is_pending)
             .map(|model| format!("loading the model {}", model.name))
     }
@@ -267,6 +273,7 @@ impl Models {
 
     /// Runs forever, and keeps this node in sync with the metadata: loads missing models, unloads removed ones, and
     /// deletes unused files.
+    // RENAME: run_reconciler
     pub(crate) async fn follow(&self) {
         let mut changes = self.watch();
         let startup_deadline = Instant::now() + MAX_STARTUP_TIME;
@@ -280,7 +287,7 @@ impl Models {
 
             let mut registered_files = digests(metadata.models.iter());
             registered_files.extend(
-                fields::all_weights(&metadata).filter_map(|projection| Digest::try_from(&projection.digest[..]).ok()),
+                fields::all_weights(&metadata).filter_map(|weights| Digest::try_from(&weights.digest[..]).ok()),
             );
             let files = self.files();
             blocking(move || files.sweep(&registered_files, &entry_files, now)).await;
@@ -292,10 +299,10 @@ impl Models {
     /// Adds, retries and removes entries to match the metadata. Returns the digests of the files that the entries need.
     fn reconcile(&self, metadata: &Metadata, now: Instant) -> HashSet<Digest> {
         let mut entries = self.entries.write();
-        let is_added = |entry: &Entry| added_models(metadata).any(|model| entry.matches(model));
-        entries.retain(|entry| is_added(entry) || entry.prepared_until.is_some_and(|until| now < until));
+        let is_wanted = |entry: &Entry| non_default_models(metadata).any(|model| entry.matches(model));
+        entries.retain(|entry| is_wanted(entry) || entry.prepared_until.is_some_and(|until| now < until));
 
-        for model in added_models(metadata) {
+        for model in non_default_models(metadata) {
             match entries.iter_mut().find(|entry| entry.matches(model)) {
                 Some(entry) => entry.reconcile(&self.loader, &model.vector_space.clone().unwrap_or_default(), now),
                 None => entries.push(Entry::start(&self.loader, model, None)),
@@ -305,8 +312,8 @@ impl Models {
     }
 }
 
-/// Removes finished, unregistered entries to make room for preparing `model`. Fails if all [`MAX_PREPARED`] places
-/// remain occupied.
+/// Makes room for preparing `model`, by removing unregistered models that have finished loading. Fails if
+/// [`MAX_PREPARED_MODELS`] models remain.
 fn evict_prepared(entries: &mut Vec<Entry>, model: &Model, metadata: &Metadata) -> Result<(), ApiError> {
     // Such a model was rejected, or its client has gone away.
     let is_evictable = |entry: &Entry| !is_registered(entry, metadata) && entry.outcome().is_some();
@@ -316,7 +323,7 @@ fn evict_prepared(entries: &mut Vec<Entry>, model: &Model, metadata: &Metadata) 
     entries.retain(|entry| !(is_superseded(entry) && is_evictable(entry)));
 
     let is_prepared = |entry: &Entry| entry.prepared_until.is_some();
-    if entries.iter().filter(|entry| is_prepared(entry)).count() >= MAX_PREPARED {
+    if entries.iter().filter(|entry| is_prepared(entry)).count() >= MAX_PREPARED_MODELS {
         let position = entries
             .iter()
             .position(|entry| is_prepared(entry) && is_evictable(entry))
@@ -331,21 +338,15 @@ fn is_registered(entry: &Entry, metadata: &Metadata) -> bool {
 }
 
 fn model_traits(model: &LoadedModel) -> ModelTraits {
-    let to_proto = |ScoreScale {
-                        unrelated,
-                        match_threshold: alike,
-                    }| internal::ScoreScale {
-        unrelated,
-        match_threshold: alike,
+    let to_proto = |scale: ScoreScale| internal::ScoreScale {
+        unrelated: scale.unrelated,
+        match_threshold: scale.match_threshold,
     };
     let info = model.info();
-    let Calibration {
-        images: pictures,
-        texts,
-    } = info.calibration;
+    let Calibration { images, texts } = info.calibration;
     ModelTraits {
         calibration: Some(internal::Calibration {
-            images: pictures.map(to_proto),
+            images: images.map(to_proto),
             texts: texts.map(to_proto),
         }),
         supports_text: info.supports_text,
@@ -353,7 +354,7 @@ fn model_traits(model: &LoadedModel) -> ModelTraits {
 }
 
 /// Returns the registered models except the default model, which a node only gets through `--model`.
-fn added_models(metadata: &Metadata) -> impl Iterator<Item = &Model> {
+fn non_default_models(metadata: &Metadata) -> impl Iterator<Item = &Model> {
     metadata
         .models
         .iter()

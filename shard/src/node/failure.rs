@@ -100,8 +100,8 @@ async fn store_error(store: &Store) -> Option<StoreError> {
     }
 }
 
-/// Returns the error for a metadata replica that failed to start. If the cause is damage, also writes the damage
-/// marker. Otherwise every start would fail here, and the node would never rejoin as a new node.
+/// Returns the error for a metadata replica that failed to start. If the cause is damage, also writes the marker file
+/// that makes the next start rejoin the cluster as a new node. Without the marker, every start would fail here.
 pub(super) async fn startup_error(data_dir: &Path, storage: &Storage, error: GroupError) -> NodeError {
     let fatal_error = store_error(&storage.store)
         .await

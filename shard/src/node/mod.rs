@@ -126,6 +126,7 @@ impl Node {
 
     /// Runs a short CPU-bound part of a request on a blocking thread. Each client can use only a few of these threads,
     /// because the Raft groups need them too.
+    // RENAME: run_blocking_for_client
     pub(crate) async fn compute<T: Send + 'static>(&self, client: u64, work: impl FnOnce() -> T + Send + 'static) -> T {
         let permit = self.admission.limiters.computations.acquire(client, 1).await;
         blocking_with_permit(permit, work).await
@@ -151,7 +152,7 @@ impl Node {
             cluster::placement::run(&self.cluster),
             cluster::slot_moves::run(&self.cluster),
             self.models.follow(),
-            self.models.projections.follow(),
+            self.models.weights.follow(),
             background::collection_deletion::run(&self.cluster),
             background::digest_comparison::run(&self.cluster, &self.admission, &self.divergence),
             background::dropped_fields::run(metadata, &self.replicas),

@@ -85,15 +85,15 @@ impl HealthSource for Node {
         collection_metrics::scrape(out, &self.cluster.metadata.current(), &self.replicas.shards());
         job_metrics::scrape(out, &self.cluster.metadata.current().jobs);
 
-        let proposals = replicas.iter().map(Replica::queue_usage);
+        let mut proposal_count = 0;
+        let mut proposal_limit = 0;
+        for usage in replicas.iter().map(Replica::queue_usage) {
+            proposal_count += usage.length;
+            proposal_limit += usage.limit;
+        }
         let queues = [
             ("encoder", self.inference.encoder.occupancy()),
-            (
-                "proposals",
-                proposals.fold((0, 0), |(length, limit), usage| {
-                    (length + usage.length, limit + usage.limit)
-                }),
-            ),
+            ("proposals", (proposal_count, proposal_limit)),
             ("log", self.replicas.storage.host.log_queue()),
             ("reads", self.admission.limiters.reads.waiting()),
         ];

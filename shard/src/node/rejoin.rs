@@ -1,8 +1,8 @@
 //! Lets a node with damaged stores rejoin as a new node, provided that the cluster has other copies of its data.
 //!
-//! The node first writes a marker file to its data folder, so that the next start knows about damage that only a read
-//! would detect. It then moves the old data to a quarantine folder, and the marker last. If the process crashes in
-//! between, the next start resumes the move.
+//! A node that detects damage writes a marker file to its data folder, because merely opening the stores might not
+//! detect the damage again. The next start sees the marker, and moves the old data to a quarantine folder. It moves the
+//! marker last, so that an interrupted move is resumed after a crash.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -90,7 +90,7 @@ pub(super) async fn reset_node(
         before = old_id,
         node_id = identity.node_id,
         damaged = %quarantine_dir.display(),
-    "the node joins again under a new ID and is rebuilt; keep the damaged data for a bug report, or remove it"
+        "the node joins again under a new ID and is rebuilt; keep the damaged data for a bug report, or remove it"
     );
     Ok(identity)
 }

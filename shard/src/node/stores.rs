@@ -48,6 +48,7 @@ pub(super) async fn open(
         identity = rejoin::reset_node(config, dialer, identity, reason).await?;
     }
 
+    // Start loading the index checkpoints while the stores are being opened.
     let preloads = Preloads::begin(
         &config.flags.data_dir.join("state"),
         &config.images,

@@ -13,8 +13,8 @@ pub(super) fn scrape(out: &mut Scrape, cluster: &Cluster, accounts: &Accounts) {
     let shards = cluster.replicas.shards();
     let violations = accounts.violations_on(cluster.node_id);
 
-    for (tenant, account) in quotas::usage_by_tenant(&metadata) {
-        for (resource, amount) in RESOURCES.iter().zip(account).filter(|(_, amount)| *amount > 0) {
+    for (tenant, usage) in quotas::usage_by_tenant(&metadata) {
+        for (resource, amount) in RESOURCES.iter().zip(usage).filter(|(_, amount)| *amount > 0) {
             let labels = [("tenant", tenant), ("resource", resource.name)];
             out.gauge(
                 "omma_tenant_usage",

@@ -33,7 +33,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const CONFIG_TIMEOUT: Duration = Duration::from_secs(120);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The disk space that must remain free after downloading a model, in bytes.
-const MIN_FREE_DISK: u64 = 512 << 20;
+const MIN_FREE_DISK_BYTES: u64 = 512 << 20;
 
 /// Flags of an encoder node.
 #[derive(Debug, Clone, clap::Args)]
@@ -115,7 +115,7 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
         encoder: encoder.clone(),
         files: Arc::new(ModelFiles::open(
             &folder.join("models"),
-            DiskSpace::new(&folder, MIN_FREE_DISK),
+            DiskSpace::new(&folder, MIN_FREE_DISK_BYTES),
         )),
         metadata,
         dialer: dialer.clone(),

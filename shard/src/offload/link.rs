@@ -1,5 +1,5 @@
-//! The shard node's end of the protocol: validates a remote encoder with a test image, sends it inference tasks, and
-//! reassigns the tasks that it does not finish in time.
+//! A shard node's connection to a remote encoder, which is another node that runs models for it. The shard node
+//! validates the remote encoder with a test image, sends it inference tasks, and reassigns the tasks that time out.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -36,10 +36,11 @@ pub(crate) type EncoderNodes = Mutex<BTreeMap<u64, EncoderNodeStatus>>;
 type Assignment = (OffloadedTask, String);
 
 /// The connection to one remote encoder.
+// RENAME: RemoteEncoderLink
 pub(crate) struct Link<'a> {
     pub(crate) models: &'a Models,
     pub(crate) encoder_nodes: &'a EncoderNodes,
-    /// `false` if the peer's certificate identifies it as an encoder node. Shard nodes are not tested.
+    /// `false` if the peer's certificate identifies it as an encoder node. Only encoder nodes get the test image.
     pub(crate) may_be_shard_node: bool,
     /// The send queue. If it fills up, the peer has stopped reading, and the stream is closed.
     pub(crate) tasks: Sender<Result<RunTasksResponse, Status>>,
@@ -120,6 +121,7 @@ impl Session<'_> {
     /// Updates the load of each model that the remote encoder offers, and starts a test for each new model.
     fn handle_report(&mut self, EncoderReport { node, mut models }: EncoderReport) {
         let node = node.unwrap_or_default();
+        // Only encoder nodes report a name.
         let is_shard_node = self.link.may_be_shard_node && node.name.is_empty();
         if !is_shard_node && self.link.encoder_nodes.lock().insert(self.id, node.clone()).is_none() {
             tracing::info!(name = ?node.name, "an encoder node has joined");
@@ -184,13 +186,17 @@ impl Session<'_> {
         let TaskResult {
             task_id,
             embedding,
-            elapsed_micros: held_micros,
-            queue_length: ahead,
+            elapsed_micros,
+            queue_length,
         } = result;
         let embedding = (!embedding.is_empty()).then(|| vector::from_bytes(&embedding).unwrap_or_default());
         match (self.pending_tasks.remove(&task_id), embedding) {
             (Some(Task::Image(task)), Some(embedding)) => {
-                task.finish(embedding, Duration::from_micros(held_micros.into()), ahead as usize);
+                task.finish(
+                    embedding,
+                    Duration::from_micros(elapsed_micros.into()),
+                    queue_length as usize,
+                );
             }
             (Some(Task::Image(task)), None) => task.run_locally(),
             (Some(Task::Test(space_id)), Some(embedding)) if let Some(model) = self.link.models.get(&space_id) => {

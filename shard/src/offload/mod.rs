@@ -21,11 +21,11 @@ fn micros(time: Duration) -> u32 {
     u32::try_from(time.as_micros()).unwrap_or(u32::MAX)
 }
 
-fn load_to_message(Load { speed, ahead }: Load) -> EncoderLoad {
+fn load_to_message(load: Load) -> EncoderLoad {
     EncoderLoad {
-        latency_micros: (speed.latency * 1e6) as u32,
-        interval_micros: (speed.interval * 1e6) as u32,
-        queue_length: ahead as u32,
+        latency_micros: (load.speed.latency * 1e6) as u32,
+        interval_micros: (load.speed.interval * 1e6) as u32,
+        queue_length: load.ahead as u32,
     }
 }
 

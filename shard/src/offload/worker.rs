@@ -1,5 +1,4 @@
-//! The remote encoder's end of the protocol: offers this node's models to every shard node, and runs their inference
-//! tasks.
+//! Makes this node a remote encoder: offers its models to every other shard node, and runs their inference tasks.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -101,7 +100,9 @@ impl EncoderWorker<'_> {
             }
 
             // Only encoder nodes log this. Shard nodes already report offline peers in other ways.
-            if last_error_code.replace(error.code()) != Some(error.code()) && self.name.is_some() {
+            let is_new_error = last_error_code != Some(error.code());
+            last_error_code = Some(error.code());
+            if is_new_error && self.name.is_some() {
                 tracing::warn!(
                     address,
                     problem = error.message(),
@@ -176,8 +177,8 @@ impl EncoderWorker<'_> {
 
         let offer = |model: LoadedModel| EncoderModel {
             vector_space_id: model.info().space_id.clone(),
-            request_load: Some(load_to_message(model.load(false))),
-            job_load: Some(load_to_message(model.load(true))),
+            request_load: Some(load_to_message(model.load(/* background */ false))),
+            job_load: Some(load_to_message(model.load(/* background */ true))),
         };
         EncoderReport {
             node: Some(node),

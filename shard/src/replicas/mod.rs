@@ -51,6 +51,7 @@ pub(crate) struct Replicas {
     /// The replica of the metadata group.
     pub(crate) metadata: Replica,
     pub(crate) storage: Storage,
+    /// Index checkpoints that are being loaded ahead of the start of their replicas.
     preloads: Preloads,
     config: ImagesConfig,
     accounts: Arc<Accounts>,
@@ -92,6 +93,7 @@ impl Replicas {
     }
 
     /// Returns the replicas of the shard groups that this node leads.
+    // RENAME: leader_replicas
     pub(crate) fn leaders(&self) -> impl Iterator<Item = LocalReplica> + Send {
         self.shards()
             .into_iter()

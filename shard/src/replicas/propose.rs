@@ -19,6 +19,9 @@ use crate::group::state_machine::StateError;
 use crate::images::command;
 use crate::runtime::blocking;
 
+/// The collection UID of a command that applies to the whole shard group.
+pub(crate) const NO_COLLECTION: u64 = 0;
+
 /// How often a write checks whether a slow read has released the attribute index.
 const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const SCHEMA_PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,7 +39,8 @@ pub(crate) fn now_micros() -> i64 {
     i64::try_from(since_epoch.as_micros()).unwrap_or(i64::MAX)
 }
 
-/// Wraps `command` with the collection and the request scope from `header`.
+/// Wraps `command` with the collection UID and the request scope (the namespace of request IDs) from `header`.
+// RENAME: build_command
 pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command: Command) -> ImageCommand {
     ImageCommand {
         request_scope: header.request_scope,
@@ -45,6 +49,7 @@ pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command
 }
 
 /// Builds an upsert of `records` that generates no subscription events.
+// RENAME: build_upsert
 pub(crate) fn upsert_records(header: &GroupRequestHeader, records: Vec<UpsertRecord>) -> UpsertRecords {
     let schema = Some(stored::from_header(header));
     let expiry_attribute = header.expiry_attribute.clone();
@@ -67,6 +72,7 @@ fn has_client_data(record: &UpsertRecord) -> bool {
 
 impl LocalReplica {
     /// Checks that the tenant of a collection may store more on every member of the group.
+    // RENAME: check_tenant_limits
     pub(crate) fn check_account(&self, uid: u64) -> Result<(), ApiError> {
         self.accounts.check(uid, |node| {
             let state = self.replica.status();
@@ -75,15 +81,11 @@ impl LocalReplica {
     }
 
     /// Replicates the schema in `header`. The group then rejects upserts that were prepared with an older schema.
+    // RENAME: replicate_schema
     pub(crate) async fn announce_schema(&self, header: &GroupRequestHeader) -> Result<(), ApiError> {
         let command = Command::Upsert(upsert_records(header, Vec::new()));
-        self.propose(
-            "",
-            header.collection_uid,
-            command,
-            Deadline::after(SCHEMA_PROPOSAL_TIMEOUT),
-        )
-        .await?;
+        self.propose_internal(header.collection_uid, command, Deadline::after(SCHEMA_PROPOSAL_TIMEOUT))
+            .await?;
         Ok(())
     }
 
@@ -97,14 +99,15 @@ impl LocalReplica {
         Ok(())
     }
 
-    /// Proposes a command on the images of a collection. Returns its outcome and its log index.
-    pub(crate) async fn propose(
+    /// Proposes a command that has no request ID, so retries are not deduplicated. Returns its outcome and its log
+    /// index.
+    pub(crate) async fn propose_internal(
         &self,
-        request_id: &str,
         uid: u64,
         command: Command,
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
+        let request_id = "";
         self.propose_command(command::new(request_id, uid, command), deadline)
             .await
     }
@@ -166,14 +169,14 @@ impl LocalReplica {
         let bytes = command.encode_to_vec();
 
         // The mean alone would underestimate the cost if a collection has many small images and a few large ones.
-        let mean = self.state.mean_bytes(uid);
+        let (mean_attribute_bytes, mean_image_bytes) = self.state.mean_bytes(uid);
         let largest = self.state.largest_bytes(uid);
         let mut cost = write_cost::estimate(
             command.command.as_ref(),
             bytes.len(),
-            (mean.0.max(largest), mean.1.max(largest)),
+            (mean_attribute_bytes.max(largest), mean_image_bytes.max(largest)),
         );
-        // Applying a command reads all stored outcomes with the same request ID.
+        // A retry is expensive, because applying it reads all stored outcomes with the same request ID.
         if self
             .state
             .knows_request(command.request_scope, uid, &command.request_id)?

@@ -14,17 +14,17 @@ use crate::group::state_machine::StateError;
 use crate::images::schema_of;
 use crate::runtime::blocking;
 
-/// The approximate maximum [`stored::cost`] of the attributes that one command changes.
-const MAX_BYTES: usize = 2 << 20;
+/// The approximate limit for the attributes that one command changes. Their cost is measured in bytes.
+const MAX_BYTES_PER_COMMAND: usize = 2 << 20;
 
-/// Splits `sizes` into consecutive chunks, and returns their lengths. Each chunk sums to at most [`MAX_BYTES`] or has a
+/// Splits `sizes` into consecutive chunks, and returns their lengths. Each chunk sums to at most [`MAX_BYTES_PER_COMMAND`] or has a
 /// single entry. There is always at least one chunk.
 fn chunk_lengths(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
     let mut lengths = Vec::new();
     let mut length = 0;
     let mut bytes = 0;
     for size in sizes {
-        if length > 0 && bytes + size > MAX_BYTES {
+        if length > 0 && bytes + size > MAX_BYTES_PER_COMMAND {
             lengths.push(length);
             length = 0;
             bytes = 0;
@@ -64,14 +64,15 @@ pub(crate) fn merge_outcome(total: &mut ImageOutcome, next: ImageOutcome) {
 
 impl LocalReplica {
     /// Returns the number of images to include in each command. `images` holds the ID of each image and the cost of its
-    /// new values. The stored images are read only if the total could exceed [`MAX_BYTES`].
+    /// new values. The stored images are read only if the total could exceed [`MAX_BYTES_PER_COMMAND`].
+    // RENAME: plan_command_sizes
     pub(crate) async fn command_lengths(
         &self,
         uid: u64,
         images: Vec<(String, usize)>,
     ) -> Result<Vec<usize>, StateError> {
         let largest = self.state.largest_bytes(uid);
-        if images.iter().map(|(_, new_cost)| largest + new_cost).sum::<usize>() <= MAX_BYTES {
+        if images.iter().map(|(_, new_cost)| largest + new_cost).sum::<usize>() <= MAX_BYTES_PER_COMMAND {
             return Ok(vec![images.len()]);
         }
 
@@ -139,7 +140,15 @@ mod tests {
     fn only_a_chunk_with_one_image_exceeds_the_limit() {
         assert_eq!(chunk_lengths([]), [0]);
         assert_eq!(
-            chunk_lengths([0, MAX_BYTES, 0, 1, MAX_BYTES / 2, 2 * MAX_BYTES, 1]),
+            chunk_lengths([
+                0,
+                MAX_BYTES_PER_COMMAND,
+                0,
+                1,
+                MAX_BYTES_PER_COMMAND / 2,
+                2 * MAX_BYTES_PER_COMMAND,
+                1
+            ]),
             [3, 2, 1, 1]
         );
     }

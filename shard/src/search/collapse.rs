@@ -1,4 +1,7 @@
 //! Field collapsing: limits the number of hits for each value of an attribute.
+//!
+//! The search runs in rounds. A value that has reached its limit is *full*. Later rounds exclude the images with full
+//! values, so that a frequent value cannot crowd out the others.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -15,8 +18,8 @@ use crate::group::state_machine::StateError;
 
 /// The maximum number of candidates in a round. The number doubles after each round that makes little progress.
 const MAX_CANDIDATES: usize = 4096;
-/// The approximate maximum size of the full values that one round excludes with a filter. Images with further full
-/// values are rejected individually.
+/// The approximate size limit of the filter by which one round excludes full values. If a value does not fit into the
+/// filter, its images are still retrieved, and are then rejected one by one.
 const MAX_FULL_VALUE_BYTES: usize = 256 << 10;
 /// No new round starts after this time. A limit is needed because a running search cannot be cancelled.
 const COLLAPSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,9 +27,6 @@ const COLLAPSE_TIMEOUT: Duration = Duration::from_secs(5);
 impl Search<'_> {
     /// Returns the best hits, with at most `max_hits` for each value of `attribute` across all pages. Hits with
     /// multiple values do not count toward the limit (see [`Collapser::try_admit_partial`]).
-    ///
-    /// The search runs in rounds. A value that has reached its limit is *full*, and later rounds exclude its images, so
-    /// that a frequent value cannot crowd out the others.
     pub(super) fn collapsed_hits(
         &self,
         Collapse { attribute, max_hits }: &Collapse,
@@ -78,8 +78,8 @@ impl Search<'_> {
             if let Some(allowed) = &mut scope.to_mut().allowed {
                 allowed.remove_keys(candidate_docs.into_iter());
                 let allowed_before = allowed.len();
-                // This uses the current index. An image that has received a full value since the snapshot is excluded,
-                // just as it would be in a slightly later search.
+                // This reads the current index instead of the snapshot. An image whose attribute has changed to a full
+                // value since the snapshot is excluded, just as it would be in a slightly later search.
                 let has_full_value = is_in(attribute, full_values.into_values());
                 if let Some(selection) = self.snapshot.select_now(&has_full_value)? {
                     allowed.remove_all(&selection);

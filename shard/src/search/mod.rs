@@ -23,8 +23,8 @@ use crate::images::{Expiry, ImageState};
 pub struct SearchOptions<'a> {
     /// The UID of the collection.
     pub uid: u64,
-    /// The slots to search, as this group's part of a search of all slots. `None` means all slots that the group
-    /// serves.
+    /// Restricts the search to the images in these hash slots. The caller searches the other slots in other shard
+    /// groups. `None` means all slots that this group serves.
     pub slots: Option<&'a SlotSet>,
     /// Excludes expired images.
     pub expiry: Option<&'a Expiry>,
@@ -48,6 +48,7 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
     for (index, id) in query.excluded_ids.iter().enumerate() {
         let doc = snapshot.doc_of(id)?;
         filters.scope.skipped.extend(doc);
+        // The first excluded image is the query image. Search as if it had never been indexed.
         if query.treat_as_unseen && index == 0 {
             filters.scope.left_out = doc;
         }

@@ -1,8 +1,10 @@
 //! Runs the retrievers of a query, and fuses their scores.
 //!
-//! A fusion is a weighted sum of *signals*, each of which takes its score from one or more retrievers. Every signal
-//! contributes its top candidates, and every candidate is then scored by all signals. A hit must therefore rank high
-//! for at least one signal.
+//! The fused score is a weighted sum of *signals*. A signal takes its score from one or more retrievers, for example
+//! from whole images and from their regions. Every signal contributes its top candidates, and every candidate is then
+//! scored by all signals. A hit must therefore rank high for at least one signal.
+//!
+//! A *boost* is a soft filter: it lowers the scores of the images that do not match it.
 //!
 //! In a hybrid search, keyword matches get a bonus. The images with the same keyword score form a *tier*, and each tier
 //! is searched separately.
@@ -95,7 +97,7 @@ impl<'a> Search<'a> {
     ) -> Result<Vec<Candidate>, StateError> {
         let mut candidates = match self.fusion.bonus {
             Some(bonus) => self.search_hybrid(bonus, scope, limit, min_score)?,
-            // A boost only lowers the scores of non-matching images, so the bound also applies to the signals.
+            // A boost never raises a score, so the signals alone must reach `min_score`.
             None => self.search_signals(scope, limit, min_score.map(|min_score| min_score - SCORE_EPSILON))?,
         };
         candidates.truncate(limit);
@@ -191,7 +193,7 @@ impl<'a> Search<'a> {
     ) -> Result<Vec<Candidate>, StateError> {
         let signals = &self.fusion.signals;
         let boost = self.fusion.boost.map(|boost| boost as usize);
-        // With several signals, one can compensate for another, so no single signal has a lower bound.
+        // `min_score` bounds a signal only if it is the only one. Otherwise, another signal could compensate for it.
         let min_signal_score = |signal: &Signal| {
             min_score
                 .filter(|_| signals.len() == 1)
@@ -254,7 +256,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Returns the top images of each retriever that requests its own hits in addition to the fused ones. An image that
+    /// Returns the top images of each retriever that sets `extra_hits`, ranked by that retriever alone. An image that
     /// is already in `hits` is not returned again, but gets the retriever's score.
     pub(super) fn per_retriever_hits(&self, hits: &mut [Candidate]) -> Result<Vec<Candidate>, StateError> {
         let mut by_doc = BTreeMap::new();

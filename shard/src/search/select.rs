@@ -19,8 +19,8 @@ pub(super) struct FilterResults {
     pub(super) scope: Scope,
     /// All documents, including skipped ones. Set only if the query collapses its hits and `scope` has no allow list.
     all_docs: Option<Selection>,
-    /// The results of each condition or keyword retriever, by its index. A tier holds all documents with the same
-    /// score, and the best tier comes first.
+    /// The results of each condition or keyword retriever, by its position in the query. The results are grouped into
+    /// *tiers* of documents with the same score, best tier first.
     tiers: BTreeMap<usize, Vec<(f32, Selection)>>,
 }
 
@@ -58,7 +58,8 @@ impl FilterResults {
         Self { scope, all_docs, tiers }
     }
 
-    /// Returns the scope with an explicit allow list, which the caller can narrow. The query must collapse its hits.
+    /// Returns the scope with an explicit allow list, which the caller can narrow. Only valid for a query that uses
+    /// field collapsing.
     pub(super) fn explicit_scope(&self) -> Scope {
         Scope {
             allowed: self.scope.allowed.clone().or_else(|| self.all_docs.clone()),

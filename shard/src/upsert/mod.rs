@@ -1,8 +1,10 @@
-//! Evaluates the write conditions and subscriptions of upserts and attribute updates, and proposes the results.
+//! Evaluates upserts and attribute updates, and proposes the results. The evaluation checks each write condition, and
+//! finds the subscriptions (stored queries) that each image matches. Every match generates an event.
 //!
 //! Floating-point scores and distances can differ between machines, so the leader evaluates them before the proposal.
 //! The command lists the versions that the leader read, and is rejected if they have changed (optimistic concurrency
-//! control). The retry then locks the collection in this group, so that a frequently changing image cannot starve it.
+//! control). The retry holds an exclusive lock on the collection in this shard group, so that other writes cannot
+//! starve it.
 
 pub(crate) mod subscriptions;
 
@@ -112,13 +114,13 @@ impl Upserter {
 
         let mut had_conflict = false;
         loop {
-            let announced_id = shard
+            let last_subscription_id = shard
                 .state
                 .collection(uid)
                 .map_or(0, |stored| stored.last_subscription_id);
             let lock = self
                 .subscriptions
-                .get(uid, announced_id, deadline)
+                .get(uid, last_subscription_id, deadline)
                 .await?
                 .write_lock(header.group_id);
             let acquire_lock = async {
@@ -133,7 +135,7 @@ impl Upserter {
                 .await?;
 
             // A subscription may have been created while this write waited for the lock.
-            let subscriptions = self.subscriptions.get(uid, announced_id, deadline).await?;
+            let subscriptions = self.subscriptions.get(uid, last_subscription_id, deadline).await?;
             command.last_subscription_id = Some(subscriptions.last_id);
             if subscriptions.is_empty() && !has_conditions {
                 return shard
@@ -223,7 +225,8 @@ impl Evaluation {
 
             let record_condition = record.update.as_mut().and_then(|update| update.condition.take());
             if let Some(condition) = record_condition.as_ref().or(self.condition.as_deref()) {
-                // A missing image has the same versions as an image without attributes, so it must get the same result.
+                // Treat a missing image like an image without attributes, because the version check cannot tell them
+                // apart.
                 let attributes = previous
                     .as_ref()
                     .map(|previous| values::filterable(&schema, &previous.values))

@@ -1,4 +1,5 @@
-//! Matches new images against the subscriptions of their collection.
+//! Matches new images against the subscriptions of their collection. A subscription is a stored query, and each match
+//! generates an event.
 //!
 //! The leader computes the matches before the proposal, and includes them in the upsert command. An event therefore
 //! exists if and only if its write took effect, and a deduplicated retry generates no second event.
@@ -71,6 +72,7 @@ impl Subscriptions {
 
         let match_subscription = |(entry, (query, filter)): (&SubscriptionEntry, &(Vec<f32>, Option<Filter>))| {
             let passes_filter = || filter.as_ref().is_none_or(|filter| matches(filter, id, &attributes));
+            // A subscription without an embedding consists only of its filter.
             if query.is_empty() {
                 return passes_filter().then_some(SubscriptionMatch {
                     subscription_id: entry.id,
@@ -87,6 +89,7 @@ impl Subscriptions {
                 field.regions_field().filter(|_| subscription.text.is_empty()),
             ];
             let scores = fields.map(|field| best_part(query, embeddings.get(&field?.id)?));
+            // Combine the two scores as a search would. The inputs refer to positions in `scores`.
             let signal = Signal {
                 weight: 1.0,
                 baseline: entry.baseline,
@@ -147,7 +150,7 @@ impl SubscriptionCache {
         let entries = collection_subscriptions(&metadata, uid);
         let mut cache = self.by_collection.lock();
         let subscriptions = cache.entry(uid).or_default();
-        // Subscriptions never change, and their IDs are not reused.
+        // The last ID and the count reveal any change, because subscriptions are immutable and IDs are not reused.
         if (subscriptions.last_id, subscriptions.entries.len()) != (last_id, entries.len()) {
             *subscriptions = Arc::new(Subscriptions {
                 last_id,

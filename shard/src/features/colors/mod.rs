@@ -6,7 +6,7 @@ use omma_common::schema::{FieldView, values};
 use omma_proto::attributes::{string, strings};
 use omma_proto::v1::Filter;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source = Source::new("colors", &Colors);
 
@@ -17,13 +17,16 @@ impl Deriver for Colors {
         Input::Decoded
     }
 
-    fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move { Ok(values::encode_scalar(&strings(image.decoded.colors.iter().copied()))) })
     }
 }
 
-/// Returns a filter for images that have at least one color from each list in `colors`, or whose colors are unknown.
-/// Returns `None` if `colors` is empty.
+/// Returns a filter for the colors in a text query, or `None` if `colors` is empty.
+///
+/// Each entry of `colors` lists the stored color names that are acceptable for one word of the query. An image matches
+/// if it has at least one color from each entry, or if its colors are unknown.
+// RENAME: color_filter
 pub(crate) fn filter(colors: &[&[&str]]) -> Option<Filter> {
     let has_colors = all_of(
         colors
@@ -41,15 +44,15 @@ mod tests {
 
     #[test]
     fn an_image_needs_one_color_of_each_list_unless_its_colors_are_unknown() {
-        let color_filter = filter(&[&["red", "pink"], &["white"]]).unwrap();
+        let query_filter = filter(&[&["red", "pink"], &["white"]]).unwrap();
         let accepts = |names: &[&str]| {
             matches(
-                &color_filter,
+                &query_filter,
                 "",
                 &[(COLORS_NAME.to_owned(), strings(names.iter().copied()))].into(),
             )
         };
         assert!(accepts(&["white", "pink"]) && !accepts(&["red", "pink"]) && !accepts(&[]));
-        assert!(matches(&color_filter, "", &Default::default()) && filter(&[]).is_none());
+        assert!(matches(&query_filter, "", &Default::default()) && filter(&[]).is_none());
     }
 }

@@ -10,8 +10,8 @@ pub(super) const SOURCE: Source = Source::number(
     &PixelMetric(darkness),
 );
 
-/// The brightest one in this many pixels is ignored, so that a small light source does not make an image bright.
-const HIGHLIGHT_RATIO: usize = 100;
+/// The percentage of the brightest pixels that is ignored, so that a small light source does not make an image bright.
+const HIGHLIGHT_PERCENT: usize = 1;
 
 /// Returns a value from 0 to 1. A pixel's brightness is its highest channel, so a saturated blue is not dark.
 fn darkness(pixels: &RgbImage) -> f64 {
@@ -19,7 +19,7 @@ fn darkness(pixels: &RgbImage) -> f64 {
         .pixels()
         .map(|pixel| pixel[0].max(pixel[1]).max(pixel[2]))
         .collect();
-    let highlight_count = levels.len() / HIGHLIGHT_RATIO;
+    let highlight_count = levels.len() * HIGHLIGHT_PERCENT / 100;
     let (_, percentile, _) = levels.select_nth_unstable_by(highlight_count, |a, b| b.cmp(a));
     1.0 - f64::from(*percentile) / 255.0
 }

@@ -1,4 +1,7 @@
-//! Forms and stores the duplicate groups for one batch of connected components.
+//! Forms and stores the duplicate groups for one batch of connected components of the match graph.
+//!
+//! Each group has a *representative*, its best image. Every member must be verified as a duplicate of the
+//! representative, by comparing their thumbnails.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
@@ -15,9 +18,9 @@ use omma_proto::v1::Relation;
 use prost::Message;
 
 use super::components::BatchPlan;
-use super::grouping::{Entry, Graph, Pair, pair};
+use super::grouping::{Graph, GraphImage, HashPair, sorted_pair};
 use super::memberships::changes;
-use super::{Finder, Subject};
+use super::{DedupImage, DuplicateFinder};
 use crate::runtime::blocking;
 
 /// The maximum number of verification rounds. Each round follows the matches one step further from the representatives.
@@ -35,7 +38,7 @@ const RELATION_BYTES: usize = 300;
 #[derive(Default)]
 pub(super) struct Batch {
     unread_ids: Vec<String>,
-    images: Vec<Entry>,
+    images: Vec<GraphImage>,
     verification: Option<Verification>,
     pending_changes: Vec<DuplicateChange>,
     /// The initial memory estimate, from [`BatchPlan::bytes`].
@@ -46,7 +49,7 @@ pub(super) struct Batch {
 struct Verification {
     graph: Graph,
     /// The relations between images and their representatives that earlier jobs stored.
-    stored_relations: HashMap<Pair, Relation>,
+    stored_relations: HashMap<HashPair, Relation>,
     /// The pending comparisons of this round: the index of a representative, and the indexes of its candidates.
     tasks: Vec<(usize, Vec<usize>)>,
     round: usize,
@@ -78,16 +81,17 @@ impl Batch {
     }
 
     /// Performs the next step. A step that fails can be retried.
-    pub(super) async fn advance(&mut self, finder: &Finder<'_>) -> Result<(), ApiError> {
+    pub(super) async fn advance(&mut self, finder: &DuplicateFinder<'_>) -> Result<(), ApiError> {
         if !self.unread_ids.is_empty() {
             self.images.extend(read_last_page(finder, &mut self.unread_ids).await?);
         } else if !self.images.is_empty() {
             let images = take(&mut self.images);
             self.verification = Some(blocking(move || Verification::new(images)).await);
         } else if let Some(verification) = self.verification.take_if(|verification| verification.tasks.is_empty()) {
+            // The round is complete. Either another round follows, or the groups are final.
             (self.verification, self.pending_changes) = blocking(move || verification.next_round()).await;
         } else if let Some(Verification { graph, tasks, .. }) = &mut self.verification {
-            let start = tasks.len().saturating_sub(Finder::concurrency());
+            let start = tasks.len().saturating_sub(DuplicateFinder::concurrency());
             let comparisons: Vec<_> = tasks[start..]
                 .iter()
                 .map(|(representative, candidates)| compare_candidates(finder, graph, *representative, candidates))
@@ -106,11 +110,11 @@ impl Batch {
 }
 
 impl Verification {
-    fn new(images: Vec<Entry>) -> Self {
+    fn new(images: Vec<GraphImage>) -> Self {
         let stored_relations = images.iter().filter_map(|image| {
             let representative = image.state.membership.as_ref()?.representative.as_ref()?;
             Some((
-                pair(image.identity, representative.identity[..].try_into().ok()?),
+                sorted_pair(image.content_hash, representative.identity[..].try_into().ok()?),
                 representative.relation.clone()?,
             ))
         });
@@ -140,14 +144,15 @@ impl Verification {
 
         let mut unknown_pairs = BTreeMap::<_, Vec<_>>::new();
         for (representative, candidate) in groups.unverified_pairs {
-            let pair = pair(graph.images[representative].identity, graph.images[candidate].identity);
-            // The pair stays marked as unrelated if one of its images changes before the comparison.
-            if graph
-                .relations
-                .insert(pair, stored_relations.get(&pair).cloned())
-                .is_none()
-                && !stored_relations.contains_key(&pair)
-            {
+            let pair = sorted_pair(
+                graph.images[representative].content_hash,
+                graph.images[candidate].content_hash,
+            );
+            // A pair without a stored relation counts as unrelated until it has been compared. It stays unrelated if
+            // one of its images changes before the comparison.
+            let stored_relation = stored_relations.get(&pair).cloned();
+            let is_new_pair = graph.relations.insert(pair, stored_relation).is_none();
+            if is_new_pair && !stored_relations.contains_key(&pair) {
                 unknown_pairs.entry(representative).or_default().push(candidate);
             }
         }
@@ -164,22 +169,23 @@ impl Verification {
 
 /// Compares a representative with its candidates. All images are given as indexes into `graph`.
 async fn compare_candidates(
-    finder: &Finder<'_>,
+    finder: &DuplicateFinder<'_>,
     graph: &Graph,
     representative: usize,
     candidates: &[usize],
-) -> Result<Vec<(Pair, Option<Relation>)>, ApiError> {
+) -> Result<Vec<(HashPair, Option<Relation>)>, ApiError> {
     let ids = candidates
         .iter()
         .chain([&representative])
         .map(|index| graph.images[*index].id.clone())
         .collect();
-    let mut subjects = finder.load_subjects(ids, false).await?;
-    let Some(representative) = subjects.remove(&graph.images[representative].id) else {
+    let include_embeddings = false;
+    let mut images = finder.load_images(ids, include_embeddings).await?;
+    let Some(representative) = images.remove(&graph.images[representative].id) else {
         return Ok(Vec::new());
     };
 
-    let candidates: Vec<_> = subjects.values().collect();
+    let candidates: Vec<_> = images.values().collect();
     let results = finder.compare(&representative, &candidates).await?;
     let relations = candidates.iter().zip(results).map(|(candidate, result)| {
         // Each image has been compared successfully before, so a persistent failure is too rare to work around.
@@ -191,7 +197,7 @@ async fn compare_candidates(
         };
         let comparison = result.map_err(|_| ApiError::new(Reason::Internal, problem()))?;
         Ok((
-            pair(representative.identity, candidate.identity),
+            sorted_pair(representative.content_hash, candidate.content_hash),
             comparison.map(|comparison| comparison.relation),
         ))
     });
@@ -199,9 +205,12 @@ async fn compare_candidates(
 }
 
 /// Reads the images for the last page of `ids`, and then removes that page from `ids`.
-pub(super) async fn read_last_page(finder: &Finder<'_>, ids: &mut Vec<String>) -> Result<Vec<Entry>, ApiError> {
+pub(super) async fn read_last_page(
+    finder: &DuplicateFinder<'_>,
+    ids: &mut Vec<String>,
+) -> Result<Vec<GraphImage>, ApiError> {
     let start = ids.len().saturating_sub(PAGE_SIZE);
-    let images = load_entries(
+    let images = load_graph_images(
         finder,
         finder.collection.get(ids[start..].to_vec(), &GROUPING_FIELDS).await?,
     )
@@ -210,8 +219,11 @@ pub(super) async fn read_last_page(finder: &Finder<'_>, ids: &mut Vec<String>) -
     Ok(images)
 }
 
-/// Converts images that were read with [`GROUPING_FIELDS`] into graph entries.
-pub(super) async fn load_entries(finder: &Finder<'_>, images: Vec<GroupImage>) -> Result<Vec<Entry>, ApiError> {
+/// Converts images that were read with [`GROUPING_FIELDS`] into nodes for the match graph.
+pub(super) async fn load_graph_images(
+    finder: &DuplicateFinder<'_>,
+    images: Vec<GroupImage>,
+) -> Result<Vec<GraphImage>, ApiError> {
     // An image without an image file is identified by its embedding, so read it again with that field.
     let (mut images, without_content): (Vec<_>, Vec<_>) =
         images.into_iter().partition(|image| !image.content_digest.is_empty());
@@ -225,18 +237,18 @@ pub(super) async fn load_entries(finder: &Finder<'_>, images: Vec<GroupImage>) -
     );
 
     let entry = move |image: GroupImage| {
-        let Subject { identity, .. } = Subject::from_image(&image, field);
+        let DedupImage { content_hash, .. } = DedupImage::from_image(&image, field);
         let GroupImage { id, etag, values, .. } = image;
         let quality = FileQuality::new(&id, &values::attributes_value(&values, FILE).attributes);
         let mut matches = state::read_matches(&values);
         let mut state = state::read(&values);
-        // Only a forged backup can exceed these limits. Its entries would take far more memory than their encoded size.
+        // Only a forged backup can exceed these limits. Without them, its data could exhaust the memory.
         matches.matches.truncate(4 * MAX_COPIES);
         state.separations.truncate(MAX_SEPARATIONS);
-        Entry {
+        GraphImage {
             id,
             etag,
-            identity,
+            content_hash,
             quality,
             matches: deep_copy(&matches),
             state: deep_copy(&state),
@@ -245,8 +257,8 @@ pub(super) async fn load_entries(finder: &Finder<'_>, images: Vec<GroupImage>) -
     Ok(blocking(move || images.into_iter().map(entry).collect()).await)
 }
 
-/// Returns a deep copy of `message`. A decoded message shares the buffer of its response, which keeps all of it in
-/// memory.
+/// Returns a deep copy of `message`. A decoded message points into the buffer of its RPC response, and would keep that
+/// whole buffer in memory.
 fn deep_copy<M: Message + Default>(message: &M) -> M {
     M::decode(&message.encode_to_vec()[..]).unwrap_or_default()
 }

@@ -1,5 +1,5 @@
-//! Updates the duplicate state of images. The leader reads each state and proposes the modified one, with optimistic
-//! concurrency control.
+//! Updates the duplicate state of images: their group, and the user's decision to keep or hide them. The leader reads
+//! each state and proposes the modified state, with optimistic concurrency control.
 
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ use crate::replicas::LocalReplica;
 use crate::replicas::propose::{command_for, upsert_records};
 
 /// Applies `changes`, retrying after conflicts, and returns the log index of the write.
+// RENAME: apply_changes
 pub(crate) async fn store(
     node: &Node,
     shard: &LocalReplica,
@@ -59,7 +60,8 @@ fn build_record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertR
         values: [(DUPLICATES, state::to_value(&new_state))].into(),
         expected_etag: change.expected_etag.clone(),
         expected_versions: [(DUPLICATES, document.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
-        // A retry may choose a different kept copy, but must still be recognized as the same request.
+        // The fingerprint omits the kept copy (the image that is shown instead of this one). A retry may choose a
+        // different kept copy, but must still be recognized as the same request.
         request_fingerprint: DuplicateChange {
             kept_copy: 0,
             ..change.clone()

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use omma_common::limits::MAX_COPIES;
 use prost::Message;
 
-use super::grouping::Entry;
+use super::grouping::GraphImage;
 
 /// The estimated memory of one [`Vertex`], or of one [`Image`] without its ID.
 const ENTRY_BYTES: usize = 80;
@@ -21,17 +21,18 @@ const BATCH_BYTES_PER_ENCODED_BYTE: usize = 3;
 /// grows smoothly, whereas a hash table doubles.
 #[derive(Default)]
 pub(super) struct Components {
-    /// Indexes into `vertices`, keyed by the first 8 bytes of the identity. A collision merely merges two components.
+    /// Indexes into `vertices`, keyed by the first 8 bytes of the content hash. A collision merely merges two components.
     vertex_indexes: BTreeMap<u64, usize>,
     vertices: Vec<Vertex>,
     /// The images by ID. `None` marks an image that is referenced by a match, but has not been added yet.
     images: BTreeMap<Box<str>, Option<Image>>,
     id_bytes: usize,
-    /// One image ID from each set of identical images that is too large for their matches to list all members.
+    /// One image ID from each large set of identical images. An image stores only about [`MAX_COPIES`] matches, so some
+    /// members of such a set may be missing from the graph, and need an additional search.
     pub(super) large_identical_sets: Vec<String>,
 }
 
-/// A vertex of the match graph, which stands for all images with the same identity.
+/// A vertex of the match graph, which stands for all images with the same content hash.
 struct Vertex {
     /// The index of the parent in the union-find forest. A root is its own parent.
     parent: usize,
@@ -59,8 +60,8 @@ impl Components {
         (self.vertices.len() + self.images.len()) * ENTRY_BYTES + self.id_bytes
     }
 
-    pub(super) fn add(&mut self, image: &Entry) {
-        let vertex = self.vertex_index(&image.identity);
+    pub(super) fn add(&mut self, image: &GraphImage) {
+        let vertex = self.vertex_index(&image.content_hash);
         for edge in image.matches.matches.iter().filter(|edge| edge.relation.is_some()) {
             let other = self.vertex_index(&edge.identity);
             let root = self.find_root(vertex);
@@ -139,9 +140,9 @@ impl Components {
         batches
     }
 
-    /// Returns the index of the vertex for `identity`, and creates the vertex if necessary.
-    fn vertex_index(&mut self, identity: &[u8]) -> usize {
-        let key = identity.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
+    /// Returns the index of the vertex for `content_hash`, and creates the vertex if necessary.
+    fn vertex_index(&mut self, content_hash: &[u8]) -> usize {
+        let key = content_hash.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
         *self.vertex_indexes.entry(key).or_insert_with(|| {
             self.vertices.push(Vertex {
                 parent: self.vertices.len(),
@@ -168,10 +169,10 @@ mod tests {
     #[test]
     fn batches_are_bounded_and_have_only_the_images_whose_groups_may_change() {
         let mut components = Components::default();
-        let image = |id: u8, identity| Entry {
+        let image = |id: u8, content_hash| GraphImage {
             id: id.to_string(),
-            identity: [identity; 16],
-            ..Entry::default()
+            content_hash: [content_hash; 16],
+            ..GraphImage::default()
         };
         for id in 0..=100 {
             components.add(&image(id, id / 2));

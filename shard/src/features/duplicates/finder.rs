@@ -1,5 +1,8 @@
-//! Finds the duplicates of images. A vector search retrieves candidates, content digests identify the exact copies, and
-//! geometric verification of the thumbnails decides about the rest.
+//! Finds the duplicates of a query image.
+//!
+//! A vector search retrieves candidates. A candidate with the same content hash is an exact copy. All other candidates
+//! go through geometric verification of the thumbnails, which yields their *relation* to the query image, such as a
+//! resized copy, a crop or a similar shot.
 
 use std::collections::{HashMap, HashSet};
 
@@ -19,22 +22,22 @@ use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonResult, NotCo
 use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
 use omma_proto::v1::{Duplicate, DuplicatesOfImage, SkipReason};
 
-use super::subject::{Identity, Subject, directed_relation};
+use super::dedup_image::{ContentHash, DedupImage, directed_relation};
 use crate::cluster::remote_collection::{Purpose, RemoteCollection};
 use crate::group::state_machine::StateError;
 use crate::node::Node;
 use crate::runtime::cores;
 
-/// The number of hits to retrieve for a subject. One of them may be the subject itself.
+/// The number of hits to retrieve for a query image. One of them may be the query image itself.
 const SEARCH_LIMIT: usize = MAX_COPIES + 1;
 /// The number of hits to retrieve if the first search returns only copies of very few distinct images.
 const DEEP_SEARCH_LIMIT: usize = 256;
 /// The number of candidates that are verified in one round. Rounds continue until one of them finds no duplicate.
 const ROUND_SIZE: usize = 10;
-/// The round size for jobs. It is smaller because a job examines each pair from both sides.
+/// The round size for jobs. A job queries with every image, so it has two chances to find each pair.
 const JOB_ROUND_SIZE: usize = 2;
-/// Above this score, the order of candidates says little about which ones are duplicates, as with pages of text. Even a
-/// job therefore verifies up to [`ROUND_SIZE`] of them.
+/// Above this score, the ranking does not separate duplicates from other images: for example, all pages of text have
+/// similar embeddings. A job's first round therefore grows to include up to [`ROUND_SIZE`] such candidates.
 const HIGH_SIMILARITY_SCORE: f32 = 0.8;
 /// The minimum score of identical images, regardless of which machines embedded them.
 const IDENTICAL_SCORE: f32 = 0.9999;
@@ -42,35 +45,35 @@ const IDENTICAL_SCORE: f32 = 0.9999;
 const SCORE_EPSILON: f32 = 1e-6;
 
 /// Finds duplicates in one collection.
-pub(crate) struct Finder<'a> {
+pub(crate) struct DuplicateFinder<'a> {
     pub(super) node: &'a Node,
     pub(crate) collection: RemoteCollection<'a>,
     /// The vector field that is searched for candidates.
     field: FieldId,
 }
 
-/// A candidate that verification has found to be related to the subject.
+/// A candidate that verification has found to be related to the query image.
 struct VerifiedHit {
     hit: GroupHit,
-    identity: Identity,
+    content_hash: ContentHash,
     has_matches: bool,
-    /// The relation is from the lower identity to the higher one, as in a [`Match`].
+    /// Its relation is directed from the smaller content hash to the larger one, as in a [`Match`].
     comparison: Comparison,
 }
 
-/// The results of the duplicate search for one subject.
+/// The results of the duplicate search for one query image.
 #[derive(Default)]
 struct Findings {
     verified_hits: Vec<VerifiedHit>,
-    /// The verification result for each identity that has been examined.
-    comparisons: HashMap<Identity, ComparisonResult>,
+    /// The verification result for each content hash that has been examined.
+    comparisons: HashMap<ContentHash, ComparisonResult>,
     /// Whether a thumbnail or an embedding that the search needed was missing.
     lacks_input: bool,
 }
 
 impl Findings {
-    /// Converts the findings for the image `subject` into a response, without its ID.
-    fn into_duplicates(self, subject: Identity) -> DuplicatesOfImage {
+    /// Converts the findings into a response with an empty image ID.
+    fn into_duplicates(self, query_hash: ContentHash) -> DuplicatesOfImage {
         let incomplete = self.lacks_input || self.comparisons.values().any(Result::is_err);
         let duplicates = self
             .verified_hits
@@ -80,8 +83,8 @@ impl Findings {
                 id: candidate.hit.id,
                 score: candidate.hit.score,
                 relation: Some(directed_relation(
-                    candidate.identity,
-                    subject,
+                    candidate.content_hash,
+                    query_hash,
                     &candidate.comparison.relation,
                 )),
             });
@@ -93,21 +96,21 @@ impl Findings {
         }
     }
 
-    /// Converts the findings for `subject` into the matches that a job stores, normally one for each identity.
-    fn into_matches(self, subject: Identity) -> Matches {
-        let mut identities = HashSet::new();
+    /// Converts the findings into the matches that a job stores, normally one for each content hash.
+    fn into_matches(self, query_hash: ContentHash) -> Matches {
+        let mut content_hashes = HashSet::new();
         let mut matches = Vec::new();
         for candidate in self.verified_hits {
             if !can_share_group(&candidate.comparison.relation) {
                 continue;
             }
 
-            let is_first = identities.len() < MAX_COPIES && identities.insert(candidate.identity);
-            // Grouping finds an image that has no matches of its own only through the matches of other images.
-            if is_first || (candidate.identity == subject && !candidate.has_matches) {
+            let is_first = content_hashes.len() < MAX_COPIES && content_hashes.insert(candidate.content_hash);
+            // Also list each exact copy that has no stored matches. The grouping phase would not find it otherwise.
+            if is_first || (candidate.content_hash == query_hash && !candidate.has_matches) {
                 matches.push(Match {
                     id: candidate.hit.id,
-                    identity: candidate.identity.to_vec().into(),
+                    identity: candidate.content_hash.to_vec().into(),
                     relation: Some(candidate.comparison.relation),
                 });
             }
@@ -125,11 +128,11 @@ impl Findings {
     }
 }
 
-impl<'a> Finder<'a> {
+impl<'a> DuplicateFinder<'a> {
     pub(crate) fn new(
         node: &'a Node,
         header: GroupRequestHeader,
-        purpose: Purpose,
+        requester: Purpose,
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
         let field = Schema::from(&header)
@@ -138,14 +141,14 @@ impl<'a> Finder<'a> {
             .id;
         Ok(Self {
             node,
-            collection: RemoteCollection::new(&node.cluster, header, purpose, deadline),
+            collection: RemoteCollection::new(&node.cluster, header, requester, deadline),
             field,
         })
     }
 
     /// Returns the client that is charged for encoding and comparing images.
     fn client(&self) -> u64 {
-        match self.collection.purpose {
+        match self.collection.requester {
             Purpose::Request { client } => client,
             Purpose::Job => self
                 .node
@@ -156,11 +159,13 @@ impl<'a> Finder<'a> {
     }
 
     /// Returns the vector field that is searched for candidates.
+    // RENAME: vector_field_id
     pub(crate) fn field(&self) -> FieldId {
         self.field
     }
 
     /// Returns the vector space of [`Self::field`], or `None` if the field has no model.
+    // RENAME: vector_space_id
     pub(crate) fn model_space(&self) -> Option<&str> {
         Schema::from(&self.collection.header)
             .get(self.field)
@@ -168,51 +173,50 @@ impl<'a> Finder<'a> {
             .map(FieldView::space_id)
     }
 
-    /// Returns the duplicates and similar shots of each subject, closest first. The `id` of each result is empty.
-    pub(crate) async fn find_duplicates(&self, mut subjects: Vec<Subject>) -> Result<Vec<DuplicatesOfImage>, ApiError> {
+    /// Returns the duplicates and similar shots of each query image, closest first. The `id` of each result is empty.
+    pub(crate) async fn find_duplicates(
+        &self,
+        mut queries: Vec<DedupImage>,
+    ) -> Result<Vec<DuplicatesOfImage>, ApiError> {
         // Images that a backfill has not reached yet are not among the candidates.
         let schema = Schema::from(&self.collection.header);
         let is_backfilling = schema.get(self.field).is_some_and(|field| !field.is_ready());
 
-        let all_findings: Vec<_> = self.search_all(&mut subjects).await?.try_collect().await?;
-        let results = all_findings.into_iter().map(|(subject, mut findings)| {
+        let all_findings: Vec<_> = self.search_all(&mut queries).await?.try_collect().await?;
+        let results = all_findings.into_iter().map(|(query_hash, mut findings)| {
             findings.lacks_input |= is_backfilling;
-            findings.into_duplicates(subject)
+            findings.into_duplicates(query_hash)
         });
         Ok(results.collect())
     }
 
-    /// Appends the matches of each subject to `results`, in the form that a job stores. After an error, `results`
-    /// contains the matches of all subjects before the one that failed.
+    /// Appends the matches of each query image to `results`, in the form that a job stores. After an error, `results`
+    /// contains the matches of all query images before the one that failed.
     pub(crate) async fn find_matches(
         &self,
-        subjects: Vec<Subject>,
+        queries: Vec<DedupImage>,
         results: &mut Vec<Matches>,
     ) -> Result<(), ApiError> {
         // Identical images have the same matches.
         let mut positions = HashMap::new();
-        let mut distinct_subjects = Vec::new();
-        let mut subject_positions = Vec::new();
-        for subject in subjects {
-            let key = (
-                subject.identity,
-                subject.embedding.is_empty(),
-                subject.thumbnail.clone(),
-            );
-            let position = *positions.entry(key).or_insert(distinct_subjects.len());
-            if position == distinct_subjects.len() {
-                distinct_subjects.push(subject);
+        let mut distinct_queries = Vec::new();
+        let mut query_positions = Vec::new();
+        for query in queries {
+            let key = (query.content_hash, query.embedding.is_empty(), query.thumbnail.clone());
+            let position = *positions.entry(key).or_insert(distinct_queries.len());
+            if position == distinct_queries.len() {
+                distinct_queries.push(query);
             }
-            subject_positions.push(position);
+            query_positions.push(position);
         }
 
-        let mut searches = self.search_all(&mut distinct_subjects).await?;
+        let mut searches = self.search_all(&mut distinct_queries).await?;
         let mut distinct_matches = Vec::new();
-        for position in subject_positions {
+        for position in query_positions {
             if position == distinct_matches.len()
-                && let Some((identity, findings)) = searches.try_next().await?
+                && let Some((content_hash, findings)) = searches.try_next().await?
             {
-                distinct_matches.push(findings.into_matches(identity));
+                distinct_matches.push(findings.into_matches(content_hash));
             }
             if let Some(matches) = distinct_matches.get(position) {
                 results.push(matches.clone());
@@ -221,12 +225,16 @@ impl<'a> Finder<'a> {
         Ok(())
     }
 
-    /// Returns the IDs of images that have no matches, but may be identical to the image `id`. In a large set of
-    /// identical images, they may not appear in the hits of any other image.
+    /// Returns the IDs of images that may be identical to the image `id`, but have no stored matches. If there are more
+    /// identical images than one search returns, the grouping phase would otherwise miss some of them.
     pub(super) async fn find_unmatched_copies(&self, id: &str) -> Result<Vec<String>, ApiError> {
-        let subject = self.load_subjects(vec![id.to_owned()], true).await?.remove(id);
-        let embedding = subject
-            .map(|subject| subject.embedding)
+        let include_embeddings = true;
+        let query = self
+            .load_images(vec![id.to_owned()], include_embeddings)
+            .await?
+            .remove(id);
+        let embedding = query
+            .map(|query| query.embedding)
             .filter(|embedding| !embedding.is_empty());
         let hits = self
             .collection
@@ -245,23 +253,23 @@ impl<'a> Finder<'a> {
             .collect())
     }
 
-    /// Returns the number of subjects to process concurrently, which is enough to keep all cores busy.
+    /// Returns the number of query images to process concurrently, which is enough to keep all cores busy.
     pub(super) fn concurrency() -> usize {
         2 * cores()
     }
 
-    /// Retrieves candidates for all subjects, and returns a stream that verifies them, in the order of `subjects`.
+    /// Retrieves candidates for all query images, and returns a stream that verifies them, in the order of `queries`.
     async fn search_all(
         &self,
-        subjects: &mut [Subject],
-    ) -> Result<impl Stream<Item = Result<(Identity, Findings), ApiError>> + Unpin, ApiError> {
-        for subject in subjects.iter_mut().filter(|subject| subject.embedding.is_empty()) {
-            subject.embedding = self.embed_thumbnail(&subject.thumbnail).await?;
+        queries: &mut [DedupImage],
+    ) -> Result<impl Stream<Item = Result<(ContentHash, Findings), ApiError>> + Unpin, ApiError> {
+        for query in queries.iter_mut().filter(|query| query.embedding.is_empty()) {
+            query.embedding = self.embed_thumbnail(&query.thumbnail).await?;
         }
 
-        let embeddings: Vec<_> = subjects
+        let embeddings: Vec<_> = queries
             .iter()
-            .map(|subject| subject.embedding.clone())
+            .map(|query| query.embedding.clone())
             .filter(|embedding| !embedding.is_empty())
             .collect();
         let mut hits = self
@@ -270,13 +278,13 @@ impl<'a> Finder<'a> {
             .await?
             .into_iter();
 
-        let verifications = subjects.iter().map(|subject| {
-            let candidates = if subject.embedding.is_empty() {
+        let verifications = queries.iter().map(|query| {
+            let candidates = if query.embedding.is_empty() {
                 Vec::new()
             } else {
                 hits.next().unwrap_or_default()
             };
-            self.verify_subject(subject, candidates)
+            self.verify_hits(query, candidates)
         });
         Ok(futures::stream::iter(verifications.collect::<Vec<_>>()).buffered(Self::concurrency()))
     }
@@ -291,7 +299,7 @@ impl<'a> Finder<'a> {
             content: thumbnail.clone(),
             vector_space_id: space_id.to_owned(),
             client: self.client(),
-            background: self.collection.purpose == Purpose::Job,
+            background: self.collection.requester == Purpose::Job,
             ..Default::default()
         };
         match self
@@ -305,17 +313,22 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// Verifies the hits of one subject, and sorts the related ones by closeness.
-    async fn verify_subject(&self, subject: &Subject, hits: Vec<GroupHit>) -> Result<(Identity, Findings), ApiError> {
+    /// Verifies the hits of one query image, and sorts the related ones by closeness.
+    async fn verify_hits(&self, query: &DedupImage, hits: Vec<GroupHit>) -> Result<(ContentHash, Findings), ApiError> {
         let mut findings = Findings::default();
-        let is_full = hits.len() == SEARCH_LIMIT;
-        findings.lacks_input = subject.thumbnail.is_empty() || subject.embedding.is_empty();
+        let reached_limit = hits.len() == SEARCH_LIMIT;
+        findings.lacks_input = query.thumbnail.is_empty() || query.embedding.is_empty();
         let lowest_score = hits.last().map_or(0.0, |hit| hit.score);
-        let stopped_early = self.verify_in_rounds(subject, hits, &mut findings).await?;
+        let stopped_early = self.verify_in_rounds(query, hits, &mut findings).await?;
 
-        // If copies of a few images fill all hits, search deeper, and take one candidate for each distinct score.
-        if !stopped_early && is_full && findings.comparisons.len() <= JOB_ROUND_SIZE && !subject.thumbnail.is_empty() {
-            let embedding = std::slice::from_ref(&subject.embedding);
+        // Exact copies of very few images may have crowded out all other hits. In that case, retrieve more hits, and
+        // skip further exact copies by taking one candidate for each distinct score.
+        if !stopped_early
+            && reached_limit
+            && findings.comparisons.len() <= JOB_ROUND_SIZE
+            && !query.thumbnail.is_empty()
+        {
+            let embedding = std::slice::from_ref(&query.embedding);
             let mut deeper_hits = self
                 .collection
                 .search(self.field, embedding, DEEP_SEARCH_LIMIT, None)
@@ -324,30 +337,30 @@ impl<'a> Finder<'a> {
             deeper_hits.retain(|hit| hit.score < lowest_score - SCORE_EPSILON);
             deeper_hits.dedup_by(|later, earlier| earlier.score - later.score < SCORE_EPSILON);
             deeper_hits.truncate(SEARCH_LIMIT);
-            self.verify_in_rounds(subject, deeper_hits, &mut findings).await?;
+            self.verify_in_rounds(query, deeper_hits, &mut findings).await?;
         }
 
         findings.verified_hits.sort_by(|a, b| {
             let by_kind = a.comparison.relation.kind.cmp(&b.comparison.relation.kind);
-            let by_agreement = b.comparison.similarity.total_cmp(&a.comparison.similarity);
+            let by_similarity = b.comparison.similarity.total_cmp(&a.comparison.similarity);
             by_kind
-                .then(by_agreement)
-                .then_with(|| (a.identity, &a.hit.id).cmp(&(b.identity, &b.hit.id)))
+                .then(by_similarity)
+                .then_with(|| (a.content_hash, &a.hit.id).cmp(&(b.content_hash, &b.hit.id)))
         });
-        Ok((subject.identity, findings))
+        Ok((query.content_hash, findings))
     }
 
     /// Verifies the hits in rounds. Returns `true` if it stopped because a round found no duplicate.
     async fn verify_in_rounds(
         &self,
-        subject: &Subject,
+        query: &DedupImage,
         mut hits: Vec<GroupHit>,
         findings: &mut Findings,
     ) -> Result<bool, ApiError> {
         let may_be_identical = |hit: &GroupHit| hit.score >= IDENTICAL_SCORE;
-        hits.retain(|hit| hit.id != subject.id && (!subject.thumbnail.is_empty() || may_be_identical(hit)));
+        hits.retain(|hit| hit.id != query.id && (!query.thumbnail.is_empty() || may_be_identical(hit)));
 
-        let round_size = if self.collection.purpose == Purpose::Job {
+        let round_size = if self.collection.requester == Purpose::Job {
             JOB_ROUND_SIZE
         } else {
             ROUND_SIZE
@@ -365,7 +378,7 @@ impl<'a> Finder<'a> {
             .chain(hits[first_round_size..].chunks(round_size))
         {
             let previous_count = findings.verified_hits.len();
-            self.verify_round(subject, round, findings).await?;
+            self.verify_round(query, round, findings).await?;
             let has_copy = findings.verified_hits[previous_count..]
                 .iter()
                 .any(|candidate| is_copy(candidate.comparison.relation.kind()));
@@ -376,37 +389,38 @@ impl<'a> Finder<'a> {
         Ok(false)
     }
 
-    /// Compares `subject` with each hit whose identity has not been examined yet, and records the related hits.
+    /// Compares `query` with each hit whose content hash has not been examined yet, and records the related hits.
     async fn verify_round(
         &self,
-        subject: &Subject,
+        query: &DedupImage,
         hits: &[GroupHit],
         findings: &mut Findings,
     ) -> Result<(), ApiError> {
-        let candidates = self
-            .load_subjects(hits.iter().map(|hit| hit.id.clone()).collect(), !subject.has_digest)
-            .await?;
+        // Without an image file, the content hash is computed from the embedding.
+        let include_embeddings = !query.has_image_file;
+        let ids = hits.iter().map(|hit| hit.id.clone()).collect();
+        let candidates = self.load_images(ids, include_embeddings).await?;
         findings.lacks_input |= candidates
             .values()
-            .any(|candidate| candidate.thumbnail.is_empty() && candidate.identity != subject.identity);
+            .any(|candidate| candidate.thumbnail.is_empty() && candidate.content_hash != query.content_hash);
 
-        let mut by_identity = HashMap::new();
+        let mut by_content_hash = HashMap::new();
         for candidate in candidates.values() {
-            if !findings.comparisons.contains_key(&candidate.identity) {
-                by_identity.insert(candidate.identity, candidate);
+            if !findings.comparisons.contains_key(&candidate.content_hash) {
+                by_content_hash.insert(candidate.content_hash, candidate);
             }
         }
-        let (identities, new_candidates): (Vec<_>, Vec<_>) = by_identity.into_iter().unzip();
-        let results = self.compare(subject, &new_candidates).await?;
-        findings.comparisons.extend(identities.into_iter().zip(results));
+        let (content_hashes, new_candidates): (Vec<_>, Vec<_>) = by_content_hash.into_iter().unzip();
+        let results = self.compare(query, &new_candidates).await?;
+        findings.comparisons.extend(content_hashes.into_iter().zip(results));
 
         for hit in hits {
             if let Some(candidate) = candidates.get(&hit.id)
-                && let Some(Ok(Some(comparison))) = findings.comparisons.get(&candidate.identity)
+                && let Some(Ok(Some(comparison))) = findings.comparisons.get(&candidate.content_hash)
             {
                 findings.verified_hits.push(VerifiedHit {
                     hit: hit.clone(),
-                    identity: candidate.identity,
+                    content_hash: candidate.content_hash,
                     has_matches: candidate.has_matches,
                     comparison: comparison.clone(),
                 });
@@ -416,11 +430,11 @@ impl<'a> Finder<'a> {
     }
 
     /// Reads stored images with their thumbnails, and returns them by ID.
-    pub(super) async fn load_subjects(
+    pub(super) async fn load_images(
         &self,
         ids: Vec<String>,
         include_embeddings: bool,
-    ) -> Result<HashMap<String, Subject>, ApiError> {
+    ) -> Result<HashMap<String, DedupImage>, ApiError> {
         let mut fields = vec![FILE, THUMBNAIL, MATCHES];
         if include_embeddings {
             fields.push(self.field);
@@ -428,21 +442,21 @@ impl<'a> Finder<'a> {
 
         let images = self.collection.get(ids, &fields).await?.into_iter();
         Ok(images
-            .map(|image| (image.id.clone(), Subject::from_image(&image, self.field)))
+            .map(|image| (image.id.clone(), DedupImage::from_image(&image, self.field)))
             .collect())
     }
 
-    /// Compares `subject` with each candidate. Each relation is from the lower identity to the higher one.
+    /// Compares `query` with each candidate. Each relation is directed from the smaller content hash to the larger.
     pub(super) async fn compare(
         &self,
-        subject: &Subject,
-        candidates: &[&Subject],
+        query: &DedupImage,
+        candidates: &[&DedupImage],
     ) -> Result<Vec<ComparisonResult>, ApiError> {
-        let mut results = self.compare_batch(subject, candidates).await?;
+        let mut results = self.compare_batch(query, candidates).await?;
         // A pair that crashes the sandbox fails its whole batch, so retry the failed pairs individually.
         for (result, candidate) in results.iter_mut().zip(candidates) {
             if result.is_err()
-                && let Some(retry) = self.compare_batch(subject, &[candidate]).await?.pop()
+                && let Some(retry) = self.compare_batch(query, &[candidate]).await?.pop()
             {
                 *result = retry;
             }
@@ -452,22 +466,26 @@ impl<'a> Finder<'a> {
 
     async fn compare_batch(
         &self,
-        subject: &Subject,
-        candidates: &[&Subject],
+        query: &DedupImage,
+        candidates: &[&DedupImage],
     ) -> Result<Vec<ComparisonResult>, ApiError> {
-        let RemoteCollection { purpose, deadline, .. } = self.collection;
-        let needs_verification = |candidate: &Subject| {
-            candidate.identity != subject.identity && !candidate.thumbnail.is_empty() && !subject.thumbnail.is_empty()
+        let RemoteCollection {
+            requester, deadline, ..
+        } = self.collection;
+        let needs_verification = |candidate: &DedupImage| {
+            candidate.content_hash != query.content_hash
+                && !candidate.thumbnail.is_empty()
+                && !query.thumbnail.is_empty()
         };
         let to_verify = candidates.iter().filter(|candidate| needs_verification(candidate));
-        let pair = |candidate: &&Subject| Candidate {
+        let pair = |candidate: &&DedupImage| Candidate {
             thumbnail: candidate.thumbnail.clone(),
-            is_first: candidate.identity < subject.identity,
+            is_first: candidate.content_hash < query.content_hash,
         };
         let pairs: Vec<_> = to_verify.map(pair).collect();
 
         let inference = &self.node.inference;
-        let comparer = if purpose == Purpose::Job {
+        let comparer = if requester == Purpose::Job {
             &inference.job_comparer
         } else {
             &inference.comparer
@@ -476,19 +494,19 @@ impl<'a> Finder<'a> {
             Vec::new()
         } else {
             comparer
-                .compare(subject.thumbnail.clone(), pairs, self.client(), deadline)
+                .compare(query.thumbnail.clone(), pairs, self.client(), deadline)
                 .await?
         };
 
         let mut results = results.into_iter();
-        let result = |candidate: &&Subject| {
+        let result = |candidate: &&DedupImage| {
             if needs_verification(candidate) {
                 let comparison = results.next().ok_or(NotCompared)??;
                 Ok(comparison.map(|comparison| Comparison {
-                    relation: subject.refine_relation(candidate, comparison.relation),
+                    relation: query.refine_relation(candidate, comparison.relation),
                     ..comparison
                 }))
-            } else if candidate.identity == subject.identity {
+            } else if candidate.content_hash == query.content_hash {
                 Ok(Some(Comparison {
                     relation: identical(),
                     similarity: 1.0,

@@ -2,9 +2,10 @@
 //! order.
 //!
 //! The algorithm is greedy star clustering (Aslam, Pelekhov and Rus, 2004): the best ungrouped image becomes a
-//! representative, and its duplicates join its group. Matches only suggest candidates. Every member is verified against
-//! the representative itself, so groups never form transitive chains. In a second pass, the remaining images join a
-//! representative of which they are a similar shot.
+//! representative, and its duplicates join its group. Every member is verified against the representative itself. If A
+//! matches B and B matches C, then C is only a candidate for the group of A, so groups never form transitive chains.
+//!
+//! A second pass groups the remaining images with their similar shots, such as the photos of a burst.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
@@ -14,45 +15,46 @@ use omma_common::limits::MAX_GROUP_IMAGES;
 use omma_proto::internal::v1::{DuplicateState, Matches};
 use omma_proto::v1::{DuplicateKind, Relation};
 
+use super::dedup_image::{ContentHash, directed_relation};
 use super::quality_signals::QualitySignals;
-use super::subject::{Identity, directed_relation};
 
-/// The maximum number of distinct identities that are considered for one representative.
+/// The maximum number of distinct content hashes that are considered for one representative.
 const MAX_CANDIDATES: usize = 2 * MAX_GROUP_IMAGES;
 
 /// An image that takes part in a match.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Entry {
+pub(super) struct GraphImage {
     pub(super) id: String,
     pub(super) etag: String,
-    pub(super) identity: Identity,
+    pub(super) content_hash: ContentHash,
     pub(super) quality: FileQuality,
     pub(super) matches: Matches,
     pub(super) state: DuplicateState,
 }
 
-/// Two identities in ascending order.
-pub(super) type Pair = (Identity, Identity);
+/// Two content hashes in ascending order.
+pub(super) type HashPair = (ContentHash, ContentHash);
 
-pub(super) fn pair(a: Identity, b: Identity) -> Pair {
+pub(super) fn sorted_pair(a: ContentHash, b: ContentHash) -> HashPair {
     (a.min(b), a.max(b))
 }
 
 /// The match graph. Identical images share one vertex.
 pub(super) struct Graph {
     /// The images, ordered from the best representative to the worst.
-    pub(super) images: Vec<Entry>,
-    vertices: HashMap<Identity, Vertex>,
-    /// The relation from the lower identity of each verified pair to the higher one, or `None` if they are unrelated.
-    pub(super) relations: HashMap<Pair, Option<Relation>>,
+    pub(super) images: Vec<GraphImage>,
+    vertices: HashMap<ContentHash, Vertex>,
+    /// The relation of each verified pair, or `None` if its images are unrelated. A relation is directed from the
+    /// smaller content hash to the larger one.
+    pub(super) relations: HashMap<HashPair, Option<Relation>>,
 }
 
 #[derive(Default)]
 struct Vertex {
-    /// The indexes of the images that have this identity.
+    /// The indexes of the images that have this content hash.
     images: Vec<usize>,
-    /// The identities that share a match with this one.
-    neighbors: BTreeSet<Identity>,
+    /// The content hashes that share a match with this one.
+    neighbors: BTreeSet<ContentHash>,
 }
 
 /// The groups that follow from the relations verified so far.
@@ -60,39 +62,40 @@ struct Vertex {
 pub(super) struct Groups {
     /// The index of each image's representative, which may be the image itself, or `None` if it is in no group.
     pub(super) representatives: Vec<Option<usize>>,
-    /// The indexes of representatives and candidates whose relation is unknown, but could change the groups.
+    /// Pairs of a representative's and a candidate's index that must be verified, because the groups depend on them.
     pub(super) unverified_pairs: Vec<(usize, usize)>,
 }
 
 impl Graph {
-    pub(super) fn new(mut images: Vec<Entry>) -> Self {
+    pub(super) fn new(mut images: Vec<GraphImage>) -> Self {
         let mut best_quality = HashMap::<_, FileQuality>::new();
         for image in &images {
             best_quality
-                .entry(image.identity)
+                .entry(image.content_hash)
                 .and_modify(|best| *best = image.quality.max(*best))
                 .or_insert(image.quality);
         }
 
         let mut vertices: HashMap<_, _> = best_quality
             .keys()
-            .map(|identity| (*identity, Vertex::default()))
+            .map(|content_hash| (*content_hash, Vertex::default()))
             .collect();
         let mut relations = HashMap::new();
         let mut signals = HashMap::<_, QualitySignals>::new();
         for image in &mut images {
             for edge in std::mem::take(&mut image.matches).matches {
-                let other = Identity::try_from(&edge.identity[..])
+                let other = ContentHash::try_from(&edge.identity[..])
                     .ok()
                     .filter(|other| best_quality.contains_key(other));
                 let (Some(other), Some(relation)) = (other, edge.relation) else {
                     continue;
                 };
 
-                let (low, high) = pair(image.identity, other);
-                for (identity, other, directed) in [(low, high, relation.clone()), (high, low, reversed(&relation))] {
-                    signals.entry(identity).or_default().add(
-                        &best_quality[&identity],
+                let (low, high) = sorted_pair(image.content_hash, other);
+                for (content_hash, other, directed) in [(low, high, relation.clone()), (high, low, reversed(&relation))]
+                {
+                    signals.entry(content_hash).or_default().add(
+                        &best_quality[&content_hash],
                         &best_quality[&other],
                         &directed,
                     );
@@ -103,16 +106,16 @@ impl Graph {
             }
         }
 
-        let rank = |image: &Entry| {
+        let rank = |image: &GraphImage| {
             signals
-                .get(&image.identity)
+                .get(&image.content_hash)
                 .copied()
                 .unwrap_or_default()
                 .rank(image.quality)
         };
         images.sort_by_cached_key(|image| (rank(image), image.id.len(), image.id.clone()));
         for (index, image) in images.iter().enumerate() {
-            vertices.entry(image.identity).or_default().images.push(index);
+            vertices.entry(image.content_hash).or_default().images.push(index);
         }
 
         Self {
@@ -124,31 +127,32 @@ impl Graph {
 
     /// Returns the relation between the images at two indexes, or `None` if they are unrelated or unverified.
     pub(super) fn relation(&self, from: usize, to: usize) -> Option<Relation> {
-        let from = self.images[from].identity;
-        let to = self.images[to].identity;
+        let from = self.images[from].content_hash;
+        let to = self.images[to].content_hash;
         if from == to {
             Some(identical())
         } else {
             Some(directed_relation(
                 from,
                 to,
-                self.relations.get(&pair(from, to))?.as_ref()?,
+                self.relations.get(&sorted_pair(from, to))?.as_ref()?,
             ))
         }
     }
 
-    /// Returns the unaltered copies of the image at `index`, as the index of the best image for each identity.
-    pub(super) fn plain_copies(&self, index: usize) -> impl Iterator<Item = usize> {
-        let identity = self.images[index].identity;
-        let is_unaltered = move |other: &&Identity| {
+    /// Returns the indexes of the unedited copies of the image at `index`. If several copies are identical, only the
+    /// best is returned.
+    pub(super) fn unedited_copies(&self, index: usize) -> impl Iterator<Item = usize> {
+        let content_hash = self.images[index].content_hash;
+        let is_unedited = move |other: &&ContentHash| {
             self.relations
-                .get(&pair(identity, **other))
+                .get(&sorted_pair(content_hash, **other))
                 .is_some_and(|relation| relation.as_ref().is_some_and(is_plain_copy))
         };
-        self.vertices[&identity]
+        self.vertices[&content_hash]
             .neighbors
             .iter()
-            .filter(is_unaltered)
+            .filter(is_unedited)
             .filter_map(|other| self.vertices[other].images.first().copied())
     }
 
@@ -171,11 +175,13 @@ impl Graph {
     /// Extends the group of `representative` with the ungrouped images whose relation to it satisfies `accepts_kind`.
     /// Candidates are found by a breadth-first search that continues only through members.
     fn grow_group(&self, representative: usize, accepts_kind: fn(DuplicateKind) -> bool, groups: &mut Groups) {
-        let center = self.images[representative].identity;
-        // In the pass for duplicates, the better images have already been tried as representatives.
+        let center = self.images[representative].content_hash;
+        // Images with a lower index are better. The first pass has already tried them as representatives, so they can
+        // join this group only in the second pass, as similar shots.
+        let is_second_pass = !accepts_kind(DuplicateKind::Identical);
         let is_available = |index: &usize| {
             groups.representatives[*index].is_none()
-                && (*index > representative || *index < representative && !accepts_kind(DuplicateKind::Identical))
+                && (*index > representative || (*index < representative && is_second_pass))
         };
 
         let mut visited = HashSet::from([center]);
@@ -183,8 +189,8 @@ impl Graph {
         let mut members = vec![representative];
         let mut candidates = Vec::new();
         let mut unverified_pairs = Vec::new();
-        while let Some(identity) = queue.pop_front() {
-            let vertex = &self.vertices[&identity];
+        while let Some(content_hash) = queue.pop_front() {
+            let vertex = &self.vertices[&content_hash];
             let previous_len = members.len();
             members.extend(
                 vertex.images.iter().filter(|index| {
@@ -194,8 +200,8 @@ impl Graph {
             let mut available = vertex.images.iter().copied().filter(is_available).peekable();
             let is_member = members.len() > previous_len;
 
-            let kind = match self.relations.get(&pair(identity, center)) {
-                _ if identity == center => Some(DuplicateKind::Identical),
+            let kind = match self.relations.get(&sorted_pair(content_hash, center)) {
+                _ if content_hash == center => Some(DuplicateKind::Identical),
                 Some(relation) => relation
                     .as_ref()
                     .filter(|relation| can_share_group(relation))
@@ -208,11 +214,11 @@ impl Graph {
                 }
             };
 
-            let joins = kind.is_some_and(accepts_kind) && available.peek().is_some();
-            if joins {
+            let joins_group = kind.is_some_and(accepts_kind) && available.peek().is_some();
+            if joins_group {
                 candidates.extend(available);
             }
-            if joins || is_member || identity == center {
+            if joins_group || is_member || content_hash == center {
                 for neighbor in &vertex.neighbors {
                     if visited.len() < MAX_CANDIDATES && visited.insert(*neighbor) {
                         queue.push_back(*neighbor);
@@ -222,7 +228,8 @@ impl Graph {
         }
         groups.unverified_pairs.extend(unverified_pairs);
 
-        // Add the best candidates first. Skip images that a user has marked as not being duplicates of a member.
+        // Add the best candidates first. Images that a user has marked as "not duplicates" share an entry in
+        // `separations`, and must not end up in the same group.
         candidates.sort_unstable();
         let mut separations: HashSet<_> = members
             .iter()

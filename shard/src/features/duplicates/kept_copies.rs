@@ -1,4 +1,8 @@
-//! One shard group's part of the lookup in [`omma_common::duplicates::hidden`].
+//! Looks up kept copies in one shard group.
+//!
+//! A duplicate that a user has hidden refers to its *kept copy*, the image that is shown instead. The reference is a
+//! *content key*, a 64-bit hash of the kept copy's content. A read hides the duplicate only if the same read can find
+//! the kept copy. [`omma_common::duplicates::hidden`] combines the responses of all shard groups.
 
 use std::collections::BTreeSet;
 
@@ -22,12 +26,12 @@ const MIN_KEYWORD_SCORE: f32 = 0.3;
 /// The members of duplicate groups that satisfy a request.
 struct Members {
     /// The images that are marked as hidden.
-    marked: Selection,
-    /// The images that can be shown in place of marked ones.
+    hidden: Selection,
+    /// The images that can be shown in place of hidden images.
     kept: Selection,
 }
 
-/// Returns the content keys that the marked images of this group refer to, and the keys of its kept copies.
+/// Returns the content keys that this shard group's hidden images refer to, and the content keys of its kept copies.
 ///
 /// # Errors
 /// Fails if the group does not serve all requested slots, if the collection is dropped, or if the store cannot be read.
@@ -48,6 +52,7 @@ pub(crate) fn find(
             (members, selections)
         })?;
 
+    // A vector search can find a kept copy only if it has a value in one of the searched fields.
     if !all_images_have_one_of(&snapshot, &request.field_ids) {
         selections[0].kept = keys_with_a_value(&snapshot, &members.kept, &request.field_ids)?;
     }
@@ -58,14 +63,14 @@ impl Members {
     fn select(context: Selecting, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
         let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP)]));
         let members = context.select(&filter, expiry);
-        let marked = members.intersection(&context.index.select(&exists(KEPT_COPY)));
+        let hidden = members.intersection(&context.index.select(&exists(KEPT_COPY)));
 
         let mut kept = members;
-        kept.remove_all(&marked);
+        kept.remove_all(&hidden);
         if let Some(without_file) = context.index.select_any(&equals(MISSING, boolean(true))) {
             kept.remove_all(&without_file);
         }
-        Self { marked, kept }
+        Self { hidden, kept }
     }
 
     fn keys(&self, index: &AttributeIndex) -> ContentKeys {
@@ -77,15 +82,15 @@ impl Members {
             }
         };
         ContentKeys {
-            referenced: integers(KEPT_COPY, &self.marked),
+            referenced: integers(KEPT_COPY, &self.hidden),
             kept: integers(CONTENT_KEY, &self.kept),
         }
     }
 
-    /// For each word of a query, returns the keys of the members that match it. A marked image counts only if it also
-    /// matches the query as a whole.
+    /// For each word of a query, returns the content keys of the members that match the word. A hidden image counts
+    /// only if it also matches the query as a whole.
     fn keys_by_word(&self, index: &AttributeIndex, query: &Words) -> Vec<ContentKeys> {
-        let marked = self.marked.intersection(&index.matching(query, MIN_KEYWORD_SCORE));
+        let hidden = self.hidden.intersection(&index.matching(query, MIN_KEYWORD_SCORE));
 
         let mut selections = Vec::new();
         for word in &query.words {
@@ -95,7 +100,7 @@ impl Members {
             };
             let matching = index.matching(&single_word, MIN_KEYWORD_SCORE);
             let members = Self {
-                marked: marked.intersection(&matching),
+                hidden: hidden.intersection(&matching),
                 kept: self.kept.intersection(&matching),
             };
             selections.push(members.keys(index));

@@ -1,4 +1,7 @@
-//! Converts computed groups into changes to the duplicate state of their images.
+//! Converts computed duplicate groups into changes to the stored state of their images.
+//!
+//! A group's *representative* is its best image. A user can decide to keep or to hide each member. A hidden image
+//! refers to its *kept copy*, the image that is shown instead, by a hash that is called the *content key*.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -6,16 +9,20 @@ use omma_common::duplicates::state::MAX_PLAIN_COPIES;
 use omma_proto::internal::v1::{DuplicateChange, Match, Membership};
 use omma_proto::v1::{Decision, DuplicateKind};
 
-use super::grouping::{Entry, Graph, pair};
+use super::grouping::{Graph, GraphImage, sorted_pair};
+
+/// The value of `DuplicateChange.kept_copy` in a change that does not hide the image.
+const NO_KEPT_COPY: i64 = 0;
 
 /// Returns a change for each image whose stored membership differs from `representatives`. A hidden image stays hidden
 /// only if its new group has a kept copy for it.
+// RENAME: membership_changes
 pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<DuplicateChange> {
     let memberships = memberships(graph, representatives);
     let mut visible_keys = HashSet::new();
     let mut best_kept_copies = HashMap::new();
     let mut unreviewed_representatives = HashSet::new();
-    let old_group = |image: &Entry| image.state.membership.as_ref().map(|old| old.group_id.clone());
+    let old_group = |image: &GraphImage| image.state.membership.as_ref().map(|old| old.group_id.clone());
     for ((image, representative), membership) in graph.images.iter().zip(representatives).zip(&memberships) {
         let (Some(group), Some(membership)) = (*representative, membership) else {
             continue;
@@ -25,7 +32,8 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
             .relation
             .as_ref()
             .is_none_or(|relation| relation.is_whole || relation.kind <= DuplicateKind::SameImage as i32);
-        // A user who hid the representative chose one of the other members, even if it is a crop or a similar shot.
+        // Normally, a kept copy must show the whole image. But a user who hid the representative has deliberately
+        // chosen another member, which then qualifies even if it is a crop or a similar shot.
         let was_representative = graph.images[group]
             .state
             .membership
@@ -38,24 +46,32 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
         if decision == Decision::Kept || (decision != Decision::Hidden && (shows_whole_image || was_representative)) {
             best_kept_copies.entry(group).or_insert(membership.content_key);
         }
-        // A user's choice among other images must not count against a better image that is added later.
+        // The user reviewed this group before its representative joined it. The representative is then marked as kept
+        // too, because it would otherwise look as if the user had rejected it.
         if decision == Decision::Kept && old_group(image) != old_group(&graph.images[group]) {
             unreviewed_representatives.insert(group);
         }
     }
 
-    let change = |(index, (image, membership)): (usize, (&Entry, Option<Membership>))| {
+    let change = |(index, (image, membership)): (usize, (&GraphImage, Option<Membership>))| {
         let (decision, kept_copy) = match (image.state.decision(), representatives[index]) {
-            (Decision::Hidden, Some(group)) if visible_keys.contains(&(group, image.state.kept_copy)) => (None, 0),
+            // The kept copy is still visible.
+            (Decision::Hidden, Some(group)) if visible_keys.contains(&(group, image.state.kept_copy)) => {
+                (None, NO_KEPT_COPY)
+            }
+            // Otherwise, refer to the best visible member, or else to the representative.
             (Decision::Hidden, Some(group)) if let Some(best) = best_kept_copies.get(&group) => {
                 (Some(Decision::Hidden), *best)
             }
             (Decision::Hidden, Some(group)) if group != index => {
                 (Some(Decision::Hidden), content_key(&graph.images[group]))
             }
-            (Decision::Hidden, _) => (Some(Decision::Unspecified), 0),
-            (Decision::Unspecified, _) if unreviewed_representatives.contains(&index) => (Some(Decision::Kept), 0),
-            _ => (None, 0),
+            // No other image can be shown instead, so unhide this image.
+            (Decision::Hidden, _) => (Some(Decision::Unspecified), NO_KEPT_COPY),
+            (Decision::Unspecified, _) if unreviewed_representatives.contains(&index) => {
+                (Some(Decision::Kept), NO_KEPT_COPY)
+            }
+            _ => (None, NO_KEPT_COPY),
         };
         (membership != image.state.membership || decision.is_some()).then(|| DuplicateChange {
             id: image.id.clone(),
@@ -76,9 +92,9 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
 }
 
 /// Returns the nonzero key by which hidden images refer to this image's content.
-fn content_key(image: &Entry) -> i64 {
+fn content_key(image: &GraphImage) -> i64 {
     image
-        .identity
+        .content_hash
         .first_chunk()
         .map_or(0, |bytes| i64::from_le_bytes(*bytes))
         | 1
@@ -86,17 +102,17 @@ fn content_key(image: &Entry) -> i64 {
 
 /// Returns the new membership of each image, or `None` if it is in no group.
 fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<Membership>> {
-    let mut seen_identities = HashSet::new();
+    let mut seen_content_hashes = HashSet::new();
     let mut kinds = HashMap::<_, BTreeSet<_>>::new();
-    let build_membership = |(index, image): (usize, &Entry)| {
+    let build_membership = |(index, image): (usize, &GraphImage)| {
         let representative = representatives[index]?;
-        let Entry { id, identity, .. } = &graph.images[representative];
+        let GraphImage { id, content_hash, .. } = &graph.images[representative];
         let mut copy_indexes: Vec<_> = graph
-            .plain_copies(index)
+            .unedited_copies(index)
             .filter(|other| representatives[*other] == Some(representative))
             .collect();
         copy_indexes.sort_unstable();
-        let plain_copies = copy_indexes
+        let unedited_copies = copy_indexes
             .iter()
             .take(MAX_PLAIN_COPIES)
             .map(|other| content_key(&graph.images[*other]))
@@ -105,35 +121,39 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
             return Some(Membership {
                 group_id: id.clone(),
                 content_key: content_key(image),
-                unedited_copies: plain_copies,
+                unedited_copies,
                 ..Membership::default()
             });
         }
 
         let relation = graph.relation(index, representative)?;
-        let is_twin = !seen_identities.insert((image.identity, representative));
-        let kind = if is_twin {
+        let has_identical_copy = !seen_content_hashes.insert((image.content_hash, representative));
+        let kind = if has_identical_copy {
             DuplicateKind::Identical.into()
         } else {
             relation.kind
         };
         kinds.entry(representative).or_default().insert(kind);
 
-        let stored_relation = graph.relations.get(&pair(image.identity, *identity)).cloned().flatten();
-        let stored_relation = stored_relation.filter(|_| image.identity != *identity);
+        let stored_relation = graph
+            .relations
+            .get(&sorted_pair(image.content_hash, *content_hash))
+            .cloned()
+            .flatten();
+        let stored_relation = stored_relation.filter(|_| image.content_hash != *content_hash);
         let representative = Some(Match {
             id: String::new(),
-            identity: identity.to_vec().into(),
+            identity: content_hash.to_vec().into(),
             relation: stored_relation,
         });
         Some(Membership {
             group_id: id.clone(),
             representative,
             relation: Some(relation),
-            has_identical_copy: is_twin,
+            has_identical_copy,
             kinds: Vec::new(),
             content_key: content_key(image),
-            unedited_copies: plain_copies,
+            unedited_copies,
         })
     };
 
@@ -154,10 +174,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_better_image_that_comes_after_a_choice_is_kept_too() {
-        let mut images = ["a", "chosen"].map(|id| Entry {
+    fn a_better_image_that_is_added_after_a_review_is_kept_too() {
+        let mut images = ["a", "chosen"].map(|id| GraphImage {
             id: id.into(),
-            ..Entry::default()
+            ..GraphImage::default()
         });
         images[1].state.decision = Decision::Kept.into();
         images[1].state.membership = Some(Membership::default());
@@ -168,10 +188,10 @@ mod tests {
     #[test]
     fn a_similar_shot_does_not_replace_a_deleted_kept_copy() {
         for was_representative in [false, true] {
-            let mut images = [1, 2].map(|n| Entry {
+            let mut images = [1, 2].map(|n| GraphImage {
                 id: n.to_string(),
-                identity: [n; 16],
-                ..Entry::default()
+                content_hash: [n; 16],
+                ..GraphImage::default()
             });
             images[0].state.set_decision(Decision::Hidden);
             images[0].state.membership = Some(Membership {

@@ -11,16 +11,16 @@
 mod batch;
 pub(crate) mod changes;
 mod components;
+mod dedup_image;
 mod finder;
 mod grouping;
 pub(crate) mod kept_copies;
 mod memberships;
 mod quality_signals;
 mod regroup;
-mod subject;
 
-pub(crate) use finder::Finder;
+pub(crate) use dedup_image::DedupImage;
+pub(crate) use finder::DuplicateFinder;
 pub(crate) use regroup::Regrouping;
-pub(crate) use subject::Subject;
 
 pub(super) const SOURCE: super::deriver::Source = super::deriver::Source::without_deriver("duplicates");

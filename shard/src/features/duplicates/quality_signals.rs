@@ -1,4 +1,5 @@
-//! Ranks images as potential group representatives, using the evidence in their matches.
+//! Ranks the images of a duplicate group by how likely each is the original. The best image becomes the group's
+//! representative.
 
 use std::cmp::Reverse;
 
@@ -6,25 +7,26 @@ use omma_common::duplicates::FileQuality;
 use omma_common::duplicates::relation::is_plain_copy;
 use omma_proto::v1::{DuplicateKind, Relation};
 
-/// An edited copy is still preferred if it has more than this many times the pixels, and has not lost the camera data.
-/// Rotating an image can double its pixels.
-const EDITED_PIXEL_RATIO: u64 = 3;
+/// An edited copy normally ranks below the unedited image. This penalty is waived if the copy has more than this many
+/// times as many pixels, and has not lost the camera metadata. The ratio exceeds 2 because rotating an image can double
+/// its pixel count.
+const MIN_PIXEL_RATIO_TO_IGNORE_EDITS: u64 = 3;
 
 /// The evidence from an image's matches about whether it is the original.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct QualitySignals {
     is_cropped: bool,
     is_edited: bool,
-    /// An unaltered copy is clearly better: this image is downscaled, upscaled or damaged.
+    /// Whether an unedited copy is clearly better, because this image is downscaled, upscaled or damaged.
     is_inferior: bool,
-    /// Between an image and its mirrored copy, the one that has unaltered copies is more likely the original.
-    has_plain_copy: bool,
+    /// Whether the image has an unedited copy. This breaks the tie between an image and its mirrored version.
+    has_unedited_copy: bool,
 }
 
 impl QualitySignals {
     /// Records one match. `relation` says how the image with this `quality` relates to the `other` one.
     pub(super) fn add(&mut self, quality: &FileQuality, other: &FileQuality, relation: &Relation) {
-        // Damage looks like an edit of the whole image.
+        // Ignore a damaged file, because its damage would be mistaken for an edit.
         if !other.is_intact {
             return;
         }
@@ -33,12 +35,12 @@ impl QualitySignals {
         let is_part = relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
         self.is_cropped |= is_part && quality.pixels <= other.pixels;
 
-        let is_far_larger =
-            quality.pixels / EDITED_PIXEL_RATIO > other.pixels && quality.has_camera_data >= other.has_camera_data;
+        let is_far_larger = quality.pixels / MIN_PIXEL_RATIO_TO_IGNORE_EDITS > other.pixels
+            && quality.has_camera_data >= other.has_camera_data;
         self.is_edited |= relation.is_edited && !relation.other_is_edited && !is_far_larger;
 
         self.is_inferior |= is_plain_copy(relation) && other.advantage_over(quality).is_some();
-        self.has_plain_copy |= is_plain_copy(relation);
+        self.has_unedited_copy |= is_plain_copy(relation);
     }
 
     /// Returns a key that is lower for a better representative.
@@ -50,7 +52,7 @@ impl QualitySignals {
             quality.has_camera_data,
             quality.is_unedited,
             quality.has_orientation,
-            self.has_plain_copy,
+            self.has_unedited_copy,
         );
         (drawbacks, Reverse((signs_of_original, quality)))
     }

@@ -12,14 +12,16 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{any_of, exists};
 use omma_proto::internal::v1::{Group, ListGroupRequest};
 
-use super::Finder;
-use super::batch::{Batch, GROUPING_FIELDS, PAGE_SIZE, load_entries, read_last_page};
+use super::DuplicateFinder;
+use super::batch::{Batch, GROUPING_FIELDS, PAGE_SIZE, load_graph_images, read_last_page};
 use super::components::{BatchPlan, Components};
-use super::grouping::Entry;
+use super::grouping::GraphImage;
 use crate::runtime::blocking;
 
 /// The memory limit of a batch. A single component may exceed it.
 const MAX_BATCH_BYTES: usize = 8 << 20;
+/// The number of images in one page of the listing stage.
+const LIST_PAGE_SIZE: u32 = 4 * PAGE_SIZE as u32;
 
 /// The progress of the grouping phase for one collection.
 #[derive(Default)]
@@ -50,7 +52,7 @@ impl Regrouping {
 
     /// Checks that the free memory is at least as large as the job's estimated usage, so that about half of the
     /// available memory remains for other work.
-    pub(crate) fn check_memory(&self, finder: &Finder<'_>) -> Result<(), ApiError> {
+    pub(crate) fn check_memory(&self, finder: &DuplicateFinder<'_>) -> Result<(), ApiError> {
         let bytes = if let Stage::Grouping(_, batch) = &self.stage {
             batch.bytes()
         } else {
@@ -67,14 +69,14 @@ impl Regrouping {
     }
 
     /// Performs the next step. A step that fails can be retried.
-    pub(crate) async fn advance(&mut self, finder: &Finder<'_>) -> Result<(), ApiError> {
+    pub(crate) async fn advance(&mut self, finder: &DuplicateFinder<'_>) -> Result<(), ApiError> {
         let Self { stage, components } = self;
         let current_groups = finder.collection.groups();
         match stage {
             Stage::New => *stage = Stage::Listing(current_groups.into_iter().cloned().collect(), Bytes::new()),
             Stage::Listing(groups, after) if let Some(expected) = groups.last() => {
-                // If the group's slots have changed, start over: its images may have moved to a group that was already
-                // listed.
+                // Start over if resharding has changed the group's hash slots. Its images may have moved to a shard
+                // group that was already listed.
                 let Some(group) = current_groups
                     .iter()
                     .find(|group| (group.group_id, &group.slots) == (expected.group_id, &expected.slots))
@@ -84,10 +86,9 @@ impl Regrouping {
                 };
 
                 let filter = Some(any_of([MATCHED, GROUP].map(exists)));
-                let count = 4 * PAGE_SIZE as u32;
                 let request = ListGroupRequest {
                     filter,
-                    count,
+                    count: LIST_PAGE_SIZE,
                     field_ids: GROUPING_FIELDS.into(),
                     after: after.clone(),
                     ..Default::default()
@@ -100,12 +101,13 @@ impl Regrouping {
                     .filter(|_| page.has_more)
                     .map(|last| last.sort_key.clone());
                 let images = page.images.into_iter().filter_map(|entry| entry.image).collect();
-                add_images(components, load_entries(finder, images).await?).await;
+                add_images(components, load_graph_images(finder, images).await?).await;
                 if next_cursor.is_none() {
                     groups.pop();
                 }
                 *after = next_cursor.unwrap_or_default();
             }
+            // All shard groups are listed. Search for the exact copies that no match refers to.
             Stage::Listing(..) if let Some(id) = components.large_identical_sets.last() => {
                 for copy_id in finder.find_unmatched_copies(id).await? {
                     components.add_reference(&copy_id);
@@ -137,7 +139,7 @@ impl Regrouping {
 }
 
 /// Adds `images` to `components` on a blocking thread.
-async fn add_images(components: &mut Components, images: Vec<Entry>) {
+async fn add_images(components: &mut Components, images: Vec<GraphImage>) {
     let mut owned_components = take(components);
     *components = blocking(move || {
         for image in &images {

@@ -3,7 +3,7 @@
 use omma_common::schema::{FieldView, source};
 use omma_proto::internal::v1::ImageParts;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source = Source::new(source::MODEL, &Embedder);
 
@@ -18,7 +18,7 @@ impl Deriver for Embedder {
         Some(ImageParts::Views)
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(image.embed(field, ImageParts::Views))
     }
 }

@@ -3,7 +3,7 @@
 use omma_common::schema::FieldView;
 use omma_common::schema::file_value::FileValue;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source = Source::new("file", &File);
 
@@ -14,11 +14,11 @@ impl Deriver for File {
         Input::Decoded
     }
 
-    fn is_outdated(&self, image: &Draft<'_>) -> bool {
+    fn is_outdated(&self, image: &ImageContext<'_>) -> bool {
         !image.sent_file_attributes.is_empty() || !image.inherited_file_attributes.is_empty()
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let mut file = if image.values.contains_key(&field.id) {
                 FileValue::from_values(&image.values)

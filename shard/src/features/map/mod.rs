@@ -8,8 +8,8 @@ use omma_index::dot;
 use omma_proto::attributes::{float, string};
 use omma_proto::v1::FieldKind;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, encode_attributes};
-use super::projection::centered_products;
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture, encode_attributes};
+use super::projection::center_and_multiply;
 
 pub(super) const SOURCE: Source = Source {
     attributes: &["x", "y", "cluster"],
@@ -17,10 +17,12 @@ pub(super) const SOURCE: Source = Source {
 };
 
 /// The number of nearest landmarks that determine an image's position.
-const NEIGHBORS: usize = 8;
+const NEIGHBOR_COUNT: usize = 8;
 /// The distance on the map at which the mean shift kernel falls to one half. The map is a unit square.
 const KERNEL_BANDWIDTH: f32 = 0.003;
 const MEAN_SHIFT_STEPS: usize = 8;
+/// Prevents a division by zero in inverse distance weighting.
+const MIN_SQUARED_DISTANCE: f32 = 1e-6;
 
 struct MapDeriver;
 
@@ -29,20 +31,20 @@ impl Deriver for MapDeriver {
         Input::Field
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let embedding = image.input_embedding(field)?;
             let weights = image
                 .node
                 .models
-                .projections
+                .weights
                 .get(&field.weights().cloned().unwrap_or_default())
                 .await?;
-            let placed = image
+            let placement = image
                 .node
                 .compute(image.flow.client, move || place(&weights, &embedding))
                 .await;
-            let ([x, y], cluster) = placed.ok_or_else(|| {
+            let ([x, y], cluster) = placement.ok_or_else(|| {
                 ApiError::new(
                     Reason::Internal,
                     "an embedding does not match the shape of the map's layout",
@@ -67,14 +69,20 @@ struct Neighbor {
 /// Returns the position and the cluster index of an embedding, or `None` if `layout` does not have the shape that
 /// `MapSettings.layout` specifies.
 fn place(layout: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
+    // The layout holds the mean embedding, the rows of the projection matrix, and then the landmarks.
     let (projection, landmarks) = layout.split_at_checked(embedding.len() * (1 + MAP_ROWS))?;
-    let projected = centered_products(projection, embedding)?;
+    let projected = center_and_multiply(projection, embedding)?;
     let neighbors = nearest_landmarks(landmarks, &projected);
 
     // With inverse distance weighting, an image that is itself a landmark gets that landmark's position.
     let weighted_positions: Vec<_> = neighbors
         .iter()
-        .map(|neighbor| (neighbor.squared_distance.max(1e-6).powi(-2), neighbor.position))
+        .map(|neighbor| {
+            (
+                neighbor.squared_distance.max(MIN_SQUARED_DISTANCE).powi(-2),
+                neighbor.position,
+            )
+        })
         .collect();
     let position = find_mode(&weighted_positions)?;
 
@@ -86,14 +94,14 @@ fn place(layout: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
     Some((clamped, closest.cluster))
 }
 
-/// Returns the [`NEIGHBORS`] landmarks that are nearest to a projected embedding, in ascending order of distance.
+/// Returns the [`NEIGHBOR_COUNT`] landmarks that are nearest to a projected embedding, in ascending order of distance.
 fn nearest_landmarks(landmarks: &[f32], projected: &[f32]) -> Vec<Neighbor> {
     let squared_norm = dot(projected, projected);
     let mut nearest = Vec::<Neighbor>::new();
     for [landmark @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_ROWS + 3 }>().0 {
         let squared_distance = squared_norm - 2.0 * dot(projected, landmark) + dot(landmark, landmark);
         if nearest
-            .get(NEIGHBORS - 1)
+            .get(NEIGHBOR_COUNT - 1)
             .is_none_or(|farthest| squared_distance < farthest.squared_distance)
         {
             let rank = nearest.partition_point(|other| other.squared_distance <= squared_distance);
@@ -103,13 +111,13 @@ fn nearest_landmarks(landmarks: &[f32], projected: &[f32]) -> Vec<Neighbor> {
                 cluster: *cluster as usize,
             };
             nearest.insert(rank, neighbor);
-            nearest.truncate(NEIGHBORS);
+            nearest.truncate(NEIGHBOR_COUNT);
         }
     }
     nearest
 }
 
-/// Finds the mode of weighted points by mean shift (Cheng, 1995). Their mean could lie in the gap between two clusters.
+/// Finds the mode of weighted points by mean shift (Cheng, 1995). A simple mean could lie between two clusters.
 fn find_mode(points: &[(f32, [f32; 2])]) -> Option<[f32; 2]> {
     let kernel_weights = |center: [f32; 2]| {
         points.iter().map(move |&(weight, point)| {
@@ -142,7 +150,7 @@ mod tests {
 
     /// Builds the layout of a map for one-dimensional embeddings.
     fn map(landmarks: &[(f32, [f32; 3])]) -> Vec<f32> {
-        let row = |first: f32| (0..MAP_ROWS).map(move |at| if at == 0 { first } else { 0.0 });
+        let row = |first: f32| (0..MAP_ROWS).map(move |index| if index == 0 { first } else { 0.0 });
         [0.0]
             .into_iter()
             .chain(row(1.0))

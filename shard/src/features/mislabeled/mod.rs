@@ -9,7 +9,7 @@ use omma_proto::attributes::{float, integer, string};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, FieldKind};
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture, encode_attributes};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture, encode_attributes};
 
 pub(super) const SOURCE: Source = Source {
     attributes: &["score", "label"],
@@ -18,9 +18,11 @@ pub(super) const SOURCE: Source = Source {
         .addable(FieldKind::Attributes, "how much the nearest images contradict a label")
 };
 
-const NEIGHBORS: usize = 20;
+const NEIGHBOR_COUNT: usize = 20;
 /// The share of votes that is added to each label for smoothing. It keeps the score near 0.5 if the neighbors disagree.
 const PRIOR: f32 = 0.02;
+/// Added to each cosine distance, so that an identical neighbor does not get an infinite weight.
+const DISTANCE_OFFSET: f32 = 0.01;
 
 struct NeighborVote;
 
@@ -29,10 +31,10 @@ impl Deriver for NeighborVote {
         Input::Neighbors
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let neighbors = image
-                .neighbors(field, NEIGHBORS, Some(&exists(field.label_attribute())))
+                .neighbors(field, NEIGHBOR_COUNT, Some(&exists(field.label_attribute())))
                 .await?;
 
             let (collection, id) = image.collection_and_id()?;
@@ -79,10 +81,11 @@ fn normalize_label(value: AttributeValue) -> Option<AttributeValue> {
 ///
 /// The score measures how much the best other label outweighs `current_label`. It is 0 if there is no label or no vote.
 fn score_label<L: PartialEq + Copy>(current_label: Option<L>, votes: &[(L, f32)]) -> (f32, Option<L>) {
-    let weight = |(_, score): &(L, f32)| (1.01 - score.min(1.0)).powi(-3);
+    // A vote's weight is the inverse cube of the neighbor's cosine distance.
+    let weight = |(_, score): &(L, f32)| (1.0 + DISTANCE_OFFSET - score.min(1.0)).powi(-3);
     let total_weight: f32 = votes.iter().map(weight).sum();
     let share = |label: L| votes.iter().filter(|vote| vote.0 == label).map(weight).sum::<f32>() / total_weight;
-    let best = |except: Option<L>| {
+    let best_label_except = |except: Option<L>| {
         let labels = votes
             .iter()
             .map(|(label, _)| *label)
@@ -90,12 +93,12 @@ fn score_label<L: PartialEq + Copy>(current_label: Option<L>, votes: &[(L, f32)]
         labels.max_by(|a, b| share(*a).total_cmp(&share(*b)))
     };
 
-    let rival_share = best(current_label).map_or(0.0, share) + PRIOR;
+    let rival_share = best_label_except(current_label).map_or(0.0, share) + PRIOR;
     let score = match current_label {
         Some(label) if !votes.is_empty() => rival_share / (rival_share + share(label) + PRIOR),
         _ => 0.0,
     };
-    (score, best(None))
+    (score, best_label_except(None))
 }
 
 #[cfg(test)]

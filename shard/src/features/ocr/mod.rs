@@ -7,7 +7,7 @@ use omma_common::schema::{FieldView, values};
 use omma_common::words;
 use omma_proto::v1::FieldKind;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 use crate::runtime::{blocking, blocking_with_permit};
 
 pub(super) const SOURCE: Source =
@@ -23,7 +23,7 @@ impl Deriver for Ocr {
         Input::Original
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let embedded_text = values::attributes_value(&image.values, FILE)
                 .attributes
@@ -43,17 +43,19 @@ impl Deriver for Ocr {
                 );
                 ApiError::new(Reason::ModelNotReady, format!("{problem}: `omma status` says why"))
             };
-            let reader = image.node.models.reader(&field.model).ok_or_else(not_loaded)?;
+            let engine = image.node.models.reader(&field.model).ok_or_else(not_loaded)?;
             let deadline = image.deadline;
 
-            // Acquire the permit before decoding any pixels. The blocking tasks hold it even if the request is
-            // cancelled.
-            let mut permit = reader.acquire_permit(image.flow.client, deadline).await?;
+            // Acquire the permit before decoding any pixels. It moves into the blocking tasks, so that it stays held
+            // even if the request is cancelled.
+            let mut permit = engine.acquire_permit(image.flow.client, deadline).await?;
+
+            // The prefilter skips the expensive OCR of the full image if no text is detected in the thumbnail.
             if field.has_ocr_prefilter() && !image.thumbnail().is_empty() {
-                let reader = reader.clone();
+                let engine = engine.clone();
                 let thumbnail = image.pixels().await?;
                 let has_text;
-                (has_text, permit) = blocking(move || (reader.has_text(&thumbnail), permit)).await;
+                (has_text, permit) = blocking(move || (engine.has_text(&thumbnail), permit)).await;
                 if !has_text? {
                     return Ok(values::encode_lines([]));
                 }
@@ -65,7 +67,7 @@ impl Deriver for Ocr {
                 .encoder
                 .decode_large(image.content.clone(), image.flow, deadline)
                 .await?;
-            blocking_with_permit(permit, move || reader.read_text(&pixels, deadline))
+            blocking_with_permit(permit, move || engine.read_text(&pixels, deadline))
                 .await
                 .map(values::encode_lines)
         })

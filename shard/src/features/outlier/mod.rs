@@ -3,13 +3,13 @@
 use omma_common::schema::{FieldView, values};
 use omma_proto::attributes::float;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source =
     Source::number("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
 
 /// The number of neighbors. Outliers often come in small clusters, which would look normal with only ten neighbors.
-const NEIGHBORS: usize = 64;
+const NEIGHBOR_COUNT: usize = 64;
 
 struct Outlier;
 
@@ -18,9 +18,9 @@ impl Deriver for Outlier {
         Input::Neighbors
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
-            let neighbors = image.neighbors(field, NEIGHBORS, None).await?;
+            let neighbors = image.neighbors(field, NEIGHBOR_COUNT, None).await?;
             let total_distance = neighbors
                 .iter()
                 .fold(0.0, |sum, hit| sum + f64::from(1.0 - hit.score).clamp(0.0, 2.0));

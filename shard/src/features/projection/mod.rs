@@ -7,7 +7,7 @@ use omma_common::vector;
 use omma_index::dot;
 use omma_proto::v1::Weights;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 use crate::node::Node;
 
 pub(super) const SOURCE: Source = Source::new(source::PROJECTION, &Projector);
@@ -19,7 +19,7 @@ impl Deriver for Projector {
         Input::Field
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let value = image.values.get(&field.base().id).cloned().unwrap_or_default();
             let input = Embeddings::from_value(&value)
@@ -39,7 +39,7 @@ pub(crate) async fn project(
     reference: &Weights,
     input: Embeddings,
 ) -> Result<Embeddings, ApiError> {
-    let weights = node.models.projections.get(reference).await?;
+    let weights = node.models.weights.get(reference).await?;
     let projected = node.compute(client, move || {
         let parts = input
             .parts
@@ -58,9 +58,9 @@ pub(crate) async fn project(
     })
 }
 
-/// Subtracts the first row of `weights` from an embedding, and returns its dot product with each remaining row.
+/// Centers an embedding by subtracting the first row of `weights`, and multiplies it by the matrix of the other rows.
 /// Returns `None` if the dimensions do not match.
-pub(super) fn centered_products(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
+pub(super) fn center_and_multiply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
     let dimension = embedding.len();
     let (center, rows) = weights
         .split_at_checked(dimension)
@@ -71,7 +71,7 @@ pub(super) fn centered_products(weights: &[f32], embedding: &[f32]) -> Option<Ve
 
 /// Projects an embedding, and normalizes it to unit length.
 fn apply(weights: &[f32], embedding: &[f32]) -> Option<Vec<f32>> {
-    let mut projected = centered_products(weights, embedding)?;
+    let mut projected = center_and_multiply(weights, embedding)?;
     let rows = projected.len();
     // An embedding that equals the center projects to zero, but its image still needs a valid vector.
     if vector::normalize(&mut projected, rows).is_err() {

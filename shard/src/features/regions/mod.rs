@@ -3,7 +3,7 @@
 use omma_common::schema::{FieldView, source};
 use omma_proto::internal::v1::ImageParts;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source = Source::new(source::REGIONS, &Regions);
 
@@ -18,11 +18,11 @@ impl Deriver for Regions {
         Some(ImageParts::Regions)
     }
 
-    fn is_outdated(&self, image: &Draft<'_>) -> bool {
+    fn is_outdated(&self, image: &ImageContext<'_>) -> bool {
         image.boxes() != image.stored_boxes()
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(image.embed(field, ImageParts::Regions))
     }
 }

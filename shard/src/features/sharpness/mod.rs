@@ -1,8 +1,8 @@
 //! Measures sharpness by blurring the image: a sharp image loses much of its detail, and a blurry one loses little.
 //!
 //! This is 1 minus the measure of Crété-Roffet, Dolmière, Ladret and Nicolas, "The blur effect: perception and
-//! estimation with a new no-reference perceptual blur metric", Proc. SPIE 6492, 2007. It is a ratio of differences, so
-//! brightness and contrast cancel out, which they do not in the variance of the Laplacian.
+//! estimation with a new no-reference perceptual blur metric", Proc. SPIE 6492, 2007. Unlike the variance of the
+//! Laplacian, it is a ratio of differences, so it does not depend on brightness or contrast.
 
 use omma_encoder::RgbImage;
 
@@ -34,20 +34,20 @@ fn luma([red, green, blue]: [u8; 3]) -> u64 {
     299 * u64::from(red) + 587 * u64::from(green) + 114 * u64::from(blue)
 }
 
-/// Returns the fraction of the differences between adjacent pixels that blurring along the lines removes, or `None` if
-/// there are no differences.
+/// Blurs each line of pixels (a row or a column), and returns the fraction of the total gradient that is lost. Returns
+/// `None` if all lines are flat.
 fn lost_fraction(lines: usize, length: usize, gray: impl Fn(usize, usize) -> u64) -> Option<f64> {
     let mut total = 0;
     let mut lost = 0;
     for line in 0..lines {
         for position in 1..length {
-            let sharp = WINDOW * gray(line, position).abs_diff(gray(line, position - 1));
+            let original_gradient = WINDOW * gray(line, position).abs_diff(gray(line, position - 1));
             // The windows of adjacent pixels differ only in their end points. Border pixels are repeated.
             let first = position.saturating_sub(RADIUS + 1);
             let last = (position + RADIUS).min(length - 1);
-            let blurred = gray(line, last).abs_diff(gray(line, first));
-            total += sharp;
-            lost += sharp.saturating_sub(blurred);
+            let blurred_gradient = gray(line, last).abs_diff(gray(line, first));
+            total += original_gradient;
+            lost += original_gradient.saturating_sub(blurred_gradient);
         }
     }
     (total > 0).then(|| lost as f64 / total as f64)

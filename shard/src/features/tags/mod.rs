@@ -4,8 +4,8 @@ use omma_common::schema::{FieldView, source, values};
 use omma_proto::attributes::strings;
 use omma_proto::v1::FieldKind;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
-use super::projection::centered_products;
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
+use super::projection::center_and_multiply;
 
 pub(super) const SOURCE: Source =
     Source::new(source::TAGS, &Tagger).addable(FieldKind::Keywords, "the best match among a list of tags");
@@ -17,14 +17,14 @@ impl Deriver for Tagger {
         Input::Field
     }
 
-    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let reference = field.weights().cloned().unwrap_or_default();
             let embedding = image.input_embedding(field)?;
-            let weights = image.node.models.projections.get(&reference).await?;
+            let weights = image.node.models.weights.get(&reference).await?;
             let scores = image
                 .node
-                .compute(image.flow.client, move || centered_products(&weights, &embedding))
+                .compute(image.flow.client, move || center_and_multiply(&weights, &embedding))
                 .await;
 
             let min_score = field.tags.as_ref().map_or(0.0, |tags| tags.min_score());

@@ -2,7 +2,7 @@
 
 use omma_common::schema::FieldView;
 
-use super::deriver::{Deriver, Draft, Input, Source, ValueFuture};
+use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source = Source::new("thumbnail", &Thumbnail);
 
@@ -13,7 +13,7 @@ impl Deriver for Thumbnail {
         Input::Thumbnail
     }
 
-    fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a Draft) -> ValueFuture<'a> {
+    fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move { Ok(image.thumbnail().clone()) })
     }
 }

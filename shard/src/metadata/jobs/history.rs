@@ -1,4 +1,4 @@
-//! Bounds the number of ended jobs that the metadata keep.
+//! Limits the number of ended jobs in the metadata.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -10,9 +10,9 @@ use super::queue::job_with_duplicate_cursors;
 use super::{finds_duplicates, has_ended, live_collection};
 
 /// The number of jobs that are kept after they have ended.
-pub(super) const KEPT_JOBS: usize = 100;
+pub(super) const MAX_ENDED_JOBS: usize = 100;
 
-/// Removes the ended jobs beyond [`KEPT_JOBS`]: the oldest ones of the tenants that have the most.
+/// Limits the history to [`MAX_ENDED_JOBS`] ended jobs. The tenants with the most ended jobs lose their oldest jobs first.
 pub(super) fn trim(metadata: &mut Metadata) {
     let tenants: HashMap<u64, &str> = metadata
         .collections
@@ -36,7 +36,7 @@ pub(super) fn trim(metadata: &mut Metadata) {
     }
     ranked.sort_by_key(|(rank, _)| *rank);
 
-    let removed_ids: Vec<u64> = ranked.into_iter().skip(KEPT_JOBS).map(|(_, id)| id).collect();
+    let removed_ids: Vec<u64> = ranked.into_iter().skip(MAX_ENDED_JOBS).map(|(_, id)| id).collect();
     metadata.jobs.retain(|job| !removed_ids.contains(&job.id));
 }
 

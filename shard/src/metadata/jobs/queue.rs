@@ -1,7 +1,7 @@
-//! Runs the jobs that must not overlap one at a time, in the order in which they were accepted.
+//! Queues for jobs that must not overlap. They run one at a time, in the order in which they were accepted.
 //!
-//! Only the head of a queue takes steps. It keeps that place until it is done or canceled, also while it is paused or
-//! has failed: a later job may rely on its changes, and resuming it must not overwrite those of a later job.
+//! Only the job at the head of a queue runs. It blocks the queue until it is done or canceled, even while it is paused
+//! or has failed. Later jobs may rely on its changes, and if they ran first, resuming it could overwrite their changes.
 
 use std::collections::HashMap;
 
@@ -10,7 +10,7 @@ use omma_proto::v1::JobState;
 
 use super::{finds_duplicates, has_ended, has_filter};
 
-/// A queue of one collection, which is identified by its UID. Backfills have no queue.
+/// A job queue. Each variant holds the UID of its collection. Backfills have no queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Queue {
     /// Updates and deletions by filter.

@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{Field, FieldKind, FieldState, Model};
 
-use super::history::KEPT_JOBS;
+use super::history::MAX_ENDED_JOBS;
 use super::*;
 use crate::metadata::testing::{apply_at, collection_of, create, empty_cluster, supplied};
 
@@ -292,12 +292,12 @@ fn the_job_history_is_bounded_and_removed_with_its_collection() {
         .unwrap();
     cluster.finish(quiet, ALL_SLOTS, 0);
 
-    for _ in 0..KEPT_JOBS + 10 {
+    for _ in 0..MAX_ENDED_JOBS + 10 {
         let job = cluster.start_deletion().unwrap();
         cluster.finish(job, ALL_SLOTS, 0);
         assert_eq!(cluster.job(job).work, Some(Work::DeleteMatching(Bytes::new())));
     }
-    assert_eq!(cluster.0.jobs.len(), KEPT_JOBS);
+    assert_eq!(cluster.0.jobs.len(), MAX_ENDED_JOBS);
     assert_eq!(
         cluster.job(quiet).state(),
         JobState::Done,

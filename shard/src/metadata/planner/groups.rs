@@ -1,4 +1,4 @@
-//! Plans resharding: adds and retires groups, and moves as few slots as possible between them.
+//! Plans resharding: adds and retires shard groups, and moves as few hash slots as possible between them.
 //!
 //! In the end, the slot counts of the remaining groups differ by at most one.
 
@@ -18,7 +18,9 @@ use crate::metadata::nodes::replication_factor;
 /// Maximum number of concurrent slot moves.
 const MAX_SLOT_MOVES: usize = 2;
 
-/// Returns the next steps. They are all of one kind, because each kind changes the state that the next is planned for.
+/// Returns the next steps. One round either adds a group, retires a group, or starts slot moves. It never combines
+/// these, because each changes the state from which the others are planned.
+// RENAME: plan_resharding
 pub(super) fn next(view: &ClusterView) -> Vec<Step> {
     let metadata = view.metadata;
     if metadata.moves_paused || metadata.target_groups == 0 {
@@ -43,8 +45,8 @@ pub(super) fn next(view: &ClusterView) -> Vec<Step> {
     start_slot_moves(view, &targets)
 }
 
-/// Returns how many slots each group should own. The groups with the lowest IDs remain. If the slots cannot be divided
-/// evenly among them, those that already have the most get one more.
+/// Returns how many slots each group should own. If there are too many groups, the groups with the highest IDs get no
+/// slots. If the slots cannot be divided evenly, the largest groups get one extra slot each.
 fn target_slot_counts(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
     let mut remaining: Vec<&Group> = metadata.groups.iter().collect();
     remaining.sort_by_key(|group| group.group_id);

@@ -55,8 +55,9 @@ fn shard_groups_led(view: &ClusterView, node: NodeId) -> usize {
 
 /// Whether a node's model differs from the cluster's.
 ///
-/// This reads the node's fitness in the metadata group, where only the model matters. A leader that is unfit only
-/// because its graph indexes lag keeps its group: under load, the next leader would soon lag, too.
+/// A replica is ineligible as a leader if its node has the wrong model, or if its indexing lags. The metadata group has
+/// no index, so being ineligible there implies the wrong model. Indexing lag is deliberately no reason for a transfer:
+/// under the same load, the next leader would soon lag too.
 fn has_wrong_model(view: &ClusterView, node: NodeId) -> bool {
     let metadata_group = view.groups.get(&METADATA_GROUP);
     metadata_group.is_some_and(|members| members.ready.contains(&node) && !members.fit_to_lead.contains(&node))

@@ -1,7 +1,7 @@
-//! Repairs the cluster map if it has canceled a move that the Raft group has nevertheless completed.
+//! Repairs the cluster map if a Raft group has completed a replica move that the map records as canceled.
 //!
-//! This happens when the step that cancels a move is delayed, and arrives after the move has become necessary again and
-//! has continued.
+//! This takes a race. The planner cancels a move, but that command is delayed. Meanwhile the move becomes necessary
+//! again, and the group completes it. The delayed command then removes the move from the map.
 
 use omma_proto::internal::v1::Group;
 use omma_proto::v1::MoveReason;
@@ -9,6 +9,7 @@ use omma_proto::v1::MoveReason;
 use super::{ClusterView, MAX_MOVES, Step};
 
 /// Starts a move that a group has already completed, so that the next round can finish it and thereby update the map.
+// RENAME: plan_repair
 pub(super) fn begin(view: &ClusterView) -> Option<Step> {
     let groups = &view.metadata.groups;
     let active_moves = groups.iter().filter(|group| group.r#move.is_some()).count();

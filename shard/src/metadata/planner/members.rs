@@ -7,11 +7,12 @@ use omma_proto::internal::v1::change_members_request::Change;
 use omma_proto::internal::v1::{Node, NodeSet, RaftNode};
 use omma_proto::v1::{MoveReason, NodeState};
 
-use super::first::{metadata_size, spread_over_zones};
+use super::initial::{metadata_size, spread_over_zones};
 use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
 
 /// The next change of the metadata group's members, or `None` if nothing needs to be done now.
+// RENAME: plan_membership_change
 pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
     let change = |change| Some(members.change_step(METADATA_GROUP, change));
     if !members.committed {
@@ -64,11 +65,11 @@ fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
     candidates.retain(|node| view.health(node.node_id) != Health::Lost);
     let size = metadata_size(active.len(), candidates.iter().map(|node| node.zone.as_str()));
 
-    // A voter that is away for a short time stays. A learner must have caught up before it votes.
+    // A voter that is briefly offline remains a candidate. A learner must have caught up before it can vote.
     let is_voter = |id: NodeId| members.voters.contains(&id);
     let is_ready = |id: NodeId| view.is_usable(id) && members.ready.contains(&id);
     candidates.retain(|node| is_voter(node.node_id) || is_ready(node.node_id));
-    // The leader comes first, so that it need not hand over.
+    // Prefer the leader, to avoid a leadership transfer.
     candidates.sort_by_key(|node| {
         let id = node.node_id;
         (id != members.leader, !is_voter(id), view.health(id), id)
@@ -96,7 +97,7 @@ mod tests {
     use crate::metadata::planner::NodeView;
     use omma_proto::internal::v1::{ChangeMembersRequest, DiskSpaceLevel, Metadata};
 
-    /// The next step if three nodes vote, two of them are being drained, and the third_node_health one has this health.
+    /// Returns the next step for three voters, of which two are being drained and the third has `third_node_health`.
     fn next_step(third_node_health: Health) -> Option<Step> {
         let state = |id| if id < 3 { NodeState::Draining } else { NodeState::Active };
         let nodes = (1..=3).map(|id| Node {

@@ -11,10 +11,10 @@
 //! 3. `SetVoters` replaces the old replica with the new one. If the old one is the leader, `TransferTo` comes first.
 //! 4. `FinishMove` records the new replica in the map.
 //!
-//! The planner also starts slot moves, which `cluster/slot_moves.rs` carries out.
+//! The planner also starts the moves of hash slots for resharding, which `cluster/slot_moves.rs` carries out.
 
-mod first;
 mod groups;
+mod initial;
 mod leadership;
 mod map_repair;
 mod members;
@@ -36,11 +36,12 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{MoveReason, NodeState};
 
-pub(crate) use first::{first_placement, metadata_members};
+pub(crate) use initial::{first_placement, metadata_members};
 
 use super::nodes::{is_active, is_placed_on};
 
 /// Maximum number of concurrent replica moves in the cluster. Each node receives one replica at a time.
+// RENAME: MAX_CONCURRENT_MOVES
 const MAX_MOVES: usize = 4;
 
 /// Whether a node responds to the metadata leader, ordered from best to worst.
@@ -49,6 +50,7 @@ pub(crate) enum Health {
     /// The node responds.
     Up,
     /// The node has been unreachable for a short time. Its replicas stay where they are.
+    // RENAME: Offline
     Away,
     /// The node has been unreachable for so long that its replicas are rebuilt elsewhere.
     Lost,
@@ -70,24 +72,30 @@ pub(crate) struct NodeView {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GroupView {
     pub(crate) leader: NodeId,
-    /// Whether the leader has been in office for some time.
+    /// Whether the leader has been unchanged for a few seconds.
+    // RENAME: has_stable_leader
     pub(crate) stable_leader: bool,
     /// The log index of the latest membership.
+    // RENAME: membership_log_index
     pub(crate) members_index: u64,
     /// Whether the latest membership is committed.
+    // RENAME: is_membership_committed
     pub(crate) committed: bool,
     /// Whether the group is in joint consensus, because a membership change is in progress or was interrupted.
+    // RENAME: is_joint_consensus
     pub(crate) joint: bool,
     /// Members that vote.
     pub(crate) voters: BTreeSet<NodeId>,
     /// Members that only replicate.
     pub(crate) learners: BTreeSet<NodeId>,
     /// Members that respond and have caught up.
+    // RENAME: caught_up_members
     pub(crate) ready: BTreeSet<NodeId>,
-    /// Ready members that would accept images as the leader: they have the cluster's model, and their graph indexes are
-    /// not far behind. In the metadata group, only the model matters.
+    /// The caught-up members that could accept new images as the leader: they have the cluster's model, and their
+    /// indexing backlog is small. In the metadata group, only the model matters.
+    // RENAME: eligible_leaders
     pub(crate) fit_to_lead: BTreeSet<NodeId>,
-    /// Number of images.
+    // RENAME: image_count
     pub(crate) images: u64,
 }
 
@@ -134,10 +142,13 @@ pub(crate) enum Step {
     /// Changes a group's members, or moves its leadership.
     ChangeMembers(ChangeMembersRequest),
     /// Makes the node's replica the preferred leader: it becomes the first in the map.
+    // RENAME: PreferLeader
     Prefer { group: GroupId, node: NodeId },
     /// Marks a node without replicas as drained.
+    // RENAME: MarkDrained
     Drained { node: NodeId },
     /// Removes the node from the metadata.
+    // RENAME: RemoveNode
     Remove { node: NodeId },
     /// Adds a group without slots.
     AddGroup { replicas: Vec<NodeId> },
@@ -148,6 +159,7 @@ pub(crate) enum Step {
         slots: Vec<SlotRange>,
     },
     /// Removes a group without slots.
+    // RENAME: RetireGroup
     Retire { group: GroupId },
     /// Raises the cluster's feature level.
     RaiseFeatureLevel { feature_level: u32 },
@@ -187,7 +199,7 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
         steps.extend(spread::balance_preferred_leaders(view).or_else(|| leadership::return_to_preferred(view)));
     }
 
-    // This comes last, because it does not change the map's epoch.
+    // This step must be last. The executor assumes that each command increments the map's epoch, but this one does not.
     steps.extend(upgrade::next(view));
     steps
 }
@@ -252,6 +264,7 @@ impl ClusterView<'_> {
 impl Step {
     /// Returns the metadata command that executes this step, or `None` if the step changes a group's membership
     /// instead. `epoch` is the epoch of the map that the step was planned for.
+    // RENAME: to_command
     pub(crate) fn command(&self, epoch: u64, now: Option<prost_types::Timestamp>) -> Option<Command> {
         let command = match *self {
             Self::AddGroup { ref replicas } => Command::AddGroup(AddGroup {

@@ -1,4 +1,5 @@
-//! Advances the replica move of a shard group by one step.
+//! Advances a replica move by one step. A move replaces a shard group's replica on the source node with a new replica
+//! on the target node.
 
 use omma_common::ids::NodeId;
 use omma_proto::internal::v1::change_members_request::Change;
@@ -9,6 +10,7 @@ use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
 
 /// Returns the next step for a group, or `None` if there is nothing to do or the move has to wait.
+// RENAME: plan_move_step
 pub(super) fn next(view: &ClusterView, group: &Group, members: &GroupView) -> Option<Step> {
     let group_id = group.group_id;
     let change = |change| Some(members.change_step(group_id, change));
@@ -38,14 +40,14 @@ pub(super) fn next(view: &ClusterView, group: &Group, members: &GroupView) -> Op
         })
     };
     if target_is_voter && !members.voters.contains(&from) {
-        return finish(true);
+        return finish(/* done */ true);
     }
     if !target_is_voter && !should_continue(view, replica_move) {
         // The learner leaves the group first, so that no delayed step can make it a voter.
         if target_is_learner {
             return change(Change::RemoveLearner(to));
         }
-        return finish(false);
+        return finish(/* done */ false);
     }
 
     if view.metadata.moves_paused {
@@ -71,16 +73,16 @@ fn promote_target(
     let mut voters = members.voters.clone();
     voters.remove(&from);
 
-    // The next leader must be fit to lead only if the source is. Otherwise the wait might never end, because all
-    // replicas are under the same load.
-    let needs_fit_leader = members.fit_to_lead.contains(&from);
+    // The next leader should be eligible, which includes having a small indexing backlog. This is not required if the
+    // source is ineligible itself. All replicas are under the same load, so the wait might then never end.
+    let needs_eligible_leader = members.fit_to_lead.contains(&from);
     // If the group has a single replica, the target becomes the leader at once.
-    let eligible = if voters.is_empty() && needs_fit_leader {
+    let acceptable_targets = if voters.is_empty() && needs_eligible_leader {
         &members.fit_to_lead
     } else {
         &members.ready
     };
-    if !eligible.contains(&to) {
+    if !acceptable_targets.contains(&to) {
         return None;
     }
 
@@ -89,8 +91,8 @@ fn promote_target(
             |id: &&NodeId| voters.contains(*id) && members.ready.contains(*id) && view.health(**id) == Health::Up;
         let mut candidates = group.replicas.iter().filter(can_lead);
         let next_leader = match candidates.clone().find(|id| members.fit_to_lead.contains(*id)) {
-            Some(fit_candidate) => fit_candidate,
-            None if needs_fit_leader => return None,
+            Some(eligible_candidate) => eligible_candidate,
+            None if needs_eligible_leader => return None,
             None => candidates.next()?,
         };
         return Some(Change::TransferTo(*next_leader));
@@ -127,7 +129,7 @@ mod tests {
     use omma_proto::internal::v1::{DiskSpaceLevel, Metadata, Node};
 
     /// The next step while the replica of the leader, node 1, moves to node 4. All members are ready.
-    fn next_step(replicas: &[NodeId], fit_to_lead: &[NodeId]) -> Option<Step> {
+    fn next_step(replicas: &[NodeId], eligible_leaders: &[NodeId]) -> Option<Step> {
         let replica_move = ReplicaMove {
             from_node_id: 1,
             to_node_id: 4,
@@ -159,7 +161,7 @@ mod tests {
             voters: replicas.iter().copied().collect(),
             learners: BTreeSet::from([4]),
             ready: replicas.iter().copied().chain([4]).collect(),
-            fit_to_lead: fit_to_lead.iter().copied().collect(),
+            fit_to_lead: eligible_leaders.iter().copied().collect(),
             images: 0,
         };
         let healthy = NodeView {
@@ -180,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_replica_that_is_fit_to_lead_takes_over() {
+    fn only_an_eligible_replica_becomes_the_leader() {
         let membership_change = |step: Option<Step>| match step? {
             Step::ChangeMembers(request) => request.change,
             other => panic!("{other:?}"),
@@ -189,13 +191,21 @@ mod tests {
             membership_change(next_step(&[1, 2, 3], &[1, 3, 4])),
             Some(Change::TransferTo(3))
         );
-        assert_eq!(next_step(&[1, 2, 3], &[1, 4]), None, "the others are only ready");
+        assert_eq!(
+            next_step(&[1, 2, 3], &[1, 4]),
+            None,
+            "the other voters are not eligible"
+        );
         assert_eq!(
             membership_change(next_step(&[1, 2, 3], &[])),
             Some(Change::TransferTo(2)),
-            "the leader is no better"
+            "the current leader is not eligible either"
         );
-        assert_eq!(next_step(&[1], &[1]), None, "it would lead at once");
+        assert_eq!(
+            next_step(&[1], &[1]),
+            None,
+            "the ineligible target would become the leader"
+        );
         let voters = NodeSet { node_ids: vec![4] };
         assert_eq!(
             membership_change(next_step(&[1], &[1, 4])),

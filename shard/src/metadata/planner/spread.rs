@@ -11,8 +11,8 @@ use omma_proto::v1::MoveReason;
 use super::{ClusterView, GroupView, Health, MAX_MOVES, Step};
 use crate::metadata::nodes::is_active;
 
-/// A move balances two nodes only if their counts differ by at least this much. With less, it would just swap their
-/// roles.
+/// Two nodes are rebalanced only if their numbers of replicas or leaders differ by at least this much. With a
+/// difference of one, a move would just reverse the imbalance.
 const MIN_IMBALANCE: usize = 2;
 
 /// The load of a node, ordered by replicas and then by images.
@@ -189,23 +189,24 @@ impl<'a> Placement<'a> {
     }
 
     /// Records a move of a group that has this number of `images`.
-    pub(super) fn apply(&mut self, applied: Move, images: u64) {
-        if let Some(replicas) = self.groups.get_mut(&applied.group) {
-            replicas.remove(&applied.from);
-            replicas.insert(applied.to);
+    pub(super) fn apply(&mut self, replica_move: Move, images: u64) {
+        if let Some(replicas) = self.groups.get_mut(&replica_move.group) {
+            replicas.remove(&replica_move.from);
+            replicas.insert(replica_move.to);
         }
-        if let Some(source) = self.loads.get_mut(&applied.from) {
+        if let Some(source) = self.loads.get_mut(&replica_move.from) {
             source.replicas -= 1;
             source.images = source.images.saturating_sub(images);
         }
-        if let Some(target) = self.loads.get_mut(&applied.to) {
+        if let Some(target) = self.loads.get_mut(&replica_move.to) {
             target.replicas += 1;
             target.images += images;
         }
     }
 }
 
-/// Returns the moves to start now. Balancing waits until nothing is being evicted or moved, and no active node is away.
+/// Returns the moves to start now. Balancing waits until nothing is being evicted or moved, and no active node is
+/// temporarily offline.
 pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
     let mut placement = Placement::from_view(view);
     let in_progress = view.metadata.groups.iter().filter_map(|group| group.r#move.as_ref());
@@ -236,12 +237,12 @@ pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
         }
     }
 
-    let is_any_node_away = view
+    let is_any_node_offline = view
         .metadata
         .nodes
         .iter()
         .any(|node| is_active(node) && view.health(node.node_id) == Health::Away);
-    if needs_eviction || move_count > 0 || is_any_node_away {
+    if needs_eviction || move_count > 0 || is_any_node_offline {
         return steps;
     }
     balancing_moves(view, placement)
@@ -292,8 +293,8 @@ pub(super) fn balance_preferred_leaders(view: &ClusterView) -> Option<Step> {
     Some(Step::Prefer { group, node })
 }
 
-/// Finds a group whose preferred leader has at least [`MIN_IMBALANCE`] more groups to lead than another of its
-/// replicas. Returns the group and the node of that replica.
+/// Finds a group that should get a different preferred leader, and returns the group and the new node. The new node
+/// has a replica of the group, and leads at least [`MIN_IMBALANCE`] fewer groups than the current one.
 pub(super) fn better_preferred_leader(
     groups: &[Group],
     is_usable: impl Fn(NodeId) -> bool,

@@ -1,4 +1,5 @@
-//! Raises the feature level once all nodes support a higher one.
+//! Raises the cluster's feature level once all nodes support a higher one. The feature level enables new behavior after
+//! a rolling upgrade.
 
 use omma_proto::internal::v1::Node;
 use omma_proto::v1::NodeState;
@@ -7,6 +8,7 @@ use super::{ClusterView, Health, Step};
 
 /// Raises the level to the highest one that every node supports. An unreachable node blocks this, because it may come
 /// back with an older version.
+// RENAME: plan_upgrade
 pub(super) fn next(view: &ClusterView) -> Option<Step> {
     let supported_level = |node: &Node| match view.nodes.get(&node.node_id) {
         Some(observed) if observed.health == Health::Up => observed.feature_level,

@@ -8,7 +8,7 @@ use crate::features::duplicates::components::Components;
 
 /// Returns the true relation of two test images. The images are points on a line: close ones are duplicates, and
 /// slightly more distant ones are similar shots.
-fn true_relation(a: Identity, b: Identity) -> Option<Relation> {
+fn true_relation(a: ContentHash, b: ContentHash) -> Option<Relation> {
     let kind = match a[0].abs_diff(b[0]) {
         0..=2 => DuplicateKind::SameImage,
         3..=4 => DuplicateKind::SimilarShot,
@@ -20,16 +20,16 @@ fn true_relation(a: Identity, b: Identity) -> Option<Relation> {
     })
 }
 
-fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>) -> Entry {
+fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>) -> GraphImage {
     let to_match = |other| Match {
         identity: vec![other; 16].into(),
         relation: true_relation([point; 16], [other; 16]),
         ..Match::default()
     };
-    let mut entry = Entry {
+    let mut entry = GraphImage {
         id: id.to_string(),
-        identity: [point; 16],
-        ..Entry::default()
+        content_hash: [point; 16],
+        ..GraphImage::default()
     };
     entry.quality.is_intact = true;
     entry.quality.pixels = pixels;
@@ -41,7 +41,7 @@ fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>)
 }
 
 /// Groups the images, and maps the ID of each grouped image to the ID of its representative.
-fn form_groups(images: Vec<Entry>) -> BTreeMap<usize, usize> {
+fn form_groups(images: Vec<GraphImage>) -> BTreeMap<usize, usize> {
     let mut graph = Graph::new(images);
     loop {
         let Groups {
@@ -57,9 +57,9 @@ fn form_groups(images: Vec<Entry>) -> BTreeMap<usize, usize> {
                 .collect();
         }
         for (representative, candidate) in unverified_pairs {
-            let a = graph.images[representative].identity;
-            let b = graph.images[candidate].identity;
-            graph.relations.insert(pair(a, b), true_relation(a, b));
+            let a = graph.images[representative].content_hash;
+            let b = graph.images[candidate].content_hash;
+            graph.relations.insert(sorted_pair(a, b), true_relation(a, b));
         }
     }
 }

@@ -122,7 +122,7 @@ impl World {
             self.check_resharded();
         }
 
-        let voter_count = first::metadata_size(self.active_nodes().len(), usable.iter().map(|id| self.zone(*id)));
+        let voter_count = initial::metadata_size(self.active_nodes().len(), usable.iter().map(|id| self.zone(*id)));
         if usable.len() < voter_count {
             return;
         }

@@ -22,17 +22,17 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 /// A cache of field weights, by digest.
 pub(crate) struct WeightsCache {
     loader: Arc<Loader>,
-    loaded: Mutex<HashMap<Digest, Arc<[f32]>>>,
+    by_digest: Mutex<HashMap<Digest, Arc<[f32]>>>,
     /// Serializes loading, so that concurrent requests do not load the same weights twice.
-    loading: tokio::sync::Mutex<()>,
+    load_lock: tokio::sync::Mutex<()>,
 }
 
 impl WeightsCache {
     pub(super) fn new(loader: Arc<Loader>) -> Self {
         Self {
             loader,
-            loaded: Mutex::default(),
-            loading: tokio::sync::Mutex::default(),
+            by_digest: Mutex::default(),
+            load_lock: tokio::sync::Mutex::default(),
         }
     }
 
@@ -42,12 +42,12 @@ impl WeightsCache {
     /// `MODEL_NOT_READY` if no reachable node has them.
     pub(crate) async fn get(&self, reference: &Weights) -> Result<Arc<[f32]>, ApiError> {
         let digest = model_files::digest("weights.digest", &reference.digest)?;
-        let cached = || self.loaded.lock().get(&digest).cloned();
+        let cached = || self.by_digest.lock().get(&digest).cloned();
         if let Some(weights) = cached() {
             return Ok(weights);
         }
 
-        let _loading = self.loading.lock().await;
+        let _guard = self.load_lock.lock().await;
         if let Some(weights) = cached() {
             return Ok(weights);
         }
@@ -60,16 +60,17 @@ impl WeightsCache {
         self.loader.ensure_local(&file).await?;
         let files = self.loader.files.clone();
         let weights: Arc<[f32]> = blocking(move || read_weights(&files, digest)).await?.into();
-        self.loaded.lock().insert(digest, weights.clone());
+        self.by_digest.lock().insert(digest, weights.clone());
         Ok(weights)
     }
 
     /// Runs forever. Loads all weights in the metadata, so that every node has a copy of each, and evicts all others.
+    // RENAME: run_reconciler
     pub(crate) async fn follow(&self) {
         loop {
             let in_use: Vec<Weights> = all_weights(&self.loader.current_metadata()).cloned().collect();
             let digests: HashSet<&[u8]> = in_use.iter().map(|reference| &reference.digest[..]).collect();
-            self.loaded.lock().retain(|digest, _| digests.contains(&digest[..]));
+            self.by_digest.lock().retain(|digest, _| digests.contains(&digest[..]));
 
             for reference in &in_use {
                 if let Err(reason) = self.get(reference).await {

@@ -16,47 +16,48 @@ use omma_proto::v1::{DuplicateKind, Relation};
 /// that the same camera took at different times are always separate shots.
 const BURST_SECONDS: u64 = 60;
 
-/// A 16-byte digest of an image's content. Identical images have the same identity.
-pub(super) type Identity = [u8; 16];
+/// A 16-byte hash of an image's content, which is equal for identical images.
+pub(super) type ContentHash = [u8; 16];
 
 /// An image whose duplicates are being searched, or a candidate for being a duplicate.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Subject {
+pub(crate) struct DedupImage {
     /// The image ID. Empty if the image is not stored in the searched collection.
     pub(crate) id: String,
-    pub(super) identity: Identity,
+    pub(super) content_hash: ContentHash,
     /// Whether the image was stored with an image file, rather than only with an embedding.
-    pub(super) has_digest: bool,
+    pub(super) has_image_file: bool,
     /// The encoded embedding. Empty if the image has no value for the field.
     pub(super) embedding: Bytes,
     /// The thumbnail. Empty if the image has none.
     pub(super) thumbnail: Bytes,
-    /// Whether the image has stored matches. Grouping then finds it even if no other image refers to it.
+    /// Whether a duplicate detection job has stored matches for this image.
     pub(super) has_matches: bool,
     /// The file metadata that distinguishes separate shots.
     shot_metadata: Attributes,
 }
 
-impl Subject {
-    /// Creates a subject from an image's field values. `field` is the vector field that is searched for candidates.
+impl DedupImage {
+    /// Extracts the data from an image's field values. `field` is the vector field that is searched for candidates.
     pub(crate) fn new(id: &str, digest: &[u8], values: &Values, field: FieldId) -> Self {
         let embedding = values::whole_embedding(values, field)
             .map(|whole| to_bytes(&whole))
             .unwrap_or_default();
         let thumbnail = values.get(&THUMBNAIL).cloned().unwrap_or_default();
 
-        // Without a content digest, hash the embedding. Without either, hash the ID, which makes the identity unique.
-        let hash = || {
+        // Normally, the content hash is a prefix of the image file's digest. An image without a file is hashed by its
+        // embedding. If it has no embedding either, it is hashed by its ID, and is thus identical to no other image.
+        let fallback_hash = || {
             blake3::hash(if embedding.is_empty() {
                 id.as_bytes()
             } else {
                 &embedding
             })
         };
-        let identity = digest
+        let content_hash = digest
             .first_chunk()
             .copied()
-            .or_else(|| hash().as_bytes().first_chunk().copied());
+            .or_else(|| fallback_hash().as_bytes().first_chunk().copied());
 
         let mut shot_metadata = values::attributes_value(values, FILE).attributes;
         shot_metadata.retain(|name, _| [TAKEN, SOURCE, "camera", "exposure", "format"].contains(&name.as_str()));
@@ -65,8 +66,8 @@ impl Subject {
             .contains_key(MATCHED);
         Self {
             id: id.to_owned(),
-            identity: identity.unwrap_or_default(),
-            has_digest: !digest.is_empty(),
+            content_hash: content_hash.unwrap_or_default(),
+            has_image_file: !digest.is_empty(),
             embedding,
             thumbnail,
             has_matches,
@@ -105,7 +106,9 @@ impl Subject {
 
 /// Returns whether the capture times and camera settings show that two files are separate shots.
 fn are_separate_shots(files: [File<'_>; 2]) -> bool {
-    let [Some(first), Some(second)] = files.map(|file| file.taken().filter(|_| file.text(SOURCE).is_none())) else {
+    // The attribute `taken_source` is present if the capture time does not come from the camera, but was guessed.
+    let camera_timestamps = files.map(|file| file.taken().filter(|_| file.text(SOURCE).is_none()));
+    let [Some(first), Some(second)] = camera_timestamps else {
         return false;
     };
     let are_equal = |name| {
@@ -115,14 +118,18 @@ fn are_separate_shots(files: [File<'_>; 2]) -> bool {
             .map(|(first, second)| first == second)
     };
     match first.seconds.abs_diff(second.seconds) {
-        // Many programs drop the fraction of a second.
-        0 => (first.nanos != second.nanos && first.nanos.min(second.nanos) > 0) || are_equal("exposure") == Some(false),
+        0 => {
+            // Many programs drop the fraction of a second, so a fraction of zero proves nothing.
+            let fractions_differ = first.nanos != second.nanos && first.nanos.min(second.nanos) > 0;
+            fractions_differ || are_equal("exposure") == Some(false)
+        }
         seconds => seconds <= BURST_SECONDS || are_equal("camera") == Some(true),
     }
 }
 
-/// Returns the relation of `from` to `to`, given the `stored` relation of the lower identity to the higher one.
-pub(super) fn directed_relation(from: Identity, to: Identity, stored: &Relation) -> Relation {
+/// Returns the relation of `from` to `to`. Relations are stored from the smaller hash to the larger one, so `stored` is
+/// reversed if `from` is the larger hash.
+pub(super) fn directed_relation(from: ContentHash, to: ContentHash, stored: &Relation) -> Relation {
     if from <= to { stored.clone() } else { reversed(stored) }
 }
 
@@ -134,16 +141,16 @@ mod tests {
 
     #[test]
     fn burst_shots_and_raw_pairs_are_not_duplicates() {
-        let subject_with = |file: serde_json::Value| {
+        let image_with = |file: serde_json::Value| {
             let file = omma_common::file_attributes::from_json(file.as_object().unwrap());
-            Subject::new(
+            DedupImage::new(
                 "",
                 &[],
                 &[(FILE, values::encode_attributes(file, Bytes::new()))].into(),
                 0,
             )
         };
-        let shot = subject_with(json!({ "taken": "2020-01-01T10:00:00.2Z", "camera": "X", "exposure": "f/2.0" }));
+        let shot = image_with(json!({ "taken": "2020-01-01T10:00:00.2Z", "camera": "X", "exposure": "f/2.0" }));
         let same = Relation {
             kind: DuplicateKind::SameImage.into(),
             ..Relation::default()
@@ -172,7 +179,7 @@ mod tests {
             (json!({ "format": "RAW" }), DuplicateKind::RawPair),
         ] {
             assert_eq!(
-                shot.refine_relation(&subject_with(other.clone()), same.clone()).kind(),
+                shot.refine_relation(&image_with(other.clone()), same.clone()).kind(),
                 expected,
                 "{other}"
             );

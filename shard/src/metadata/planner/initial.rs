@@ -7,10 +7,15 @@ use omma_proto::internal::v1::{Group, Node, SlotRange};
 
 use super::spread::{Placement, better_preferred_leader};
 
+/// The image count of a group in a new cluster.
+const NO_IMAGES: u64 = 0;
+
 /// The number of voters in the metadata group of a cluster with `node_count` active nodes: one, three or five. `zones`
 /// has the zone of each node that could vote.
 ///
-/// Three voters are preferred to five if only three can survive the loss of any zone, as in the zones a, a, a, b, c.
+/// Five or more nodes normally get five voters. They get three if only that survives the loss of any one zone. For
+/// example, with nodes in the zones a, a, a, b and c, zone a would hold three of five voters, but only one of three.
+// RENAME: metadata_voter_count
 pub(super) fn metadata_size<'a>(node_count: usize, zones: impl Iterator<Item = &'a str>) -> usize {
     if node_count < 5 {
         return match node_count {
@@ -24,7 +29,7 @@ pub(super) fn metadata_size<'a>(node_count: usize, zones: impl Iterator<Item = &
     for zone in zones {
         *nodes_per_zone.entry(zone).or_default() += 1;
     }
-    // A zone with three of five voters has the majority.
+    // A zone may hold at most two of five voters. Otherwise, losing the zone would lose the quorum.
     let spreadable_voters: usize = nodes_per_zone.values().map(|count| (*count).min(2)).sum();
     if nodes_per_zone.len() >= 3 && spreadable_voters < 5 {
         3
@@ -48,6 +53,7 @@ pub(super) fn spread_over_zones(mut candidates: Vec<&Node>, count: usize) -> Vec
 }
 
 /// Chooses the initial voters of the metadata group, spread over zones.
+// RENAME: initial_metadata_voters
 pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
     let size = metadata_size(nodes.len(), nodes.iter().map(|node| node.zone.as_str()));
     let mut candidates: Vec<&Node> = nodes.iter().collect();
@@ -61,7 +67,8 @@ pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
 /// group is its preferred leader, so first replicas are spread evenly, too.
 ///
 /// # Errors
-/// Returns a message for the operator if a count is out of range, or if all_zones are fewer nodes than `replication`.
+/// Returns a message for the operator if a count is out of range, or if there are fewer nodes than `replication`.
+// RENAME: initial_placement
 pub(crate) fn first_placement(nodes: &[Node], group_count: u32, replication: u32) -> Result<Vec<Group>, String> {
     let slot_count = u32::from(SLOTS);
     if group_count == 0 || group_count > slot_count {
@@ -80,7 +87,7 @@ pub(crate) fn first_placement(nodes: &[Node], group_count: u32, replication: u32
         let Some(replicas) = placement.place_new_group(&groups, replication as usize) else {
             let node_count = nodes.len();
             return Err(format!(
-                "replication {replication} needs {replication} nodes, but all_zones are only {node_count}"
+                "replication {replication} needs {replication} nodes, but there are only {node_count}"
             ));
         };
         let group_id = index + 1;
@@ -88,7 +95,7 @@ pub(crate) fn first_placement(nodes: &[Node], group_count: u32, replication: u32
             first: first_slot(index),
             last: first_slot(index + 1) - 1,
         }];
-        placement.add_group(group_id, replicas.iter().copied().collect(), 0);
+        placement.add_group(group_id, replicas.iter().copied().collect(), NO_IMAGES);
         groups.push(Group {
             group_id,
             slots,
@@ -105,7 +112,7 @@ pub(crate) fn first_placement(nodes: &[Node], group_count: u32, replication: u32
 /// IDs 1, 2, 3 and so on.
 fn rebalance(groups: &mut [Group], placement: &mut Placement) {
     while let Some(best) = placement.best_move(|_| true) {
-        placement.apply(best, 0);
+        placement.apply(best, NO_IMAGES);
         for replica in &mut groups[best.group as usize - 1].replicas {
             if *replica == best.from {
                 *replica = best.to;
@@ -146,7 +153,7 @@ mod tests {
             let nodes = nodes(&zones);
             let plan = first_placement(&nodes, groups, replication);
             if replication as usize > nodes.len() {
-                prop_assert!(plan.unwrap_err().contains("but all_zones are only"));
+                prop_assert!(plan.unwrap_err().contains("but there are only"));
                 return Ok(());
             }
 
