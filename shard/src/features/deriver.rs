@@ -84,11 +84,12 @@ pub(crate) enum Input {
     Original,
     /// The image file during a write, or the thumbnail during a backfill. See [`ImageContext::embed`].
     OriginalOrThumbnail,
-    /// The thumbnail, either encoded ([`ImageContext::thumbnail`]) or decoded ([`ImageContext::pixels`]).
+    /// The thumbnail, either encoded ([`ImageContext::thumbnail`]) or decoded ([`ImageContext::decode_thumbnail`]).
     Thumbnail,
     /// The value of another field, from [`ImageContext::values`].
     Field,
-    /// The nearest images, [`ImageContext::neighbors`]. Available only in a job, so the field is computed in the background.
+    /// The nearest images, [`ImageContext::neighbors`]. Available only in a job, so the field is computed in the
+    /// background.
     Neighbors,
 }
 
@@ -100,8 +101,8 @@ pub(crate) type ValueFuture<'a> = BoxFuture<'a, Result<Bytes, ApiError>>;
 pub(crate) trait Deriver: Sync {
     fn input(&self) -> Input;
 
-    /// Returns which crops of the image the field's model embeds, or `None` if the field has no embedding model. Knowing
-    /// this in advance lets a write decode the image once for all models.
+    /// Returns which crops of the image the field's model embeds, or `None` if the field has no embedding model.
+    /// Knowing this in advance lets a write decode the image once for all models.
     fn parts(&self) -> Option<ImageParts> {
         None
     }

@@ -60,8 +60,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Rewrites `filter` so that "is a hidden duplicate" matches an image only if its kept copy (the image that is shown
-    /// instead) still exists. Otherwise, deleting all hidden duplicates could delete the last copy of an image.
+    /// Rewrites `filter` so that "is a hidden duplicate" matches an image only if its kept copy (the image that is
+    /// shown instead) still exists. Otherwise, deleting all hidden duplicates could delete the last copy of an image.
     ///
     /// Negations of this condition need no handling, because the coordinator rejects them.
     pub(super) async fn protect_last_copies(&self, filter: &Filter) -> Result<Filter, ApiError> {

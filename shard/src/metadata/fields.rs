@@ -61,8 +61,8 @@ pub(super) fn insert(
     Ok(id)
 }
 
-/// Checks the invariants that shard groups rely on. The coordinator has already validated the request, with detailed error
-/// messages, but its metadata may have been stale.
+/// Checks the invariants that shard groups rely on. The coordinator has already validated the request, with detailed
+/// error messages, but its metadata may have been stale.
 fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Result<(), MetadataRejection> {
     if !field.settings().input.is_empty() && field.input().is_none() {
         return Err(MetadataRejection::FieldNotFound);
@@ -158,7 +158,8 @@ pub(super) fn check_weights_size(collection: &Collection) -> Result<(), Metadata
     Ok(())
 }
 
-/// Adds a field to an existing collection. If the field is computed rather than supplied by clients, starts its backfill.
+/// Adds a field to an existing collection. If the field is computed rather than supplied by clients, starts its
+/// backfill.
 ///
 /// # Errors
 /// Fails if the collection does not exist or is being deleted, or if [`insert`] or [`check_weights_size`] fails.
@@ -194,11 +195,12 @@ pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
     })
 }
 
-/// Drops a field and its regions field, and cancels their backfills. The leaders of the shard groups then remove the values.
+/// Drops a field and its regions field, and cancels their backfills. The leaders of the shard groups then remove the
+/// values.
 ///
 /// # Errors
-/// `FieldNeeded` if a subscription or another field depends on the field. `FieldInUse` if it is the default field and no
-/// other field can replace it. Also fails if the collection or the field does not exist.
+/// `FieldNeeded` if a subscription or another field depends on the field. `FieldInUse` if it is the default field and
+/// no other field can replace it. Also fails if the collection or the field does not exist.
 pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
     let before = live_entry(metadata, &drop.collection)?
         .collection
@@ -271,8 +273,8 @@ pub(super) fn choose_default(entry: &mut CollectionEntry, name: &str) -> Result<
 
 /// Marks a backfilling field as ready, because every image has a value for it.
 ///
-/// A vector field then becomes the default, unless the current default is a newer field or was chosen after this field was
-/// added.
+/// A vector field then becomes the default, unless the current default is a newer field or was chosen after this field
+/// was added.
 pub(super) fn complete_backfill(entry: &mut CollectionEntry, id: FieldId) {
     let collection = entry.collection.get_or_insert_default();
     let default_id = Schema::from(&*collection).default_field().map_or(0, |field| field.id);

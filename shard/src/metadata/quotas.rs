@@ -178,7 +178,8 @@ fn usage_by_collection(metadata: &Metadata) -> Vec<(&Collection, Usage)> {
     usages
 }
 
-/// Returns how much of the [`RESOURCES`] each tenant uses. Collections without a tenant are listed under the empty name.
+/// Returns how much of the [`RESOURCES`] each tenant uses. Collections without a tenant are listed under the empty
+/// name.
 pub(crate) fn usage_by_tenant(metadata: &Metadata) -> BTreeMap<&str, Usage> {
     let mut tenants: BTreeMap<&str, Usage> = BTreeMap::new();
     for (collection, usage) in usage_by_collection(metadata) {
@@ -208,7 +209,8 @@ fn usage_by_account<'a>(metadata: &'a Metadata, quotas: &Quotas) -> BTreeMap<Acc
 /// Returns the outcome that `command` would have.
 ///
 /// # Errors
-/// `QUOTA_EXCEEDED` if the command would increase a usage beyond its limit. A usage that already exceeds it can still be reduced.
+/// `QUOTA_EXCEEDED` if the command would increase a usage beyond its limit. A usage that already exceeds it can still
+/// be reduced.
 pub(crate) fn dry_run(
     metadata: &Metadata,
     command: MetadataCommand,

@@ -17,8 +17,8 @@ use crate::runtime::blocking;
 /// The approximate limit for the attributes that one command changes. Their cost is measured in bytes.
 const MAX_BYTES_PER_COMMAND: usize = 2 << 20;
 
-/// Splits `sizes` into consecutive chunks, and returns their lengths. Each chunk sums to at most [`MAX_BYTES_PER_COMMAND`] or has a
-/// single entry. There is always at least one chunk.
+/// Splits `sizes` into consecutive chunks, and returns their lengths. Each chunk sums to at most
+/// [`MAX_BYTES_PER_COMMAND`] or has a single entry. There is always at least one chunk.
 fn chunk_lengths(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
     let mut lengths = Vec::new();
     let mut length = 0;
@@ -36,7 +36,7 @@ fn chunk_lengths(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
     lengths
 }
 
-/// Returns the ID of each record and the cost of its attributes, as input for [`LocalReplica::command_lengths`].
+/// Returns the ID of each record and the cost of its attributes, as input for [`LocalReplica::plan_command_sizes`].
 pub(crate) fn record_costs(upsert: &UpsertRecords, records: &[UpsertRecord]) -> Vec<(String, usize)> {
     let fields: Vec<_> = upsert.schema.iter().flat_map(stored::filterable).collect();
     let new_cost = |record: &UpsertRecord| {

@@ -18,7 +18,7 @@ use omma_proto::v1::Relation;
 use prost::Message;
 
 use super::components::BatchPlan;
-use super::grouping::{Graph, GraphImage, HashPair, sorted_pair};
+use super::grouping::{Graph, HashPair, MatchedImage, sorted_pair};
 use super::memberships::changes;
 use super::{DedupImage, DuplicateFinder};
 use crate::runtime::blocking;
@@ -38,7 +38,7 @@ const RELATION_BYTES: usize = 300;
 #[derive(Default)]
 pub(super) struct Batch {
     unread_ids: Vec<String>,
-    images: Vec<GraphImage>,
+    images: Vec<MatchedImage>,
     verification: Option<Verification>,
     pending_changes: Vec<DuplicateChange>,
     /// The initial memory estimate, from [`BatchPlan::bytes`].
@@ -110,7 +110,7 @@ impl Batch {
 }
 
 impl Verification {
-    fn new(images: Vec<GraphImage>) -> Self {
+    fn new(images: Vec<MatchedImage>) -> Self {
         let stored_relations = images.iter().filter_map(|image| {
             let representative = image.state.membership.as_ref()?.representative.as_ref()?;
             Some((
@@ -208,9 +208,9 @@ async fn compare_candidates(
 pub(super) async fn read_last_page(
     finder: &DuplicateFinder<'_>,
     ids: &mut Vec<String>,
-) -> Result<Vec<GraphImage>, ApiError> {
+) -> Result<Vec<MatchedImage>, ApiError> {
     let start = ids.len().saturating_sub(PAGE_SIZE);
-    let images = load_graph_images(
+    let images = load_matched_images(
         finder,
         finder.collection.get(ids[start..].to_vec(), &GROUPING_FIELDS).await?,
     )
@@ -219,11 +219,11 @@ pub(super) async fn read_last_page(
     Ok(images)
 }
 
-/// Converts images that were read with [`GROUPING_FIELDS`] into nodes for the match graph.
-pub(super) async fn load_graph_images(
+/// Converts images that were read with [`GROUPING_FIELDS`] into the input of the match graph.
+pub(super) async fn load_matched_images(
     finder: &DuplicateFinder<'_>,
     images: Vec<GroupImage>,
-) -> Result<Vec<GraphImage>, ApiError> {
+) -> Result<Vec<MatchedImage>, ApiError> {
     // An image without an image file is identified by its embedding, so read it again with that field.
     let (mut images, without_content): (Vec<_>, Vec<_>) =
         images.into_iter().partition(|image| !image.content_digest.is_empty());
@@ -245,7 +245,7 @@ pub(super) async fn load_graph_images(
         // Only a forged backup can exceed these limits. Without them, its data could exhaust the memory.
         matches.matches.truncate(4 * MAX_COPIES);
         state.separations.truncate(MAX_SEPARATIONS);
-        GraphImage {
+        MatchedImage {
             id,
             etag,
             content_hash,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use omma_common::limits::MAX_COPIES;
 use prost::Message;
 
-use super::grouping::GraphImage;
+use super::grouping::MatchedImage;
 
 /// The estimated memory of one [`Vertex`], or of one [`Image`] without its ID.
 const ENTRY_BYTES: usize = 80;
@@ -21,7 +21,8 @@ const BATCH_BYTES_PER_ENCODED_BYTE: usize = 3;
 /// grows smoothly, whereas a hash table doubles.
 #[derive(Default)]
 pub(super) struct Components {
-    /// Indexes into `vertices`, keyed by the first 8 bytes of the content hash. A collision merely merges two components.
+    /// Indexes into `vertices`, keyed by the first 8 bytes of the content hash. A collision merely merges two
+    /// components.
     vertex_indexes: BTreeMap<u64, usize>,
     vertices: Vec<Vertex>,
     /// The images by ID. `None` marks an image that is referenced by a match, but has not been added yet.
@@ -60,7 +61,7 @@ impl Components {
         (self.vertices.len() + self.images.len()) * ENTRY_BYTES + self.id_bytes
     }
 
-    pub(super) fn add(&mut self, image: &GraphImage) {
+    pub(super) fn add(&mut self, image: &MatchedImage) {
         let vertex = self.vertex_index(&image.content_hash);
         for edge in image.matches.matches.iter().filter(|edge| edge.relation.is_some()) {
             let other = self.vertex_index(&edge.identity);
@@ -169,10 +170,10 @@ mod tests {
     #[test]
     fn batches_are_bounded_and_have_only_the_images_whose_groups_may_change() {
         let mut components = Components::default();
-        let image = |id: u8, content_hash| GraphImage {
+        let image = |id: u8, content_hash| MatchedImage {
             id: id.to_string(),
             content_hash: [content_hash; 16],
-            ..GraphImage::default()
+            ..MatchedImage::default()
         };
         for id in 0..=100 {
             components.add(&image(id, id / 2));

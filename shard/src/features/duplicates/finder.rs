@@ -164,7 +164,7 @@ impl<'a> DuplicateFinder<'a> {
         self.field
     }
 
-    /// Returns the vector space of [`Self::field`], or `None` if the field has no model.
+    /// Returns the vector space of [`Self::vector_field_id`], or `None` if the field has no model.
     // RENAME: vector_space_id
     pub(crate) fn model_space(&self) -> Option<&str> {
         Schema::from(&self.collection.header)

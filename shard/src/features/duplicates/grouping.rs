@@ -23,7 +23,7 @@ const MAX_CANDIDATES: usize = 2 * MAX_GROUP_IMAGES;
 
 /// An image that takes part in a match.
 #[derive(Debug, Clone, Default)]
-pub(super) struct GraphImage {
+pub(super) struct MatchedImage {
     pub(super) id: String,
     pub(super) etag: String,
     pub(super) content_hash: ContentHash,
@@ -42,7 +42,7 @@ pub(super) fn sorted_pair(a: ContentHash, b: ContentHash) -> HashPair {
 /// The match graph. Identical images share one vertex.
 pub(super) struct Graph {
     /// The images, ordered from the best representative to the worst.
-    pub(super) images: Vec<GraphImage>,
+    pub(super) images: Vec<MatchedImage>,
     vertices: HashMap<ContentHash, Vertex>,
     /// The relation of each verified pair, or `None` if its images are unrelated. A relation is directed from the
     /// smaller content hash to the larger one.
@@ -67,7 +67,7 @@ pub(super) struct Groups {
 }
 
 impl Graph {
-    pub(super) fn new(mut images: Vec<GraphImage>) -> Self {
+    pub(super) fn new(mut images: Vec<MatchedImage>) -> Self {
         let mut best_quality = HashMap::<_, FileQuality>::new();
         for image in &images {
             best_quality
@@ -106,7 +106,7 @@ impl Graph {
             }
         }
 
-        let rank = |image: &GraphImage| {
+        let rank = |image: &MatchedImage| {
             signals
                 .get(&image.content_hash)
                 .copied()

@@ -9,7 +9,7 @@ use omma_common::duplicates::state::MAX_PLAIN_COPIES;
 use omma_proto::internal::v1::{DuplicateChange, Match, Membership};
 use omma_proto::v1::{Decision, DuplicateKind};
 
-use super::grouping::{Graph, GraphImage, sorted_pair};
+use super::grouping::{Graph, MatchedImage, sorted_pair};
 
 /// The value of `DuplicateChange.kept_copy` in a change that does not hide the image.
 const NO_KEPT_COPY: i64 = 0;
@@ -22,7 +22,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
     let mut visible_keys = HashSet::new();
     let mut best_kept_copies = HashMap::new();
     let mut unreviewed_representatives = HashSet::new();
-    let old_group = |image: &GraphImage| image.state.membership.as_ref().map(|old| old.group_id.clone());
+    let old_group = |image: &MatchedImage| image.state.membership.as_ref().map(|old| old.group_id.clone());
     for ((image, representative), membership) in graph.images.iter().zip(representatives).zip(&memberships) {
         let (Some(group), Some(membership)) = (*representative, membership) else {
             continue;
@@ -53,7 +53,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
         }
     }
 
-    let change = |(index, (image, membership)): (usize, (&GraphImage, Option<Membership>))| {
+    let change = |(index, (image, membership)): (usize, (&MatchedImage, Option<Membership>))| {
         let (decision, kept_copy) = match (image.state.decision(), representatives[index]) {
             // The kept copy is still visible.
             (Decision::Hidden, Some(group)) if visible_keys.contains(&(group, image.state.kept_copy)) => {
@@ -92,7 +92,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
 }
 
 /// Returns the nonzero key by which hidden images refer to this image's content.
-fn content_key(image: &GraphImage) -> i64 {
+fn content_key(image: &MatchedImage) -> i64 {
     image
         .content_hash
         .first_chunk()
@@ -104,9 +104,9 @@ fn content_key(image: &GraphImage) -> i64 {
 fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<Membership>> {
     let mut seen_content_hashes = HashSet::new();
     let mut kinds = HashMap::<_, BTreeSet<_>>::new();
-    let build_membership = |(index, image): (usize, &GraphImage)| {
+    let build_membership = |(index, image): (usize, &MatchedImage)| {
         let representative = representatives[index]?;
-        let GraphImage { id, content_hash, .. } = &graph.images[representative];
+        let MatchedImage { id, content_hash, .. } = &graph.images[representative];
         let mut copy_indexes: Vec<_> = graph
             .unedited_copies(index)
             .filter(|other| representatives[*other] == Some(representative))
@@ -175,9 +175,9 @@ mod tests {
 
     #[test]
     fn a_better_image_that_is_added_after_a_review_is_kept_too() {
-        let mut images = ["a", "chosen"].map(|id| GraphImage {
+        let mut images = ["a", "chosen"].map(|id| MatchedImage {
             id: id.into(),
-            ..GraphImage::default()
+            ..MatchedImage::default()
         });
         images[1].state.decision = Decision::Kept.into();
         images[1].state.membership = Some(Membership::default());
@@ -188,10 +188,10 @@ mod tests {
     #[test]
     fn a_similar_shot_does_not_replace_a_deleted_kept_copy() {
         for was_representative in [false, true] {
-            let mut images = [1, 2].map(|n| GraphImage {
+            let mut images = [1, 2].map(|n| MatchedImage {
                 id: n.to_string(),
                 content_hash: [n; 16],
-                ..GraphImage::default()
+                ..MatchedImage::default()
             });
             images[0].state.set_decision(Decision::Hidden);
             images[0].state.membership = Some(Membership {

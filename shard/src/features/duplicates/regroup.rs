@@ -13,9 +13,9 @@ use omma_common::filter::{any_of, exists};
 use omma_proto::internal::v1::{Group, ListGroupRequest};
 
 use super::DuplicateFinder;
-use super::batch::{Batch, GROUPING_FIELDS, PAGE_SIZE, load_graph_images, read_last_page};
+use super::batch::{Batch, GROUPING_FIELDS, PAGE_SIZE, load_matched_images, read_last_page};
 use super::components::{BatchPlan, Components};
-use super::grouping::GraphImage;
+use super::grouping::MatchedImage;
 use crate::runtime::blocking;
 
 /// The memory limit of a batch. A single component may exceed it.
@@ -101,7 +101,7 @@ impl Regrouping {
                     .filter(|_| page.has_more)
                     .map(|last| last.sort_key.clone());
                 let images = page.images.into_iter().filter_map(|entry| entry.image).collect();
-                add_images(components, load_graph_images(finder, images).await?).await;
+                add_images(components, load_matched_images(finder, images).await?).await;
                 if next_cursor.is_none() {
                     groups.pop();
                 }
@@ -139,7 +139,7 @@ impl Regrouping {
 }
 
 /// Adds `images` to `components` on a blocking thread.
-async fn add_images(components: &mut Components, images: Vec<GraphImage>) {
+async fn add_images(components: &mut Components, images: Vec<MatchedImage>) {
     let mut owned_components = take(components);
     *components = blocking(move || {
         for image in &images {

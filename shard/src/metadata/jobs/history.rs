@@ -12,7 +12,8 @@ use super::{finds_duplicates, has_ended, live_collection};
 /// The number of jobs that are kept after they have ended.
 pub(super) const MAX_ENDED_JOBS: usize = 100;
 
-/// Limits the history to [`MAX_ENDED_JOBS`] ended jobs. The tenants with the most ended jobs lose their oldest jobs first.
+/// Limits the history to [`MAX_ENDED_JOBS`] ended jobs. The tenants with the most ended jobs lose their oldest jobs
+/// first.
 pub(super) fn trim(metadata: &mut Metadata) {
     let tenants: HashMap<u64, &str> = metadata
         .collections

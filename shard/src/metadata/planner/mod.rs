@@ -102,10 +102,9 @@ pub(crate) struct GroupView {
 impl GroupView {
     /// Returns a step that applies `change` to `group`, provided that its membership is still the one in this view.
     fn change_step(&self, group: GroupId, change: Change) -> Step {
-        let members_index = self.members_index;
         Step::ChangeMembers(ChangeMembersRequest {
             group_id: group,
-            members_index,
+            members_index: self.members_index,
             change: Some(change),
         })
     }

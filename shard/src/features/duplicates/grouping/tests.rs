@@ -20,16 +20,16 @@ fn true_relation(a: ContentHash, b: ContentHash) -> Option<Relation> {
     })
 }
 
-fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>) -> GraphImage {
+fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>) -> MatchedImage {
     let to_match = |other| Match {
         identity: vec![other; 16].into(),
         relation: true_relation([point; 16], [other; 16]),
         ..Match::default()
     };
-    let mut entry = GraphImage {
+    let mut entry = MatchedImage {
         id: id.to_string(),
         content_hash: [point; 16],
-        ..GraphImage::default()
+        ..MatchedImage::default()
     };
     entry.quality.is_intact = true;
     entry.quality.pixels = pixels;
@@ -41,7 +41,7 @@ fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>)
 }
 
 /// Groups the images, and maps the ID of each grouped image to the ID of its representative.
-fn form_groups(images: Vec<GraphImage>) -> BTreeMap<usize, usize> {
+fn form_groups(images: Vec<MatchedImage>) -> BTreeMap<usize, usize> {
     let mut graph = Graph::new(images);
     loop {
         let Groups {
