@@ -97,7 +97,7 @@ impl Models {
         let model_space_id = base_space_id(space_id);
         let framing = match parts {
             ImageParts::Regions => Framing::regions(boxes),
-            // A space ID without a suffix uses the model's default preprocessing.
+            // The base vector space of a model uses its default preprocessing.
             _ if model_space_id == space_id => Framing::Standard,
             ImageParts::Views => Framing::Views,
             ImageParts::Unspecified => Framing::Whole,

@@ -106,7 +106,7 @@ impl DedupImage {
 
 /// Returns whether the capture times and camera settings show that two files are separate shots.
 fn are_separate_shots(files: [File<'_>; 2]) -> bool {
-    // The attribute `taken_source` is present if the capture time does not come from the camera, but was guessed.
+    // Only times from the camera's own clock are comparable. All other times have the attribute `taken_source`.
     let camera_timestamps = files.map(|file| file.taken().filter(|_| file.text(SOURCE).is_none()));
     let [Some(first), Some(second)] = camera_timestamps else {
         return false;
