@@ -1,4 +1,5 @@
-//! Commands that add and drop the fields of a collection, and the rules that choose its default field.
+//! Commands that add and drop the fields of a collection, and the rules that choose its default field. The default
+//! field is the vector field that a search uses if it names none.
 
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
@@ -12,11 +13,12 @@ use omma_proto::v1::{Collection, Field, FieldState, JobState, Model, Weights};
 use super::effect::{CommandResult, Effect, live_entry};
 use super::{jobs, models, subscriptions};
 
-/// Adds a field to the collection of `entry`, unless an identical field exists. Returns the field's id. Ids are never reused.
+/// Adds a field to the collection of `entry`, unless an identical field exists. Returns the field's ID. IDs are never
+/// reused.
 ///
 /// # Errors
-/// `FieldExists` if a different field has the same name or is a twin of the new one. Also fails if the field is invalid, or
-/// if the collection has too many fields.
+/// `FieldExists` if a different field has the same name, or computes the same values. Also fails if the field is
+/// invalid, or if the collection has too many fields.
 pub(super) fn insert(
     entry: &mut CollectionEntry,
     models: &[Model],
@@ -59,8 +61,8 @@ pub(super) fn insert(
     Ok(id)
 }
 
-/// Checks the invariants that shard groups rely on. The coordinator has already validated the request, with detailed error
-/// messages, but its metadata may have been stale.
+/// Checks the invariants that shard groups rely on. The coordinator has already validated the request, with detailed
+/// error messages, but its metadata may have been stale.
 fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Result<(), MetadataRejection> {
     if !field.settings().input.is_empty() && field.input().is_none() {
         return Err(MetadataRejection::FieldNotFound);
@@ -93,7 +95,8 @@ fn has_valid_output(field: FieldView) -> bool {
     }
 }
 
-/// Whether a field that needs an input has a suitable one. Regions must be in the vector space of their input.
+/// Whether a field that is computed from another field has a suitable input field. A regions field, which embeds parts
+/// of each image, must also use the vector space of its input.
 fn has_valid_input(field: FieldView) -> bool {
     if field.is_derived_attribute() && !has_base_vector_input(field) {
         return false;
@@ -120,7 +123,8 @@ fn can_run_in_background(field: FieldView, collection: &Collection) -> bool {
         || (field.origin() == Origin::Content && !collection.without_thumbnails && !field.is_text())
 }
 
-/// Whether the size of the weights matches their field. Their data must not be in the metadata.
+/// Whether the size of the weights, such as a projection matrix, matches their field. The metadata may hold only a
+/// reference to the weights, not their data.
 fn has_valid_weights(field: FieldView, weights: &Weights) -> bool {
     let size_bytes = weights.size_bytes as usize;
     has_base_vector_input(field)
@@ -154,7 +158,8 @@ pub(super) fn check_weights_size(collection: &Collection) -> Result<(), Metadata
     Ok(())
 }
 
-/// Adds a field to an existing collection. If the field is computed rather than supplied by clients, starts its backfill.
+/// Adds a field to an existing collection. If the field is computed rather than supplied by clients, starts its
+/// backfill.
 ///
 /// # Errors
 /// Fails if the collection does not exist or is being deleted, or if [`insert`] or [`check_weights_size`] fails.
@@ -190,11 +195,12 @@ pub(super) fn add(metadata: &mut Metadata, add: AddField) -> CommandResult {
     })
 }
 
-/// Drops a field and its regions field, and cancels their backfills. The leaders of the shard groups then remove the values.
+/// Drops a field and its regions field, and cancels their backfills. The leaders of the shard groups then remove the
+/// values.
 ///
 /// # Errors
-/// `FieldNeeded` if a subscription or another field depends on the field. `FieldInUse` if it is the default field and no
-/// other field can replace it. Also fails if the collection or the field does not exist.
+/// `FieldNeeded` if a subscription or another field depends on the field. `FieldInUse` if it is the default field and
+/// no other field can replace it. Also fails if the collection or the field does not exist.
 pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
     let before = live_entry(metadata, &drop.collection)?
         .collection
@@ -241,7 +247,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
         job.collection_uid == before.uid && matches!(job.work, Some(Work::Backfill(id)) if dropped_ids.contains(&id))
     };
     jobs::end_all(metadata, backfills_dropped_field, JobState::Cancelled, drop.time);
-    Ok(Effect::without_job(collection, true))
+    Ok(Effect::changed(collection))
 }
 
 fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRejection> {
@@ -267,8 +273,8 @@ pub(super) fn choose_default(entry: &mut CollectionEntry, name: &str) -> Result<
 
 /// Marks a backfilling field as ready, because every image has a value for it.
 ///
-/// A vector field then becomes the default, unless the current default is a newer field or was chosen after this field was
-/// added.
+/// A vector field then becomes the default, unless the current default is a newer field or was chosen after this field
+/// was added.
 pub(super) fn complete_backfill(entry: &mut CollectionEntry, id: FieldId) {
     let collection = entry.collection.get_or_insert_default();
     let default_id = Schema::from(&*collection).default_field().map_or(0, |field| field.id);
