@@ -1,5 +1,7 @@
-//! Geometric verification of thumbnails. A thumbnail may be a file that a client sent, so each thread compares them in
-//! a sandboxed child process.
+//! Geometric verification: aligns two thumbnails and compares their pixels, to confirm that they show the same image.
+//!
+//! Thumbnails are untrusted, because a small uploaded JPEG is reused as its own thumbnail. Each thread therefore runs
+//! its comparisons in a sandboxed child process.
 
 mod child;
 #[cfg(test)]
@@ -24,11 +26,11 @@ use crate::pipeline::job_share;
 use child::{CompareWorker, Mode, Reply, Request};
 
 /// The maximum number of queued requests.
-const MAX_WAITING: usize = 1024;
+const MAX_QUEUED_BATCHES: usize = 1024;
 /// The maximum total size of the thumbnails in queued requests.
-const MAX_WAITING_BYTES: usize = 256 << 20;
+const MAX_QUEUED_BYTES: usize = 256 << 20;
 /// The CPU time limit per request. A request usually takes milliseconds.
-const TIME_LIMIT: Duration = Duration::from_secs(20);
+const CPU_TIME_LIMIT: Duration = Duration::from_secs(20);
 
 /// A thumbnail to compare with another one.
 #[derive(Debug, Clone)]
@@ -51,6 +53,7 @@ pub struct Comparison {
 /// A pair could not be compared, because a thumbnail is unreadable, or the child process crashed or timed out on any
 /// pair of the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+// RENAME: ComparisonFailed
 pub struct NotCompared;
 
 /// The result for one pair. `Ok(None)` means that the images are unrelated.
@@ -58,6 +61,7 @@ pub type ComparisonResult = Result<Option<Comparison>, NotCompared>;
 
 type BatchResult = Result<Vec<ComparisonResult>, ApiError>;
 
+/// A queued request to compare one thumbnail with several candidates.
 struct Batch {
     thumbnail: Bytes,
     candidates: Vec<Candidate>,
@@ -83,8 +87,8 @@ impl Comparer {
     pub fn start(in_background: bool) -> Result<Self, ApiError> {
         let comparer = Self {
             queue: Arc::new(FairQueue::new(crate::cores())),
-            batches: QueueCapacity::new(MAX_WAITING, "waiting comparisons", None),
-            bytes: QueueCapacity::new(MAX_WAITING_BYTES, "bytes of waiting comparisons", None),
+            batches: QueueCapacity::new(MAX_QUEUED_BATCHES, "waiting comparisons", None),
+            bytes: QueueCapacity::new(MAX_QUEUED_BYTES, "bytes of waiting comparisons", None),
         };
         for index in 0..=crate::cores() {
             let queue = Arc::clone(&comparer.queue);
@@ -104,10 +108,10 @@ impl Comparer {
         &self,
         thumbnail: Bytes,
         candidates: Vec<Candidate>,
-        client: u64,
+        tenant: u64,
         deadline: Deadline,
     ) -> BatchResult {
-        self.submit(thumbnail, candidates, Mode::Compare, client, deadline)
+        self.submit(thumbnail, candidates, Mode::Compare, tenant, deadline)
             .await
     }
 
@@ -120,7 +124,7 @@ impl Comparer {
         &self,
         part: Bytes,
         thumbnails: Vec<Bytes>,
-        client: u64,
+        tenant: u64,
         deadline: Deadline,
     ) -> Result<Vec<Option<BoundingBox>>, ApiError> {
         let candidates = thumbnails
@@ -130,8 +134,12 @@ impl Comparer {
                 is_first: false,
             })
             .collect();
-        let results = self.submit(part, candidates, Mode::Locate, client, deadline).await?;
-        Ok(results.into_iter().map(|result| result.ok()??.relation.r#box).collect())
+        let results = self.submit(part, candidates, Mode::Locate, tenant, deadline).await?;
+        let bounding_box = |result: ComparisonResult| match result {
+            Ok(Some(comparison)) => comparison.relation.r#box,
+            Ok(None) | Err(NotCompared) => None,
+        };
+        Ok(results.into_iter().map(bounding_box).collect())
     }
 
     async fn submit(
@@ -139,10 +147,13 @@ impl Comparer {
         thumbnail: Bytes,
         candidates: Vec<Candidate>,
         mode: Mode,
-        client: u64,
+        tenant: u64,
         deadline: Deadline,
     ) -> BatchResult {
-        let flow = Flow { client, urgent: true };
+        let flow = Flow {
+            client: tenant,
+            urgent: true,
+        };
         let (sender, receiver) = oneshot::channel();
         let bytes = thumbnail.len()
             + candidates
@@ -150,10 +161,10 @@ impl Comparer {
                 .map(|candidate| candidate.thumbnail.len())
                 .sum::<usize>();
         self.queue.remove_cancelled(|batch| batch.sender.is_closed());
-        // Cap the charge, so that even a very large request can be admitted, and leaves room for others.
+        // Reserve at most a quarter of the limit, so that a very large request is admitted and leaves room for others.
         let _reservations = [
             self.batches.take(flow, 1)?,
-            self.bytes.take(flow, bytes.min(MAX_WAITING_BYTES / 4))?,
+            self.bytes.take(flow, bytes.min(MAX_QUEUED_BYTES / 4))?,
         ];
 
         self.queue.push(
@@ -188,10 +199,10 @@ fn serve(queue: &FairQueue<Batch>, in_background: bool) {
     let mut sandbox = Sandbox::new();
     queue.serve(|flow, batch| {
         if !batch.sender.is_closed() {
-            let core = in_background
+            let core_permit = in_background
                 .then(|| job_share::take_cores(flow.client, 1, batch.deadline))
                 .transpose();
-            let result = core.and_then(|_core| run(&mut sandbox, &batch));
+            let result = core_permit.and_then(|_permit| run(&mut sandbox, &batch));
             let _ = batch.sender.send(result);
         }
     });
@@ -204,7 +215,7 @@ fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
         request: &request,
         file: &file,
         is_same_file: false,
-        time_limit: TIME_LIMIT,
+        time_limit: CPU_TIME_LIMIT,
         deadline: batch.deadline.instant().into_std(),
         max_payload_bytes: 0,
         reserve: &mut |_| None,
@@ -237,6 +248,9 @@ fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
     Ok(batch
         .candidates
         .iter()
-        .map(|_| Ok(replies.next().ok_or(NotCompared)??.and_then(Reply::validate)))
+        .map(|_| match replies.next() {
+            Some(Ok(reply)) => Ok(reply.and_then(Reply::validate)),
+            Some(Err(NotCompared)) | None => Err(NotCompared),
+        })
         .collect())
 }

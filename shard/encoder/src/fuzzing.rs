@@ -22,10 +22,10 @@ fn decode(bytes: &[u8], min_side: u32) -> Option<DecodedImage> {
     .ok()
 }
 
-/// Decodes and preprocesses `bytes` for the built-in model. The input for the model must be finite.
+/// Decodes and preprocesses `bytes` for the built-in model.
 ///
 /// # Panics
-/// Panics if the input contains a value that is not finite.
+/// Panics if the resulting tensor contains a value that is not finite.
 pub fn image_file(bytes: &[u8]) {
     static MODEL: LazyLock<Option<Model>> = LazyLock::new(|| Model::read(&ModelSource::BuiltIn).ok());
     let Some(model) = MODEL.as_ref() else {
@@ -36,7 +36,7 @@ pub fn image_file(bytes: &[u8]) {
     assert!(u64::from(pixels.width()) * u64::from(pixels.height()) <= MAX_PIXELS);
 
     let views = Framing::Views.views(&model.preprocessing, pixels.dimensions());
-    // The last view touches the right and bottom edges.
+    // Test the first and the last crop. The last crop touches the right and bottom edges.
     for view in views.first().into_iter().chain(views.last()) {
         let view_pixels = model
             .preprocessing
@@ -50,7 +50,8 @@ pub fn image_file(bytes: &[u8]) {
     }
 }
 
-/// Decodes a JPEG at full and at reduced size, for which the decoders differ. If both succeed, the sizes must match.
+/// Decodes a JPEG at full and at reduced size, which use different decoders. If both succeed, the reduced size must be
+/// the full size divided by 1, 4 or 8.
 ///
 /// # Panics
 /// Panics if the sizes do not match.

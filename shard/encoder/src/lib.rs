@@ -49,7 +49,7 @@ use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, DEFAULT_MAX_IMAGE_PIXELS};
 use omma_common::{boxes, telemetry};
 use omma_proto::v1::BoundingBox;
 use pipeline::budget::Budget;
-use pipeline::{EncodeSpec, Pipeline, Purpose};
+use pipeline::{EncodeSpec, Pipeline, Workload};
 use prepare::decoder::{Decoder, Options};
 use tracing::Instrument;
 
@@ -88,7 +88,7 @@ pub use pipeline::placement::Load;
 pub use pipeline::remote_encoders::RemoteEncoderHandle;
 pub use pipeline::speed::Speed;
 pub use pipeline::{EncodedImage, EncoderCounters};
-pub use prepare::framing::Framing;
+pub use prepare::crop_mode::Framing;
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
 pub use transformer::{Precision, check_architecture};
 
@@ -116,10 +116,12 @@ pub struct EncoderConfig {
     /// The maximum inference batch size. 0 selects 1 on a CPU and 32 on a GPU.
     pub max_batch: usize,
     /// The maximum number of images that are queued or in progress. A single tenant can use half of it.
+    // RENAME: max_queued_images
     pub queue: usize,
     /// The total memory available for decoding, in bytes.
     pub decode_memory: u64,
     /// The maximum total size of the files that wait to be decoded. Raised to `max_image_bytes` if it is lower.
+    // RENAME: max_queued_bytes
     pub waiting_bytes: usize,
     /// Maximum CPU time for decoding one image.
     pub decode_timeout: Duration,
@@ -154,7 +156,9 @@ struct Inner {
     config: EncoderConfig,
     runtime: Runtime,
     default_model: LoadedModel,
+    // RENAME: request_pipeline
     requests: Pipeline,
+    // RENAME: job_pipeline
     jobs: Pipeline,
 }
 
@@ -177,24 +181,24 @@ impl Encoder {
         config.waiting_bytes = config.waiting_bytes.max(config.max_image_bytes);
 
         let budget = Arc::new(Budget::new(config.decode_memory));
-        let requests = Pipeline::start(config.clone(), Purpose::Requests, Arc::clone(&budget))?;
+        let request_pipeline = Pipeline::start(config.clone(), Workload::Requests, Arc::clone(&budget))?;
 
-        // Jobs only submit thumbnails, and limit their own concurrency.
-        let queue = config.queue.max(EncoderConfig::default().queue);
-        let for_jobs = EncoderConfig {
-            queue,
+        // Background jobs only submit thumbnails, so they need fewer bytes. They also limit their own concurrency, so a
+        // low queue limit does not apply to them.
+        let job_config = EncoderConfig {
+            queue: config.queue.max(EncoderConfig::default().queue),
             waiting_bytes: 2 * DEFAULT_MAX_IMAGE_BYTES,
             ..config.clone()
         };
-        let jobs = Pipeline::start(for_jobs, Purpose::Jobs, budget)?;
+        let job_pipeline = Pipeline::start(job_config, Workload::Jobs, budget)?;
 
-        let default_model = LoadedModel::open(model, &runtime, &config, [&requests, &jobs])?;
+        let default_model = LoadedModel::open(model, &runtime, &config, [&request_pipeline, &job_pipeline])?;
         Ok(Self(Arc::new(Inner {
             config,
             runtime,
             default_model,
-            requests,
-            jobs,
+            requests: request_pipeline,
+            jobs: job_pipeline,
         })))
     }
 
@@ -213,15 +217,15 @@ impl Encoder {
             config,
             runtime,
             default_model,
-            requests,
-            jobs,
+            requests: request_pipeline,
+            jobs: job_pipeline,
         } = &*self.0;
         let model = Model::read(source)?;
         if model.is_same_space(&default_model.0.model) {
             return Ok(default_model.clone());
         }
         model.check_text_files()?;
-        let loaded = LoadedModel::open(model, runtime, config, [requests, jobs]);
+        let loaded = LoadedModel::open(model, runtime, config, [request_pipeline, job_pipeline]);
         os::return_free_memory();
         loaded
     }
@@ -233,7 +237,8 @@ impl Encoder {
     pub fn memory_needed(&self, source: &ModelSource) -> Result<u64, ApiError> {
         let config = &self.0.config;
         let footprint = Footprint::estimate(source, &self.0.config)?;
-        // Compare sizes first, because reading a model takes memory itself.
+        // The default model is already loaded, and needs no more memory. Compare the sizes of the weights first,
+        // because reading a model to compare digests takes memory itself.
         let may_be_default = Footprint::estimate(&config.model, config)
             .is_ok_and(|default| default.image_encoder_bytes == footprint.image_encoder_bytes);
         let is_default = may_be_default && Model::read(source)?.is_same_space(&self.default_model().0.model);
@@ -245,6 +250,7 @@ impl Encoder {
     }
 
     /// Returns the number of images that are queued or in progress, and the limit. Background jobs are not counted.
+    // RENAME: queue_occupancy
     pub fn occupancy(&self) -> (usize, usize) {
         self.0.requests.occupancy()
     }
@@ -254,7 +260,8 @@ impl Encoder {
         self.0.requests.counters() + self.0.jobs.counters()
     }
 
-    /// Estimates the time needed to encode the images that are queued in `flow`.
+    /// Estimates the time needed to encode the images that are queued in `flow`: a tenant's queries or its writes.
+    // RENAME: estimate_backlog_time
     pub fn backlog(&self, flow: Flow) -> Duration {
         self.0.requests.backlog(flow)
     }
@@ -293,12 +300,12 @@ impl Encoder {
         thumbnail: bool,
     ) -> Result<EncodedImage, ApiError> {
         let span = telemetry::child(|| tracing::debug_span!("encode", bytes = content.len()));
-        let (models, framings) = models
+        let (models, crop_modes) = models
             .iter()
-            .map(|model| (Arc::clone(&model.0.for_requests.queue), model.1.clone()))
+            .map(|LoadedModel(model, crop_mode)| (Arc::clone(&model.for_requests.queue), crop_mode.clone()))
             .unzip();
         let spec = EncodeSpec {
-            framings,
+            crop_modes,
             options: Options {
                 crop: crop.map(boxes::to_array),
                 thumbnail,
@@ -326,9 +333,10 @@ impl Encoder {
         tenant: u64,
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
-        let models = vec![Arc::clone(&model.0.for_jobs.queue)];
+        let LoadedModel(model, crop_mode) = model;
+        let models = vec![Arc::clone(&model.for_jobs.queue)];
         let spec = EncodeSpec {
-            framings: vec![model.1.clone()],
+            crop_modes: vec![crop_mode.clone()],
             options: Options::default(),
         };
         let flow = Flow {
@@ -351,7 +359,7 @@ impl Encoder {
         deadline: Deadline,
     ) -> Result<RgbImage, ApiError> {
         let spec = EncodeSpec {
-            framings: Vec::new(),
+            crop_modes: Vec::new(),
             options: Options {
                 pixels: true,
                 ..Options::default()
@@ -368,12 +376,13 @@ impl Encoder {
     ///
     /// # Errors
     /// Fails like [`Encoder::encode`].
+    // RENAME: decode_high_resolution
     pub async fn decode_large(&self, content: Bytes, flow: Flow, deadline: Deadline) -> Result<RgbImage, ApiError> {
         let spec = EncodeSpec {
-            framings: Vec::new(),
+            crop_modes: Vec::new(),
             options: Options {
                 pixels: true,
-                is_large: true,
+                is_high_resolution: true,
                 ..Options::default()
             },
         };
@@ -391,6 +400,7 @@ impl Encoder {
     }
 }
 
+// RENAME: core_count
 fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }

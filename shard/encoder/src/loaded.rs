@@ -10,7 +10,7 @@ use crate::inference::gpu::simulated::Simulation;
 use crate::inference::gpu::{self, CanarySession, FallbackSession, GpuCandidate, GpuTest, SharedGpu};
 use crate::inference::runtime::Runtime;
 use crate::inference::session::{ExecutionOptions, ImageSession, LazySession};
-use crate::model::{Model, OnnxGraph};
+use crate::model::Model;
 use crate::offload::ReferenceEmbedding;
 use crate::pipeline::model_queue::{ModelSetup, Workers};
 use crate::pipeline::speed::Speed;
@@ -26,7 +26,7 @@ const CUDA_WORKERS: usize = 2;
 /// query, and lets these cores share one copy of the weights.
 const CORES_PER_TRANSFORMER: usize = 8;
 
-const NO_CUDA: &str =
+const NO_CUDA_MESSAGE: &str =
     "this ONNX Runtime is not built for CUDA: \"Use a GPU\" in the manual says how to get one that is";
 
 /// Description of a loaded model, for logs and for the vector space check.
@@ -41,9 +41,11 @@ pub struct EncoderInfo {
     /// The result of the GPU self-test, or the reason why the model runs on the CPU.
     pub gpu: Result<GpuTest, String>,
     /// Path of the ONNX Runtime library in use.
+    // RENAME: runtime_path
     pub runtime: String,
     /// The ID of the text encoder: a digest of its graph, tokenizer and settings. Empty if the model has none. It does
     /// not affect the vector space.
+    // RENAME: text_encoder_id
     pub text_encoder: String,
     /// Whether the model can embed text, with a text encoder or a word table.
     pub supports_text: bool,
@@ -54,14 +56,16 @@ pub struct EncoderInfo {
 /// A model that an [`Encoder`](crate::Encoder) has loaded. Clones share its sessions and threads, which are freed when
 /// the last clone is dropped.
 #[derive(Clone)]
-pub struct LoadedModel(pub(crate) Arc<Loaded>, pub(crate) Framing);
+pub struct LoadedModel(pub(crate) Arc<LoadedModelInner>, pub(crate) Framing);
 
-pub(crate) struct Loaded {
+pub(crate) struct LoadedModelInner {
     info: EncoderInfo,
     pub model: Arc<Model>,
+    // RENAME: request_workers
     pub for_requests: Workers,
+    // RENAME: job_workers
     pub for_jobs: Workers,
-    pub texts: TextEmbedder,
+    pub text_embedder: TextEmbedder,
     gpu: Option<(Device, Arc<SharedGpu>)>,
     pub reference: ReferenceEmbedding,
     pub speed_on_cpu: Speed,
@@ -78,7 +82,7 @@ impl LoadedModel {
         // Transformer inference occupies all cores for a long time, so it should yield to short tasks. A session's
         // threads inherit the scheduling settings of the thread that opens it.
         let open = || {
-            if matches!(model.graph, OnnxGraph::Built(..)) {
+            if model.is_transformer() {
                 os::yield_to_short_tasks();
             }
             Self::open_on_this_thread(model, runtime, config, pipelines)
@@ -100,7 +104,7 @@ impl LoadedModel {
         config: &EncoderConfig,
         [requests, jobs]: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
-        let (workers, threads) = allocate_cores(cores(), config.workers, matches!(model.graph, OnnxGraph::Built(..)));
+        let (workers, threads) = allocate_cores(cores(), config.workers, model.is_transformer());
         // Text is always embedded on the CPU: queries arrive one at a time, vary in length, and are cached.
         let precision = config
             .precision
@@ -110,15 +114,15 @@ impl LoadedModel {
             threads,
             precision,
         };
-        let (mut first_session, dimension, texts) = open_encoders(runtime, &model, execution)?;
+        let (mut first_session, dimension, text_embedder) = open_encoders(runtime, &model, execution)?;
 
-        let batch_or = |default| match config.max_batch {
+        let batch_size_or = |default| match config.max_batch {
             _ if first_session.input.has_fixed_batch => 1,
             0 => default,
             configured => configured,
         };
-        let gpu_batch = batch_or(DEFAULT_GPU_BATCH);
-        let cpu_batch = batch_or(1);
+        let gpu_batch = batch_size_or(DEFAULT_GPU_BATCH);
+        let cpu_batch = batch_size_or(1);
         let device = if config.device == Device::Auto {
             Device::Cuda(0)
         } else {
@@ -141,20 +145,20 @@ impl LoadedModel {
             dimension,
             gpu: gpu.as_ref().map(|(_, test)| *test).map_err(BoxError::to_string),
             runtime: runtime.path.display().to_string(),
-            text_encoder: if let TextEmbedder::Encoder(encoder) = &texts {
+            text_encoder: if let TextEmbedder::Encoder(encoder) = &text_embedder {
                 encoder.name.clone()
             } else {
                 String::new()
             },
-            supports_text: !matches!(texts, TextEmbedder::Missing(_)),
+            supports_text: !matches!(text_embedder, TextEmbedder::Missing(_)),
             model: model.name.clone(),
             calibration: Calibration::for_model(&model).map_err(|error| unusable_model(&model.name, error))?,
         };
         report_device(&info, config.device, device)?;
 
         let preprocessing = model.preprocessing.clone();
-        let shared_cores = gpu.is_err();
-        let max_batch = if shared_cores { cpu_batch } else { gpu_batch };
+        let runs_on_cpu = gpu.is_err();
+        let max_batch = if runs_on_cpu { cpu_batch } else { gpu_batch };
         let (reference, latency) = ReferenceEmbedding::compute(&mut first_session, &preprocessing)
             .map_err(|error| unusable_model(&model.name, error))?;
         let latency = latency.as_secs_f64();
@@ -172,7 +176,7 @@ impl LoadedModel {
             preprocessing,
             dimension,
             max_batch,
-            shared_cores,
+            runs_on_cpu,
             threads,
             speed,
         };
@@ -193,13 +197,13 @@ impl LoadedModel {
                     threads: cores().div_ceil(CUDA_WORKERS),
                     ..execution
                 };
-                let guard = |_| {
+                let new_fallback_session = |_| {
                     Box::new(FallbackSession {
                         gpu: gpu.clone(),
                         cpu: lazy_session(cpu_execution),
                     }) as Box<dyn Infer>
                 };
-                let create_sessions = || (0..CUDA_WORKERS).map(guard).collect::<Vec<_>>();
+                let create_sessions = || (0..CUDA_WORKERS).map(new_fallback_session).collect::<Vec<_>>();
                 (Some((device, gpu.clone())), create_sessions(), create_sessions())
             }
             Err(_) => {
@@ -212,15 +216,15 @@ impl LoadedModel {
             }
         };
 
-        let for_requests = Workers::start(requests, setup.clone(), request_sessions)?;
-        let for_jobs = Workers::start(jobs, setup, job_sessions)?;
+        let request_workers = Workers::start(requests, setup.clone(), request_sessions)?;
+        let job_workers = Workers::start(jobs, setup, job_sessions)?;
         Ok(Self(
-            Arc::new(Loaded {
+            Arc::new(LoadedModelInner {
                 info,
                 model,
-                for_requests,
-                for_jobs,
-                texts,
+                for_requests: request_workers,
+                for_jobs: job_workers,
+                text_embedder,
                 gpu,
                 reference,
                 speed_on_cpu,
@@ -240,13 +244,15 @@ impl LoadedModel {
 
     /// Returns the reason why inference has fallen back from the GPU to the CPU, if it has.
     pub fn gpu_failure(&self) -> Option<String> {
-        self.0.gpu.as_ref()?.1.failure()
+        let (_, gpu) = self.0.gpu.as_ref()?;
+        gpu.failure()
     }
 
-    /// Returns a handle to the same model that embeds images with `framing`, instead of the model's standard crop.
+    /// Returns a handle to the same model that embeds images with `crop_mode`, instead of the model's standard crop.
     #[must_use]
-    pub fn with_framing(&self, framing: Framing) -> Self {
-        Self(Arc::clone(&self.0), framing)
+    // RENAME: with_crop_mode
+    pub fn with_framing(&self, crop_mode: Framing) -> Self {
+        Self(Arc::clone(&self.0), crop_mode)
     }
 
     /// Describes the model.
@@ -254,13 +260,15 @@ impl LoadedModel {
         &self.0.info
     }
 
-    /// Embeds a text of at most [`MAX_TEXT_BYTES`](crate::MAX_TEXT_BYTES) bytes in the same vector space as images. A
-    /// text encoder takes about as long as for an image. The built-in word table takes less than a millisecond.
+    /// Embeds a text of at most [`MAX_TEXT_BYTES`](crate::MAX_TEXT_BYTES) bytes in the same vector space as images.
+    ///
+    /// With a text encoder, this takes about as long as embedding an image. The built-in model looks words up in a
+    /// table instead, which takes less than a millisecond.
     ///
     /// # Errors
     /// Fails if the text is unusable, the text encoder is missing, overloaded or failed, or `deadline` has passed.
     pub async fn embed_text(&self, text: &str, tenant: u64, deadline: Deadline) -> Result<TextEmbedding, ApiError> {
-        self.0.texts.embed(text, tenant, deadline).await
+        self.0.text_embedder.embed(text, tenant, deadline).await
     }
 
     /// Returns the totals since the model was loaded, including background jobs.
@@ -269,17 +277,20 @@ impl LoadedModel {
     }
 }
 
-impl Drop for Loaded {
+impl Drop for LoadedModelInner {
     /// Frees the model on another thread, because that is slow and an async task may have held the last clone.
     fn drop(&mut self) {
         let threads = [self.for_requests.stop(), self.for_jobs.stop()];
-        let texts = std::mem::replace(&mut self.texts, TextEmbedder::Missing(no_encoder(String::new())));
+        let text_embedder = std::mem::replace(
+            &mut self.text_embedder,
+            TextEmbedder::Missing(no_encoder(String::new())),
+        );
         let gpu = self.gpu.take();
         // If the thread cannot be started, the closure is dropped here, which also frees the model.
         let _ = std::thread::Builder::new()
             .name("omma-unload".to_owned())
             .spawn(move || {
-                drop((texts, gpu));
+                drop((text_embedder, gpu));
                 for thread in threads.into_iter().flatten() {
                     let _ = thread.join();
                 }
@@ -319,6 +330,7 @@ fn open_encoders(
         let text_encoder = text_loader
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        // Without a separate text encoder, the image encoder's graph may accept text as well.
         let text_encoder = text_encoder.or_else(|| open_text(!first_session.text_inputs.is_empty()));
         Ok((
             first_session,
@@ -341,10 +353,15 @@ fn open_gpu(
     max_batch: usize,
 ) -> Result<(Box<dyn Infer>, GpuTest), BoxError> {
     if execution.device == Device::Cpu {
-        return Err(if runtime.has_cuda() { "--device is cpu" } else { NO_CUDA }.into());
+        return Err(if runtime.has_cuda() {
+            "--device is cpu"
+        } else {
+            NO_CUDA_MESSAGE
+        }
+        .into());
     }
     if !may_have_gpu(runtime) {
-        return Err(NO_CUDA.into());
+        return Err(NO_CUDA_MESSAGE.into());
     }
 
     let open = |device, precision| -> Result<Box<dyn Infer>, BoxError> {
@@ -364,10 +381,11 @@ fn open_gpu(
             Some(simulation) => simulation.open(Box::new(open(Device::Cpu, None)?))?,
             None => Box::new(open(device, precision)?),
         };
-        Ok(Box::new(CanarySession::new(session, shape, max_batch == 1)))
+        let runs_canary_separately = max_batch == 1;
+        Ok(Box::new(CanarySession::new(session, shape, runs_canary_separately)))
     };
 
-    let precisions = gpu::precisions(matches!(model.graph, OnnxGraph::Built(..)), execution.precision)?;
+    let precisions = gpu::precisions(model.is_transformer(), execution.precision)?;
     GpuCandidate {
         open: &open,
         precisions,
@@ -383,7 +401,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         model,
         space_id: space,
         runtime,
-        text_encoder: text_encoder,
+        text_encoder,
         ..
     } = info;
     match (&info.gpu, requested) {
@@ -402,7 +420,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         _ => {}
     }
     let device = if info.gpu.is_ok() { attempted } else { Device::Cpu }.to_string();
-    tracing::info!(model, space, device, runtime, text_encoder = text_encoder, "encoder");
+    tracing::info!(model, space, device, runtime, text_encoder, "encoder");
     Ok(())
 }
 

@@ -22,6 +22,7 @@ use super::transformer::{Modality, Transformer};
 use projection::Projection;
 
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
+// RENAME: BUILT_IN_GRAPH
 const BUILT_IN: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
 const BUILT_IN_CONFIG: &str = include_str!("../models/efficientnet-lite0/preprocessor_config.json");
 /// The name of the built-in model.
@@ -70,6 +71,7 @@ pub(super) enum OnnxGraph {
     /// A file, with optional weights beside it.
     File(PathBuf),
     /// Built from a safetensors checkpoint when the model is loaded.
+    // RENAME: Safetensors
     Built(Arc<Transformer>, Modality),
 }
 
@@ -134,12 +136,12 @@ impl Model {
     fn read_directory(directory: &Path) -> Result<Self, ApiError> {
         if !directory.is_dir() {
             return Err(no_encoder(format!(
-                "there is no folder {}, and no model of this name was downloaded_folder: `omma model list` shows which there are, \
-                 and `omma model get NAME` fetches one",
+                "there is no folder {}, and no model of this name was downloaded: `omma model list` shows the available \
+                 models, and `omma model get NAME` downloads one",
                 directory.display()
             )));
         }
-        files::check_intact(directory)?;
+        files::verify_digests(directory)?;
 
         let name = directory
             .canonicalize()
@@ -169,21 +171,26 @@ impl Model {
         })
     }
 
-    /// Whether it is the built-in model, or a copy of it.
+    /// Whether the model is a transformer whose graph is built from a safetensors checkpoint.
+    pub(super) fn is_transformer(&self) -> bool {
+        matches!(self.graph, OnnxGraph::Built(..))
+    }
+
+    /// Whether this is the built-in model, or a copy of it.
     pub(super) fn is_built_in(&self) -> bool {
         self.digest == blake3::hash(BUILT_IN)
     }
 
-    /// Rejects a text encoder that refers to files outside its folder. The default model skips this check, and merely
-    /// runs without such a text encoder.
+    /// Fails if the text encoder refers to files outside its folder. The node's default model is not checked: if its
+    /// text encoder has this problem, the model loads with text search disabled.
     pub(super) fn check_text_files(&self) -> Result<(), ApiError> {
-        let texts = self.directory.as_deref().and_then(layout::TextFiles::find);
-        texts.map_or(Ok(()), |texts| weights::files(&texts.graph).map(drop))
+        let text_files = self.directory.as_deref().and_then(layout::TextFiles::find);
+        text_files.map_or(Ok(()), |text_files| weights::files(&text_files.graph).map(drop))
     }
 
     /// Whether both models compute the same image embeddings.
     pub(super) fn is_same_space(&self, other: &Self) -> bool {
-        // The readout and the dimension follow from the graph.
+        // The graph determines the output and the dimension, so placeholders can stand for both.
         self.space_id("", 0) == other.space_id("", 0)
     }
 
@@ -220,13 +227,13 @@ mod tests {
 
     #[test]
     fn a_model_is_resolved_by_name_or_folder() {
-        let named = |model: &str| ModelSource::resolve(model.into());
+        let resolve = |model: &str| ModelSource::resolve(model.into());
         assert_eq!(
-            (named("efficientnet-lite0"), named("efficientnet-lite0-512")),
+            (resolve("efficientnet-lite0"), resolve("efficientnet-lite0-512")),
             (ModelSource::BuiltIn, ModelSource::BuiltInCompact)
         );
         assert_eq!(
-            named("./efficientnet-lite0"),
+            resolve("./efficientnet-lite0"),
             ModelSource::Directory("./efficientnet-lite0".into())
         );
     }

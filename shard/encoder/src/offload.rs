@@ -1,4 +1,6 @@
 //! Offloads inference to remote encoders, and runs inference on behalf of other nodes.
+//!
+//! A remote encoder is another node, usually with a GPU, that runs inference for this node.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,6 +34,7 @@ impl ReferenceEmbedding {
     ) -> Result<(Self, Duration), BoxError> {
         let (width, height) = preprocessing.output().unwrap_or_default();
         let planes: Vec<_> = synthetic_image([3, height as usize, width as usize], 1).collect();
+        // Convert the planar floats to interleaved RGB bytes.
         let to_byte = |index: usize| (128.0 + 100.0 * planes[index % 3 * (planes.len() / 3) + index / 3]) as u8;
         let pixels = Bytes::from_iter((0..planes.len()).map(to_byte));
         let mut values = Vec::new();
@@ -90,34 +93,35 @@ impl LoadedModel {
 
     /// Whether `remote` is registered with this instance of the model, rather than one that was loaded earlier.
     pub fn has_remote_encoder(&self, remote: &RemoteEncoderHandle) -> bool {
-        [false, true]
-            .into_iter()
-            .any(|is_background| remote.serves(self.queue(is_background)))
+        remote.serves(&self.0.for_requests.queue) || remote.serves(&self.0.for_jobs.queue)
     }
 
     /// Returns the model's load on this node, either from background jobs or from requests.
+    // RENAME: current_load
     pub fn load(&self, is_background: bool) -> Load {
         self.queue(is_background).advertised_load()
     }
 
     /// Returns the highest throughput that the model has sustained on this node, excluding decoding. A model that crops
-    /// its input needs two runs per image.
+    /// its input needs two runs per image: one for the center crop, and one for the whole image.
     pub fn images_per_second(&self) -> f64 {
-        let interval = match self.gpu_failure() {
-            None => self
-                .queue(false)
-                .best_speed()
-                .interval
-                .min(self.queue(true).best_speed().interval),
+        let seconds_per_run = match self.gpu_failure() {
+            None => {
+                let request_speed = self.0.for_requests.queue.best_speed();
+                let job_speed = self.0.for_jobs.queue.best_speed();
+                request_speed.interval.min(job_speed.interval)
+            }
             Some(_) => self.0.speed_on_cpu.interval,
         };
+        // The number of runs does not depend on the image size.
         let runs_per_image = Framing::Whole.views(&self.0.model.preprocessing, (1, 1)).len();
-        (interval * runs_per_image as f64).max(1e-6).recip()
+        (seconds_per_run * runs_per_image as f64).max(1e-6).recip()
     }
 
     /// Returns how many images a job must keep in flight to saturate this node and its remote encoders.
+    // RENAME: job_concurrency
     pub fn job_capacity(&self) -> usize {
-        self.queue(true).capacity()
+        self.0.for_jobs.queue.capacity()
     }
 }
 
@@ -126,13 +130,13 @@ impl Encoder {
     ///
     /// # Errors
     /// Fails like [`Encoder::encode`], or if the pixels do not match the model's input size.
-    pub async fn infer(&self, inference: InferenceRequest, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
-        let pipeline = if inference.is_background {
+    pub async fn infer(&self, request: InferenceRequest, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
+        let pipeline = if request.is_background {
             &self.0.jobs
         } else {
             &self.0.requests
         };
-        let queue = model.queue(inference.is_background);
-        pipeline.infer(inference, queue).await
+        let queue = model.queue(request.is_background);
+        pipeline.infer(request, queue).await
     }
 }

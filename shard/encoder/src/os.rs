@@ -34,7 +34,7 @@ fn set_time_slice(slice: Duration) {
             sched_deadline: 0,
             sched_period: 0,
         };
-        // SAFETY: the attributes have the size that they state, and outlive the call. 0 is this thread.
+        // SAFETY: `attributes.size` is correct, and `attributes` outlives the call. Thread ID 0 is the calling thread.
         unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) };
     }
 }
@@ -57,12 +57,12 @@ pub fn return_free_memory() {
     }
 }
 
-/// Makes the allocator retain some freed memory. Otherwise, glibc unmaps the buffers of each image, and page faults
-/// take half the time of a comparison.
+/// Makes the allocator retain up to 16 MiB of freed memory. Otherwise, glibc unmaps the buffers of each image, and the
+/// process that compares thumbnails spends half of its time on page faults.
 pub(crate) fn keep_free_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     for parameter in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {
-        // SAFETY: it takes the allocator's lock, and only sets a number.
+        // SAFETY: `mallopt` takes the allocator's lock, and only sets a threshold.
         unsafe { libc::mallopt(parameter, 16 << 20) };
     }
 }

@@ -2,13 +2,17 @@
 //! across requests. An image passes through its models in turn, with one run per view (crop). A view is offloaded to a
 //! remote encoder if that is expected to finish it sooner (see `placement`).
 //!
-//! An image reserves a queue entry until it is finished, and its file size until it is decoded. It is rejected if its
-//! tenant has used up its share of either, or if it is a query that cannot meet its deadline. Only a few decoded images
-//! wait for each model. The rest stay in the decode queue, where images for other models can overtake them.
+//! Each image takes one queue entry until it is finished. Its file size also counts against a byte limit until it is
+//! decoded. An image is rejected if its tenant has used up its share of either limit, or if the image is a query that
+//! cannot meet its deadline. Only a few decoded images wait for each model. The rest stay in the decode queue, where
+//! images for other models can overtake them.
 //!
-//! A tenant can occupy all decode threads but one, or all but two while other tenants are active, so that a tenant with
-//! a single image finds a free thread. If inference runs on the CPU, it counts toward the same limit. Otherwise, one
-//! tenant could occupy twice as many threads as there are cores.
+//! A tenant must leave one decode thread free, or two while other tenants are active, so that a tenant with a single
+//! image need not wait. If inference runs on the CPU, it counts toward the same limit. Otherwise, one tenant could
+//! occupy twice as many threads as there are cores.
+//!
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
+//! A lane is the sub-queue for the images of one flow that need the same set of models.
 
 pub(crate) mod budget;
 pub(crate) mod capacity;
@@ -48,8 +52,8 @@ use self::task::{DecodeTask, InferenceTask, RequestContext};
 use super::EncoderConfig;
 use super::error::{BoxError, deadline_exceeded};
 use super::metrics::{IMAGES, IMAGES_OK};
+use super::prepare::crop_mode::View;
 use super::prepare::decoder::{Input, Options};
-use super::prepare::framing::View;
 
 /// Runs a model on batches. Tests substitute fake implementations.
 pub(super) trait Infer: Send {
@@ -67,7 +71,7 @@ pub(super) trait Infer: Send {
 
 /// The kind of work that a pipeline serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum Workload {
     Requests,
     /// Background jobs, which run at a lower priority. See [`job_share`].
     Jobs,
@@ -87,10 +91,13 @@ pub struct EncodedImage {
     /// Attributes extracted from the file's metadata.
     pub file_attributes: Attributes,
     /// Time for decoding and preprocessing.
+    // RENAME: decode_time
     pub decode: Duration,
     /// Time in the queues before decoding and before inference.
+    // RENAME: queue_time
     pub queue: Duration,
     /// Time for the inference of the image's whole batch, summed over the models.
+    // RENAME: inference_time
     pub inference: Duration,
 }
 
@@ -122,20 +129,21 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
-    /// Starts `config.decode_threads + 1` decode threads. The default of 0 must already have been resolved.
-    pub(super) fn start(config: EncoderConfig, purpose: Purpose, budget: Arc<Budget>) -> Result<Self, ApiError> {
+    /// Starts `config.decode_threads + 1` decode threads. The caller must replace a `decode_threads` of 0 (automatic)
+    /// with the actual number.
+    pub(super) fn start(config: EncoderConfig, workload: Workload, budget: Arc<Budget>) -> Result<Self, ApiError> {
         let images = QueueCapacity::new(config.queue.max(1), "images in its encoder", Some("max-encoder-queue"));
-        let flag = (purpose == Purpose::Requests).then_some("memory-limit-mib");
+        let flag = (workload == Workload::Requests).then_some("memory-limit-mib");
         let waiting_bytes = QueueCapacity::new(config.waiting_bytes, "bytes of waiting images", flag);
 
         let decode_threads = config.decode_threads;
         // Background jobs do not keep a thread free for other tenants.
-        let (name, per_tenant) = match purpose {
-            Purpose::Requests => ("omma-decode", decode_threads),
-            Purpose::Jobs => ("omma-job-decode", usize::MAX),
+        let (name, per_tenant) = match workload {
+            Workload::Requests => ("omma-decode", decode_threads),
+            Workload::Jobs => ("omma-job-decode", usize::MAX),
         };
         let shared = Arc::new(PipelineState {
-            purpose,
+            workload,
             decode_queue: FairQueue::new(per_tenant),
             budget,
             config,
@@ -164,6 +172,7 @@ impl Pipeline {
     }
 
     /// Estimates the time needed to encode the images that are queued in `flow`.
+    // RENAME: estimate_backlog_time
     pub(super) fn backlog(&self, flow: Flow) -> Duration {
         self.shared.decode_queue.sum(|first, length| {
             if first.context.lane.flow != flow {
@@ -210,7 +219,7 @@ impl Pipeline {
     ) -> Result<EncodedImage, ApiError> {
         let lane = Lane {
             flow,
-            models: models.iter().fold(0, |lane, model| model.lane.wrapping_add(lane)),
+            models: models.iter().fold(0, |sum, model| model.lane.wrapping_add(sum)),
         };
         let limit = self.shared.config.max_image_bytes;
         match content.len() {
@@ -228,16 +237,16 @@ impl Pipeline {
 
         let queue = &self.shared.decode_queue;
         queue.remove_cancelled(|task| task.context.sender.is_closed());
-        let wait = || {
+        let queue_time = || {
             models
                 .iter()
                 .map(|model| model.wait_estimate.wait(flow, queue.ahead(lane, deadline)))
                 .sum()
         };
-        let work = || models.iter().map(|model| model.wait_estimate.work(flow)).sum();
+        let processing_time = || models.iter().map(|model| model.wait_estimate.work(flow)).sum();
         let latest_start = flow
             .urgent
-            .then(|| LatestStart::admit(deadline, wait(), work()))
+            .then(|| LatestStart::admit(deadline, queue_time(), processing_time()))
             .transpose()?;
 
         let _reservation = self.images.take(flow, 1)?;
@@ -270,18 +279,14 @@ impl Pipeline {
     }
 
     /// Runs `model` locally on one view that another node has already decoded.
-    pub(super) async fn infer(
-        &self,
-        inference: InferenceRequest,
-        model: &Arc<ModelQueue>,
-    ) -> Result<Vec<f32>, ApiError> {
+    pub(super) async fn infer(&self, request: InferenceRequest, model: &Arc<ModelQueue>) -> Result<Vec<f32>, ApiError> {
         let InferenceRequest {
             pixels,
             flow,
             is_last_view,
             deadline,
             ..
-        } = inference;
+        } = request;
         if pixels.len() != model.setup.preprocessing.bytes() {
             return Err(ApiError::field("pixels", "do not match the model's input size"));
         }
@@ -293,7 +298,7 @@ impl Pipeline {
         let _reservation = self.images.take(flow, 1)?;
         let (sender, receiver) = oneshot::channel();
         let spec = EncodeSpec {
-            framings: Vec::new(),
+            crop_modes: Vec::new(),
             options: Options::default(),
         };
 

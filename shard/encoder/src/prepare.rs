@@ -1,8 +1,8 @@
 //! Turns an image file into model inputs, a thumbnail, color names and file metadata. All of this runs in the sandboxed
 //! child process that `decoder` manages.
 
+pub(crate) mod crop_mode;
 pub(crate) mod decoder;
-pub(crate) mod framing;
 pub(crate) mod named_colors;
 pub(crate) mod preprocess;
 mod single_color;

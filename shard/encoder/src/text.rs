@@ -18,6 +18,8 @@ use words::{MAX_TEXT_BYTES, TextEmbedding, Words};
 /// The way in which a model embeds text.
 pub(super) enum TextEmbedder {
     Encoder(Box<TextEncoder>),
+    /// A table of word vectors, which the built-in model has instead of a text encoder.
+    // RENAME: WordTable
     Words(Words),
     /// The model cannot embed text, and every attempt fails with this error. Images are not affected.
     Missing(ApiError),

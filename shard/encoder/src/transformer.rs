@@ -99,6 +99,7 @@ impl Transformer {
     ///
     /// # Errors
     /// Fails if a tensor is missing, or has a shape that does not fit the architecture.
+    // RENAME: build_graph
     pub(crate) fn graph(&self, modality: Modality, precision: Precision) -> Result<BuiltGraph, BoxError> {
         let layers = Layers::new(self, modality, precision);
         let architecture = self.architecture();

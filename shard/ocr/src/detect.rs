@@ -46,7 +46,8 @@ pub(crate) fn detect_lines(detector: &mut Graph, image: &RgbImage) -> Result<Vec
 
 /// Returns whether a thumbnail appears to contain text. The thumbnail is not upscaled, which keeps this check fast.
 pub(crate) fn has_text(detector: &mut Graph, thumbnail: &RgbImage) -> Result<bool, ApiError> {
-    let map = ProbabilityMap::predict(detector, thumbnail, 0.0)?;
+    let min_area = 0.0;
+    let map = ProbabilityMap::predict(detector, thumbnail, min_area)?;
     let text_pixels = map
         .probabilities
         .iter()

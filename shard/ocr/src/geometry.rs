@@ -155,7 +155,7 @@ impl Quad {
     /// Offsets the quad outward by `margin` with round joins, and returns the minimum-area rectangle around the result.
     ///
     /// The corners are truncated to integers, and the points of each join are rounded to integers. This matches PP-OCR
-    /// exactly, which matters because a difference of one pixel changes how poorly printed text is recognized.
+    /// exactly, because a shift by one pixel can change the result for low-quality print.
     pub(crate) fn offset(self, margin: f32) -> Option<RotatedRect> {
         let corners = self
             .0

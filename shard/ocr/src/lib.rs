@@ -11,15 +11,15 @@
 //!
 //! use omma_common::deadline::Deadline;
 //! use omma_common::error::ApiError;
-//! use omma_encoder::{Graphs, RgbImage};
+//! use omma_encoder::{GraphLoader, RgbImage};
 //! use omma_ocr::{ModelFiles, OcrEngine};
 //!
-//! fn print_text(runtime: Graphs, model_folder: &Path, image: &RgbImage) -> Result<(), ApiError> {
+//! fn print_text(graph_loader: GraphLoader, model_folder: &Path, image: &RgbImage) -> Result<(), ApiError> {
 //!     let Some(files) = ModelFiles::find(model_folder) else {
 //!         println!("the folder contains no OCR model");
 //!         return Ok(());
 //!     };
-//!     let engine = OcrEngine::load(runtime, files)?;
+//!     let engine = OcrEngine::load(graph_loader, files)?;
 //!
 //!     for line in engine.read_text(image, Deadline::after(Duration::from_secs(30)))? {
 //!         println!("{}", line.text);
@@ -63,7 +63,7 @@ const MAX_RECOGNIZED_WIDTH: usize = 96_000;
 
 /// A loaded OCR model. It can be used from several threads at once.
 pub struct OcrEngine {
-    runtime: GraphLoader,
+    graph_loader: GraphLoader,
     files: ModelFiles,
     space: VectorSpace,
     semaphore: FairSemaphore,
@@ -115,12 +115,12 @@ impl OcrEngine {
     /// # Errors
     /// Fails if a file cannot be read, if a model is not a PP-OCR model, or if the alphabet does not match the
     /// recognizer.
-    pub fn load(runtime: GraphLoader, files: ModelFiles) -> Result<Self, ApiError> {
+    pub fn load(graph_loader: GraphLoader, files: ModelFiles) -> Result<Self, ApiError> {
         let digest = files.digest().map_err(unusable_model)?;
-        // A tenant gets at most half of the permits, so this allows a single tenant to use all workers.
+        // The semaphore gives a tenant at most half of its permits. Double them, so that one tenant can use all workers.
         let permit_count = 2 * Parallelism::for_this_machine().workers;
         let engine = Self {
-            runtime,
+            graph_loader,
             files,
             space: ocr_space(&digest),
             semaphore: FairSemaphore::new(permit_count, MAX_QUEUED_IMAGES),
@@ -135,17 +135,18 @@ impl OcrEngine {
         Ok(engine)
     }
 
-    /// Returns the identity of this model within the cluster, which is derived from the digest of its files.
+    /// Returns the vector space that identifies this model in the cluster. OCR produces no vectors, but all models are
+    /// identified in this way. The ID is derived from the digest of the model's files.
     pub fn space(&self) -> &VectorSpace {
         &self.space
     }
 
-    /// Waits until `client` may process another image. The caller must hold the permit until it has finished.
+    /// Waits until `tenant` may process another image. The caller must hold the permit until it has finished.
     ///
     /// # Errors
-    /// Fails if too many of the client's images are already waiting, or if the deadline passes.
-    pub async fn acquire_permit(&self, client: u64, deadline: Deadline) -> Result<Permits, ApiError> {
-        let permit = deadline.run("waiting for OCR", self.semaphore.acquire(client)).await?;
+    /// Fails if too many of the tenant's images are already waiting, or if the deadline passes.
+    pub async fn acquire_permit(&self, tenant: u64, deadline: Deadline) -> Result<Permits, ApiError> {
+        let permit = deadline.run("waiting for OCR", self.semaphore.acquire(tenant)).await?;
         permit.ok_or_else(|| ApiError::new(Reason::Overloaded, "too many images are waiting for OCR"))
     }
 
@@ -209,8 +210,8 @@ impl OcrEngine {
     }
 
     fn open_sessions(&self, threads: usize) -> Result<Sessions, ApiError> {
-        let detector = self.runtime.open(&self.files.detector, threads)?;
-        let recognition_model = self.runtime.open(&self.files.recognizer, threads)?;
+        let detector = self.graph_loader.open(&self.files.detector, threads)?;
+        let recognition_model = self.graph_loader.open(&self.files.recognizer, threads)?;
         let recognizer = Recognizer::new(recognition_model, &self.files)?;
         Ok(Sessions { detector, recognizer })
     }

@@ -39,7 +39,7 @@ fn run(store: &Store, target: &str, bytes: &[u8]) {
         "attributes" => attributes(bytes),
         "graph" => graph(bytes),
         "metadata" => metadata(bytes),
-        "picture" => image_file(bytes),
+        "image" => image_file(bytes),
         "raft" => raft(bytes),
         "reduced_jpeg" => reduced_jpeg(bytes),
         "segments" => segments(bytes),
@@ -58,7 +58,7 @@ fn every_corpus_file_runs_within_the_time_limit() {
     let folder = tempfile::tempdir().unwrap();
     let store = store(folder.path());
     let corpora = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../integration-tests/fuzz/corpus");
-    for target in "attributes graph metadata picture raft reduced_jpeg segments snapshot stored".split(' ') {
+    for target in "attributes graph metadata image raft reduced_jpeg segments snapshot stored".split(' ') {
         let mut files = 0;
         for entry in std::fs::read_dir(corpora.join(target)).unwrap() {
             let path = entry.unwrap().path();
@@ -121,7 +121,7 @@ fn seeds() -> Vec<(&'static str, Vec<u8>)> {
     for precision in 0..3u8 {
         seeds.push(("graph", [vec![precision], sample_graph(precision)].concat()));
     }
-    seeds.extend(sample_images().into_iter().map(|bytes| ("picture", bytes)));
+    seeds.extend(sample_images().into_iter().map(|bytes| ("image", bytes)));
     seeds.push(("attributes", sample_attribute_index()));
     seeds.push((
         "metadata",

@@ -84,16 +84,16 @@ impl Models {
         self.loader.files.clone()
     }
 
-    /// Returns the loaded model for a vector space, with the framing that applies to query images.
+    /// Returns the loaded model for a vector space, with the crop mode that applies to query images.
     pub(crate) fn get(&self, space_id: &str) -> Option<LoadedModel> {
         self.for_parts(space_id, ImageParts::Unspecified, &[])
     }
 
-    /// Returns the loaded model for a vector space, with the framing that embeds these `parts` of an image. `boxes` are
+    /// Returns the loaded model for a vector space, with the crop mode that embeds these `parts` of an image. `boxes` are
     /// the regions that the client has specified.
     pub(crate) fn for_parts(&self, space_id: &str, parts: ImageParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
         let model_space_id = base_space_id(space_id);
-        let framing = match parts {
+        let crop_mode = match parts {
             ImageParts::Regions => Framing::regions(boxes),
             _ if model_space_id == space_id => Framing::Standard,
             ImageParts::Views => Framing::Views,
@@ -103,12 +103,12 @@ impl Models {
         let has_space = |model: &LoadedModel| model.info().space_id == model_space_id;
         let default_model = self.loader.encoder.default_model();
         if has_space(default_model) {
-            return Some(default_model.with_framing(framing));
+            return Some(default_model.with_framing(crop_mode));
         }
         self.embedding_models()
             .into_iter()
             .find(has_space)
-            .map(|model| model.with_framing(framing))
+            .map(|model| model.with_framing(crop_mode))
     }
 
     /// Returns the registered OCR model with this name, if it is loaded.

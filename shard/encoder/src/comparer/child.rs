@@ -33,12 +33,14 @@ pub(super) enum Mode {
 pub(super) struct Request {
     mode: Mode,
     /// The file size of the thumbnail that the candidates are compared with.
+    // RENAME: thumbnail_len
     bytes: usize,
     /// For each candidate, its file size and whether it is the first image of its pair.
     candidates: Vec<(usize, bool)>,
 }
 
 impl Request {
+    /// Returns the request and its binary payload.
     pub(super) fn new(thumbnail: &[u8], candidates: &[Candidate], mode: Mode) -> (Self, Vec<u8>) {
         let files: Vec<&[u8]> = [thumbnail]
             .into_iter()
@@ -59,11 +61,15 @@ impl Request {
     }
 }
 
+/// The relation that the child process found for one pair of thumbnails.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Reply {
     kind: DuplicateKind,
+    /// For `PartOf`: whether the first image is the whole, and the second one is cropped from it.
     is_whole: bool,
+    /// For the first and the second image, whether it appears to be an edited version of the other.
     is_edited: [bool; 2],
+    /// The affine transform from the first image to the second, in fractions of their sizes.
     transform: [f32; 6],
     differences: Vec<Difference>,
     similarity: f32,
@@ -143,11 +149,11 @@ impl Reply {
             other_is_edited: self.is_edited[1],
             differences: self.differences.into_iter().map(Into::into).collect(),
         };
-        let is_possible = matches!(
+        let is_valid_kind = matches!(
             self.kind,
             DuplicateKind::SameImage | DuplicateKind::PartOf | DuplicateKind::SimilarShot
         );
-        is_possible.then_some(Comparison {
+        is_valid_kind.then_some(Comparison {
             relation,
             similarity: self.similarity,
         })
@@ -208,7 +214,7 @@ impl Worker for CompareWorker {
 
 impl CompareWorker {
     fn decode_cached(&mut self, thumbnail: &[u8], mode: Mode) -> DecodeResult {
-        // Skip the cache: search hits rarely repeat, and locating makes a decoded thumbnail much larger.
+        // Skip the cache: search hits rarely repeat, and `locate` attaches a large image pyramid to each thumbnail.
         if matches!(mode, Mode::Locate) {
             return decode_thumbnail(thumbnail);
         }

@@ -15,18 +15,20 @@ use crate::pipeline::Infer;
 use crate::transformer::Precision;
 
 /// The number of distinct images in the self-test.
-const SAMPLES: usize = 4;
+const TEST_IMAGE_COUNT: usize = 4;
 /// The minimum cosine similarity between the GPU's and the CPU's embedding of a test image.
 const MIN_SIMILARITY: f32 = 0.99;
 
 /// The result of a successful GPU self-test.
 #[derive(Debug, Clone, Copy, PartialEq)]
+// RENAME: GpuSelfTest
 pub struct GpuTest {
     /// The precision in use. `None` for an ONNX export, whose precision is fixed.
     pub precision: Option<Precision>,
     /// The lowest cosine similarity between the GPU's embeddings and the CPU's 32-bit embeddings.
     pub min_similarity: f32,
     /// The largest batch size that fits in GPU memory.
+    // RENAME: max_batch_size
     pub batch: usize,
 }
 
@@ -42,6 +44,7 @@ pub(crate) struct GpuCandidate<'a> {
 }
 
 /// Returns the precisions to try on a GPU. 32 bits are the fallback, because some models overflow 16 bits.
+// RENAME: candidate_precisions
 pub(crate) fn precisions(
     is_transformer: bool,
     requested: Option<Precision>,
@@ -75,7 +78,7 @@ impl GpuCandidate<'_> {
                         session,
                         GpuTest {
                             precision,
-                            min_similarity: min_similarity,
+                            min_similarity,
                             batch,
                         },
                     ));
@@ -94,7 +97,7 @@ impl GpuCandidate<'_> {
                 .pop()
                 .unwrap_or_default())
         };
-        (0..SAMPLES).map(embed).collect()
+        (0..TEST_IMAGE_COUNT).map(embed).collect()
     }
 
     /// Runs each batch size in ascending order, until the GPU runs out of memory. Returns the lowest similarity to
@@ -104,7 +107,7 @@ impl GpuCandidate<'_> {
         let mut max_batch = 0;
         for size in fallback::batch_sizes(self.max_batch) {
             let images: Vec<_> = (0..size)
-                .flat_map(|index| synthetic_image(self.shape, index % SAMPLES))
+                .flat_map(|index| synthetic_image(self.shape, index % TEST_IMAGE_COUNT))
                 .collect();
             let embeddings = match session.run(&images, size) {
                 Ok(embeddings) if embeddings.len() == size => embeddings,

@@ -20,17 +20,19 @@ pub(crate) enum Pooling {
     MeanPlane,
 }
 
-/// The chosen output, and its pooling.
+/// The graph output that holds the embedding, and its pooling.
 #[derive(Debug, Clone, PartialEq, Eq)]
+// RENAME: EmbeddingOutput
 pub(crate) struct Readout {
     /// Name of the output.
     pub output: String,
-    /// How it becomes one vector per image.
+    /// How the output is reduced to one vector per image.
     pub pooling: Pooling,
 }
 
 /// The output names of image encoders, in order of preference: the projection of CLIP-like models, the pooled state,
 /// and the names that various exporters use for these two.
+// RENAME: IMAGE_OUTPUT_NAMES
 pub(crate) const IMAGE_NAMES: [&str; 8] = [
     "image_embeds",
     "pooler_output",
@@ -42,6 +44,7 @@ pub(crate) const IMAGE_NAMES: [&str; 8] = [
     "embeddings",
 ];
 /// The output names of text encoders, in order of preference.
+// RENAME: TEXT_OUTPUT_NAMES
 pub(crate) const TEXT_NAMES: [&str; 7] = [
     "text_embeds",
     "pooler_output",
@@ -53,7 +56,8 @@ pub(crate) const TEXT_NAMES: [&str; 7] = [
 ];
 
 impl Readout {
-    /// Chooses the output with the first of `names`, else the first with two dimensions, else `last_hidden_state`.
+    /// Chooses the output that holds the embedding. Tries `names` in order, then the first output with two dimensions,
+    /// and finally `last_hidden_state`.
     pub(crate) fn choose(names: &[&str], outputs: &[Output]) -> Option<Self> {
         let find_by_name = |name: &str| {
             outputs
@@ -78,11 +82,13 @@ impl Readout {
     }
 
     /// Returns a description that is part of the vector space ID, so its format must never change.
+    // RENAME: canonical_string
     pub(crate) fn canonical(&self) -> String {
         format!("{}:{:?}", self.output, self.pooling)
     }
 
     /// Returns one vector per image, or an error if the shape is unexpected. `values` is a row-major tensor of `shape`.
+    // RENAME: extract_embeddings
     pub(crate) fn read(&self, shape: &[i64], values: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, String> {
         let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch}", self.output);
         let dims: Option<Vec<usize>> = shape

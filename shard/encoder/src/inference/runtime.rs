@@ -22,7 +22,7 @@ pub(crate) struct Runtime {
 }
 
 impl Runtime {
-    /// Whether it is a build for CUDA.
+    /// Whether the library was built with CUDA support.
     pub(crate) fn has_cuda(&self) -> bool {
         self.path.with_file_name("libonnxruntime_providers_cuda.so").is_file()
     }
@@ -46,7 +46,7 @@ pub(crate) fn load(explicit_path: Option<&Path>) -> Result<Runtime, ApiError> {
 
     let mut loaded = LOADED.lock();
     if let Some((setting, path)) = explicit_path {
-        // Resolved here: the loader would take a relative path as relative to the executable.
+        // Make the path absolute, because `ort` would resolve a relative path against the executable's directory.
         let file = path.canonicalize().ok().filter(|file| file.is_file()).ok_or_else(|| {
             let path = path.display();
             no_encoder(format!(

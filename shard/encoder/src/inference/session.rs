@@ -38,7 +38,8 @@ pub(crate) struct ImageSession {
 
 pub(crate) struct ImageInput {
     name: String,
-    /// Whether it takes 16-bit floats.
+    /// Whether the input takes 16-bit floats.
+    // RENAME: is_f16
     half: bool,
     /// Whether the graph was exported for a batch of exactly one.
     pub has_fixed_batch: bool,
@@ -76,6 +77,7 @@ impl ImageSession {
     }
 
     /// Tests the model with a blank and a striped image. Returns the embedding dimension.
+    // RENAME: self_test
     pub(crate) fn probe(&mut self) -> Result<u32, BoxError> {
         let image = vec![0.0; self.shape.iter().product()];
         let embedding = self.run(&image, 1)?.pop().unwrap_or_default();
@@ -176,6 +178,7 @@ pub(crate) struct ExecutionOptions {
 }
 
 /// Opens a session of `graph`. `model` is its name, for messages.
+// RENAME: open_session
 pub(crate) fn build(
     runtime: &Runtime,
     model: &str,
@@ -199,6 +202,7 @@ pub(crate) fn build(
     })
 }
 
+// RENAME: session_builder
 pub(super) fn options(runtime: &Runtime, execution: ExecutionOptions) -> ort::Result<SessionBuilder> {
     // No spinning: several sessions run in parallel, and decoding needs cores too.
     let mut builder = Session::builder(&runtime.environment)?
@@ -297,6 +301,7 @@ pub(crate) fn is_integer(outlet: &Outlet) -> bool {
 }
 
 /// Creates a `[1, n]` integer tensor with the element type `kind`.
+// RENAME: integer_tensor
 pub(crate) fn integers(kind: TensorElementType, row: &[i64]) -> Result<SessionInputValue<'static>, BoxError> {
     let shape = [1, row.len()];
     if kind == TensorElementType::Int32 {
@@ -322,6 +327,7 @@ pub(crate) fn float_outputs(session: &Session) -> Vec<Output> {
 }
 
 /// Returns the shape and the values of a tensor of 32-bit or 16-bit floats.
+// RENAME: extract_floats
 pub(crate) fn floats(value: &DynValue) -> Result<(&Shape, Cow<'_, [f32]>), BoxError> {
     if let Ok((shape, values)) = value.try_extract_tensor::<f32>() {
         return Ok((shape, Cow::Borrowed(values)));

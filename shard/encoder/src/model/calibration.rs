@@ -1,4 +1,7 @@
-//! The typical score ranges of models. docs/internals/quality.md has the measurements behind these numbers.
+//! Calibrates similarity scores. A cosine of 0.5 is a match for one model and noise for another, so each model has
+//! a score scale: the typical score of an unrelated image, and the lowest score of a match.
+//!
+//! docs/internals/quality.md has the measurements behind these numbers.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -11,7 +14,7 @@ use crate::error::{BoxError, read_error};
 /// An optional file in a model's folder, which overrides the default scales of its architecture.
 const CALIBRATION_FILE: &str = "calibration.json";
 /// The minimum difference between the two scores of a scale. Query weights are divided by this difference.
-const MIN_SPAN: f32 = 0.001;
+const MIN_SCORE_GAP: f32 = 0.001;
 
 const BUILT_IN: Calibration = Calibration {
     images: Some(ScoreScale {
@@ -68,7 +71,7 @@ pub struct ScoreScale {
 
 impl ScoreScale {
     fn is_valid(&self) -> bool {
-        self.unrelated >= -1.0 && self.match_threshold <= 1.0 && self.match_threshold - self.unrelated >= MIN_SPAN
+        self.unrelated >= -1.0 && self.match_threshold <= 1.0 && self.match_threshold - self.unrelated >= MIN_SCORE_GAP
     }
 }
 
@@ -90,7 +93,7 @@ impl Calibration {
         let defaults = if model.is_built_in() {
             BUILT_IN
         } else {
-            Self::for_architecture(&model_type(folder).unwrap_or_default(), logit_terms(model))
+            Self::for_architecture(&model_type(folder).unwrap_or_default(), logit_parameters(model))
         };
         Ok(Self {
             images: overrides.images.or(defaults.images),
@@ -102,17 +105,18 @@ impl Calibration {
         let calibration: Self = serde_json::from_slice(json)?;
         let mut scales = calibration.images.iter().chain(&calibration.texts);
         if !scales.all(ScoreScale::is_valid) {
-            return Err(
-                format!("scores are from -1 to 1, and match_threshold must exceed unrelated by {MIN_SPAN}").into(),
-            );
+            return Err(format!(
+                "scores are from -1 to 1, and match_threshold must exceed unrelated by {MIN_SCORE_GAP}"
+            )
+            .into());
         }
         Ok(calibration)
     }
 
-    /// Returns the defaults for an architecture. `logit_terms` holds the model's `logit_scale` and `logit_bias`, if it
+    /// Returns the defaults for an architecture. `logit_parameters` holds the model's `logit_scale` and `logit_bias`, if it
     /// has them.
-    fn for_architecture(model_type: &str, logit_terms: Option<(f32, f32)>) -> Self {
-        let texts = logit_terms.map(|(scale, bias)| {
+    fn for_architecture(model_type: &str, logit_parameters: Option<(f32, f32)>) -> Self {
+        let texts = logit_parameters.map(|(scale, bias)| {
             let score = |logit: f32| (logit - bias) / scale.exp();
             ScoreScale {
                 unrelated: score(SIGLIP_TEXTS.unrelated),
@@ -139,7 +143,7 @@ fn model_type(folder: &Path) -> Option<String> {
     Some(config.get("model_type")?.as_str()?.to_owned())
 }
 
-fn logit_terms(model: &Model) -> Option<(f32, f32)> {
+fn logit_parameters(model: &Model) -> Option<(f32, f32)> {
     let OnnxGraph::Built(transformer, _) = &model.graph else {
         return None;
     };

@@ -37,6 +37,7 @@ struct UformImage {
 }
 
 /// Parses an open_clip configuration. The error message is meant to follow the file name.
+// RENAME: parse_open_clip
 pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
     let file: OpenClip =
         serde_json::from_str(json).map_err(|error| format!("is not a valid configuration of open_clip: {error}"))?;
@@ -69,6 +70,7 @@ pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
 }
 
 /// Parses a UForm configuration. Returns `None` if `json` belongs to another kind of model.
+// RENAME: parse_uform
 pub(crate) fn uform(json: &str) -> Option<Result<Preprocessing, String>> {
     let Uform { image_encoder: image } = serde_json::from_str(json).ok()?;
     Some(validate(Preprocessing {

@@ -29,20 +29,20 @@ const CONFIG_FILES: [&str; 8] = [
 /// Fails if the folder has no model, or the model names files that are missing or outside it, or a fetched file is
 /// damaged.
 pub fn model_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
-    check_intact(folder)?;
-    list(folder)
+    verify_digests(folder)?;
+    list_files(folder)
 }
 
 /// Verifies the files whose digests are known. Other errors are reported when the model is read. Blocks.
-pub(super) fn check_intact(folder: &Path) -> Result<(), ApiError> {
+pub(super) fn verify_digests(folder: &Path) -> Result<(), ApiError> {
     integrity::check_fetched_model(folder)?;
-    list(folder)
+    list_files(folder)
         .iter()
         .flatten()
         .try_for_each(|file| integrity::check_blob(file))
 }
 
-fn list(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
+fn list_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     let mut files = match layout::graph(folder) {
         Ok(graph) => weights::files(&graph)?,
         Err(missing_graph_error) => {
@@ -57,16 +57,16 @@ fn list(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
         files.extend(weights::files(&text.graph)?);
         folders.extend(text.folders);
     }
-    // A graph with both encoders may have its tokenizer beside it.
+    // If one graph contains both the image and the text encoder, the tokenizer may be in that graph's folder.
     folders.extend(
         layout::graph(folder)
             .ok()
             .and_then(|graph| Some(graph.parent()?.to_owned())),
     );
 
-    let settings = folders
+    let config_paths = folders
         .iter()
         .flat_map(|folder| CONFIG_FILES.map(|name| folder.join(name)));
-    files.extend(settings.filter(|path| path.is_file()));
+    files.extend(config_paths.filter(|path| path.is_file()));
     Ok(files)
 }

@@ -12,9 +12,9 @@ use crate::transformer::{Precision, Transformer};
 use crate::{Device, EncoderConfig};
 
 /// A parsed tokenizer takes up to this many times the bytes of its file.
-const TOKENIZER_FACTOR: u64 = 8;
+const TOKENIZER_EXPANSION_FACTOR: u64 = 8;
 /// The memory that a session needs in addition to its weights.
-const SESSION_BYTES: u64 = 16 << 20;
+const SESSION_OVERHEAD_BYTES: u64 = 16 << 20;
 
 /// The sizes of a model's components.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -69,11 +69,12 @@ impl Footprint {
         } else {
             4
         };
-        // The GPU self-test loads a 32-bit reference session on the CPU.
+        // The GPU self-test loads a reference session on the CPU: 4 bytes per weight, and a second copy while loading.
         let gpu_test_bytes = if config.device == Device::Cpu {
             0
         } else {
-            model.weight_counts()[0].saturating_mul(2 * 4)
+            let [image_weight_count, _] = model.weight_counts();
+            image_weight_count.saturating_mul(2 * 4)
         };
         let [image_encoder_bytes, text_encoder_bytes] = model
             .weight_counts()
@@ -94,15 +95,18 @@ impl Footprint {
 
     /// Returns the peak memory in bytes: the sessions for requests, jobs and text, plus another copy of the weights
     /// during loading. See [`EncoderConfig::workers`] for `workers`.
+    // RENAME: peak_bytes
     pub(crate) fn peak(self, cores: usize, workers: usize) -> u64 {
-        let sessions = 2 * allocate_cores(cores, workers, self.is_transformer).0 as u64;
+        let (sessions_per_pipeline, _) = allocate_cores(cores, workers, self.is_transformer);
+        // Requests and background jobs have separate pipelines.
+        let sessions = 2 * sessions_per_pipeline as u64;
         let image_sessions = self
             .image_encoder_bytes
-            .saturating_add(SESSION_BYTES)
+            .saturating_add(SESSION_OVERHEAD_BYTES)
             .saturating_mul(sessions + 1)
             .saturating_add(self.gpu_test_bytes);
         image_sessions
             .saturating_add(self.text_encoder_bytes.saturating_mul(2))
-            .saturating_add(self.tokenizer_bytes * TOKENIZER_FACTOR)
+            .saturating_add(self.tokenizer_bytes * TOKENIZER_EXPANSION_FACTOR)
     }
 }

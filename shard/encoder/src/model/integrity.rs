@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use crate::error::{no_encoder, read_error};
 
-/// The file in which `omma model get` records what it has fetched into a folder.
+/// The file in which `omma model get` lists the downloaded files and their digests.
 pub const MODEL_RECORD: &str = "omma-model.json";
 
 /// The length in hex digits of a SHA-256 digest, which the Hub publishes for large files.
@@ -21,7 +21,7 @@ const SHA256_DIGITS: usize = 64;
 const GIT_DIGITS: usize = 40;
 
 #[derive(Deserialize)]
-struct Record {
+struct Manifest {
     /// The digest of each file, as `sha256:HEX` or `git:HEX`.
     #[serde(default)]
     files: BTreeMap<PathBuf, String>,
@@ -37,12 +37,12 @@ pub fn check_fetched_model(folder: &Path) -> Result<(), ApiError> {
     if !path.is_file() {
         return Ok(());
     }
-    let record: Record =
+    let manifest: Manifest =
         serde_json::from_slice(&fs::read(&path).map_err(read_error(&path))?).map_err(|_| corrupt_file_error(&path))?;
-    record
+    manifest
         .files
         .iter()
-        .try_for_each(|(name, digest)| check(&folder.join(name), digest.rsplit(':').next().unwrap_or_default()))
+        .try_for_each(|(name, digest)| verify_digest(&folder.join(name), digest.rsplit(':').next().unwrap_or_default()))
 }
 
 /// Verifies a file if it is a symbolic link into the Hub's local cache, where each blob is named after its digest.
@@ -58,10 +58,10 @@ pub(super) fn check_blob(link: &Path) -> Result<(), ApiError> {
     blob.as_ref()
         .and_then(|blob| blob.file_name()?.to_str())
         .filter(is_digest)
-        .map_or(Ok(()), |digest| check(link, digest))
+        .map_or(Ok(()), |digest| verify_digest(link, digest))
 }
 
-fn check(path: &Path, digest: &str) -> Result<(), ApiError> {
+fn verify_digest(path: &Path, digest: &str) -> Result<(), ApiError> {
     let size = path
         .metadata()
         .ok()

@@ -1,5 +1,5 @@
-//! Finds the files of a model in the layouts of Hugging Face's ONNX exports, of UForm, and of open_clip as Immich
-//! exports it.
+//! Finds the files of a model in its folder. Three layouts are supported: Hugging Face's ONNX exports, UForm, and
+//! Immich's exports of open_clip.
 
 use std::path::{Path, PathBuf};
 
@@ -10,8 +10,9 @@ use super::preprocessor_config;
 use crate::error::{no_encoder, read_error};
 use crate::prepare::preprocess::Preprocessing;
 
-/// The possible paths of the image encoder, in order of preference. A separate graph is preferred to a combined one.
-const GRAPHS: [&str; 8] = [
+/// The possible paths of the image encoder, in order of preference. A graph with only the image encoder is preferred to
+/// a graph that also contains the text encoder.
+const IMAGE_GRAPH_PATHS: [&str; 8] = [
     "onnx/vision_model.onnx",
     "vision_model.onnx",
     "onnx/vision_model_fp16.onnx",
@@ -23,7 +24,7 @@ const GRAPHS: [&str; 8] = [
 ];
 /// The possible paths of the text encoder, in order of preference. The folder `text` holds a text model from a separate
 /// repository.
-const TEXT_GRAPHS: [&str; 10] = [
+const TEXT_GRAPH_PATHS: [&str; 10] = [
     "onnx/text_model.onnx",
     "text_model.onnx",
     "onnx/text_model_fp16.onnx",
@@ -45,19 +46,23 @@ const TOKENIZER: &str = "tokenizer.json";
 
 /// The files of a text encoder.
 #[derive(Debug, Clone, PartialEq, Eq)]
+// RENAME: TextEncoderFiles
 pub(crate) struct TextFiles {
     /// The file with the graph or the weights.
     pub graph: PathBuf,
     /// The file `tokenizer.json`, if there is one.
     pub tokenizer: Option<PathBuf>,
-    /// Folders whose configuration files apply to the encoder, the nearest first.
+    /// The folders whose configuration files apply to the encoder: the graph's folder first, then its ancestors.
     pub folders: Vec<PathBuf>,
 }
 
 impl TextFiles {
     /// Finds the text encoder in `directory`, if there is one.
     pub(crate) fn find(directory: &Path) -> Option<Self> {
-        Some(Self::for_graph(directory, first_existing(directory, &TEXT_GRAPHS)?))
+        Some(Self::for_graph(
+            directory,
+            first_existing(directory, &TEXT_GRAPH_PATHS)?,
+        ))
     }
 
     /// Finds the files that belong to the text encoder in `graph`, which must be inside `directory`.
@@ -89,8 +94,9 @@ impl TextFiles {
 }
 
 /// Returns the path of the image encoder in `directory`.
+// RENAME: find_image_graph
 pub(crate) fn graph(directory: &Path) -> Result<PathBuf, ApiError> {
-    first_existing(directory, &GRAPHS).ok_or_else(|| missing_file_error(directory, "model.onnx"))
+    first_existing(directory, &IMAGE_GRAPH_PATHS).ok_or_else(|| missing_file_error(directory, "model.onnx"))
 }
 
 fn first_existing(directory: &Path, names: &[&str]) -> Option<PathBuf> {
@@ -105,7 +111,7 @@ fn missing_file_error(directory: &Path, file: &str) -> ApiError {
         "the model directory {} has no {file}. Expected a safetensors checkpoint (config.json, model.safetensors and \
          {CONFIG}), or an ONNX export: an image encoder ({}) and {CONFIG}, or the configuration files of UForm or open_clip",
         directory.display(),
-        GRAPHS.join(", ")
+        IMAGE_GRAPH_PATHS.join(", ")
     ))
 }
 
@@ -113,6 +119,7 @@ fn missing_file_error(directory: &Path, file: &str) -> ApiError {
 ///
 /// # Errors
 /// Fails if there is no configuration file, or it is not supported.
+// RENAME: read_preprocessing
 pub(crate) fn preprocessing(directory: &Path) -> Result<Preprocessing, ApiError> {
     type Parse = fn(&str) -> Option<Result<Preprocessing, String>>;
     let layouts: [(&str, Parse); 3] = [

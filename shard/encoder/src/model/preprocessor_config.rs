@@ -62,7 +62,7 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
         }
     }
 
-    let (resize, crop) = sizes(&file)?;
+    let (resize, crop) = parse_resize_and_crop(&file)?;
     let filter = match (resize, file.resample) {
         (None, _) => Filter::Bicubic,
         (Some(_), Some(n)) => Filter::from_pillow(n).ok_or_else(|| format!("has resample {n}; 0 to 5 are known"))?,
@@ -75,8 +75,8 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
     let (mean, std) = match file.do_normalize {
         Some(false) => ([0.0; 3], [1.0; 3]),
         _ => (
-            channels(file.image_mean, "image_mean")?,
-            channels(file.image_std, "image_std")?,
+            parse_channel_values(file.image_mean, "image_mean")?,
+            parse_channel_values(file.image_std, "image_std")?,
         ),
     };
     validate(Preprocessing {
@@ -110,10 +110,10 @@ pub(crate) fn validate(preprocessing: Preprocessing) -> Result<Preprocessing, St
 type Rectangle = (u32, u32);
 
 /// Returns the resize and crop steps that `file` specifies.
-fn sizes(file: &ConfigFile) -> Result<(Option<Resize>, Option<Rectangle>), String> {
+fn parse_resize_and_crop(file: &ConfigFile) -> Result<(Option<Resize>, Option<Rectangle>), String> {
     let crop = match (file.do_center_crop, file.crop_size) {
         (Some(false), _) | (None, None) => None,
-        (_, Some(size)) => Some(rectangle(size, "crop_size")?),
+        (_, Some(size)) => Some(parse_rectangle(size, "crop_size")?),
         (Some(true), None) => return Err("has do_center_crop but no crop_size".into()),
     };
     if file.do_resize == Some(false) {
@@ -135,7 +135,7 @@ fn sizes(file: &ConfigFile) -> Result<(Option<Resize>, Option<Rectangle>), Strin
             return Err("has a size with longest_edge, which is not supported".into());
         }
         other => {
-            let (width, height) = rectangle(other, "size")?;
+            let (width, height) = parse_rectangle(other, "size")?;
             Resize::Exact { width, height }
         }
     };
@@ -158,7 +158,7 @@ fn sizes(file: &ConfigFile) -> Result<(Option<Resize>, Option<Rectangle>), Strin
     }
 }
 
-fn rectangle(size: Size, key: &str) -> Result<Rectangle, String> {
+fn parse_rectangle(size: Size, key: &str) -> Result<Rectangle, String> {
     match size {
         Size::Number(n) => Ok((check_side(n, key)?, check_side(n, key)?)),
         Size::Sides {
@@ -178,7 +178,7 @@ fn check_side(n: u32, key: &str) -> Result<u32, String> {
     }
 }
 
-fn channels(values: Option<Vec<f64>>, key: &str) -> Result<[f64; 3], String> {
+fn parse_channel_values(values: Option<Vec<f64>>, key: &str) -> Result<[f64; 3], String> {
     let values = values.ok_or_else(|| format!("has no {key}"))?;
     values
         .try_into()

@@ -22,7 +22,8 @@ pub(crate) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
 
     let mut hasher = blake3::Hasher::new();
     hasher.update(&bytes);
-    // Existing vector space IDs depend on these files coming first, whether or not the graph refers to them.
+    // Hash the conventionally named files first, even if the graph does not refer to them. Changing this order would
+    // change the vector space IDs of existing collections.
     for path in &conventional {
         add_file(&mut hasher, path)?;
     }
@@ -36,6 +37,7 @@ pub(crate) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
 }
 
 /// Returns all files that [`digest`] reads, including the graph.
+// RENAME: list_files
 pub(crate) fn files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     let referenced = referenced_files(graph, &fs::read(graph).map_err(read_error(graph))?)?;
     Ok(referenced
@@ -47,6 +49,7 @@ pub(crate) fn files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
 
 /// Returns the total size of a graph and its external weights. A large graph is not parsed, so only its conventionally
 /// named weight files count.
+// RENAME: total_bytes
 pub(crate) fn size(graph: &Path) -> Result<u64, ApiError> {
     const MAX_READ_BYTES: u64 = 64 << 20;
     let size = |path: &Path| path.metadata().map(|file| file.len()).map_err(read_error(path));

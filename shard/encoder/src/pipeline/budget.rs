@@ -1,7 +1,7 @@
 //! A blocking weighted semaphore that tenants share fairly. It limits decoding memory and the cores of background jobs.
 //!
-//! The tenant with the lowest usage (amount times duration) is served next. The claims of one tenant are served in
-//! order of arrival, so that small images cannot starve a large one.
+//! A claim is a request for some amount of the budget. The tenant with the lowest usage (amount times duration) is
+//! served next. One tenant's claims are served in order of arrival, so that small images cannot starve a large one.
 //!
 //! Memory is split into two pools. One is reserved for small images, so that they need not wait for a large image that
 //! takes the whole general pool. A tenant must leave a quarter of each pool free, unless a single image needs more.
@@ -83,12 +83,12 @@ impl Budget {
         Self {
             pools,
             per_tenant: pools.map(|pool| pool - pool / 4),
-            ..Self::without_reserve(0)
+            ..Self::single_pool(0)
         }
     }
 
-    /// Creates a budget without a small pool, all of which a single tenant may use while no other tenant waits.
-    pub(crate) fn without_reserve(total: u64) -> Self {
+    /// Creates a budget without a small pool. A single tenant may use the whole budget while no other tenant waits.
+    pub(crate) fn single_pool(total: u64) -> Self {
         Self {
             pools: [total, 0],
             per_tenant: [total, 0],
@@ -99,6 +99,7 @@ impl Budget {
 
     /// Blocks until `size` is available, and reserves it. `size` is capped at the size of the general pool. Returns
     /// `None` if `deadline` passes first.
+    // RENAME: acquire
     pub(crate) fn take(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<BudgetPermit<'_>> {
         let claim = Claim {
             tenant,
@@ -112,7 +113,8 @@ impl Budget {
         let permit = loop {
             if let Some(pool) = self.select_pool(&claims, id, claim) {
                 claims.held[pool].insert(id, claim);
-                // A small claim that overtakes waiting claims must not reset its tenant's usage.
+                // Advance the virtual clock only for claims that are served in fair order. A claim in the small pool
+                // may have overtaken others, and advancing the clock would erase its tenant's recorded usage.
                 if pool == GENERAL_POOL || claims.waiting.len() == 1 {
                     claims.usage.start(tenant);
                 }
@@ -224,7 +226,7 @@ mod tests {
 
     #[test]
     fn the_tenant_with_lower_usage_overtakes_earlier_claims() {
-        for budget in [Budget::new(800), Budget::without_reserve(2)] {
+        for budget in [Budget::new(800), Budget::single_pool(2)] {
             let later = Deadline::after(Duration::from_secs(20));
             let order = Mutex::new(Vec::new());
             let budget = &budget;

@@ -1,7 +1,7 @@
 //! Limits the size of a queue, in entries or in bytes, and shares it among tenants.
 //!
-//! A tenant is rejected once it holds more than is free, so a single tenant can use about half of the capacity. Its
-//! writes are rejected from a third on, which leaves room for its queries.
+//! A tenant's queries are rejected once the tenant holds more capacity than remains free, so a single tenant can fill
+//! about half of the queue. Its writes are rejected earlier, at about a third, which leaves room for its queries.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -45,6 +45,7 @@ impl QueueCapacity {
     }
 
     /// Reserves `size`, or fails with `OVERLOADED`.
+    // RENAME: try_reserve
     pub(crate) fn take(self: &Arc<Self>, flow: Flow, size: usize) -> Result<Reservation, ApiError> {
         let Self { total, unit, flag, .. } = &**self;
         let mut held = self.held.lock();
@@ -84,8 +85,20 @@ mod tests {
     #[test]
     fn writes_leave_room_for_queries_and_both_for_other_tenants() {
         let capacity = QueueCapacity::new(120, "bytes", None);
-        let fill =
-            |client, urgent| std::iter::from_fn(|| capacity.take(Flow { client, urgent }, 2).ok()).collect::<Vec<_>>();
+        let fill = |tenant, is_urgent| {
+            std::iter::from_fn(|| {
+                capacity
+                    .take(
+                        Flow {
+                            client: tenant,
+                            urgent: is_urgent,
+                        },
+                        2,
+                    )
+                    .ok()
+            })
+            .collect::<Vec<_>>()
+        };
         let reservations = [fill(1, false), fill(1, true), fill(2, true), fill(3, false)];
         assert_eq!(reservations.each_ref().map(Vec::len), [21, 10, 15, 5]);
         assert!(capacity.take(Flow::COMMON, 19).is_err() && capacity.take(Flow::COMMON, 18).is_ok());

@@ -1,4 +1,7 @@
 //! The main loop of the decode threads. Each thread drives one sandboxed child process.
+//!
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
+//! A lane is the sub-queue for the images of one flow that need the same set of models.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use super::fair_queue::FairQueue;
 use super::latest_start::LatestStart;
 use super::model_queue::Counters;
 use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
-use super::{EncodedImage, Purpose, job_share};
+use super::{EncodedImage, Workload, job_share};
 use crate::error::spawn_error;
 use crate::metrics::DECODE_SECONDS;
 use crate::prepare::decoder::{Decoder, Input, Request};
@@ -22,7 +25,7 @@ use crate::{EncoderConfig, os};
 /// State that the threads of a pipeline share.
 pub(super) struct PipelineState {
     pub(super) config: EncoderConfig,
-    pub(super) purpose: Purpose,
+    pub(super) workload: Workload,
     pub(super) decode_queue: FairQueue<DecodeTask>,
     pub(super) budget: Arc<Budget>,
     /// The totals over all models.
@@ -32,7 +35,7 @@ pub(super) struct PipelineState {
 impl PipelineState {
     /// Decodes until the queue closes.
     pub(super) fn decode_loop(self: &Arc<Self>) {
-        if self.purpose == Purpose::Jobs {
+        if self.workload == Workload::Jobs {
             os::lower_priority(job_share::NICENESS);
         }
 
@@ -74,27 +77,27 @@ impl PipelineState {
         context.trace.interval("decode queue", queued_at, start, &[]);
         let result = self.prepare(decoder, &content, &context);
         let end = Instant::now();
-        let queue = start - queued_at;
-        let decode = end - start;
+        let queue_time = start - queued_at;
+        let decode_time = end - start;
         context.trace.interval("decode", start, end, &[]);
         for model in &context.models {
-            model.wait_estimate.record_decode(context.lane.flow, decode);
+            model.wait_estimate.record_decode(context.lane.flow, decode_time);
         }
 
         match result {
             Ok((inputs, encoded)) => {
-                if self.purpose == Purpose::Requests {
-                    DECODE_SECONDS.observe_duration(decode);
+                if self.workload == Workload::Requests {
+                    DECODE_SECONDS.observe_duration(decode_time);
                 }
                 let _permit = context
                     .models
                     .iter()
-                    .any(|model| model.setup.shared_cores)
+                    .any(|model| model.setup.runs_on_cpu)
                     .then(|| TenantPermit::hold(self, context.lane));
                 let embeddings = vec![Embeddings::default(); context.models.len()];
                 let encoded = EncodedImage {
-                    decode,
-                    queue,
+                    decode: decode_time,
+                    queue: queue_time,
                     embeddings,
                     ..encoded
                 };
@@ -125,7 +128,7 @@ impl PipelineState {
             .models
             .iter()
             .map(|model| model.setup.preprocessing.clone())
-            .zip(context.spec.framings.clone());
+            .zip(context.spec.crop_modes.clone());
         let max_pixels = self.config.max_image_pixels;
         let options = context.spec.options;
         let request = Request {
@@ -136,17 +139,14 @@ impl PipelineState {
 
         let tenant = context.lane.flow.client;
         let mut memory_permit = None;
-        let _core = (self.purpose == Purpose::Jobs)
+        let _core_permit = (self.workload == Workload::Jobs)
             .then(|| job_share::take_cores(tenant, 1, context.deadline))
             .transpose()?;
         decoder.prepare(&request, file, context.deadline, &mut |bytes| {
             // Release the previous reservation first, or this thread could wait for memory that it holds itself.
             drop(memory_permit.take());
-            Some(
-                memory_permit
-                    .insert(self.budget.take(tenant, bytes, context.deadline)?)
-                    .size,
-            )
+            let permit = self.budget.take(tenant, bytes, context.deadline)?;
+            Some(memory_permit.insert(permit).size)
         })
     }
 }

@@ -2,8 +2,8 @@
 //! queries (earliest deadline first) alternate with writes (first in, first out).
 //!
 //! A tenant that submits a thousand images thus only delays itself, and a tenant with one image only waits for a free
-//! thread. Each tenant has a limit on its entries in progress. The limit is one lower while other tenants are active,
-//! so that a tenant that returns within a second finds a free core.
+//! thread. Each tenant has a limit on its entries in progress. The limit is one lower if another tenant was served
+//! within the last second, which keeps a core free for that tenant's next request.
 
 mod state;
 
@@ -18,13 +18,16 @@ use self::state::{ACTIVE_TIME, State};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Flow {
     /// Any number that identifies the tenant.
+    // RENAME: tenant
     pub client: u64,
     /// Whether the flow consists of latency-sensitive queries rather than writes.
+    // RENAME: is_urgent
     pub urgent: bool,
 }
 
 impl Flow {
     /// The flow for callers that do not distinguish tenants.
+    // RENAME: DEFAULT
     pub const COMMON: Self = Self {
         client: 0,
         urgent: false,
@@ -37,6 +40,7 @@ impl Flow {
 pub(crate) struct Lane {
     pub(crate) flow: Flow,
     /// Any number that identifies the models.
+    // RENAME: model_set_id
     pub(crate) models: u64,
 }
 
@@ -90,7 +94,7 @@ impl<T> FairQueue<T> {
     }
 
     /// Blocks until an entry is available, and takes up to `max_entries`, waiting up to `batch_wait` for the batch to
-    /// fill. Each entry counts as in progress until [`FairQueue::done`] is called. Returns `None` once the queue is
+    /// fill. Each entry counts as in progress until [`FairQueue::finish`] is called. Returns `None` once the queue is
     /// closed.
     pub(crate) fn pop(&self, max_entries: usize, batch_wait: Duration) -> Option<Vec<(Lane, T)>> {
         self.pop_ready(max_entries, batch_wait, |_| true)
@@ -136,7 +140,7 @@ impl<T> FairQueue<T> {
             }
         }
 
-        // This thread may have consumed wake-ups for others while it waited for a full batch.
+        // While this thread waited for a full batch, it may have consumed notifications meant for other threads.
         if !state.lanes.is_empty() {
             self.changed.notify_one();
         }
@@ -168,14 +172,15 @@ impl<T> FairQueue<T> {
     }
 
     /// Marks an entry of `lane` as finished, and charges `elapsed` to its tenant.
+    // RENAME: finish
     pub(crate) fn done(&self, lane: Lane, elapsed: Duration) {
         self.state.lock().done(lane, elapsed, Instant::now());
-        // Its tenant may have been at its limit.
+        // The entry's tenant may have been at its concurrency limit, and can now start another entry.
         self.changed.notify_one();
     }
 
-    /// Counts an entry of `lane` as in progress until [`FairQueue::release`], although it occupies none of this queue's
-    /// threads.
+    /// Counts an entry of `lane` toward its tenant's limit until [`FairQueue::release`], although the entry occupies
+    /// none of this queue's threads. An example is a decoded image that has moved on to inference.
     pub(crate) fn hold(&self, lane: Lane) {
         self.state.lock().held.push(lane);
     }
@@ -186,11 +191,13 @@ impl<T> FairQueue<T> {
     }
 
     /// Returns how many entries of `lane` would be served before a new entry with `deadline`.
+    // RENAME: entries_ahead
     pub(crate) fn ahead(&self, lane: Lane, deadline: Deadline) -> usize {
         self.state.lock().ahead(lane, deadline)
     }
 
     /// Sums `cost` over all lanes. `cost` receives a lane's first entry and the lane's length.
+    // RENAME: sum_over_lanes
     pub(crate) fn sum<S: std::iter::Sum>(&self, cost: impl Fn(&T, usize) -> S) -> S {
         self.state
             .lock()

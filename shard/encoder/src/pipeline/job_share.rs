@@ -15,10 +15,11 @@ use crate::error::deadline_exceeded;
 /// a fifth when it competes with two.
 pub(crate) const NICENESS: i32 = 3;
 
-/// The cores for jobs, shared by all decoders, models and comparers of the process.
-static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::without_reserve(crate::cores() as u64));
+/// The cores for background jobs, shared by all decoding, inference and thumbnail comparison in this process.
+static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::single_pool(crate::cores() as u64));
 
 /// Blocks until a job of `tenant` may use `threads` cores.
+// RENAME: acquire_cores
 pub(crate) fn take_cores(tenant: u64, threads: usize, deadline: Deadline) -> Result<BudgetPermit<'static>, ApiError> {
     CORES
         .take(tenant, threads as u64, deadline)

@@ -11,16 +11,18 @@ use omma_common::error::{ApiError, Reason};
 pub(crate) struct LatestStart(Deadline);
 
 impl LatestStart {
-    /// Rejects a query immediately if its estimated queue time `wait`, plus a 20 % margin, is too long.
-    ///
-    /// `work` is the query's estimated processing time. It never causes the rejection of a query that need not wait, so
-    /// that an outdated estimate can still be corrected.
-    pub(crate) fn admit(deadline: Deadline, wait: Duration, work: Duration) -> Result<Self, ApiError> {
+    /// Computes the latest start of a query. Rejects the query immediately if its estimated `queue_time`, plus a 20 %
+    /// margin, would end after that.
+    pub(crate) fn admit(deadline: Deadline, queue_time: Duration, processing_time: Duration) -> Result<Self, ApiError> {
         let remaining = deadline.remaining();
-        let max_wait = (remaining * 9 / 10).saturating_sub(work * 2).max(remaining / 2);
-        if wait > max_wait * 5 / 6 {
+        // Set aside 10 % of the remaining time, plus twice the estimated processing time. Always allow waiting for half
+        // of the remaining time: otherwise, an estimate that is too high would reject all queries and never be updated.
+        let max_wait = (remaining * 9 / 10)
+            .saturating_sub(processing_time * 2)
+            .max(remaining / 2);
+        if queue_time > max_wait * 5 / 6 {
             return Err(overloaded(&format!(
-                "would wait {wait:.1?} for the encoder, but has only {remaining:.1?}"
+                "would wait {queue_time:.1?} for the encoder, but has only {remaining:.1?}"
             )));
         }
         Ok(Self(Deadline::after(max_wait)))

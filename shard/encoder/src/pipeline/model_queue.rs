@@ -1,4 +1,7 @@
 //! The inference queue of one model, and the worker threads that serve it.
+//!
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
+//! A lane is the sub-queue for the images of one flow that need the same set of models.
 
 use std::hash::{BuildHasher, RandomState};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -17,7 +20,7 @@ use super::remote_encoders::RemoteEncoder;
 use super::speed::{Engine, Run, Speed, SpeedTracker};
 use super::task::InferenceTask;
 use super::wait_estimate::WaitEstimate;
-use super::{EncoderCounters, Infer, Pipeline, Purpose, job_share};
+use super::{EncoderCounters, Infer, Pipeline, Workload, job_share};
 use crate::metrics::{BATCH_IMAGES, ENCODER_QUEUE_SECONDS, INFERENCE_SECONDS};
 use crate::os;
 use crate::prepare::preprocess::Preprocessing;
@@ -37,7 +40,7 @@ pub(crate) struct ModelSetup {
     pub max_batch: usize,
     /// Whether inference shares the CPU cores with decoding. If so, both count toward a tenant's `decode_threads`
     /// limit.
-    pub shared_cores: bool,
+    pub runs_on_cpu: bool,
     /// The number of CPU threads per inference run.
     pub threads: usize,
     /// The speed that was measured when the model was loaded.
@@ -48,10 +51,11 @@ pub(crate) struct ModelSetup {
 pub(crate) struct ModelQueue {
     pub(crate) setup: ModelSetup,
     /// A random ID. The lane of a set of models is identified by the sum of their IDs.
+    // RENAME: id
     pub(super) lane: u64,
     pub(super) waiting: FairQueue<InferenceTask>,
     pub(super) wait_estimate: WaitEstimate,
-    /// The queue length at which decoding for this model pauses. An empty lane may always add one image.
+    /// The queue length at which decoding for this model pauses. A lane with no queued image is exempt.
     max_waiting: usize,
     speed_tracker: Mutex<SpeedTracker>,
     pub(super) remote_encoders: Mutex<Vec<Arc<RemoteEncoder>>>,
@@ -90,12 +94,12 @@ impl Workers {
         sessions: Vec<Box<dyn Infer>>,
     ) -> Result<Self, ApiError> {
         let pipeline = Arc::clone(&pipeline.shared);
-        let name = if pipeline.purpose == Purpose::Jobs {
+        let name = if pipeline.workload == Workload::Jobs {
             "omma-job-infer"
         } else {
             "omma-infer"
         };
-        let engine = if setup.shared_cores {
+        let engine = if setup.runs_on_cpu {
             Engine::Cpu {
                 sessions: sessions.len(),
             }
@@ -108,7 +112,7 @@ impl Workers {
             undecoded: Default::default(),
             lane: RandomState::new().hash_one(()),
             waiting: FairQueue::new(usize::MAX),
-            wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, sessions.len(), setup.shared_cores),
+            wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, sessions.len(), setup.runs_on_cpu),
             max_waiting: sessions.len() * setup.max_batch,
             counters: Counters::default(),
             setup,
@@ -153,24 +157,26 @@ impl ModelQueue {
     }
 
     pub(super) fn is_for_jobs(&self) -> bool {
-        self.pipeline.purpose == Purpose::Jobs
+        self.pipeline.workload == Workload::Jobs
     }
 
     pub(super) fn wake_decoders(&self) {
         self.pipeline.decode_queue.wake();
     }
 
-    /// Counts an image in [`ModelQueue::undecoded`] until the result is dropped. This lets readers get the count
-    /// without locking the decode queue.
+    /// Returns a guard that counts one image in [`ModelQueue::undecoded_count`] until it is dropped. This lets readers
+    /// get the count without locking the decode queue.
     pub(super) fn track_undecoded(&self, flow: Flow) -> Arc<()> {
         Arc::clone(&self.undecoded[usize::from(flow.urgent)])
     }
 
-    pub(super) fn undecoded(&self, urgent: bool) -> usize {
-        Arc::strong_count(&self.undecoded[usize::from(urgent)]) - 1
+    // RENAME: undecoded_count
+    pub(super) fn undecoded(&self, is_urgent: bool) -> usize {
+        Arc::strong_count(&self.undecoded[usize::from(is_urgent)]) - 1
     }
 
     /// Returns the local load, excluding images that wait to be decoded.
+    // RENAME: local_load
     pub(super) fn load(&self) -> Load {
         let queued = self.waiting.sum(|_, length| length);
         let speed_tracker = self.speed_tracker.lock();
@@ -183,8 +189,9 @@ impl ModelQueue {
     /// Returns the load to report to other nodes. Images that wait to be decoded only count if decoding competes with
     /// inference for the CPU.
     pub(crate) fn advertised_load(&self) -> Load {
-        let undecoded = if self.setup.shared_cores {
-            self.undecoded(false) + self.undecoded(true)
+        let undecoded = if self.setup.runs_on_cpu {
+            let [writes, queries] = [false, true].map(|is_urgent| self.undecoded(is_urgent));
+            writes + queries
         } else {
             0
         };
@@ -204,7 +211,7 @@ impl ModelQueue {
         if is_for_jobs {
             os::lower_priority(job_share::NICENESS);
         }
-        let batch_wait = if self.setup.shared_cores {
+        let batch_wait = if self.setup.runs_on_cpu {
             Duration::ZERO
         } else {
             CUDA_BATCH_WAIT
@@ -230,7 +237,7 @@ impl ModelQueue {
                 .map(|task| &task.context)
                 .max_by_key(|context| context.deadline);
             let _cores = latest
-                .filter(|_| is_for_jobs && self.setup.shared_cores)
+                .filter(|_| is_for_jobs && self.setup.runs_on_cpu)
                 .map(|latest| job_share::take_cores(latest.lane.flow.client, self.setup.threads, latest.deadline));
 
             let start = Instant::now();
@@ -274,13 +281,13 @@ impl ModelQueue {
         });
 
         let time_per_image = (end - start) / u32::try_from(batch.len()).unwrap_or(1);
-        let mut finished = 0;
+        let mut finished_images = 0;
         for task in &mut batch {
             task.inference_time += time_per_image;
             if task.is_last_run_of_model() {
                 self.wait_estimate
                     .record_inference(task.context.lane.flow, std::mem::take(&mut task.inference_time));
-                finished += u64::from(task.is_counted);
+                finished_images += u64::from(task.is_counted);
             }
         }
 
@@ -296,10 +303,10 @@ impl ModelQueue {
         };
         for counters in [&self.counters, &self.pipeline.counters] {
             counters.batches.fetch_add(1, Ordering::Relaxed);
-            counters.images.fetch_add(finished, Ordering::Relaxed);
+            counters.images.fetch_add(finished_images, Ordering::Relaxed);
         }
         // Background jobs are excluded, because their latency only reflects how busy the CPU is.
-        let records_latency = self.pipeline.purpose == Purpose::Requests;
+        let records_latency = self.pipeline.workload == Workload::Requests;
         if records_latency {
             INFERENCE_SECONDS.observe_duration(end - start);
             BATCH_IMAGES.observe(batch.len() as f64);

@@ -1,4 +1,7 @@
 //! Tracks an image while a remote encoder works on it, and reschedules the image if that encoder fails.
+//!
+//! A remote encoder is another node, usually with a GPU, that runs inference for this node.
+//! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +24,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(1);
 pub struct InferenceRequest {
     /// The resized and cropped RGB pixels, in row-major order.
     pub pixels: Bytes,
-    /// The flow in which the request is queued.
+    /// The tenant and the priority, for fair queuing.
     pub flow: Flow,
     /// Whether the request belongs to a background job. Jobs have separate queues.
     pub is_background: bool,
@@ -35,6 +38,7 @@ pub struct InferenceRequest {
 /// and reschedules the image.
 pub struct OffloadedTask {
     /// The request to send to the remote encoder.
+    // RENAME: request
     pub inference: InferenceRequest,
     task: Option<Box<InferenceTask>>,
     queue: Arc<ModelQueue>,
@@ -59,7 +63,7 @@ impl OffloadedTask {
         let deadline = task.context.deadline;
         let is_background = queue.is_for_jobs();
         let is_last_view = task.is_last_run_of_model();
-        let inference = InferenceRequest {
+        let request = InferenceRequest {
             pixels,
             flow,
             is_background,
@@ -68,7 +72,7 @@ impl OffloadedTask {
         };
         let expected_time = Duration::try_from_secs_f64(expected_seconds).unwrap_or_default();
         Self {
-            inference,
+            inference: request,
             task: Some(Box::new(task)),
             queue,
             remote,
@@ -88,19 +92,21 @@ impl OffloadedTask {
 
     /// Completes the task with the remote encoder's `embedding`. An invalid embedding counts as a failure.
     ///
-    /// `remote_time` is how long the task spent on the remote node, and `ahead` is that node's queue length.
-    pub fn finish(mut self, mut embedding: Vec<f32>, remote_time: Duration, ahead: usize) {
+    /// `remote_time` is how long the task spent on the remote node, and `queue_length` is that node's backlog.
+    pub fn finish(mut self, mut embedding: Vec<f32>, remote_time: Duration, queue_length: usize) {
         if normalize(&mut embedding, self.queue.setup.dimension).is_err() {
             return;
         }
         let Some(mut task) = self.take() else { return };
 
         let end = Instant::now();
-        task.inference_time +=
-            self.remote
-                .stats
-                .lock()
-                .record_response((end - self.sent_at).saturating_sub(remote_time), ahead, end);
+        let network_time = (end - self.sent_at).saturating_sub(remote_time);
+        let time_per_image = self
+            .remote
+            .stats
+            .lock()
+            .record_response(network_time, queue_length, end);
+        task.inference_time += time_per_image;
         if task.is_last_run_of_model() {
             self.queue
                 .wait_estimate
@@ -116,7 +122,8 @@ impl OffloadedTask {
         task.complete_run(embedding, end);
     }
 
-    /// Runs the task locally instead. The remote encoder is not penalized, because any client can cause a rejection.
+    /// Runs the task locally, after the remote encoder rejected it or was too slow for its deadline. This does not
+    /// count as a failure of the remote encoder, because any client can cause a rejection by exceeding its share.
     pub fn run_locally(mut self) {
         if let Some(task) = self.take() {
             OFFLOADED.with(&["taken_back"]).inc();
@@ -133,6 +140,7 @@ impl OffloadedTask {
     pub fn check_timeout(self) -> Option<Self> {
         let elapsed = self.sent_at.elapsed();
         if elapsed > 3 * self.expected_time + GRACE_PERIOD {
+            // Dropping the task records the failure and reschedules the image.
             None
         } else if elapsed > 2 * self.expected_time && elapsed > self.inference.deadline.remaining() {
             self.run_locally();

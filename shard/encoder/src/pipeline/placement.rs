@@ -1,4 +1,6 @@
 //! Decides whether inference for an image runs locally or on a remote encoder.
+//!
+//! A remote encoder is another node, usually with a GPU, that runs inference for this node.
 
 use super::speed::Speed;
 
@@ -11,11 +13,13 @@ pub struct Load {
     /// The recent inference speed.
     pub speed: Speed,
     /// The number of images that must finish before a new one can start.
+    // RENAME: queue_length
     pub ahead: usize,
 }
 
 impl Load {
     /// Returns how long a new image would be queued, in seconds.
+    // RENAME: wait_seconds
     pub(super) fn wait(self) -> f64 {
         self.ahead as f64 * self.speed.interval
     }
@@ -46,9 +50,10 @@ pub(super) enum Placement {
 
 /// Chooses where to run inference for one image.
 ///
-/// Running it locally also delays the `undecoded` images behind it, so they count toward the local cost. A remote GPU
-/// therefore receives a backlog even if a single image would be faster locally.
-pub(super) fn choose(local: Load, undecoded: usize, estimates: &[RemoteEstimate]) -> Placement {
+/// `undecoded_count` is the number of images that wait to be decoded. Local inference would delay these images too, so
+/// they count toward the local cost. Under a backlog, work is therefore offloaded even if a single image would be
+/// faster locally.
+pub(super) fn choose(local: Load, undecoded_count: usize, estimates: &[RemoteEstimate]) -> Placement {
     let fastest = |needs_room: bool| {
         let eligible = estimates
             .iter()
@@ -57,12 +62,14 @@ pub(super) fn choose(local: Load, undecoded: usize, estimates: &[RemoteEstimate]
         eligible.min_by(|(_, a), (_, b)| a.completion_time.total_cmp(&b.completion_time))
     };
     let local_backlog_time = Load {
-        ahead: local.ahead + undecoded,
+        ahead: local.ahead + undecoded_count,
         ..local
     }
     .completion_time();
 
-    match (fastest(true), fastest(false)) {
+    let fastest_with_room = fastest(true);
+    let fastest_overall = fastest(false);
+    match (fastest_with_room, fastest_overall) {
         (Some((index, estimate)), _) if estimate.completion_time * MIN_SPEEDUP < local_backlog_time => {
             Placement::Remote(index)
         }
@@ -77,13 +84,13 @@ pub(super) fn choose(local: Load, undecoded: usize, estimates: &[RemoteEstimate]
 mod tests {
     use super::*;
 
-    fn cpu(latency: f64, ahead: usize) -> Load {
+    fn cpu(latency: f64, queue_length: usize) -> Load {
         Load {
             speed: Speed {
                 latency,
                 interval: latency / 2.0,
             },
-            ahead,
+            ahead: queue_length,
         }
     }
 

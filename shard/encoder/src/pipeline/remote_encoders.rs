@@ -1,4 +1,8 @@
 //! Tracks the remote encoders of a model, and dispatches decoded images to them. The caller provides the transport.
+//!
+//! A remote encoder is another node, usually with a GPU, that runs inference for this node.
+//! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +20,7 @@ use super::task::InferenceTask;
 const INITIAL_WINDOW: usize = 4;
 const MAX_WINDOW: usize = 128;
 /// A response that spends longer than this on the network shrinks the window, because the network is the bottleneck.
-const MAX_TRANSIT_SECONDS: f64 = 0.25;
+const MAX_ROUND_TRIP_SECONDS: f64 = 0.25;
 /// A remote encoder receives no work if it has not been heard from for this long.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(2500);
 /// How long a remote encoder receives no work after it failed to respond.
@@ -40,7 +44,7 @@ pub(super) struct RemoteStats {
     last_seen: Instant,
     backoff_until: Instant,
     /// The moving average of the network round-trip time, in seconds.
-    transit: f64,
+    round_trip: f64,
     window: usize,
     /// For each image in flight, its flow and the number of its remaining views.
     in_flight: Vec<(Flow, usize)>,
@@ -54,11 +58,11 @@ impl RemoteStats {
             ..self.load
         };
         // Three batches saturate an encoder: one running, one queued, and one on the network.
-        let is_saturated = load.wait() > 2.0 * load.speed.latency + self.transit;
+        let is_saturated = load.wait() > 2.0 * load.speed.latency + self.round_trip;
         let has_room = !is_saturated && self.in_flight.iter().map(|(_, views)| views).sum::<usize>() < self.window;
         let is_usable = now >= self.backoff_until && now < self.last_seen + HEARTBEAT_TIMEOUT;
         is_usable.then_some(RemoteEstimate {
-            completion_time: load.completion_time() + self.transit,
+            completion_time: load.completion_time() + self.round_trip,
             has_room,
         })
     }
@@ -70,16 +74,17 @@ impl RemoteStats {
     }
 
     /// Records a response, and returns the encoder's processing time per image.
-    pub(super) fn record_response(&mut self, transit: Duration, ahead: usize, now: Instant) -> Duration {
-        let transit = transit.as_secs_f64();
-        self.transit += (transit - self.transit) / 8.0;
-        let window = if transit < MAX_TRANSIT_SECONDS {
+    pub(super) fn record_response(&mut self, round_trip: Duration, queue_length: usize, now: Instant) -> Duration {
+        let round_trip = round_trip.as_secs_f64();
+        // Smooth the round-trip time with a gain of 1/8, as TCP does.
+        self.round_trip += (round_trip - self.round_trip) / 8.0;
+        let window = if round_trip < MAX_ROUND_TRIP_SECONDS {
             self.window + 1
         } else {
             self.window - 1
         };
         self.window = window.clamp(1, MAX_WINDOW);
-        self.load.ahead = ahead;
+        self.load.ahead = queue_length;
         self.last_seen = now;
         Duration::try_from_secs_f64(self.load.speed.interval).unwrap_or_default()
     }
@@ -97,7 +102,7 @@ impl RemoteEncoderHandle {
             load,
             last_seen: now,
             backoff_until: now,
-            transit: 0.0,
+            round_trip: 0.0,
             window: INITIAL_WINDOW,
             in_flight: Vec::new(),
         };
@@ -114,18 +119,20 @@ impl RemoteEncoderHandle {
 
     /// Records the load that the remote encoder reports. Must be called every second. The times in `load` must be
     /// finite and non-negative.
+    // RENAME: record_load
     pub fn report(&self, load: Load) {
         let mut stats = self.state.stats.lock();
         stats.load = load;
         stats.last_seen = Instant::now();
         // Decay the estimate while idle. Otherwise, one latency spike would keep work away forever.
         if stats.in_flight.is_empty() {
-            stats.transit *= 0.8;
+            stats.round_trip *= 0.8;
         }
         drop(stats);
         self.queue.wake_decoders();
     }
 
+    // RENAME: is_registered_with
     pub(crate) fn serves(&self, queue: &Arc<ModelQueue>) -> bool {
         Arc::ptr_eq(&self.queue, queue)
     }
@@ -193,15 +200,17 @@ impl ModelQueue {
     }
 
     /// Returns how many images must be in flight to saturate this node and its remote encoders.
+    // RENAME: target_concurrency
     pub(crate) fn capacity(&self) -> usize {
-        let pipeline_depth = |Load { speed, .. }: Load, transit: f64| {
-            (((3.0 * speed.latency + transit) / speed.interval) as usize).clamp(1, MAX_WINDOW)
+        // Allow for three batches per encoder: one running, one queued, and one on the network.
+        let pipeline_depth = |Load { speed, .. }: Load, round_trip: f64| {
+            (((3.0 * speed.latency + round_trip) / speed.interval) as usize).clamp(1, MAX_WINDOW)
         };
         let remote_depth = |remote: &Arc<RemoteEncoder>| {
             let stats = remote.stats.lock();
             stats
                 .estimate(Instant::now())
-                .map_or(0, |_| pipeline_depth(stats.load, stats.transit))
+                .map_or(0, |_| pipeline_depth(stats.load, stats.round_trip))
         };
         pipeline_depth(self.load(), 0.0) + self.remote_encoders.lock().iter().map(remote_depth).sum::<usize>()
     }

@@ -11,12 +11,13 @@ const SMOOTHING_FACTOR: f64 = 0.25;
 /// away from this node forever.
 const RESET_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How fast a model runs on a node. Each view of an image counts as a separate image.
+/// How fast a model runs on a node. If several crops of an image are embedded, each counts as a separate image.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Speed {
     /// The duration of one inference run, in seconds.
     pub latency: f64,
     /// The seconds per image at full load: the inverse of the throughput.
+    // RENAME: seconds_per_image
     pub interval: f64,
 }
 
@@ -29,9 +30,10 @@ impl Speed {
             session.run(&images, batch).map(|_| start.elapsed().as_secs_f64())
         };
         let latency = time(1)?;
+        let batch_seconds = if batch > 1 { time(batch)? } else { latency };
         Ok(Self {
             latency,
-            interval: if batch > 1 { time(batch)? } else { latency } / batch as f64,
+            interval: batch_seconds / batch as f64,
         })
     }
 }
@@ -90,6 +92,7 @@ impl SpeedTracker {
     }
 
     /// Returns how many images must finish before a new one can start, given the number of `queued` images.
+    // RENAME: images_ahead
     pub(super) fn ahead(&self, queued: usize) -> usize {
         match self.engine {
             Engine::Cpu { sessions } => (self.running + queued + 1).saturating_sub(sessions),
@@ -97,6 +100,7 @@ impl SpeedTracker {
         }
     }
 
+    // RENAME: begin_run
     pub(super) fn begin(&mut self, images: usize, now: Instant) {
         if self.running == 0 {
             self.recent = self.speed(now);
@@ -105,6 +109,7 @@ impl SpeedTracker {
         self.running += images;
     }
 
+    // RENAME: end_run
     pub(super) fn end(
         &mut self,
         Run {
@@ -115,16 +120,18 @@ impl SpeedTracker {
         }: Run,
     ) {
         let latency = (end - start).as_secs_f64();
+        // The part of the run after the previous run ended. On a GPU, this excludes the wait for the previous batch.
         let exclusive_time = (end - start.max(self.updated_at).min(end)).as_secs_f64();
-        let interval = match self.engine {
+        let seconds_per_image = match self.engine {
             Engine::Cpu { sessions } => latency / (images * sessions) as f64,
             Engine::Gpu { batch } if images == batch || is_fallback => exclusive_time / images as f64,
-            // A full batch would have taken at least as long.
+            // A partial batch only gives a lower bound, because a full batch would have taken at least as long.
             Engine::Gpu { batch } => self.recent.interval.max(exclusive_time / batch as f64),
         };
 
         self.recent.latency += SMOOTHING_FACTOR * (latency - self.recent.latency);
-        self.recent.interval += SMOOTHING_FACTOR * (interval - self.recent.interval);
+        self.recent.interval += SMOOTHING_FACTOR * (seconds_per_image - self.recent.interval);
+        // After a GPU failure, forget the best speed, which the CPU cannot reach.
         let best = if is_fallback { self.recent } else { self.best };
         self.best = Speed {
             latency: best.latency.min(self.recent.latency),

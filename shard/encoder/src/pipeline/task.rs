@@ -1,4 +1,6 @@
 //! The tasks that represent an image in the decode queue and the inference queues.
+//!
+//! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,18 +22,19 @@ use super::fair_queue::Lane;
 use super::latest_start::LatestStart;
 use super::model_queue::ModelQueue;
 use crate::error::deadline_exceeded;
+use crate::prepare::crop_mode::{Framing, STRETCHED_WEIGHT, View};
 use crate::prepare::decoder::{Input, Options};
-use crate::prepare::framing::{Framing, STRETCHED_WEIGHT, View};
 
 /// Specifies what to compute for an image.
 pub(crate) struct EncodeSpec {
-    /// The framing for each model.
-    pub(crate) framings: Vec<Framing>,
+    /// For each model, which views to embed.
+    pub(crate) crop_modes: Vec<Framing>,
     pub(crate) options: Options,
 }
 
 /// The state of the request for one image, including the channel for its result.
 pub(super) struct RequestContext {
+    /// The sub-queue of the fair queues in which the image waits.
     pub(super) lane: Lane,
     /// The models to run, in order.
     pub(super) models: Vec<Arc<ModelQueue>>,
@@ -66,9 +69,10 @@ pub(super) struct InferenceTask {
     pub(super) context: RequestContext,
     pub(super) queued_at: Instant,
     pub(super) _permit: Option<TenantPermit>,
-    /// Whether the task must run locally, because it came from another node or a remote encoder returned it.
+    /// Whether the task must run locally, because it came from another node, or offloading it has been tried already.
     pub(super) is_local_only: bool,
-    /// See [`super::offloaded_task::Inference::is_last_view`].
+    /// Whether finishing this task increments the image counter. If another node sends several views of an image, only
+    /// the last view does.
     pub(super) is_counted: bool,
 }
 
@@ -104,6 +108,7 @@ impl InferenceTask {
             View::Standard => *whole = embedding,
             View::Part(window) => parts.push((boxes::from_array(window), embedding)),
             View::Stretched => {
+                // Blend the embedding of the whole image into that of the center crop.
                 for (sum, new) in whole.iter_mut().zip(&embedding) {
                     *sum += STRETCHED_WEIGHT * (new - *sum);
                 }

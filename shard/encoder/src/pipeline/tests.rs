@@ -16,7 +16,7 @@ mod tenants;
 
 fn standard_spec(models: usize, thumbnail: bool) -> EncodeSpec {
     EncodeSpec {
-        framings: vec![crate::Framing::Standard; models],
+        crop_modes: vec![crate::Framing::Standard; models],
         options: crate::Options {
             thumbnail,
             ..Default::default()
@@ -122,7 +122,7 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
         std: [1.0; 3],
     };
     let max_batch = config.max_batch;
-    let shared_cores = config.device == Device::Cpu;
+    let runs_on_cpu = config.device == Device::Cpu;
     let speed = crate::Speed {
         latency: 0.05,
         interval: 0.05,
@@ -131,7 +131,7 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
         preprocessing,
         dimension: 2,
         max_batch,
-        shared_cores,
+        runs_on_cpu,
         threads: 1,
         speed,
     };
@@ -140,7 +140,7 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
 
 fn pipeline(config: EncoderConfig, workers: Vec<Box<dyn Infer>>) -> Arc<TestPipeline> {
     let budget = Arc::new(Budget::new(config.decode_memory));
-    let pipeline = Pipeline::start(config, Purpose::Requests, budget).unwrap();
+    let pipeline = Pipeline::start(config, Workload::Requests, budget).unwrap();
     Arc::new(TestPipeline {
         model: model(&pipeline, 1.0, workers),
         pipeline,

@@ -18,11 +18,12 @@ impl VirtualTime {
     }
 
     /// Records that work of `tenant` starts, which makes its virtual time the new zero.
+    // RENAME: advance_to
     pub(super) fn start(&mut self, tenant: u64) {
         let now = self.get(tenant);
-        self.0.retain(|_, ahead| {
-            *ahead = ahead.saturating_sub(now);
-            !ahead.is_zero()
+        self.0.retain(|_, virtual_time| {
+            *virtual_time = virtual_time.saturating_sub(now);
+            !virtual_time.is_zero()
         });
     }
 

@@ -1,5 +1,7 @@
 //! Decodes images in a sandboxed child process. Its responses are validated, because a malicious file may have
 //! compromised it.
+//!
+//! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,7 +18,7 @@ use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use omma_sandbox::{Failure, Sandbox, Task, Worker};
 use serde::{Deserialize, Serialize};
 
-use super::framing::{Framing, View, Window, is_blank, shorter_side};
+use super::crop_mode::{Framing, View, Window, is_blank, shorter_side};
 use super::preprocess::{Preprocessing, full_size};
 use super::{named_colors, thumbnail};
 use crate::error::{deadline_exceeded, from_decode_error};
@@ -26,16 +28,16 @@ use crate::pipeline::EncodedImage;
 const MAX_THUMBNAIL_BYTES: usize = 1 << 20;
 /// An upper bound on the size of a decoded thumbnail.
 const MAX_PIXEL_BYTES: usize = 4 << 20;
-/// The maximum number of pixels returned with [`Options::is_large`].
-const MAX_LARGE_PIXELS: usize = 4_000_000;
-/// The minimum shorter side requested from the decoder with [`Options::is_large`].
-const LARGE_SHORT_SIDE: f32 = 1500.0;
+/// The maximum number of pixels returned with [`Options::is_high_resolution`].
+const HIGH_RESOLUTION_MAX_PIXELS: usize = 4_000_000;
+/// The minimum shorter side requested from the decoder with [`Options::is_high_resolution`].
+const HIGH_RESOLUTION_SHORT_SIDE: f32 = 1500.0;
 
 /// A request to the child process.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(crate) max_pixels: u64,
-    /// The preprocessing and framing of each model.
+    /// The preprocessing and crop mode of each model.
     pub(crate) models: Vec<(Preprocessing, Framing)>,
     pub(crate) options: Options,
 }
@@ -46,19 +48,21 @@ pub(crate) struct Options {
     /// Crops the image to this window before any other step.
     pub(crate) crop: Option<Window>,
     pub(crate) thumbnail: bool,
-    /// Whether to return the decoded pixels instead of a thumbnail. The file must be a thumbnail, unless `is_large` is
+    /// Whether to return the decoded pixels instead of a thumbnail. The file must be a thumbnail, unless `is_high_resolution` is
     /// set.
+    // RENAME: return_pixels
     pub(crate) pixels: bool,
-    /// Together with `pixels`, accepts any image, and returns up to [`MAX_LARGE_PIXELS`].
-    pub(crate) is_large: bool,
+    /// Whether `return_pixels` accepts an image of any size, and downscales it to at most [`HIGH_RESOLUTION_MAX_PIXELS`].
+    pub(crate) is_high_resolution: bool,
 }
 
 /// The input for one run of a model.
+// RENAME: ModelInput
 pub(crate) struct Input {
     /// The model's position in the request.
     pub(crate) model: usize,
     pub(crate) view: View,
-    /// See [`Preprocessing::pixels`].
+    /// RGB pixels at the model's input size.
     pub(crate) pixels: Bytes,
 }
 
@@ -91,6 +95,7 @@ impl Decoder {
     }
 
     /// Starts a test process, and logs a warning if the operating system cannot isolate it. Blocks.
+    // RENAME: check_sandbox
     pub(crate) fn check() -> Result<(), ApiError> {
         match Sandbox::<DecodeWorker>::check_isolation()
             .map_err(|error| sandbox_error(Failure::NotStarted(error), Duration::ZERO))?
@@ -118,7 +123,10 @@ impl Decoder {
         let time_limit = self.time_limit;
         let deadline = deadline.instant().into_std();
         let max_extra_bytes = match request.options {
-            Options { is_large: true, .. } => 3 * MAX_LARGE_PIXELS,
+            Options {
+                is_high_resolution: true,
+                ..
+            } => 3 * HIGH_RESOLUTION_MAX_PIXELS,
             Options { pixels: true, .. } => MAX_PIXEL_BYTES,
             Options { thumbnail, .. } => usize::from(thumbnail) * MAX_THUMBNAIL_BYTES,
         };
@@ -186,8 +194,8 @@ fn read_inputs(
 ) -> Option<VecDeque<Input>> {
     let mut inputs = VecDeque::new();
     let mut is_included = is_included.into_iter();
-    for (model, (preprocessing, framing)) in request.models.iter().enumerate() {
-        for view in framing.views(preprocessing, size) {
+    for (model, (preprocessing, crop_mode)) in request.models.iter().enumerate() {
+        for view in crop_mode.views(preprocessing, size) {
             if is_included.next()? || !matches!(view, View::Part(_)) {
                 inputs.push_back(Input {
                     model,
@@ -269,19 +277,20 @@ impl DecodeWorker {
         let Options {
             crop,
             thumbnail,
-            pixels: wants_pixels,
-            is_large,
+            pixels: return_pixels,
+            is_high_resolution,
         } = request.options;
-        let side = |(preprocessing, framing): &(Preprocessing, Framing)| {
-            preprocessing.min_side() as f32 / framing.min_view_side()
+        let required_side = |(preprocessing, crop_mode): &(Preprocessing, Framing)| {
+            preprocessing.min_side() as f32 / crop_mode.min_view_side()
         };
-        // The thumbnail size counts even if no thumbnail is requested, so that a file always gets the same embedding.
-        let base_side = if is_large {
-            LARGE_SHORT_SIDE
+        // Decode at least at thumbnail size, even if no thumbnail is requested. The decoded size affects the embedding
+        // slightly, and a file must always get the same embedding.
+        let base_side = if is_high_resolution {
+            HIGH_RESOLUTION_SHORT_SIDE
         } else {
             thumbnail::SHORT_SIDE as f32
         };
-        let min_side = request.models.iter().map(side).fold(base_side, f32::max);
+        let min_side = request.models.iter().map(required_side).fold(base_side, f32::max);
         let min_side = (min_side / crop.map_or(1.0, shorter_side)) as u32;
         let reserve = &mut |bytes| {
             reserve(bytes);
@@ -293,7 +302,7 @@ impl DecodeWorker {
             page: 0,
             reserve,
         };
-        // The evidence is only used for duplicate detection, which requires a thumbnail.
+        // Extract the extra metadata for duplicate detection only with a thumbnail, which duplicate detection needs.
         let image = if thumbnail && crop.is_none() {
             decode.run_with_evidence(file)
         } else {
@@ -307,8 +316,8 @@ impl DecodeWorker {
 
         let size = full_size(&image);
         let mut is_included = Vec::new();
-        for (preprocessing, framing) in &request.models {
-            let views = framing.views(preprocessing, size);
+        for (preprocessing, crop_mode) in &request.models {
+            let views = crop_mode.views(preprocessing, size);
             let model_offset = bytes.len();
             for (position, view) in views.iter().enumerate() {
                 let pixels = preprocessing.pixels(&image, *view, &mut self.0).map_err(resize_error)?;
@@ -324,16 +333,16 @@ impl DecodeWorker {
             }
         }
 
-        let image = if is_large {
+        let image = if is_high_resolution {
             downscale(image, &mut self.0)?
         } else {
             image
         };
         let pixels = &image.pixels;
         let profile = image.color_conversion.as_ref();
-        if wants_pixels && !is_large && pixels.len() > MAX_PIXEL_BYTES {
+        if return_pixels && !is_high_resolution && pixels.len() > MAX_PIXEL_BYTES {
             return Err(DecodeError::Unsupported("it is too large for a thumbnail".to_owned()));
-        } else if wants_pixels {
+        } else if return_pixels {
             bytes.extend_from_slice(pixels);
         } else if thumbnail {
             bytes.extend(thumbnail::thumbnail(file, pixels, profile, &mut self.0).map_err(resize_error)?);
@@ -353,10 +362,10 @@ impl DecodeWorker {
     }
 }
 
-/// Downscales an image to at most [`MAX_LARGE_PIXELS`].
+/// Downscales an image to at most [`HIGH_RESOLUTION_MAX_PIXELS`].
 fn downscale(image: DecodedImage, resizer: &mut Resizer) -> Result<DecodedImage, DecodeError> {
     let (width, height) = image.pixels.dimensions();
-    let scale = (MAX_LARGE_PIXELS as f64 / (f64::from(width) * f64::from(height))).sqrt();
+    let scale = (HIGH_RESOLUTION_MAX_PIXELS as f64 / (f64::from(width) * f64::from(height))).sqrt();
     if scale >= 1.0 {
         return Ok(image);
     }

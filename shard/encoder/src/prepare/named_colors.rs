@@ -115,11 +115,11 @@ pub(crate) fn dominant_colors(image: &RgbImage, profile: Option<&SrgbConversion>
     }
 
     let (pixels, _) = pixels.as_chunks::<3>();
-    let gain = gain(pixels);
+    let gain = brightness_gain(pixels);
     let center_offset = |i: u32| (2 * i + 1) as f32 / GRID_SIZE as f32 - 1.0;
     let is_central = |(x, y)| center_offset(x).hypot(center_offset(y)) <= CENTER_RADIUS;
 
-    let samples = samples();
+    let samples = reference_colors_in_oklab();
     let mut shares = [0.0_f32; BASIC_COLORS.len()];
     let mut count = 0.0;
     for (_, pixel) in points.zip(pixels).filter(|(point, _)| is_central(*point)) {
@@ -150,8 +150,8 @@ pub(crate) fn dominant_colors(image: &RgbImage, profile: Option<&SrgbConversion>
     colors.into_iter().map(|(_, (names, _))| names[0]).collect()
 }
 
-/// Returns the factor that brightens `pixels` to the full range, capped at [`MAX_GAIN`].
-fn gain(pixels: &[[u8; 3]]) -> f32 {
+/// Returns the factor that raises the 98th percentile of brightness to nearly white, capped at [`MAX_GAIN`].
+fn brightness_gain(pixels: &[[u8; 3]]) -> f32 {
     let mut brightness: Vec<u8> = pixels
         .iter()
         .map(|pixel| pixel.iter().copied().max().unwrap_or(0))
@@ -161,7 +161,7 @@ fn gain(pixels: &[[u8; 3]]) -> f32 {
     (245.0 / f32::from(*bright).max(1.0)).clamp(1.0, MAX_GAIN)
 }
 
-fn samples() -> [Vec<[f32; 3]>; BASIC_COLORS.len()] {
+fn reference_colors_in_oklab() -> [Vec<[f32; 3]>; BASIC_COLORS.len()] {
     let to_oklab = |rgb: &u32| oklab([rgb >> 16, rgb >> 8 & 255, rgb & 255].map(|value| value as f32));
     BASIC_COLORS.map(|(_, samples)| samples.iter().map(to_oklab).collect())
 }

@@ -4,13 +4,15 @@
 //! with black where the image is smaller), `(x · factor − mean) / std`. Resize and crop are one step: only the
 //! visible part is computed, so that even an image of 1 × 20,000 pixels is cheap. Images of a single color are
 //! darkened first: see `single_color`.
+//!
+//! A view is one crop of an image, resized to the input size of a model. Each view takes one inference run.
 
 use image::RgbImage;
 use omma_decode::{DecodedImage, Extent};
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use serde::{Deserialize, Serialize};
 
-use super::framing::View;
+use super::crop_mode::View;
 use super::single_color;
 
 /// A resizer's buffers are freed after use if they are larger than this.
@@ -21,7 +23,7 @@ const MAX_BUFFER_BYTES: usize = 8 << 20;
 const MAX_FILTER_RADIUS: f64 = 3.0;
 /// The unsharp mask strength for images that were decoded at a reduced size, which averages blocks of pixels and so
 /// blurs slightly. In measurements, 1/16 to 1/20 gave the embeddings closest to those of the full-size image.
-const SHARPENING: f64 = 1.0 / 18.0;
+const SHARPENING_STRENGTH: f64 = 1.0 / 18.0;
 /// The maximum number of pixels in the buffer between the horizontal and the vertical resize pass.
 const MAX_INTERMEDIATE_PIXELS: u64 = 32_000_000;
 
@@ -46,7 +48,7 @@ pub(crate) enum Filter {
     Hamming = 5,
 }
 
-/// The preprocessing of a model. Part of its vector space: see [`Preprocessing::canonical`].
+/// The preprocessing of a model. Part of its vector space: see [`Preprocessing::canonical_string`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Preprocessing {
     /// Step 1: the resize, if any.
@@ -65,7 +67,7 @@ pub(crate) struct Preprocessing {
 
 /// One axis of resize and crop: maps a part of the source to a part of the output.
 #[derive(Debug, Clone, Copy, PartialEq)]
-struct Axis {
+struct AxisMapping {
     /// First source coordinate, and length of the part.
     start: f64,
     length: f64,
@@ -74,14 +76,14 @@ struct Axis {
     visible: u32,
 }
 
-impl Axis {
+impl AxisMapping {
     fn new(source: u32, resized: u32, output: u32) -> Self {
         let scale = f64::from(source) / f64::from(resized);
         let visible = resized.min(output);
-        // Both round as Hugging Face's `center_crop`: down when cropping, up when padding.
+        // Round like Hugging Face's `center_crop`: down when cropping, up when padding.
         let start = f64::from((resized - visible) / 2) * scale;
         let offset = (output - visible).div_ceil(2);
-        // Rounding must not exceed the source.
+        // Keep floating-point errors from extending the part beyond the source.
         let length = (f64::from(visible) * scale).min(f64::from(source) - start);
         Self {
             start,
@@ -123,6 +125,7 @@ impl Axis {
 
 impl Preprocessing {
     /// Width and height of the output; `None` if they depend on the image.
+    // RENAME: output_size
     pub(crate) fn output(&self) -> Option<(u32, u32)> {
         match (self.crop, self.resize) {
             (Some(crop), _) => Some(crop),
@@ -144,6 +147,7 @@ impl Preprocessing {
 
     /// Returns a canonical description, which is equal for equivalent configurations. The format must never change,
     /// because its digest is part of the vector space ID.
+    // RENAME: canonical_string
     pub(crate) fn canonical(&self) -> String {
         let resize = match self.resize {
             None => "none".to_owned(),
@@ -161,6 +165,7 @@ impl Preprocessing {
     }
 
     /// Width and height after the resize, rounded as Hugging Face does it.
+    // RENAME: resized_size
     fn resized(&self, width: u32, height: u32) -> (u32, u32) {
         let scale_long_side = |short: u32, long: u32, n: u32| {
             let long = u64::from(n) * u64::from(long) / u64::from(short);
@@ -174,7 +179,8 @@ impl Preprocessing {
         }
     }
 
-    /// Returns the length of the result of [`Preprocessing::pixels`].
+    /// Returns the length of the result of [`Preprocessing::render_view`].
+    // RENAME: output_len
     pub(crate) fn bytes(&self) -> usize {
         self.output()
             .map_or(0, |(width, height)| 3 * width as usize * height as usize)
@@ -184,23 +190,24 @@ impl Preprocessing {
     /// calls.
     ///
     /// # Errors
-    /// Returns the resizer's message if the image is empty. Also fails if the [output](Preprocessing::output) size is
+    /// Returns the resizer's message if the image is empty. Also fails if the [output](Preprocessing::output_size) size is
     /// not fixed.
+    // RENAME: render_view
     pub(crate) fn pixels(&self, image: &DecodedImage, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
         let (width, height) = self.output().ok_or("the output size depends on the image")?;
         let source_size = full_size(image);
         let stretched = |[left, top, part_width, part_height]: [f32; 4]| {
             (
-                Axis::stretched(source_size.0, left, part_width, width),
-                Axis::stretched(source_size.1, top, part_height, height),
+                AxisMapping::stretched(source_size.0, left, part_width, width),
+                AxisMapping::stretched(source_size.1, top, part_height, height),
             )
         };
         let (mut x, mut y) = match view {
             View::Standard => {
                 let (resized_width, resized_height) = self.resized(source_size.0, source_size.1);
                 (
-                    Axis::new(source_size.0, resized_width, width),
-                    Axis::new(source_size.1, resized_height, height),
+                    AxisMapping::new(source_size.0, resized_width, width),
+                    AxisMapping::new(source_size.1, resized_height, height),
                 )
             }
             View::Stretched => stretched([0.0, 0.0, 1.0, 1.0]),
@@ -231,7 +238,13 @@ impl Preprocessing {
 
     /// Resizes the visible part, first along x, then along y, as Pillow does it. The order matters, because a filter's
     /// overshoot is clamped to 0 and 255 after each pass.
-    fn resample(&self, image: &RgbImage, x: Axis, y: Axis, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
+    fn resample(
+        &self,
+        image: &RgbImage,
+        x: AxisMapping,
+        y: AxisMapping,
+        resizer: &mut Resizer,
+    ) -> Result<Vec<u8>, String> {
         let (rows, first_row) = y.source_lines(image.height());
         let source = Pixels {
             width: image.width(),
@@ -271,7 +284,7 @@ impl Preprocessing {
         resizer.resize(intermediate, along_y, (x.visible, y.visible), algorithm)
     }
 
-    /// Normalizes the result of [`Preprocessing::pixels`], and appends it to `out` as a 3 × height × width tensor.
+    /// Normalizes the result of [`Preprocessing::render_view`], and appends it to `out` as a 3 × height × width tensor.
     pub(crate) fn normalize(&self, pixels: &[u8], out: &mut Vec<f32>) {
         for channel in 0..3 {
             // Precompute the result for each of the 256 byte values.
@@ -294,11 +307,13 @@ pub(crate) fn full_size(image: &DecodedImage) -> (u32, u32) {
 }
 
 /// Compensates for the blur that results from decoding at a reduced size.
-fn sharpen(pixels: &mut [u8], x: Axis, y: Axis) {
-    const ONE: i32 = 1 << 16;
-    // The fewer reduced pixels there are per output pixel, the more of the blur remains.
-    let strength =
-        |axis: Axis| (SHARPENING * (f64::from(axis.visible) / axis.length).min(2.0).powi(2) * f64::from(ONE)) as i32;
+fn sharpen(pixels: &mut [u8], x: AxisMapping, y: AxisMapping) {
+    const FIXED_POINT_ONE: i32 = 1 << 16;
+    // Later downscaling hides the blur, so sharpen less if many decoded pixels map to one output pixel.
+    let strength = |axis: AxisMapping| {
+        (SHARPENING_STRENGTH * (f64::from(axis.visible) / axis.length).min(2.0).powi(2) * f64::from(FIXED_POINT_ONE))
+            as i32
+    };
     let x_strength = strength(x);
     let y_strength = strength(y);
 
@@ -316,7 +331,7 @@ fn sharpen(pixels: &mut [u8], x: Axis, y: Axis) {
             let [center, left, right, above, below] =
                 [center, left, right, above, below].map(|value| i32::from(*value));
             let correction = x_strength * (2 * center - left - right) + y_strength * (2 * center - above - below);
-            *output = ((center * ONE + correction + ONE / 2) >> 16).clamp(0, 255) as u8;
+            *output = ((center * FIXED_POINT_ONE + correction + FIXED_POINT_ONE / 2) >> 16).clamp(0, 255) as u8;
         }
     }
 }

@@ -1,17 +1,17 @@
 //! Darkens images of a single color: placeholders, blank frames, lens caps.
 //!
-//! Preprocessing turns a middle gray into zeros, from which the model derives arbitrary embeddings: even two
-//! indistinguishable grays get different ones. Among dark colors, embeddings hardly depend on the shade. So the model
-//! gets a dark shade of the image's color.
+//! Normalization turns a middle gray into values near zero, for which the model's output is unstable: two grays that
+//! look the same can get very different embeddings. The output is stable for dark colors, so the model is given a dark
+//! shade of the image's color instead.
 
-use omma_decode::spread;
+use omma_decode::channel_range;
 
 /// The maximum range of each channel for an image to count as a single color.
 const MAX_DIFFERENCE: u8 = 10;
 
-/// If `pixels`, three bytes each, have a single color, replaces it by a dark shade of it.
+/// Replaces the RGB `pixels` with a dark shade of their color, if they all have nearly the same color.
 pub(crate) fn darken(pixels: &mut [u8]) {
-    let (difference, color) = spread(pixels, MAX_DIFFERENCE + 1);
+    let (difference, color) = channel_range(pixels, MAX_DIFFERENCE + 1);
     if difference <= MAX_DIFFERENCE {
         // Values from 16 to 63.
         let dark = color.map(|value| 16 + (u16::from(value) * 3 / 16) as u8);

@@ -10,27 +10,27 @@ pub(crate) const SHORT_SIDE: u32 = 256;
 const MAX_LONG_SIDE: u32 = 1024;
 /// JPEG quality: a photo of 256 × 341 pixels has about 14 KB.
 const QUALITY: u8 = 75;
-/// A JPEG of up to this size is reused as its own thumbnail. Encoding a new one would cost more than storing up to
-/// twice the bytes.
+/// A JPEG of up to this size is reused as its own thumbnail. It may be twice as large as a new thumbnail, but reusing it
+/// saves the CPU time for resizing and encoding.
 const MAX_REUSED_BYTES: usize = 32_000;
 /// The maximum shorter side of a JPEG that is reused as its own thumbnail.
 const MAX_REUSED_SHORT_SIDE: u32 = 2 * SHORT_SIDE;
 
-/// Returns a JPEG thumbnail of `image`, which was decoded from `file`; it is never larger than the image. `colors`
-/// converts it to sRGB.
+/// Returns a JPEG thumbnail of `image`, which was decoded from `file`. The image is never upscaled. `to_srgb` is the
+/// color conversion, if the image needs one.
 ///
 /// # Errors
 /// Returns the message of the resizer or the JPEG encoder. They only fail for an empty image.
 pub(crate) fn thumbnail(
     file: &[u8],
     image: &RgbImage,
-    colors: Option<&SrgbConversion>,
+    to_srgb: Option<&SrgbConversion>,
     resizer: &mut Resizer,
 ) -> Result<Vec<u8>, String> {
     let width = image.width();
     let height = image.height();
     // Allow for metadata, which is stripped below and may be larger than the image data.
-    let is_reusable = colors.is_none()
+    let is_reusable = to_srgb.is_none()
         && file.len() < 4 * MAX_REUSED_BYTES
         && width.min(height) <= MAX_REUSED_SHORT_SIDE
         && width.max(height) <= MAX_LONG_SIDE;
@@ -44,7 +44,7 @@ pub(crate) fn thumbnail(
         bytes: image.as_raw(),
     };
     let (small_width, small_height) = thumbnail_size(width, height);
-    if (small_width, small_height) == (width, height) && colors.is_none() {
+    if (small_width, small_height) == (width, height) && to_srgb.is_none() {
         return encode_jpeg(pixels, QUALITY);
     }
 
@@ -60,8 +60,8 @@ pub(crate) fn thumbnail(
         (small_width, small_height),
         Algorithm::Convolution(FilterType::Hamming),
     )?;
-    if let Some(colors) = colors {
-        colors.apply(&mut small);
+    if let Some(to_srgb) = to_srgb {
+        to_srgb.apply(&mut small);
     }
     encode_jpeg(
         Pixels {

@@ -31,9 +31,10 @@ use tokens::TextTokenizer;
 /// errors of quantized models.
 const MIN_PADDING_COSINE: f32 = 0.95;
 
-/// A text encoder that has passed its test.
+/// A loaded text encoder that has passed its self-test.
 pub(crate) struct TextEncoder {
     /// The encoder's ID: `omma-text-`, followed by a digest of its graph, tokenizer and settings.
+    // RENAME: id
     pub name: String,
     dimension: usize,
     tokenizer: Arc<TextTokenizer>,
@@ -69,7 +70,7 @@ impl TextEncoder {
             settings.max_tokens = table.positions()?;
         }
 
-        // Compute the digest first, because this rejects graphs that refer to files that the runtime must not read.
+        // Compute the digest before loading the graph: this also rejects references to files outside the model folder.
         let digest = graph.digest("text encoder")?;
         // Parse the tokenizer in parallel: for a large vocabulary, that takes as long as loading the graph.
         let (session, parsed) = std::thread::scope(|scope| {
@@ -82,7 +83,7 @@ impl TextEncoder {
         })?;
 
         let mut session = TextSession::new(session?, settings.pooling, image_shape, table)?;
-        let name = encoder_id(digest, &tokenizer, &settings.canonical(session.length));
+        let id = encoder_id(digest, &tokenizer, &settings.canonical(session.length));
         let tokenizer = TextTokenizer::new(parsed.map_err(tokens::unusable)?, settings, session.length)?;
         let dimension = test_encoder(&mut session, &tokenizer)?;
 
@@ -94,7 +95,7 @@ impl TextEncoder {
             Ok(vector)
         })?;
         Ok(Self {
-            name,
+            name: id,
             dimension,
             tokenizer,
             queue,
@@ -102,6 +103,7 @@ impl TextEncoder {
     }
 
     /// Checks that the text embeddings have the same dimension as the image embeddings.
+    // RENAME: check_dimension
     pub(crate) fn with_dimension(self, dimension: usize) -> Result<Self, BoxError> {
         if self.dimension != dimension {
             return Err(format!(
@@ -131,8 +133,9 @@ fn encoder_id(graph: blake3::Hash, tokenizer: &[u8], settings: &str) -> String {
     format!("omma-text-{}", &hasher.finalize().to_hex()[..16])
 }
 
-/// Tests whether the encoder accepts the shortest and the longest texts and, if texts are not padded to a fixed length,
-/// whether padding has no effect. Returns the dimension of its embeddings.
+/// Tests the encoder with a short text and a text of the maximum length, and returns the embedding dimension.
+///
+/// If the graph has neither a fixed length nor an attention mask, also checks that padding does not change the result.
 fn test_encoder(session: &mut TextSession, tokenizer: &TextTokenizer) -> Result<usize, BoxError> {
     let TextSettings {
         max_tokens,

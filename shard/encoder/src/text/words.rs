@@ -1,8 +1,8 @@
 //! Embeds text for the built-in model, which has no text encoder.
 //!
-//! The original model ended in a classifier, whose weights give each class a direction in the embedding space. A table
-//! maps words to these directions, and a text is embedded as a bag of words. This finds objects by name, but not
-//! actions: word order and grammar have no effect.
+//! The model was trained with a classification layer, whose weights give each class a direction in the embedding
+//! space. A table maps words to these directions, and a text is embedded as a bag of words. This finds objects by name,
+//! but not actions: word order and grammar have no effect.
 
 mod table;
 
@@ -27,6 +27,7 @@ pub struct TextEmbedding {
     /// A unit vector in the space of the image embeddings. `None` if the text names no known object.
     pub embedding: Option<Vec<f32>>,
     /// Words that the model does not know, in lower case and in the text's order. They have no effect.
+    // RENAME: unknown_words
     pub unknown: Vec<String>,
     /// The colors that the text mentions, which are not part of the embedding. Each is a list of alternative color
     /// names.
@@ -59,6 +60,7 @@ pub fn common_words(text: &str) -> Vec<String> {
 }
 
 /// Embeds text with a word table.
+// RENAME: BagOfWordsEmbedder
 pub(crate) struct Words {
     table: Table,
     /// Projection to fewer dimensions, if the model has one.
@@ -75,7 +77,7 @@ impl Words {
     pub(crate) fn embed(&self, text: &str) -> Result<TextEmbedding, ApiError> {
         let words = split(text);
         let mut embedding = vec![0.0; self.table.dimension];
-        let mut unknown = Vec::new();
+        let mut unknown_words = Vec::new();
         let mut colors = Vec::new();
         let is_object = |word: &str| {
             self.longest_phrase(&[word.to_owned()])
@@ -96,13 +98,13 @@ impl Words {
                 self.table.add(word_vector, &mut embedding);
                 rest = &rest[length..];
             } else {
-                unknown.push(first.clone());
+                unknown_words.push(first.clone());
                 rest = others;
             }
         }
 
         let has_objects = embedding.iter().any(|x| *x != 0.0);
-        if !has_objects && colors.is_empty() && unknown.is_empty() {
+        if !has_objects && colors.is_empty() && unknown_words.is_empty() {
             return Err(empty_text_error());
         }
 
@@ -113,7 +115,7 @@ impl Words {
         let embedding = (has_objects && vector::normalize(&mut embedding, dimension).is_ok()).then_some(embedding);
         Ok(TextEmbedding {
             embedding,
-            unknown,
+            unknown: unknown_words,
             colors,
         })
     }
@@ -156,7 +158,7 @@ fn is_accent(c: char) -> bool {
     matches!(c, '\u{300}'..='\u{36f}')
 }
 
-/// Possible singulars of `phrase`, by English rules; the table has the exceptions.
+/// Returns the possible singular forms of `phrase`, by the regular English rules. Irregular plurals are in the table.
 fn singulars(phrase: &str) -> impl Iterator<Item = String> {
     const ENDINGS: [(&str, &str); 5] = [("s", ""), ("ies", "y"), ("ves", "f"), ("ves", "fe"), ("es", "")];
     let is_plural = phrase.ends_with('s') && !phrase.ends_with("ss");

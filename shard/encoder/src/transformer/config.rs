@@ -68,7 +68,7 @@ impl Config {
         };
 
         let read_section = |name: &str, heads| {
-            // Old CLIP configurations have both sections, and the first takes precedence.
+            // Old CLIP configurations have both `*_config_dict` and `*_config`. The former takes precedence.
             let sections = [
                 &file[format!("{name}_config_dict")],
                 &file[format!("{name}_config")],
@@ -85,9 +85,10 @@ impl Config {
             }
             .with_overrides(section)
         };
+        let vision_heads = 12;
         Ok(Self {
             architecture,
-            vision: read_section("vision", 12)?,
+            vision: read_section("vision", vision_heads)?,
             text: read_section("text", text_heads)?,
         })
     }
@@ -120,6 +121,7 @@ impl Hyperparameters {
     }
 
     /// Returns a description that is part of the vector space ID, so its format must never change.
+    // RENAME: canonical_string
     pub(super) fn canonical(&self, architecture: Architecture) -> String {
         format!(
             "{architecture:?};{};{:?};{:08x};",

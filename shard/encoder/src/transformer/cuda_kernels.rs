@@ -1,5 +1,5 @@
-//! Checks that every operator has a CUDA kernel, because ONNX Runtime silently runs the others on the CPU. The CUDA
-//! provider cannot be loaded without a driver, so the test searches its binary for mangled kernel names.
+//! Checks that every operator has a CUDA kernel, because ONNX Runtime silently runs an operator without one on the CPU.
+//! The CUDA provider cannot be loaded without a driver, so the test searches its binary for mangled kernel names.
 
 use std::collections::BTreeSet;
 
@@ -37,6 +37,7 @@ fn has_kernel(names: &[&[u8]], operator: &str, precision: Precision) -> bool {
         "BatchNormalization" => "BatchNorm",
         other => other,
     };
+    // In mangled C++ names, `E` ends a plain name, `ILb` starts a `bool` template argument, and `If` means `<float>`.
     let type_suffix = if precision == Precision::Float16 {
         "INS_9MLFloat16E"
     } else {

@@ -15,9 +15,9 @@ const MAX_INLINE_BYTES: usize = 1024;
 const OPSET: i64 = 20;
 const IR_VERSION: i64 = 9;
 /// The domain of ONNX Runtime's contrib operators.
-const RUNTIME_DOMAIN: &str = "com.microsoft";
+const CONTRIB_DOMAIN: &str = "com.microsoft";
 /// The contrib operators that Omma uses.
-const RUNTIME_OPERATORS: [&str; 4] = ["FastGelu", "MatMulIntegerToFloat", "MultiHeadAttention", "QuickGelu"];
+const CONTRIB_OPERATORS: [&str; 4] = ["FastGelu", "MatMulIntegerToFloat", "MultiHeadAttention", "QuickGelu"];
 
 /// A finished graph. ONNX Runtime copies both buffers when it creates a session.
 pub(crate) struct BuiltGraph {
@@ -89,8 +89,8 @@ impl GraphBuilder {
             outputs: vec![output.clone()],
             op_type: operator.to_owned(),
             attributes: attributes.into(),
-            domain: if RUNTIME_OPERATORS.contains(&operator) {
-                RUNTIME_DOMAIN
+            domain: if CONTRIB_OPERATORS.contains(&operator) {
+                CONTRIB_DOMAIN
             } else {
                 ""
             }
@@ -114,6 +114,7 @@ impl GraphBuilder {
         self.op("Slice", &[x, &start, &end, &axis])
     }
 
+    // RENAME: int_constant
     pub(super) fn integers(&mut self, values: &[i64]) -> Value {
         self.constant(
             onnx::INT64,
@@ -122,6 +123,7 @@ impl GraphBuilder {
         )
     }
 
+    // RENAME: float_constant
     pub(super) fn floats(&mut self, shape: &[usize], values: &[f32]) -> Value {
         if self.is_half {
             let mut halves = vec![f16::ZERO; values.len()];
@@ -177,7 +179,7 @@ impl GraphBuilder {
         self.graph.outputs.push(ValueInfo::floats(OUTPUT, &[None, None]));
         self.graph.name = "omma".to_owned();
 
-        let sets = [("", OPSET), (RUNTIME_DOMAIN, 1)];
+        let sets = [("", OPSET), (CONTRIB_DOMAIN, 1)];
         let opset_import = sets
             .map(|(domain, version)| onnx::OperatorSet {
                 domain: domain.to_owned(),

@@ -1,6 +1,7 @@
 //! The layers of a transformer (Vaswani et al. 2017), with normalization before attention and before the MLP.
 //!
-//! Tokens have the shape `[batch, tokens, width]`. Layers are named as in the model's file, without `.weight`.
+//! Activations have the shape `[batch, tokens, width]`. A layer's name is the name of its weight tensor in the
+//! checkpoint, without the suffix `.weight`.
 
 use super::config::{Activation, Architecture, Hyperparameters};
 use super::graph::{GraphBuilder, Value};
@@ -30,6 +31,7 @@ pub(super) const CLIP_BLOCK: BlockNames = BlockNames {
 
 /// Selects the tokens that the last block computes and returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: OutputTokens
 pub(super) enum Output {
     All,
     First,
@@ -37,6 +39,7 @@ pub(super) enum Output {
 }
 
 /// Builds the graph of one encoder.
+// RENAME: EncoderBuilder
 pub(super) struct Layers<'a> {
     pub graph: GraphBuilder,
     pub tensors: &'a Tensors,
@@ -78,6 +81,7 @@ impl<'a> Layers<'a> {
         Ok(self.graph.op(operator, &[&x, &tensor]))
     }
 
+    // RENAME: layer_norm
     pub(super) fn norm(&mut self, x: &Value, name: &str) -> Result<Value, BoxError> {
         let scale = self.weights(&format!("{name}.weight"))?;
         let bias = self.weights(&format!("{name}.bias"))?;
@@ -85,9 +89,9 @@ impl<'a> Layers<'a> {
         Ok(self.graph.op_with("LayerNormalization", &[x, &scale, &bias], [epsilon]))
     }
 
-    /// Prepares `x` as the input of the linear layer `name`. The result can be reused for other layers of the same
-    /// width.
-    fn operand(&mut self, x: &Value, name: &str) -> Result<Operand, BoxError> {
+    /// Prepares `x` as the input of the linear layer `name`, by quantizing it if the precision is 8 bits. The result can
+    /// be reused for other layers of the same width.
+    fn prepare_operand(&mut self, x: &Value, name: &str) -> Result<Operand, BoxError> {
         let [_, inputs] = self.tensors.shape(&format!("{name}.weight"))?;
         Ok(Operand::new(&mut self.graph, x, inputs, self.precision))
     }
@@ -123,7 +127,7 @@ impl<'a> Layers<'a> {
         };
         let [first, second] = names.map(|layer| format!("{name}.{layer}"));
 
-        let x = self.operand(x, &first)?;
+        let x = self.prepare_operand(x, &first)?;
         let x = self.linear(&x, &first)?;
         let [_, width] = self.tensors.shape(&format!("{second}.weight"))?;
         let x = match self.config.activation {
@@ -134,13 +138,14 @@ impl<'a> Layers<'a> {
                 .op_with("QuickGelu", &[&x], [Attribute::float("alpha", 1.702)]),
             Activation::SwiGlu => {
                 let [gate, x] = [0, width as i64].map(|from| self.graph.slice(&x, -1, from, from + width as i64));
+                // QuickGelu computes `x * sigmoid(alpha * x)`, so an alpha of 1 gives SiLU.
                 let gate = self
                     .graph
                     .op_with("QuickGelu", &[&gate], [Attribute::float("alpha", 1.0)]);
                 self.graph.op("Mul", &[&gate, &x])
             }
         };
-        let x = self.operand(&x, &second)?;
+        let x = self.prepare_operand(&x, &second)?;
         self.linear(&x, &second)
     }
 
@@ -173,7 +178,7 @@ impl<'a> Layers<'a> {
         let [queries, keys, values, output_projection] = names.attention.map(name);
 
         let normed = self.norm(x, &name(names.norms[0]))?;
-        let all_tokens = self.operand(&normed, &keys)?;
+        let all_tokens = self.prepare_operand(&normed, &keys)?;
         let keys = self.linear(&all_tokens, &keys)?;
         let values = self.linear(&all_tokens, &values)?;
         let (x, query_tokens) = match output {
@@ -185,14 +190,14 @@ impl<'a> Layers<'a> {
                     (-1, i64::MAX)
                 };
                 let [x, normed] = [x, &normed].map(|tokens| self.graph.slice(tokens, 1, start, end));
-                (x, self.operand(&normed, &queries)?)
+                (x, self.prepare_operand(&normed, &queries)?)
             }
         };
         let queries = self.linear(&query_tokens, &queries)?;
 
         // The last token attends to all others, so it needs no causal mask.
         let attended = self.attend([&queries, &keys, &values], self.is_causal && output == Output::All);
-        let attended = self.operand(&attended, &output_projection)?;
+        let attended = self.prepare_operand(&attended, &output_projection)?;
         let attended = self.linear(&attended, &output_projection)?;
         let attended = self.apply_if_present("Mul", attended, &name("layer_scale1.lambda1"))?;
         let x = self.graph.op("Add", &[&x, &attended]);

@@ -10,6 +10,11 @@ pub(super) const INT64: i32 = 7;
 pub(super) const FLOAT16: i32 = 10;
 /// `TensorProto.DataLocation`.
 pub(super) const EXTERNAL: i32 = 1;
+// Values of `AttributeProto.AttributeType`.
+const ATTRIBUTE_FLOAT: i32 = 1;
+const ATTRIBUTE_INT: i32 = 2;
+const ATTRIBUTE_STRING: i32 = 3;
+const ATTRIBUTE_INTS: i32 = 7;
 
 #[derive(Clone, Message)]
 pub(super) struct Model {
@@ -136,7 +141,7 @@ impl Attribute {
     pub(super) fn float(name: &str, value: f32) -> Self {
         Self {
             name: name.to_owned(),
-            kind: 1,
+            kind: ATTRIBUTE_FLOAT,
             f: Some(value),
             ..Self::default()
         }
@@ -145,7 +150,7 @@ impl Attribute {
     pub(super) fn int(name: &str, value: i64) -> Self {
         Self {
             name: name.to_owned(),
-            kind: 2,
+            kind: ATTRIBUTE_INT,
             i: Some(value),
             ..Self::default()
         }
@@ -154,7 +159,7 @@ impl Attribute {
     pub(super) fn text(name: &str, value: &str) -> Self {
         Self {
             name: name.to_owned(),
-            kind: 3,
+            kind: ATTRIBUTE_STRING,
             s: Some(value.to_owned()),
             ..Self::default()
         }
@@ -163,7 +168,7 @@ impl Attribute {
     pub(super) fn ints(name: &str, values: &[i64]) -> Self {
         Self {
             name: name.to_owned(),
-            kind: 7,
+            kind: ATTRIBUTE_INTS,
             ints: values.to_vec(),
             ..Self::default()
         }

@@ -7,8 +7,8 @@
 //! Tokens have outlier channels as well. Both activations and weights are therefore first multiplied by an orthogonal
 //! matrix, which spreads each channel over its neighbors (Hadamard rotation, Ashkboos et al. 2024).
 //!
-//! The runtime's `MatMulNBits`, with a scale for each block of channels, is slower than floats on processors without
-//! VNNI.
+//! ONNX Runtime's blockwise quantization (`MatMulNBits`) is not used, because it is slower than floats on CPUs without
+//! VNNI instructions.
 
 use std::str::FromStr;
 
@@ -16,15 +16,15 @@ use super::graph::{GraphBuilder, Value};
 use super::onnx;
 
 /// Largest quantized weight, and largest quantized activation before [`ZERO_POINT`] is added.
-const MAX_INTEGER: f32 = 127.0;
+const MAX_QUANTIZED: f32 = 127.0;
 const ZERO_POINT: u8 = 128;
 /// The number of channels that are rotated together. Larger blocks are slower, and gain little accuracy.
-const BLOCK: usize = 16;
+const BLOCK_SIZE: usize = 16;
 
 /// The numeric precision in which a safetensors model runs. All precisions share the same vector space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precision {
-    /// 32-bit floats, as published.
+    /// 32-bit floats, without quantization.
     Float,
     /// 16-bit floats, for GPUs. A CPU only emulates them.
     Float16,
@@ -71,16 +71,16 @@ pub(super) enum Operand {
 impl Operand {
     /// Prepares `x`, whose tokens have `inputs` channels.
     pub(super) fn new(graph: &mut GraphBuilder, x: &Value, inputs: usize, precision: Precision) -> Self {
-        if precision != Precision::Int8 || !inputs.is_multiple_of(BLOCK) {
+        if precision != Precision::Int8 || !inputs.is_multiple_of(BLOCK_SIZE) {
             return Self::Floats(x.clone());
         }
 
-        let identity: Vec<f32> = (0..BLOCK * BLOCK)
-            .map(|index| f32::from(index / BLOCK == index % BLOCK))
+        let identity: Vec<f32> = (0..BLOCK_SIZE * BLOCK_SIZE)
+            .map(|index| f32::from(index / BLOCK_SIZE == index % BLOCK_SIZE))
             .collect();
-        let rotation = graph.floats(&[BLOCK, BLOCK], &rotate(&identity));
+        let rotation = graph.floats(&[BLOCK_SIZE, BLOCK_SIZE], &rotate(&identity));
         let shape = graph.op("Shape", &[x]);
-        let blocks = graph.reshape(x, &[-1, BLOCK as i64]);
+        let blocks = graph.reshape(x, &[-1, BLOCK_SIZE as i64]);
         let blocks = graph.op("MatMul", &[&blocks, &rotation]);
         let x = &graph.op("Reshape", &[&blocks, &shape]);
 
@@ -88,7 +88,7 @@ impl Operand {
         let last_axis = graph.integers(&[-1]);
         let max_abs = graph.op("ReduceMax", &[&absolute, &last_axis]);
         // The epsilon prevents a division by zero for an all-zero token.
-        let [epsilon, step, one] = [1e-12, 1.0 / MAX_INTEGER, 1.0].map(|value| graph.floats(&[], &[value]));
+        let [epsilon, step, one] = [1e-12, 1.0 / MAX_QUANTIZED, 1.0].map(|value| graph.floats(&[], &[value]));
         let max_abs = graph.op("Max", &[&max_abs, &epsilon]);
         let scales = graph.op("Mul", &[&max_abs, &step]);
         let scaled = graph.op("Div", &[x, &scales]);
@@ -119,17 +119,17 @@ impl Operand {
 
 /// Multiplies each block of numbers with the orthogonal Hadamard matrix (fast Walsh-Hadamard transform).
 fn rotate(values: &[f32]) -> Vec<f32> {
-    let butterflies = |x: [f32; BLOCK]| {
-        let mut y = [0.0; BLOCK];
-        for i in 0..BLOCK / 2 {
-            y[2 * i] = x[i] + x[i + BLOCK / 2];
-            y[2 * i + 1] = x[i] - x[i + BLOCK / 2];
+    let butterflies = |x: [f32; BLOCK_SIZE]| {
+        let mut y = [0.0; BLOCK_SIZE];
+        for i in 0..BLOCK_SIZE / 2 {
+            y[2 * i] = x[i] + x[i + BLOCK_SIZE / 2];
+            y[2 * i + 1] = x[i] - x[i + BLOCK_SIZE / 2];
         }
         y
     };
-    let mut result: Vec<f32> = values.iter().map(|n| n / (BLOCK as f32).sqrt()).collect();
+    let mut result: Vec<f32> = values.iter().map(|n| n / (BLOCK_SIZE as f32).sqrt()).collect();
     for block in result.as_chunks_mut().0 {
-        *block = (0..BLOCK.ilog2()).fold(*block, |x, _| butterflies(x));
+        *block = (0..BLOCK_SIZE.ilog2()).fold(*block, |x, _| butterflies(x));
     }
     result
 }
@@ -139,9 +139,9 @@ fn rotate(values: &[f32]) -> Vec<f32> {
 /// Without VNNI, the CPU adds adjacent products in saturating 16-bit arithmetic. The scale therefore also limits the
 /// sum of each pair of weights. After rounding, that sum is at most 128, and 128 × 255 fits in 16 bits.
 fn quantize(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
-    // Adding this rounds a small float to an integer, which is then in its lowest bits. Unlike `round`, it is
-    // vectorized.
-    const ROUND: f32 = 12_582_912.0;
+    // Adding 1.5 * 2^23 to a small float leaves the rounded integer in the lowest bits of the mantissa. The compiler
+    // can vectorize this addition, but not `f32::round`.
+    const ROUNDING_BIAS: f32 = 12_582_912.0;
     let mut bytes = Vec::with_capacity(weights.values.len());
     let mut scales = Vec::new();
     for row in weights.values.chunks_exact(weights.inputs).map(rotate) {
@@ -155,9 +155,9 @@ fn quantize(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
         let max_abs = f32::from_bits(pair_maxima.fold(0, u32::max)).max(1e-30);
         bytes.extend(
             row.iter()
-                .map(|n| (n * (MAX_INTEGER / max_abs) + ROUND).to_bits() as u8),
+                .map(|n| (n * (MAX_QUANTIZED / max_abs) + ROUNDING_BIAS).to_bits() as u8),
         );
-        scales.push(max_abs / MAX_INTEGER);
+        scales.push(max_abs / MAX_QUANTIZED);
     }
     (bytes, scales)
 }
@@ -165,10 +165,10 @@ fn quantize(weights: &Matrix<'_>) -> (Vec<u8>, Vec<f32>) {
 /// Swaps rows and columns of a matrix with `columns` columns.
 fn transpose<T: Copy + Default>(matrix: &[T], columns: usize) -> Vec<T> {
     // The number of rows that are processed together, so that they stay in the CPU cache.
-    const BAND: usize = 32;
+    const BAND_ROWS: usize = 32;
     let rows = matrix.len() / columns;
     let mut result = vec![T::default(); matrix.len()];
-    for (band, first) in matrix.chunks(BAND * columns).zip((0..).step_by(BAND)) {
+    for (band, first) in matrix.chunks(BAND_ROWS * columns).zip((0..).step_by(BAND_ROWS)) {
         let end = first + band.len() / columns;
         for (column, output) in result.chunks_exact_mut(rows).enumerate() {
             for (row, value) in output[first..end].iter_mut().enumerate() {
@@ -230,8 +230,8 @@ mod tests {
 
     #[test]
     fn one_large_channel_does_not_erase_the_others() {
-        // Without the rotation, 1 is less than half a step, and the product is 0.
-        let ones: Vec<f32> = (0..32).map(|index| f32::from(index >= BLOCK)).collect();
+        // Without the rotation, the outlier of 300 would make the quantization step so large that each 1 rounds to 0.
+        let ones: Vec<f32> = (0..32).map(|index| f32::from(index >= BLOCK_SIZE)).collect();
         let product = product(
             [&[300.0][..], &ones[1..]].concat(),
             &Matrix {

@@ -86,7 +86,7 @@ fn file_names(folder: &Path) -> Result<Option<BTreeSet<String>>, BoxError> {
 }
 
 impl Tensors {
-    /// Reads the headers of the model in `folder`; `None` if it has no such files.
+    /// Reads the headers of the model in `folder`. Returns `None` if the folder has no safetensors files.
     pub(super) fn open(folder: &Path) -> Result<Option<Self>, BoxError> {
         let Some(names) = file_names(folder)? else {
             return Ok(None);
@@ -147,6 +147,7 @@ impl Tensors {
     }
 
     /// Returns the total number of values in the tensors that `is_used` selects.
+    // RENAME: count_values
     pub(super) fn count(&self, is_used: impl Fn(&str) -> bool) -> u64 {
         let tensors = self
             .0
@@ -198,6 +199,7 @@ impl Tensors {
     }
 
     /// Reads one row of a matrix.
+    // RENAME: read_row
     pub(super) fn row(&self, name: &str, row: usize) -> Result<Vec<f32>, BoxError> {
         let (tensor, element_size) = self.float_tensor(name)?;
         let [rows, columns] = self.shape(name)?;

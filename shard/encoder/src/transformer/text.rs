@@ -12,9 +12,11 @@ use super::layers::{CLIP_BLOCK, Layers, Output};
 use super::quantize::Operand;
 use crate::error::BoxError;
 
+// RENAME: TOKEN_EMBEDDINGS
 pub(super) const TOKENS: &str = "text_model.embeddings.token_embedding.weight";
-const POSITIONS: &str = "text_model.embeddings.position_embedding.weight";
+const POSITION_EMBEDDINGS: &str = "text_model.embeddings.position_embedding.weight";
 
+// RENAME: build_graph
 pub(super) fn graph(mut layers: Layers<'_>, architecture: Architecture) -> Result<BuiltGraph, BoxError> {
     let is_clip = architecture == Architecture::Clip;
     let [_, width] = layers.tensors.shape(TOKENS)?;
@@ -33,15 +35,20 @@ pub(crate) struct TokenTable(pub(crate) Arc<Transformer>);
 
 impl TokenTable {
     /// Returns the maximum number of tokens in a text.
+    // RENAME: max_tokens
     pub(crate) fn positions(&self) -> Result<usize, BoxError> {
-        self.0.tensors.shape(POSITIONS).map(|[positions, _]| positions)
+        self.0
+            .tensors
+            .shape(POSITION_EMBEDDINGS)
+            .map(|[positions, _]| positions)
     }
 
     /// Returns the shape and the values of the input tensor. `mask` is 0 for padding. Blocks.
+    // RENAME: input_tensor
     pub(crate) fn input(&self, ids: &[i64], mask: &[i64]) -> Result<([usize; 3], Vec<f32>), BoxError> {
         // CLIP's output is taken from the end token, and SigLIP's from the last padding token.
         let reads_padding = self.0.architecture() == Architecture::Siglip;
-        let tokens = if reads_padding {
+        let token_count = if reads_padding {
             ids.len()
         } else {
             mask.iter().take_while(|mask| **mask == 1).count()
@@ -49,11 +56,11 @@ impl TokenTable {
 
         let tensors = &self.0.tensors;
         let mut values = Vec::new();
-        for (position, id) in ids.iter().take(tokens).enumerate() {
+        for (position, id) in ids.iter().take(token_count).enumerate() {
             let token = tensors.row(TOKENS, usize::try_from(*id)?)?;
-            let position = tensors.row(POSITIONS, position)?;
+            let position = tensors.row(POSITION_EMBEDDINGS, position)?;
             values.extend(token.iter().zip(position).map(|(token, position)| token + position));
         }
-        Ok(([1, tokens, values.len() / tokens.max(1)], values))
+        Ok(([1, token_count, values.len() / token_count.max(1)], values))
     }
 }

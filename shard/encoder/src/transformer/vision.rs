@@ -43,6 +43,7 @@ const DINO_EMBEDDING: EmbeddingNames = EmbeddingNames {
 };
 
 /// Builds the graph for images of `size`, given as height and width.
+// RENAME: build_graph
 pub(super) fn graph(
     mut layers: Layers<'_>,
     architecture: Architecture,
@@ -80,20 +81,24 @@ impl Layers<'_> {
             .graph
             .input("pixel_values", &[None, Some(3), Some(height), Some(width)]);
         let kernel = format!("{}.weight", names.patches);
-        let [channels, _, patch, _] = self.tensors.shape(&kernel)?;
-        let rows = height / patch;
-        let columns = width / patch;
-        let inputs = 3 * patch * patch;
+        let [channels, _, patch_size, _] = self.tensors.shape(&kernel)?;
+        let rows = height / patch_size;
+        let columns = width / patch_size;
+        let inputs = 3 * patch_size * patch_size;
 
+        // Drop the pixels that do not fill a whole patch.
         for (axis, side) in [(2, height), (3, width)]
             .into_iter()
-            .filter(|(_, side)| side % patch != 0)
+            .filter(|(_, side)| side % patch_size != 0)
         {
-            x = self.graph.slice(&x, axis, 0, (side - side % patch) as i64);
+            x = self.graph.slice(&x, axis, 0, (side - side % patch_size) as i64);
         }
-        let x = self
-            .graph
-            .reshape(&x, &[0, 3, rows, patch, columns, patch].map(|side| side as i64));
+
+        // Rearrange to `[batch, patches, 3 * patch * patch]`. In an ONNX shape, 0 keeps a dimension and -1 infers it.
+        let x = self.graph.reshape(
+            &x,
+            &[0, 3, rows, patch_size, columns, patch_size].map(|side| side as i64),
+        );
         let x = self.graph.transpose(&x, &[0, 2, 4, 1, 3, 5]);
         let x = self.graph.reshape(&x, &[0, -1, inputs as i64]);
 

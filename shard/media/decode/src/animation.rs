@@ -8,13 +8,13 @@ use image::codecs::webp::WebPDecoder;
 use image::{AnimationDecoder, Frames, ImageDecoder, Limits, RgbImage, RgbaImage};
 
 use super::background::flatten_alpha;
+use super::channel_range::channel_range;
 use super::decode::WORKING_MEMORY;
 use super::decoders::{png, webp};
 use super::format::Format;
-use super::spread::spread;
 
-/// The channel range from which a frame counts as having visible content. A third of the way into a fade-in, the model
-/// already recognizes the whole image.
+/// A frame has visible content if the values of some color channel span at least this range. A fade-in reaches it after
+/// about a third of its duration, which is enough for the model to recognize the image.
 const MIN_CONTRAST: u8 = 96;
 /// The maximum number of frames that are examined.
 const MAX_FRAMES: usize = 500;
@@ -63,7 +63,8 @@ fn best_frame(first: RgbImage, frames: impl Iterator<Item = RgbaImage>) -> RgbIm
 }
 
 fn contrast(frame: &RgbImage) -> u8 {
-    spread(frame.as_raw(), MIN_CONTRAST).0
+    let (range, _) = channel_range(frame.as_raw(), MIN_CONTRAST);
+    range
 }
 
 /// Returns an iterator over all frames, each composited onto the canvas of `area` pixels.
@@ -72,12 +73,13 @@ fn decode_frames(format: Format, file: &[u8], area: u64) -> Option<Frames<'_>> {
     match format {
         Format::Gif => {
             let mut decoder = GifDecoder::new(Cursor::new(file)).ok()?;
-            // Bounds the memory for frames that declare a larger size than the canvas.
+            // Allow three RGBA frames. This bounds the memory for frames that declare a larger size than the canvas.
             limits.max_alloc = Some(area * 12);
             decoder.set_limits(limits).ok()?;
             Some(decoder.into_frames())
         }
         Format::Png => {
+            // Allow five RGBA frames.
             limits.max_alloc = Some(WORKING_MEMORY + area * 20);
             let decoder = PngDecoder::with_limits(Cursor::new(png::without_metadata(file).0), limits).ok()?;
             Some(decoder.apng().ok()?.into_frames())

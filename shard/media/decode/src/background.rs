@@ -3,13 +3,13 @@
 use image::{RgbImage, RgbaImage};
 
 const WHITE: u8 = 255;
-/// The background for white drawings, which would vanish on white. On this gray, the model recognizes the same shapes
-/// as in black drawings on white and in white drawings on black.
+/// The background for white drawings, which would vanish on white. The model recognizes a white shape on this gray as
+/// well as it recognizes a black shape on white.
 const GRAY: u8 = 128;
 /// The smallest difference from white that is visible, and also the smallest alpha at which a pixel counts as drawn.
-const MIN_VISIBLE: u32 = 32;
+const VISIBILITY_THRESHOLD: u32 = 32;
 /// A drawing counts as white if fewer than one in this many drawn pixels would be visible on white.
-const DRAWN_PER_VISIBLE: usize = 64;
+const DRAWN_PIXELS_PER_VISIBLE_PIXEL: usize = 64;
 
 /// Composites `image` onto a white or gray background. Opaque pixels stay unchanged.
 pub(super) fn flatten_alpha(image: &RgbaImage) -> RgbImage {
@@ -35,10 +35,10 @@ fn is_white_drawing(pixels: &[[u8; 4]]) -> bool {
     for [r, g, b, alpha] in pixels {
         let distance_from_white = 255 - u32::from(*r.min(g).min(b));
         let alpha = u32::from(*alpha);
-        drawn_count += usize::from(alpha >= MIN_VISIBLE);
-        visible_count += usize::from(distance_from_white * alpha >= MIN_VISIBLE * 255);
+        drawn_count += usize::from(alpha >= VISIBILITY_THRESHOLD);
+        visible_count += usize::from(distance_from_white * alpha >= VISIBILITY_THRESHOLD * 255);
     }
-    visible_count * DRAWN_PER_VISIBLE < drawn_count
+    visible_count * DRAWN_PIXELS_PER_VISIBLE_PIXEL < drawn_count
 }
 
 #[cfg(test)]

@@ -43,11 +43,12 @@ impl SrgbConversion {
         const HLG: u8 = 18;
 
         let hdr = |transfer| Some(Self::Hdr(Box::new(ToneMap::new(transfer, primaries == BT_2020))));
+        let is_gray = false;
         match (primaries, transfer) {
             (_, PQ) => hdr(Transfer::Pq),
             (_, HLG) => hdr(Transfer::Hlg),
-            (BT_2020, _) => Self::from_parsed_profile(ColorProfile::new_bt2020(), false),
-            (DISPLAY_P3, _) => Self::from_parsed_profile(ColorProfile::new_display_p3(), false),
+            (BT_2020, _) => Self::from_parsed_profile(ColorProfile::new_bt2020(), is_gray),
+            (DISPLAY_P3, _) => Self::from_parsed_profile(ColorProfile::new_display_p3(), is_gray),
             _ => None,
         }
     }

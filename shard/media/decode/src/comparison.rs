@@ -1,4 +1,6 @@
-//! Compares a copy with the file that is kept, at full resolution.
+//! Compares two duplicate files at full resolution, as the last check before one of them is deleted.
+//!
+//! `copy` is the file that would be deleted, and `kept` is the file that stays.
 
 use omma_forensics::{Tolerance, downscale, first_difference, may_be_upscaled};
 use omma_resize::Pixels;
@@ -11,7 +13,8 @@ use crate::metadata::evidence::view;
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
 const ASSUMED_QUALITY: u8 = 60;
-/// Pages of text must match as if they had at least this quality. At a lower one, a changed digit could pass for noise.
+/// For pages of text, the tolerance is computed from at least this JPEG quality. A lower quality would tolerate so much
+/// noise that a changed digit could be missed.
 const MIN_TEXT_QUALITY: u8 = 50;
 
 /// The result of comparing a copy with the file that is kept.
@@ -27,7 +30,8 @@ pub struct Comparison {
 
 /// Compares two images after scaling the larger one to the size of the smaller one.
 ///
-/// Only the compression of the copy is tolerated. If the kept file is too heavily compressed to reproduce the copy, they differ.
+/// The tolerance depends only on the compression of the copy. If the kept file is much more heavily compressed, the
+/// images are reported as different, because deleting the copy would lose detail.
 pub(crate) fn compare([mut copy, mut kept]: [DecodedImage; 2]) -> Result<Comparison, String> {
     for image in [&mut copy, &mut kept] {
         if let Some(conversion) = &image.color_conversion {
@@ -40,7 +44,7 @@ pub(crate) fn compare([mut copy, mut kept]: [DecodedImage; 2]) -> Result<Compari
     by_size.sort_by_key(|image| area(image.pixels.dimensions()));
     let [small, large] = by_size.map(|image| view(&image.pixels));
     let small_quality = jpeg_quality(&by_size[0].metadata);
-    // The noise of another lossy format must not be mistaken for detail.
+    // Assume a quality for lossy formats other than JPEG too, so that their compression noise does not count as detail.
     let large_quality = lossy_quality(&by_size[1].metadata);
 
     let is_resized = copy.pixels.dimensions() != kept.pixels.dimensions();

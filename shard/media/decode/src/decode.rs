@@ -1,8 +1,9 @@
 //! Dispatches a file to the decoder for its format, and enforces the limits that all formats share.
 //!
 //! The declared size is checked before any pixel is decoded, and a large JPEG is decoded at a reduced size. 16-bit
-//! samples become 8-bit; gray, palette and CMYK become RGB. The conversion to sRGB is returned, not applied.
-//! Transparent pixels get a background, and an animation is represented by its first frame with visible content.
+//! samples become 8-bit; gray, palette and CMYK become RGB. Colors stay in the file's color space, and the caller gets
+//! the conversion to sRGB. Transparent pixels get a background, and an animation is represented by its first frame with
+//! visible content.
 
 use std::io::Cursor;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,6 +22,7 @@ use super::format::{Format, detect_format};
 use super::metadata::{self, FileMetadata};
 
 /// The bytes that a decoder may need in addition to the pixels, for tables, row buffers and metadata.
+// RENAME: WORKING_MEMORY_BYTES
 pub(super) const WORKING_MEMORY: u64 = 64 << 20;
 
 /// An upper bound on the bytes per pixel that decoding a common image needs.
@@ -59,6 +61,7 @@ pub struct DecodeRequest<'a> {
     pub page: u32,
     /// Called with the number of bytes that decoding needs, before they are allocated. Each call replaces the previous
     /// reservation.
+    // RENAME: reserve_memory
     pub reserve: &'a mut dyn FnMut(u64) -> Result<(), DecodeError>,
 }
 
@@ -66,7 +69,7 @@ impl DecodeRequest<'_> {
     /// Decodes `file`, whose format is detected from its content. A panic in a decoder becomes an error.
     ///
     /// # Errors
-    /// Fails if the file is damaged, unsupported or too large, or if `reserve` fails.
+    /// Fails if the file is damaged, unsupported or too large, or if `reserve_memory` fails.
     pub fn run(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
         self.run_inner(file, false)
     }
@@ -77,11 +80,12 @@ impl DecodeRequest<'_> {
     ///
     /// # Errors
     /// Fails in the same cases as [`DecodeRequest::run`].
+    // RENAME: run_with_forensics
     pub fn run_with_evidence(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
         self.run_inner(file, true)
     }
 
-    fn run_inner(mut self, file: &[u8], collect_evidence: bool) -> Result<DecodedImage, DecodeError> {
+    fn run_inner(mut self, file: &[u8], with_forensics: bool) -> Result<DecodedImage, DecodeError> {
         let format = detect_format(file)?;
         // After a panic, nothing that the closure may have left inconsistent is used again.
         let decoded = catch_panic(|| self.decode(format, file));
@@ -94,12 +98,13 @@ impl DecodeRequest<'_> {
             Some(reduction) => reduction.full_size,
             None => decoded.pixels.dimensions(),
         };
-        let upright_size = Extent::new(full_size, 1, decoded.orientation).size;
+        let divisor = 1;
+        let upright_size = Extent::new(full_size, divisor, decoded.orientation).size;
 
         // Malformed metadata must not make the whole image fail.
         let exif = decoded.exif.as_deref();
         let mut metadata = catch_panic(|| metadata::read(file, format, upright_size, exif)).unwrap_or_default();
-        if collect_evidence {
+        if with_forensics {
             let evidence = catch_panic(|| metadata::evidence::collect(file, format, &decoded, &metadata));
             metadata.extend(evidence.unwrap_or_default());
         }
@@ -133,7 +138,8 @@ impl DecodeRequest<'_> {
     fn decode_bmp(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         let format = Format::Bmp;
         let decoder = codecs::bmp::BmpDecoder::new(Cursor::new(file)).map_err(|e| map_image_error(format, e))?;
-        self.read_pixels(format, decoder, 0)
+        let extra_bytes = 0;
+        self.read_pixels(format, decoder, extra_bytes)
     }
 
     fn decode_png(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
@@ -157,7 +163,7 @@ impl DecodeRequest<'_> {
         let mut decoded = self.read_pixels(format, decoder, extra_bytes)?;
         decoded.color_conversion = color_conversion;
 
-        // The stripped copy is not part of the reservation for the remaining frames.
+        // Free the stripped copy before decoding more frames, because the memory reservation does not cover it.
         drop(stripped);
         Ok(select_frame(decoded, is_animated, format, file))
     }
@@ -183,7 +189,8 @@ impl DecodeRequest<'_> {
         let format = Format::WebP;
         let decoder = codecs::webp::WebPDecoder::new(Cursor::new(file)).map_err(|e| map_image_error(format, e))?;
         let canvas = decoder.dimensions();
-        if let Some((width, height)) = webp::oversized_frame(file, canvas, 1) {
+        let max_frames = 1;
+        if let Some((width, height)) = webp::oversized_frame(file, canvas, max_frames) {
             let (canvas_width, canvas_height) = canvas;
             let reason =
                 format!("a frame of {width} x {height} pixels is on a canvas of {canvas_width} x {canvas_height}");
@@ -263,8 +270,8 @@ impl DecodeRequest<'_> {
         self.check_size(format, decoder.dimensions())?;
         let map_error = |e| map_image_error(format, e);
 
-        // The output size is checked against a clone. The decoder gets the full limit, because the TIFF decoder
-        // subtracts its output itself.
+        // `Limits::reserve` lowers the limit, so the output size is checked on a clone. The decoder needs the full limit,
+        // because the TIFF decoder subtracts the output size itself.
         let mut limits = Limits::default();
         limits.max_alloc = Some(self.max_pixels.saturating_mul(4).saturating_add(WORKING_MEMORY));
         limits.clone().reserve(decoder.total_bytes()).map_err(map_error)?;
@@ -371,7 +378,7 @@ pub(super) struct DecoderOutput {
     pub(super) exif: Option<Vec<u8>>,
     /// Format-specific metadata that the generic parsers cannot find.
     pub(super) metadata: FileMetadata,
-    /// Values for the attribute `traits`: properties of the file that `pixels` does not show, such as transparency.
+    /// Values for the file attribute `traits`, which lists features that are lost in `pixels`, such as transparency.
     pub(super) traits: Vec<&'static str>,
 }
 

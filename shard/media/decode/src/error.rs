@@ -22,7 +22,7 @@ pub enum DecodeError {
         /// The limit and its value, if one specific limit was exceeded.
         limit: Option<(Limit, u64)>,
     },
-    /// Returned by [`DecodeRequest::reserve`](crate::DecodeRequest::reserve) to stop before the pixels are decoded.
+    /// Returned by [`crate::DecodeRequest::reserve_memory`] to stop before the pixels are decoded.
     #[error("decoding was cancelled")]
     Cancelled,
 }

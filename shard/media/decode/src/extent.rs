@@ -1,7 +1,8 @@
-//! Maps a full-size image onto the pixels of its reduced decoding.
+//! Describes where an image lies within its pixels after it was decoded at a reduced size.
 //!
-//! If a side is not a multiple of the divisor, the image covers the last pixel of a row or column only partly. Rotation
-//! can move that pixel to the start. This matters because a shift by a quarter of a pixel already changes embeddings.
+//! For example, a width of 10 decoded at a quarter of the size gives 3 pixels, of which the image covers only 2.5.
+//! Rotating or flipping can move the partly covered pixel to the start, so that the image begins at 0.5. This matters
+//! because a shift by a quarter of a pixel already changes embeddings.
 
 use image::metadata::Orientation;
 
@@ -9,6 +10,7 @@ use image::metadata::Orientation;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Extent {
     /// Width and height of the full image.
+    // RENAME: full_size
     pub size: (u32, u32),
     /// The factor by which both sides were divided.
     pub divisor: u32,
@@ -21,20 +23,24 @@ impl Extent {
     /// applying `orientation`.
     pub fn new((width, height): (u32, u32), divisor: u32, orientation: Orientation) -> Self {
         let uncovered = |side: u32| f64::from(side.div_ceil(divisor)) - f64::from(side) / f64::from(divisor);
-        let right = uncovered(width);
-        let below = uncovered(height);
+        let right_gap = uncovered(width);
+        let bottom_gap = uncovered(height);
 
-        let (size, start) = match orientation {
+        let (full_size, start) = match orientation {
             Orientation::NoTransforms => ((width, height), (0.0, 0.0)),
-            Orientation::FlipHorizontal => ((width, height), (right, 0.0)),
-            Orientation::FlipVertical => ((width, height), (0.0, below)),
-            Orientation::Rotate180 => ((width, height), (right, below)),
-            Orientation::Rotate90 => ((height, width), (below, 0.0)),
-            Orientation::Rotate270 => ((height, width), (0.0, right)),
+            Orientation::FlipHorizontal => ((width, height), (right_gap, 0.0)),
+            Orientation::FlipVertical => ((width, height), (0.0, bottom_gap)),
+            Orientation::Rotate180 => ((width, height), (right_gap, bottom_gap)),
+            Orientation::Rotate90 => ((height, width), (bottom_gap, 0.0)),
+            Orientation::Rotate270 => ((height, width), (0.0, right_gap)),
             Orientation::Rotate90FlipH => ((height, width), (0.0, 0.0)),
-            Orientation::Rotate270FlipH => ((height, width), (below, right)),
+            Orientation::Rotate270FlipH => ((height, width), (bottom_gap, right_gap)),
         };
-        Self { size, divisor, start }
+        Self {
+            size: full_size,
+            divisor,
+            start,
+        }
     }
 }
 
@@ -44,7 +50,8 @@ mod tests {
 
     use super::*;
 
-    /// 10 x 7 pixels at a quarter of the size become 3 x 2: the last column lacks a half, the last row a quarter.
+    /// 10 x 7 pixels at a quarter of the size become 3 x 2. Half of the last column and a quarter of the last row are
+    /// not covered by the image.
     #[test]
     fn partly_covered_pixels_rotate_with_the_image() {
         let edge_flags = image::GrayImage::from_fn(3, 2, |x, y| Luma([(x == 2) as u8 + 2 * (y == 1) as u8]));
@@ -54,7 +61,7 @@ mod tests {
             rotated.apply_orientation(orientation);
             let rotated = rotated.into_luma8();
             let uncovered = |value: u8| [0.0, 0.5, 0.25, 0.75][usize::from(value)];
-            // The first pixel may lack a part along one side or both.
+            // The top left pixel may be partly uncovered in x, in y, or in both.
             let first = rotated.get_pixel(0, 0)[0];
             let right = rotated.get_pixel(1, 0)[0];
             let below = rotated.get_pixel(0, 1)[0];

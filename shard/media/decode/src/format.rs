@@ -1,7 +1,7 @@
 //! Detects the format of an image from its first bytes. File names and media types are ignored, since they are often
 //! wrong.
 
-use self::Purpose::{Both, Decoding, Sniffing};
+use self::DetectionMode::{Both, Decoding, Sniffing};
 use super::decoders::{raw, svg};
 use super::error::{DecodeError, unsupported};
 
@@ -48,22 +48,22 @@ impl Format {
     }
 }
 
-/// The format, or the name of one that cannot be decoded.
-type Detected = Result<Format, &'static str>;
+/// A supported format, or the name of an unsupported format.
+type DetectedFormat = Result<Format, &'static str>;
 
 /// Which kind of detection a signature is valid for.
 ///
 /// [`detect_format`] gets bytes that are meant to be an image, so short signatures are enough. [`sniff`] gets arbitrary
 /// files, and must not mistake text or an accidental match for an image.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
+enum DetectionMode {
     Both,
     Decoding,
     Sniffing,
 }
 
 /// The magic numbers of known formats.
-const SIGNATURES: &[(&[u8], Detected, Purpose)] = &[
+const SIGNATURES: &[(&[u8], DetectedFormat, DetectionMode)] = &[
     (b"\xFF\xD8\xFF", Ok(Format::Jpeg), Both),
     (b"\x89PNG\r\n\x1A\n", Ok(Format::Png), Both),
     (b"GIF87a", Ok(Format::Gif), Both),
@@ -100,7 +100,7 @@ const SIGNATURES: &[(&[u8], Detected, Purpose)] = &[
 ];
 
 /// The brands of the ISO base media file format that denote images, most specific first. Most other brands are videos.
-const BRANDS: &[(&[&[u8; 4]], Detected, Purpose)] = &[
+const BRANDS: &[(&[&[u8; 4]], DetectedFormat, DetectionMode)] = &[
     (&[b"avif", b"avis"], Ok(Format::Avif), Both),
     (
         &[b"heic", b"heix", b"heim", b"heis", b"hevc", b"hevx"],
@@ -120,6 +120,7 @@ pub const SNIFFED_BYTES: usize = 132;
 
 /// The classification of an image file by its first bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: SniffResult
 pub enum Sniffed {
     /// An image that is worth decoding; it may still be damaged, or of a variant that is not supported.
     Supported,
@@ -135,16 +136,16 @@ pub fn sniff(start: &[u8]) -> Option<Sniffed> {
     let detected = if is_dicom(start) {
         Ok(Format::Dicom)
     } else if start.get(4..8) == Some(b"ftyp") {
-        by_brand(start.get(8..12)?, Sniffing)?
+        detect_by_brand(start.get(8..12)?, Sniffing)?
     } else if is_bmp || is_webp(start) {
         return Some(Sniffed::Supported);
     } else {
-        by_signature(start, Sniffing)?
+        detect_by_signature(start, Sniffing)?
     };
     Some(detected.map_or_else(Sniffed::Unsupported, |_| Sniffed::Supported))
 }
 
-/// Returns the format of `image`, or an error if it is unknown or not supported.
+/// Returns the format of `file`, or an error if it is unknown or not supported.
 pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
     // DICOM comes first, because its preamble may contain the signature of any other format.
     if is_dicom(file) {
@@ -160,36 +161,37 @@ pub(super) fn detect_format(file: &[u8]) -> Result<Format, DecodeError> {
         return Ok(Format::Svg);
     }
 
-    let signature_match = by_signature(file, Decoding);
+    let signature_match = detect_by_signature(file, Decoding);
     let unknown = "the bytes are not an image of a known format; JPEG, PNG, GIF, WebP, HEIC, AVIF, JPEG XL, BMP, \
                    TIFF, DICOM, PDF, SVG and raw files of cameras are accepted";
     let format = signature_match
-        .or_else(|| by_ftyp_box(file))
+        .or_else(|| detect_by_ftyp_box(file))
         .ok_or_else(|| DecodeError::Invalid(unknown.to_owned()))?;
     format.map_err(unsupported)
 }
 
 /// Detects the format from the `ftyp` box, which lists the major brand, its version, and the compatible brands.
-fn by_ftyp_box(file: &[u8]) -> Option<Detected> {
+fn detect_by_ftyp_box(file: &[u8]) -> Option<DetectedFormat> {
     let size = usize::try_from(u32::from_be_bytes(*file.first_chunk()?)).ok()?;
     let brands = file
         .get(8..size.min(file.len()))
         .filter(|_| file.get(4..8) == Some(b"ftyp"))?;
-    by_brand(brands, Decoding)
+    detect_by_brand(brands, Decoding)
 }
 
 /// Whether `file` has a signature that is unique to camera raw files. Most raw files have a TIFF signature instead.
 pub(super) fn has_raw_signature(file: &[u8]) -> bool {
-    by_signature(file, Decoding) == Some(Ok(Format::Raw))
+    detect_by_signature(file, Decoding) == Some(Ok(Format::Raw))
         || (file.get(4..8) == Some(b"ftyp") && file.get(8..12) == Some(CANON_RAW))
 }
 
+// RENAME: has_dicom_preamble
 pub(super) fn has_preamble(start: &[u8]) -> bool {
     start.get(128..SNIFFED_BYTES) == Some(b"DICM")
 }
 
-/// Whether a file is DICOM. A file without a preamble is recognized by its first data element, which must be an early
-/// one of group 2 or 8, followed by an explicit value representation or a short length.
+/// Whether a file is DICOM. A file without a preamble is recognized by its first data element. That element must have a
+/// low number in group 2 or 8, followed by a two-letter type code or a small length.
 fn is_dicom(start: &[u8]) -> bool {
     has_preamble(start)
         || matches!(start, [2, 0, 0, 0, b'U', b'L', 4, 0, ..])
@@ -203,19 +205,17 @@ fn is_webp(start: &[u8]) -> bool {
     start.starts_with(b"RIFF") && start.get(8..12) == Some(b"WEBP")
 }
 
-fn by_signature(start: &[u8], purpose: Purpose) -> Option<Detected> {
+fn detect_by_signature(start: &[u8], mode: DetectionMode) -> Option<DetectedFormat> {
     SIGNATURES
         .iter()
-        .find(|(signature, _, valid_for)| [Both, purpose].contains(valid_for) && start.starts_with(signature))
+        .find(|(signature, _, valid_for)| [Both, mode].contains(valid_for) && start.starts_with(signature))
         .map(|(_, format, _)| *format)
 }
 
 /// Looks up a list of four-byte brands.
-fn by_brand(brands: &[u8], purpose: Purpose) -> Option<Detected> {
+fn detect_by_brand(brands: &[u8], mode: DetectionMode) -> Option<DetectedFormat> {
     let brands = brands.as_chunks::<4>().0;
-    let mut candidates = BRANDS
-        .iter()
-        .filter(|(.., valid_for)| [Both, purpose].contains(valid_for));
+    let mut candidates = BRANDS.iter().filter(|(.., valid_for)| [Both, mode].contains(valid_for));
     candidates
         .find(|(known, ..)| known.iter().any(|known| brands.contains(known)))
         .map(|(_, format, _)| *format)

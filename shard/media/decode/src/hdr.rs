@@ -13,7 +13,7 @@ const BT2020_TO_SRGB: [[f32; 3]; 3] = [
     [-0.0182, -0.1006, 1.1187],
 ];
 /// The size of the lookup table from linear light to sRGB.
-const STEPS: usize = 4096;
+const SRGB_TABLE_SIZE: usize = 4096;
 
 /// An HDR transfer function, which maps pixel values to linear light.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct ToneMap {
     /// The linear light for each input value.
     light: [f32; 256],
     /// The sRGB value for each step of linear light from 0 to 1.
-    srgb: [u8; STEPS],
+    srgb: [u8; SRGB_TABLE_SIZE],
 }
 
 impl ToneMap {
@@ -46,7 +46,8 @@ impl ToneMap {
                 1.055 * light.powf(1.0 / 2.4) - 0.055
             }
         };
-        let srgb = std::array::from_fn(|step| (255.0 * encode(step as f32 / (STEPS - 1) as f32)).round() as u8);
+        let srgb =
+            std::array::from_fn(|step| (255.0 * encode(step as f32 / (SRGB_TABLE_SIZE - 1) as f32)).round() as u8);
         Self {
             transfer,
             is_wide_gamut,
@@ -77,7 +78,9 @@ impl ToneMap {
             } else {
                 1.0
             };
-            *pixel = light.map(|channel| self.srgb[((channel * factor * STEPS as f32) as usize).min(STEPS - 1)]);
+            *pixel = light.map(|channel| {
+                self.srgb[((channel * factor * SRGB_TABLE_SIZE as f32) as usize).min(SRGB_TABLE_SIZE - 1)]
+            });
         }
     }
 }
@@ -100,7 +103,7 @@ fn linear_light(transfer: Transfer, signal: f32) -> f32 {
 mod tests {
     use super::*;
 
-    /// BT.2408, table 1: a gray card is at 38 % in both, and white paper at 58 % and 75 %.
+    /// In BT.2408, table 1, a gray card has a signal of 38 % in PQ and HLG. White paper has 58 % in PQ and 75 % in HLG.
     #[test]
     fn reference_levels_map_to_their_usual_srgb_values() {
         for (transfer, paper) in [(Transfer::Pq, 148), (Transfer::Hlg, 191)] {

@@ -22,7 +22,7 @@
 //!     max_pixels: 1_000_000,
 //!     min_short_side: 224,
 //!     page: 0,
-//!     reserve: &mut |_bytes| Ok(()),
+//!     reserve_memory: &mut |_bytes| Ok(()),
 //! };
 //!
 //! let image = request.run(file)?;
@@ -36,6 +36,7 @@
 
 mod animation;
 mod background;
+mod channel_range;
 mod color;
 mod comparison;
 mod decode;
@@ -46,8 +47,8 @@ mod format;
 mod hdr;
 mod metadata;
 mod rendition;
-mod spread;
 
+pub use channel_range::channel_range;
 pub use color::SrgbConversion;
 pub use comparison::Comparison;
 pub use decode::{DecodeRequest, DecodedImage, MAX_DECODE_BYTES_PER_PIXEL, catch_panic};
@@ -59,4 +60,3 @@ pub use format::{SNIFFED_BYTES, Sniffed, sniff};
 pub use hdr::{ToneMap, Transfer};
 pub use metadata::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, parse_time, read_xmp};
 pub use rendition::{MAX_PAGES, Renderer, Rendition, RenditionLimits};
-pub use spread::spread;

@@ -33,8 +33,10 @@ const MAX_CAPTION_BYTES: usize = 1024;
 const MAX_TITLE_BYTES: usize = MAX_CAPTION_BYTES / 4;
 const MAX_KEYWORDS: usize = 64;
 /// The TIFF tag that holds the XMP packet.
+// RENAME: XMP_TAG
 const XMP: u16 = 700;
 /// The TIFF tag that holds the IPTC record.
+// RENAME: IPTC_TAG
 const IPTC: u16 = 33723;
 
 /// Reads and merges all metadata of a file.
@@ -73,7 +75,7 @@ pub(crate) fn read(
     let exif_blocks = [tiff_file, embedded_exif];
 
     // Earlier sources take precedence. As in the Metadata Working Group's guidelines, Exif is preferred for camera data,
-    // and XMP for what people wrote.
+    // and XMP for titles, captions and keywords.
     let mut metadata = FileMetadata::new();
     for block in exif_blocks.into_iter().flatten() {
         metadata = merge(metadata, exif::read_camera_data(block, (width, height)));
@@ -104,7 +106,7 @@ pub(crate) fn read(
 /// Adds the values of `secondary` that `primary` lacks.
 ///
 /// There are two exceptions: keyword lists are combined, and a capture time replaces a creation or digitization time.
-/// The latter two are marked by the key `taken_source`.
+/// The key `taken_source` is present if `taken` holds only a creation or digitization time.
 fn merge(mut primary: FileMetadata, mut secondary: FileMetadata) -> FileMetadata {
     let secondary_has_capture_time = secondary.contains_key("taken") && !secondary.contains_key("taken_source");
     if primary.contains_key("taken_source") && secondary_has_capture_time {
@@ -194,8 +196,7 @@ fn from_entries<const N: usize>(entries: [(&str, Option<Value>); N]) -> FileMeta
 /// Converts "2024:05:01 12:30:00", "2024-05-01T12:30+02:00", or a prefix of either, to an RFC 3339 string.
 ///
 /// Most files do not record a time zone, so any offset is ignored and the local time is labeled as UTC. This keeps each
-/// photo on the calendar day that the photographer experienced. Returns `None` if the date is invalid. An invalid time
-/// of day becomes midnight.
+/// photo on its local calendar day. Returns `None` if the date is invalid. An invalid time of day becomes midnight.
 pub fn parse_time(text: &str) -> Option<Value> {
     let text = text.trim();
     let (date, rest) = text.split_once([' ', 'T']).unwrap_or((text, ""));

@@ -22,7 +22,8 @@ pub const MAX_PAGES: u32 = 10_000;
 const MAX_INPUT_PIXELS: u64 = 400_000_000;
 const MAX_MEMORY_BYTES: u64 = 6 << 30;
 const TIME_LIMIT: Duration = Duration::from_secs(300);
-/// The time limit for a page of a PDF or SVG. It is lower because a few bytes can cause unbounded work on every page.
+/// The time limit for a page of a PDF or SVG. It is lower because a tiny file can keep the renderer busy until the time
+/// limit on each of its pages.
 const VECTOR_TIME_LIMIT: Duration = Duration::from_secs(20);
 
 // The maximum size of a rendition, in pixels.
@@ -32,6 +33,9 @@ const MAX_AREA: u64 = 8_000_000;
 /// A rendition whose longer side has at most this many pixels is not shrunk further to meet the limit on bytes.
 const MIN_LONG_SIDE: u32 = 64;
 const JPEG_QUALITY: u8 = 90;
+/// As `min_short_side`, prevents decoding at a reduced size.
+const FULL_RESOLUTION: u32 = u32::MAX;
+const FIRST_PAGE: u32 = 0;
 
 /// The limits that a server imposes on uploaded images.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,9 +70,10 @@ impl Renderer {
         let request = Request::Inspect {
             max_pixels: limits.pixels,
         };
+        let is_same_file = false;
         let (is_too_large, pages) = match jpeg_size {
             Some(size) => (area(size) > limits.pixels, Some(1)),
-            None => match self.send(&request, file, false) {
+            None => match self.send(&request, file, is_same_file) {
                 Ok((Response::Header { is_too_large, pages }, _)) => (is_too_large, pages),
                 _ => (false, None),
             },
@@ -96,26 +101,29 @@ impl Renderer {
     ///
     /// # Errors
     /// Returns the reason if the page cannot be decoded, or if the sandbox fails.
+    // RENAME: render_preview
     pub fn view(&mut self, file: &[u8], page: u32, size: u32) -> Result<Vec<u8>, String> {
-        let rendition = self.request_rendition(&Request::View { page, size }, file, false)?;
+        let is_same_file = false;
+        let rendition = self.request_rendition(&Request::Preview { page, size }, file, is_same_file)?;
         Ok(rendition.jpeg)
     }
 
-    /// Compares the first page of `copy` with the first page of the `kept` file, at full resolution.
+    /// Compares the first pages of two duplicates at full resolution. `copy` would be deleted, and `kept` would stay.
     ///
     /// # Errors
     /// Returns the reason if either file cannot be decoded, or if the sandbox fails.
     pub fn compare(&mut self, copy: &[u8], kept: &[u8]) -> Result<Comparison, String> {
         let request = Request::Compare { copy_bytes: copy.len() };
-        match self.send(&request, &[copy, kept].concat(), false)? {
-            (Response::Compared(comparison), _) => Ok(comparison),
+        let is_same_file = false;
+        match self.send(&request, &[copy, kept].concat(), is_same_file)? {
+            (Response::Comparison(comparison), _) => Ok(comparison),
             (other, _) => Err(other.into_error()),
         }
     }
 
     fn request_rendition(&mut self, request: &Request, file: &[u8], is_same_file: bool) -> Result<Rendition, String> {
         match self.send(request, file, is_same_file)? {
-            (Response::Rendered(metadata), jpeg) => Ok(Rendition { jpeg, metadata }),
+            (Response::Rendition(metadata), jpeg) => Ok(Rendition { jpeg, metadata }),
             (other, _) => Err(other.into_error()),
         }
     }
@@ -146,7 +154,7 @@ enum Request {
         page: u32,
         limits: RenditionLimits,
     },
-    View {
+    Preview {
         page: u32,
         size: u32,
     },
@@ -159,8 +167,8 @@ enum Request {
 #[derive(Serialize, Deserialize)]
 enum Response {
     Header { is_too_large: bool, pages: Option<u32> },
-    Rendered(FileMetadata),
-    Compared(Comparison),
+    Rendition(FileMetadata),
+    Comparison(Comparison),
     Failed(String),
 }
 
@@ -202,7 +210,7 @@ fn handle(request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> Result
             let size = rendition_size(image.pixels.width(), image.pixels.height(), limits.pixels);
             encode_rendition(image, size, limits.bytes)
         }
-        Request::View { page, size } => {
+        Request::Preview { page, size } => {
             let image = decode(file, size, page, reserve)?;
             let sides = [image.pixels.width(), image.pixels.height()].map(u64::from);
             let long_side = sides[0].max(sides[1]);
@@ -211,12 +219,14 @@ fn handle(request: Request, file: &[u8], reserve: &mut dyn FnMut(u64)) -> Result
         }
         Request::Compare { copy_bytes } => {
             let (copy, kept) = file.split_at(copy_bytes.min(file.len()));
-            let copy = decode(copy, u32::MAX, 0, reserve)?;
+            let copy = decode(copy, FULL_RESOLUTION, FIRST_PAGE, reserve)?;
 
-            // The first image stays in memory, and one of the two may be resized.
+            // Also reserve memory for the decoded copy, and for resizing one of the two images.
             let held_bytes = 3 * copy.pixels.len() as u64;
-            let kept = decode(kept, u32::MAX, 0, &mut |bytes| reserve(bytes + held_bytes))?;
-            Ok((Response::Compared(compare([copy, kept])?), Vec::new()))
+            let kept = decode(kept, FULL_RESOLUTION, FIRST_PAGE, &mut |bytes| {
+                reserve(bytes + held_bytes)
+            })?;
+            Ok((Response::Comparison(compare([copy, kept])?), Vec::new()))
         }
     }
 }
@@ -243,8 +253,8 @@ fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) ->
     // Decoders reserve memory after the header and before the pixels, so a failing reservation stops them there.
     let request = DecodeRequest {
         max_pixels,
-        min_short_side: u32::MAX,
-        page: 0,
+        min_short_side: FULL_RESOLUTION,
+        page: FIRST_PAGE,
         reserve: &mut |_| Err(DecodeError::Cancelled),
     };
     let error = request.run(file).err();
@@ -252,7 +262,7 @@ fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) ->
     let is_readable = is_too_large || error == Some(DecodeError::Cancelled);
 
     let pages = match detect_format(file) {
-        Ok(Format::Tiff) => tiff::select_page(file, 0).map(|(_, count)| count),
+        Ok(Format::Tiff) => tiff::select_page(file, FIRST_PAGE).map(|(_, count)| count),
         Ok(Format::Dicom) => catch_panic(|| dicom::frame_count(file)).flatten(),
         Ok(Format::Pdf) => {
             reserve(drawing::parsing_bytes(file));
@@ -299,7 +309,7 @@ fn encode_rendition(
         };
         let jpeg = encode_jpeg(output, JPEG_QUALITY)?;
         if jpeg.len() <= max_bytes || size.0.max(size.1) <= MIN_LONG_SIDE {
-            return Ok((Response::Rendered(image.metadata), jpeg));
+            return Ok((Response::Rendition(image.metadata), jpeg));
         }
         size = (size.0.div_ceil(2), size.1.div_ceil(2));
     }

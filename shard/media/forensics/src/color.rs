@@ -2,10 +2,11 @@
 
 use crate::luma;
 
-/// Returns the means of red, green, blue and saturation, in units of 1/64 level. `rgb` has three bytes per pixel.
+/// Returns the means of red, green, blue and saturation as fixed-point numbers: the 8-bit value times 64. `rgb` has
+/// three bytes per pixel.
 ///
-/// Saturation is the distance of red and blue from the luma. Resizing and compression hardly change these means, whereas a change
-/// of brightness or white balance does.
+/// Saturation is the distance of red and blue from the luma. Resizing and compression hardly affect these means, but
+/// editing the brightness or white balance shifts them.
 pub fn mean_color(rgb: &[u8]) -> [u16; 4] {
     let (pixels, _) = rgb.as_chunks::<3>();
 

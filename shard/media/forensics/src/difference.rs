@@ -1,4 +1,5 @@
-//! Finds local differences between two images of the same size. Nothing is averaged over the whole image, so one changed digit counts.
+//! Finds local differences between two images of the same size. The images are compared in small windows, so that even
+//! a single changed digit is detected.
 
 use omma_resize::Pixels;
 
@@ -6,7 +7,8 @@ use crate::{luma, rgb};
 
 /// The side of the blocks in which colors are compared, in pixels. Encoders store color more coarsely than luma.
 const COLOR_BLOCK_SIDE: usize = 16;
-/// The side of the blocks in which tones are compared. Noise cancels out in them, so a slight change of white balance shows.
+/// The side of the large blocks in which mean colors are compared. Noise averages out over such a block, which reveals
+/// even a slight change of white balance.
 const TONE_BLOCK_SIDE: usize = 96;
 /// The fraction of an edge's contrast by which two resampling filters may differ.
 const RESAMPLING_ERROR: f32 = 0.14;
@@ -14,9 +16,9 @@ const RESAMPLING_ERROR: f32 = 0.14;
 /// How much a copy may differ from its original, in levels from 0 to 255.
 #[derive(Debug, Clone, Copy)]
 pub struct Tolerance {
-    /// For the luma of 3 x 3 pixels, and for colors.
+    /// The tolerance for the mean luma of 3 x 3 pixels, and for the mean color of a small block.
     local: f32,
-    /// For the means of large blocks.
+    /// The tolerance for the mean color of a large block.
     tone: f32,
     is_resized: bool,
 }
@@ -32,6 +34,7 @@ impl Tolerance {
         };
         let rounding = if quality.is_some() { 2.1 } else { 0.1 };
 
+        // Both tolerances have a constant term, and a term that grows with the quantization steps.
         Self {
             local: rounding + 24.0 * step_scale.sqrt(),
             tone: 1.3 + 2.0 * step_scale,
@@ -39,7 +42,8 @@ impl Tolerance {
         }
     }
 
-    /// Also allows for the differences between resampling filters.
+    /// Returns a wider tolerance for a resized copy, which allows for the differences between resampling filters.
+    // RENAME: with_resampling_margin
     pub fn resized(self) -> Self {
         Self {
             local: self.local + 3.9,
@@ -63,7 +67,7 @@ pub fn first_difference(original: Pixels<'_>, copy: Pixels<'_>, tolerance: Toler
     Some((x as u32, y as u32))
 }
 
-/// Compares the mean luma in each window of 3 x 3 pixels. Noise cancels out in such a window, and a pen stroke does not.
+/// Compares the mean luma in each window of 3 x 3 pixels. This averages out noise, but still detects a thin pen stroke.
 fn luma_difference(original: Pixels<'_>, copy: Pixels<'_>, tolerance: Tolerance) -> Option<(usize, usize)> {
     let width = original.width as usize;
     // The differences in the last three rows, padded with zeros on the right.

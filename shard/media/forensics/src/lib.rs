@@ -1,12 +1,13 @@
-//! Measures the pixels of an image, and compares two images at full resolution. Does no I/O.
+//! Image forensics for duplicate detection: measurements that tell an original from a degraded or edited copy.
 //!
-//! The server does not keep files, so it measures each one while decoding it: its [`spectrum`], its [`mean_color`], and whether it
-//! [`is_page_of_text`]. [`first_difference`] and [`may_be_upscaled`] need both files, so they run on the machine that has them.
+//! [`spectrum`], [`mean_color`] and [`is_page_of_text`] measure a single image. The server calls them while it decodes an
+//! upload, because it does not keep the file. [`first_difference`] and [`may_be_upscaled`] compare two images at full
+//! resolution, so they run on the client, which has both files. This crate does no I/O.
 //!
 //! # Example
 //!
 //! ```
-//! // Two RGB pixels. The means are in units of 1/64 level.
+//! // Two RGB pixels. The means are multiplied by 64.
 //! let [red, ..] = omma_forensics::mean_color(&[100, 0, 0, 200, 0, 0]);
 //! assert_eq!(red, 150 * 64);
 //! ```

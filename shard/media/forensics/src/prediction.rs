@@ -15,15 +15,15 @@ const BLOCK_SIDE: usize = 8;
 /// The largest side of the central region that is predicted. This bounds the time and the memory.
 const MAX_REGION_SIDE: usize = 28 * BLOCK_SIDE;
 /// The radius of the filter, in pixels of the target.
-const RADIUS: usize = 6;
-/// With fewer usable pixels, the errors are too uncertain.
+const FILTER_RADIUS: usize = 6;
+/// The minimum number of unclipped pixels for a reliable estimate of the residuals.
 const MIN_SAMPLES: usize = 500;
-/// Levels outside this range may have been clipped, which is not linear.
+/// Pixels outside this range may have been clipped, which a linear filter cannot model.
 const UNCLIPPED_LEVELS: RangeInclusive<u8> = 6..=249;
 
-/// The resampling algorithms whose results the filter combines, each with the radius in which it does so.
-const BASES: [(Algorithm, usize); 4] = [
-    (Algorithm::Convolution(FilterType::Lanczos3), RADIUS),
+/// The basis resamplers, each with the radius of the kernel that is fitted to its output.
+const BASIS_RESAMPLERS: [(Algorithm, usize); 4] = [
+    (Algorithm::Convolution(FilterType::Lanczos3), FILTER_RADIUS),
     (Algorithm::Convolution(FilterType::Bilinear), 1),
     (Algorithm::Convolution(FilterType::CatmullRom), 1),
     (Algorithm::Nearest, 1),
@@ -31,12 +31,12 @@ const BASES: [(Algorithm, usize); 4] = [
 
 /// How well an image is predicted. All values are mean absolute differences of luma, in levels from 0 to 255.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Errors {
+pub(crate) struct PredictionResiduals {
     /// The difference between the prediction and the target.
     pub(crate) residual: f32,
     /// The difference that remains after compressing the prediction like the target, on the same grid of blocks.
     pub(crate) compressed_residual: f32,
-    /// The noise that the target's JPEG quality adds to such an image. It is 0 for a target without a quality.
+    /// The noise that JPEG compression at the target's quality adds to the prediction, or 0 if there is no quality.
     pub(crate) expected_noise: f32,
 }
 
@@ -46,7 +46,11 @@ pub(crate) struct Errors {
 ///
 /// # Errors
 /// Fails if `source` has fewer bytes than its size requires.
-pub(crate) fn predict(source: Pixels<'_>, target: Pixels<'_>, quality: Option<u8>) -> Result<Option<Errors>, String> {
+pub(crate) fn predict(
+    source: Pixels<'_>,
+    target: Pixels<'_>,
+    quality: Option<u8>,
+) -> Result<Option<PredictionResiduals>, String> {
     let region = Region::center_of(target);
     let pixels: Vec<[u8; 3]> = region
         .positions()
@@ -60,7 +64,7 @@ pub(crate) fn predict(source: Pixels<'_>, target: Pixels<'_>, quality: Option<u8
     }
 
     let mut features = Vec::new();
-    for (algorithm, radius) in BASES {
+    for (algorithm, radius) in BASIS_RESAMPLERS {
         let resized = region.resize_with_margin(source, target, algorithm)?;
         features.extend(rings(radius).iter().map(|ring| region.ring_means(&resized, ring)));
     }
@@ -73,24 +77,25 @@ pub(crate) fn predict(source: Pixels<'_>, target: Pixels<'_>, quality: Option<u8
     };
     let residual = distance(&predicted, &actual);
     let Some(quality) = quality else {
-        return Ok(Some(Errors {
+        return Ok(Some(PredictionResiduals {
             residual,
             compressed_residual: residual,
             expected_noise: 0.0,
         }));
     };
 
-    // The prediction may inherit the target's blocks, and would then lose too little on the same grid.
+    // The prediction may already have the target's block artifacts. Recompressing it on the same grid would then
+    // underestimate the noise, so the noise is measured on a shifted grid.
     let on_shifted_grid = region.compress(&predicted, quality, BLOCK_SIDE / 2)?;
     let on_same_grid = region.compress(&predicted, quality, 0)?;
-    Ok(Some(Errors {
+    Ok(Some(PredictionResiduals {
         residual,
         compressed_residual: distance(&on_same_grid, &actual),
         expected_noise: distance(&on_shifted_grid, &predicted),
     }))
 }
 
-/// A part of the target that begins at a JPEG block, and is at least [`RADIUS`] pixels away from all edges.
+/// A part of the target that begins at a JPEG block, and is at least [`FILTER_RADIUS`] pixels away from all edges.
 struct Region {
     left: usize,
     top: usize,
@@ -102,7 +107,7 @@ impl Region {
     fn center_of(image: Pixels<'_>) -> Self {
         let span = |side: usize| {
             let start = (side.saturating_sub(MAX_REGION_SIDE) / 2 / BLOCK_SIDE).max(1) * BLOCK_SIDE;
-            (start, side.saturating_sub(start + RADIUS).min(MAX_REGION_SIDE))
+            (start, side.saturating_sub(start + FILTER_RADIUS).min(MAX_REGION_SIDE))
         };
         let (left, width) = span(image.width as usize);
         let (top, height) = span(image.height as usize);
@@ -119,7 +124,7 @@ impl Region {
         (0..self.height).flat_map(|y| (0..self.width).map(move |x| (x, y)))
     }
 
-    /// Returns the luma of `source` at the scale of `target`, in the region and [`RADIUS`] pixels around it.
+    /// Returns the luma of `source` at the scale of `target`, in the region and [`FILTER_RADIUS`] pixels around it.
     fn resize_with_margin(
         &self,
         source: Pixels<'_>,
@@ -128,30 +133,33 @@ impl Region {
     ) -> Result<Vec<f32>, String> {
         let source_x = |x: usize| x as f64 * f64::from(source.width) / f64::from(target.width);
         let source_y = |y: usize| y as f64 * f64::from(source.height) / f64::from(target.height);
-        let left = source_x(self.left - RADIUS);
-        let top = source_y(self.top - RADIUS);
+        let left = source_x(self.left - FILTER_RADIUS);
+        let top = source_y(self.top - FILTER_RADIUS);
         // Rounding must not push the box over the edge of the source.
         let crop = CropBox {
             left,
             top,
-            width: source_x(self.left + self.width + RADIUS) - left - 1e-9,
-            height: source_y(self.top + self.height + RADIUS) - top - 1e-9,
+            width: source_x(self.left + self.width + FILTER_RADIUS) - left - 1e-9,
+            height: source_y(self.top + self.height + FILTER_RADIUS) - top - 1e-9,
         };
 
-        let size = ((self.width + 2 * RADIUS) as u32, (self.height + 2 * RADIUS) as u32);
+        let size = (
+            (self.width + 2 * FILTER_RADIUS) as u32,
+            (self.height + 2 * FILTER_RADIUS) as u32,
+        );
         let bytes = Resizer::new().resize(source, crop, size, algorithm)?;
         Ok(bytes.as_chunks::<3>().0.iter().copied().map(luma).collect())
     }
 
-    /// Returns the mean of `with_margin` over `ring` around each pixel of the region.
-    fn ring_means(&self, with_margin: &[f32], ring: &[(usize, usize)]) -> Vec<f32> {
-        let stride = self.width + 2 * RADIUS;
+    /// Returns, for each pixel of the region, the mean luma of its neighbors at the offsets in `ring`.
+    fn ring_means(&self, padded_luma: &[f32], ring: &[(usize, usize)]) -> Vec<f32> {
+        let stride = self.width + 2 * FILTER_RADIUS;
         let weight = 1.0 / ring.len() as f32;
 
         let mut means = vec![0.0; self.width * self.height];
         for (y, row) in means.chunks_exact_mut(self.width).enumerate() {
             for (offset_x, offset_y) in ring {
-                let neighbors = &with_margin[(y + offset_y) * stride + offset_x..];
+                let neighbors = &padded_luma[(y + offset_y) * stride + offset_x..];
                 for (mean, level) in row.iter_mut().zip(neighbors) {
                     *mean += weight * level;
                 }
@@ -188,17 +196,17 @@ impl Region {
 
 /// Groups the pixels within `radius` into rings that share one weight of a symmetric filter. The first ring is the center.
 ///
-/// The offsets are relative to the top left corner of a window with the radius [`RADIUS`].
+/// The offsets are relative to the top left corner of a window with the radius [`FILTER_RADIUS`].
 fn rings(radius: usize) -> Vec<Vec<(usize, usize)>> {
     /// Weights change slowly beyond this distance, so each square around the center is one ring.
     const DETAILED_RADIUS: usize = 3;
 
     let mut rings = BTreeMap::<_, Vec<_>>::new();
-    for y in RADIUS - radius..=RADIUS + radius {
-        for x in RADIUS - radius..=RADIUS + radius {
-            let far = x.abs_diff(RADIUS).max(y.abs_diff(RADIUS));
-            let near = x.abs_diff(RADIUS).min(y.abs_diff(RADIUS));
-            let key = (far, if far <= DETAILED_RADIUS { near } else { 0 });
+    for y in FILTER_RADIUS - radius..=FILTER_RADIUS + radius {
+        for x in FILTER_RADIUS - radius..=FILTER_RADIUS + radius {
+            let max_offset = x.abs_diff(FILTER_RADIUS).max(y.abs_diff(FILTER_RADIUS));
+            let min_offset = x.abs_diff(FILTER_RADIUS).min(y.abs_diff(FILTER_RADIUS));
+            let key = (max_offset, if max_offset <= DETAILED_RADIUS { min_offset } else { 0 });
             rings.entry(key).or_default().push((x, y));
         }
     }
@@ -211,7 +219,7 @@ fn fit(features: &[Vec<f32>], actual: &[f32], samples: &[usize]) -> Vec<f32> {
     let corrections = &features[1..];
     let count = corrections.len();
 
-    // Each normal equation ends with its right side. Starting from the identity matrix keeps them solvable for a flat image.
+    // The augmented matrix of the normal equations. Ridge regularization keeps it nonsingular for a flat image.
     let mut equations = vec![vec![0.0; count + 1]; count];
     for (index, equation) in equations.iter_mut().enumerate() {
         equation[index] = 1.0;

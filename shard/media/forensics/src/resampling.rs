@@ -1,8 +1,12 @@
-//! Checks in which direction a resize explains two images of different sizes.
+//! Decides which of two copies of different sizes is the original: was the small one downscaled, or the large one
+//! upscaled?
+//!
+//! Each image is predicted by resizing the other. The residual is the mean difference between an image and its
+//! prediction. For the derived image, the residual is just compression noise. For the original, it includes lost detail.
 
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 
-use crate::prediction::{Errors, predict};
+use crate::prediction::{PredictionResiduals, predict};
 use crate::{luma, rgb};
 
 const BICUBIC: Algorithm = Algorithm::Convolution(FilterType::CatmullRom);
@@ -12,15 +16,16 @@ const BAND_ROWS: u32 = 128;
 const MIN_NOISE_RATIO: f32 = 0.97;
 /// The residual of a derived image is at most this multiple of the expected noise, plus [`MAX_FILTER_ERROR`].
 const MAX_NOISE_RATIO: f32 = 1.3;
-/// The levels that rounding and the threshold of an unsharp mask can add to a residual.
+/// The maximum error, in luma levels, from rounding and from the nonlinear threshold of an unsharp mask.
 const MAX_FILTER_ERROR: f32 = 1.5;
-/// A smaller residual never counts as detail, even in a lossless image.
-const MIN_DETAIL: f32 = 2.0;
-/// A residual below this multiple of the expected noise shows that the other image contains this one's noise.
+/// The minimum residual that indicates real detail, even in a lossless image.
+const MIN_DETAIL_RESIDUAL: f32 = 2.0;
+/// If an image's residual is below this multiple of its expected noise, the prediction has reproduced the noise. The
+/// other image must then have inherited that noise from it.
 const MAX_INHERITED_NOISE_RATIO: f32 = 0.85;
-/// Compressing the prediction reproduces an image if at most this fraction of the residual remains.
+/// An image counts as reproduced if JPEG-compressing its prediction reduces the residual to at most this fraction.
 const MAX_REMAINING_FRACTION: f32 = 0.85;
-/// The factor by which the remaining fractions of two images must differ.
+/// One image is reproduced clearly worse than the other if its remaining fraction is larger by this factor.
 const MIN_REPRODUCTION_MARGIN: f32 = 1.1;
 
 /// Returns the RGB bytes of `image`, scaled down to `size`.
@@ -39,8 +44,7 @@ pub fn downscale(image: Pixels<'_>, size: (u32, u32)) -> Result<Vec<u8>, String>
 
 /// Whether `large` could have been made by upscaling `small`, with or without sharpening.
 ///
-/// Each image is predicted from the other one. A derived image is its prediction plus the noise of its own compression, whereas
-/// an original has more than its copy can predict. This returns `false` only if `small` is clearly the derived image.
+/// Returns `false` only if `small` was clearly downscaled from `large`.
 /// `large_quality` and `small_quality` are the JPEG qualities of the images, if they have one.
 ///
 /// # Errors
@@ -51,29 +55,32 @@ pub fn may_be_upscaled(
     large_quality: Option<u8>,
     small_quality: Option<u8>,
 ) -> Result<bool, String> {
-    // Repeating pixels fits a real original worse than interpolating them does.
+    // For a real original, bicubic upscaling gives the better prediction. If nearest-neighbor upscaling is at least as
+    // good, `large` was probably made that way.
     let upscaling_error = resize_error(small, large, BICUBIC)?;
     if resize_error(small, large, Algorithm::Nearest)? <= upscaling_error {
         return Ok(true);
     }
 
-    let large_errors = predict(small, large, large_quality)?;
-    let small_errors = predict(large, small, small_quality)?;
-    Ok(match (large_errors, small_errors) {
+    let large_residuals = predict(small, large, large_quality)?;
+    let small_residuals = predict(large, small, small_quality)?;
+    Ok(match (large_residuals, small_residuals) {
         (Some(large), Some(small)) => !is_clearly_downscaled(large, small),
         _ => true,
     })
 }
 
-/// Decides from the errors with which two images are predicted from each other whether the small one is derived.
-fn is_clearly_downscaled(large: Errors, small: Errors) -> bool {
-    let exceeds_noise = |errors: Errors| {
-        let explained = MAX_NOISE_RATIO * errors.expected_noise + MAX_FILTER_ERROR;
-        errors.residual > explained.max(MIN_DETAIL)
+/// Whether the prediction residuals show that the small image was derived from the large one.
+fn is_clearly_downscaled(large: PredictionResiduals, small: PredictionResiduals) -> bool {
+    let exceeds_noise = |residuals: PredictionResiduals| {
+        let explained = MAX_NOISE_RATIO * residuals.expected_noise + MAX_FILTER_ERROR;
+        residuals.residual > explained.max(MIN_DETAIL_RESIDUAL)
     };
-    let remaining_fraction = |errors: Errors| errors.compressed_residual / errors.residual.max(f32::EPSILON);
+    let remaining_fraction =
+        |residuals: PredictionResiduals| residuals.compressed_residual / residuals.residual.max(f32::EPSILON);
 
-    // An upscaled image contains the compression noise of its source, and therefore predicts that too well.
+    // The residual of a downscaled image matches its expected noise. A lower residual means that the large image has
+    // inherited this noise through upscaling. A higher one means that the small image has detail of its own.
     if small.residual < MIN_NOISE_RATIO * small.expected_noise || exceeds_noise(small) {
         return false;
     }
@@ -81,7 +88,8 @@ fn is_clearly_downscaled(large: Errors, small: Errors) -> bool {
         return true;
     }
 
-    // A heavily compressed original has little detail. It must then reproduce even the noise of the small image.
+    // The large image has no extra detail, but may be a heavily compressed original. In that case, downscaling and
+    // compressing it must reproduce the compression artifacts of the small image.
     let is_small_reproduced = small.expected_noise > 0.0 && remaining_fraction(small) <= MAX_REMAINING_FRACTION;
     let is_noise_inherited = large.residual < MAX_INHERITED_NOISE_RATIO * large.expected_noise;
     let is_large_reproduced_worse = remaining_fraction(large) > MIN_REPRODUCTION_MARGIN * remaining_fraction(small);
@@ -127,7 +135,8 @@ fn resize_error(source: Pixels<'_>, target: Pixels<'_>, algorithm: Algorithm) ->
     Ok((squared_error / pixel_count.max(1) as f64).sqrt())
 }
 
-/// Whether the center of an upscaled pixel lies exactly between two source pixels, so that programs differ in which one they repeat.
+/// Whether the center of an upscaled pixel lies exactly between two source pixels. Implementations of nearest-neighbor
+/// scaling break this tie differently.
 fn is_ambiguous(index: u32, source_side: u32, target_side: u32) -> bool {
     let scaled_center = (2 * u64::from(index) + 1) * u64::from(source_side);
     source_side < target_side && scaled_center.is_multiple_of(2 * u64::from(target_side))

@@ -27,14 +27,14 @@ pub fn is_page_of_text(image: Pixels<'_>) -> bool {
     let mut sampled_pixels = 0;
     let mut paper_pixels = 0;
     let mut stroke_pixels = 0;
-    let mut patch_pixels = 0;
+    let mut wide_run_pixels = 0;
     for row in 0..row_count {
         let y = (2 * row + 1) * height / (2 * row_count);
         let levels: Vec<u8> = (0..width)
             .step_by(column_step)
             .map(|x| luma(rgb(image, x, y)) as u8)
             .collect();
-        // Light falls unevenly on paper, so each row has its own background.
+        // Estimate the background for each row, because a photographed page may be lit unevenly.
         let background = median(levels.clone());
         let is_paper = |level: &u8| level.abs_diff(background) <= MAX_PAPER_CONTRAST;
         let is_ink = |level: &u8| level.abs_diff(background) > MIN_INK_CONTRAST;
@@ -46,14 +46,14 @@ pub fn is_page_of_text(image: Pixels<'_>) -> bool {
             if run.len() <= max_stroke_width {
                 stroke_pixels += run.len();
             } else {
-                patch_pixels += run.len();
+                wide_run_pixels += run.len();
             }
         }
     }
 
     paper_pixels as f32 > MIN_PAPER_FRACTION * sampled_pixels as f32
         && stroke_pixels >= MIN_STROKE_PIXELS
-        && stroke_pixels > 2 * patch_pixels
+        && stroke_pixels > 2 * wide_run_pixels
 }
 
 fn median(mut levels: Vec<u8>) -> u8 {

@@ -18,7 +18,8 @@ const INHERITED_ENV_VARS: [&str; 3] = ["LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "
 const UNRESERVED_BYTES: u64 = 256 << 20;
 /// The interval at which the time limits are checked while waiting for a child.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// A child has stalled if it uses no CPU time for as long as its task's time limit, but at least for this long.
+/// The minimum stall timeout. A child has stalled if it uses no CPU time for this long or for its task's time limit,
+/// whichever is longer.
 const MIN_STALL_TIME: Duration = Duration::from_secs(2);
 /// The maximum time that a child may take to start.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,7 +30,7 @@ const EXTERNAL_SIGNALS: [i32; 4] = [libc::SIGHUP, libc::SIGINT, libc::SIGKILL, l
 
 /// The reason why a task produced no response. The child process is gone, and the next task starts a new one.
 ///
-/// The messages are predicates, to which the caller adds a subject such as "the decoder".
+/// Each message completes a sentence that the caller starts, as in "the decoder" + " takes too long".
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     /// The child process could not be started. The input is not the cause.
@@ -141,8 +142,8 @@ fn classify_exit(error: &io::Error, status: io::Result<ExitStatus>) -> Failure {
         Err(wait_error) => return Failure::Crashed(wait_error.to_string()),
     };
 
-    // After any other error, the child was still running, and it was the parent that killed it for a protocol
-    // violation.
+    // The exit signal only matters if the child disconnected by itself. After a protocol violation, the child was
+    // still running, and the SIGKILL came from the parent.
     let had_disconnected = matches!(
         error.kind(),
         ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
@@ -224,7 +225,7 @@ impl ChildProcess {
                 ChildMessage::Done(response) => return Ok((response, payload)),
                 ChildMessage::Reserve(bytes) => {
                     let granted = (task.reserve)(bytes).ok_or_else(|| io::Error::other(Failure::Cancelled))?;
-                    // The limit applies to address space, not all of which is ever touched, so it is 50 % higher.
+                    // Add 50 %, because the limit applies to address space, which exceeds the memory that is really used.
                     let _ = self.set_memory_limit(file_memory.saturating_add(granted).saturating_add(granted / 2));
 
                     channel = self.channel(task.time_limit, task.deadline);

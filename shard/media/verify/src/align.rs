@@ -1,9 +1,9 @@
 //! Estimates the transform between two images. Every transform here maps pixels of the first image to pixels of the
 //! second.
 //!
-//! [`align_globally`] is cheap, but only handles images that have the same framing. [`align_by_features`] also handles
-//! crops and arbitrary rotations. Its features are SIFT, simplified for thumbnails: Lowe, "Distinctive image features
-//! from scale-invariant keypoints" (2004).
+//! [`align_globally`] is cheap, but requires that neither image is cropped. [`align_by_features`] also handles crops
+//! and arbitrary rotations. Its features are SIFT, simplified for thumbnails: Lowe, "Distinctive image features from
+//! scale-invariant keypoints" (2004).
 
 mod features;
 mod global;

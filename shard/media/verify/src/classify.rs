@@ -1,4 +1,5 @@
-//! Combines the pixel comparison and the framing of two images into a [`Verification`].
+//! Classifies two aligned images as copies, as a crop, or as similar shots. The [`Verification`] combines the pixel
+//! comparison inside their overlap with their framing, that is, what each image shows outside the overlap.
 
 use crate::affine::Affine;
 use crate::align::Estimate;
@@ -12,7 +13,7 @@ use crate::verification::{Difference, Kind, Verification};
 const MIN_INLIERS: usize = 4;
 /// The number of inliers that proves that two images show the same scene, however much their pixels differ.
 const SAME_SCENE_INLIERS: usize = 9;
-/// The gradient correlation from which two images are considered to show the same scene.
+/// The minimum gradient correlation of two images that show the same scene.
 const SAME_SCENE_CORRELATION: f32 = 0.55;
 /// The maximum difference in luma or chroma between two copies of a featureless image. Compression can cause this much.
 const MAX_FEATURELESS_DIFFERENCE: f32 = 2.0;

@@ -11,7 +11,7 @@ use crate::verification::Kind;
 const EDGE_TOLERANCE: f32 = 1.2;
 /// The maximum offset between the centers of two equally framed copies. A larger one means that the camera has moved.
 const MAX_CENTER_OFFSET: f32 = 0.45;
-/// The fraction of an image that its margin must exceed for the other image to count as a crop of it.
+/// An image only counts as a crop if more than this fraction of the other image was cut off.
 const MIN_CROPPED_FRACTION: f32 = 0.04;
 /// Pixels within this many gray levels of the background level count as background.
 const BACKGROUND_TOLERANCE: usize = 6;
@@ -155,7 +155,8 @@ fn measure_margin(image: &Thumbnail, other: &Thumbnail, transform: Affine) -> Ma
     let background_fraction =
         |histogram: &[f32; 256]| count_near(histogram, background) / histogram.iter().sum::<f32>().max(1.0);
 
-    // The rest of a cropped document is mostly background too, but there the background continues into the overlap.
+    // Distinguish a caption bar from the cropped-off part of a document. Both are mostly background, but a document's
+    // background continues into the overlap.
     let background_ends_at_edge = background_fraction(&strip_histogram) < CAPTION_BAR_BACKGROUND_FRACTION / 2.0;
     let is_solid = background_fraction(&margin_histogram) > SOLID_BORDER_BACKGROUND_FRACTION;
     let is_caption_bar = background_fraction(&margin_histogram) > CAPTION_BAR_BACKGROUND_FRACTION

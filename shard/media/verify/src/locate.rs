@@ -51,8 +51,8 @@ const CHROMA_BLUR_SIGMA: f32 = 2.0;
 const CHROMA_ABSOLUTE_TOLERANCE: f32 = 10.0;
 /// The additional tolerance, as a fraction of the chroma magnitude. Brightening an image increases that magnitude.
 const CHROMA_RELATIVE_TOLERANCE: f32 = 0.25;
-/// The minimum overlap, in pixels, for a full pixel comparison. With fewer pixels, it would mistake the blur from
-/// resizing for different content.
+/// The minimum overlap, in pixels, for a full pixel comparison. In a smaller overlap, the blur from resizing would be
+/// mistaken for different content.
 const MIN_PIXELS_FOR_COMPARISON: f32 = 12_000.0;
 
 /// Finds `part` in `whole`, and returns its bounding box as `[left, top, width, height]` in fractions (0 to 1) of the

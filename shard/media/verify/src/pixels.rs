@@ -155,8 +155,8 @@ fn compare_locally(overlap: &Overlap, noise: f32, tone: &ToneDifference, result:
     let change_kind = overlay::classify_changes(overlap, &regions, is_document);
     let color = chroma.compare(&regions, noise, tone.mean_change);
 
-    // A filter would also have changed the background. If only a single-colored object has changed, the images more
-    // likely show two variants of a product.
+    // Detect color variants of a product: a single-colored object has changed, but the background has not. A photo
+    // filter would have changed the background as well.
     let is_product_variant = background_fraction > PRODUCT_BACKGROUND_FRACTION
         && backgrounds[0].level.abs_diff(backgrounds[1].level) <= BACKGROUND_TOLERANCE
         && (tone.brightness_offset > MAX_PRODUCT_BRIGHTNESS_OFFSET || color.is_tinted)

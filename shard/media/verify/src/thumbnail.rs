@@ -13,7 +13,7 @@ use crate::plane::Plane;
 const MAX_SHORT_SIDE: f32 = 256.0;
 /// Images are downscaled until their longer side has at most this many pixels.
 const MAX_LONG_SIDE: f32 = 1024.0;
-/// Chroma is stored at a resolution that is lower by this factor in each direction. JPEG preserves little more.
+/// The factor by which chroma is subsampled in each direction. JPEG compression discards most finer color detail anyway.
 pub(crate) const CHROMA_SUBSAMPLING: usize = 4;
 /// An image with a side of fewer pixels is too small for keypoint detection and block comparison.
 const MIN_SIDE: usize = 24;

@@ -50,7 +50,8 @@ pub struct Verification {
     /// The detected differences, without repetitions, in the order in which [`Difference`] declares them.
     pub differences: Vec<Difference>,
     /// For the first and the second image, whether it shows signs of being derived from the other: it has a caption or
-    /// a border, or has lost color, highlights or sharpness. Mirroring is no such sign, because it is reversible.
+    /// a border, or has lost color, highlights or sharpness. Mirroring does not count, since either image could be the
+    /// mirrored one.
     pub is_edited: [bool; 2],
     /// The similarity of the aligned images, from 0 to 1. Among the copies of an image, the least altered one scores
     /// highest.

@@ -1,5 +1,5 @@
-//! Adds a canary image to each GPU batch, and fails the batch if the canary's embedding changes. A GPU that overheats
-//! or has faulty memory may return wrong results without reporting an error.
+//! Adds a canary (a fixed test image) to each GPU batch, and fails the batch if the canary's embedding changes. A GPU
+//! that overheats or has faulty memory may return wrong results without reporting an error.
 
 use super::{MIN_SIMILARITY, cosine, synthetic_image};
 use crate::error::BoxError;
@@ -26,11 +26,11 @@ impl CanarySession {
 }
 
 impl Infer for CanarySession {
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let mut embeddings = if self.runs_separately {
-            [self.session.run(images, batch)?, self.session.run(&self.image, 1)?].concat()
+            [self.session.run(images, batch_size)?, self.session.run(&self.image, 1)?].concat()
         } else {
-            self.session.run(&[images, &self.image].concat(), batch + 1)?
+            self.session.run(&[images, &self.image].concat(), batch_size + 1)?
         };
 
         let current = embeddings.pop().unwrap_or_default();

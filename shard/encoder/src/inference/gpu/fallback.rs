@@ -11,13 +11,13 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::error::BoxError;
 use crate::pipeline::Infer;
 
-/// How long after a failure larger batches are tried again. Another program may have needed the GPU memory only
-/// briefly.
+/// The time after a failed batch until larger batch sizes are tried again. The failure may be temporary, for example if
+/// another program briefly used the GPU memory.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The GPU counts as hung if it does not become available within this time.
 const HANG_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 3 } else { 15 });
 /// The number of consecutive non-finite embeddings after which the GPU counts as failed.
-const MAX_NON_FINITE: usize = 32;
+const MAX_NON_FINITE_STREAK: usize = 32;
 
 /// Returns the sizes to which batches are padded, in ascending order. There are only a few, because CUDA plans kernels
 /// and allocates memory for each new size.
@@ -30,7 +30,7 @@ pub(super) fn batch_sizes(largest: usize) -> Vec<usize> {
 /// The session of a model on a GPU.
 pub(crate) struct SharedGpu {
     /// The model and the device, for messages.
-    names: [String; 2],
+    model_and_device: [String; 2],
     sizes: Vec<usize>,
     state: Mutex<State>,
     /// The reason for falling back to the CPU. It has its own lock, so that readers need not wait for a batch.
@@ -54,13 +54,14 @@ pub(crate) struct FallbackSession {
 }
 
 impl Infer for FallbackSession {
-    fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
-        let input_len = images.len() / batch;
-        let mut embeddings = Vec::with_capacity(batch);
-        while embeddings.len() < batch {
+    fn run(&mut self, images: &[f32], batch_size: usize) -> Result<Vec<Vec<f32>>, BoxError> {
+        let input_len = images.len() / batch_size;
+        let mut embeddings = Vec::with_capacity(batch_size);
+        while embeddings.len() < batch_size {
             let rest = &images[embeddings.len() * input_len..];
             let mut results = self.gpu.run_batch(rest, input_len).into_iter();
-            // If the GPU returned nothing, the CPU embeds one image. It also redoes images that overflowed 16 bits.
+            // Embed an image on the CPU if its GPU embedding overflowed 16-bit floats. If the whole GPU batch failed,
+            // embed one image on the CPU and then try the GPU again.
             for image in rest.chunks(input_len).take(results.len().max(1)) {
                 embeddings.push(match results.next().filter(|embedding| is_finite(embedding)) {
                     Some(embedding) => embedding,
@@ -82,7 +83,12 @@ impl Infer for FallbackSession {
 
 impl SharedGpu {
     /// `max_batch` is the configured batch size, and `limit` is the largest size that is known to work.
-    pub(crate) fn new(names: [String; 2], session: Box<dyn Infer>, max_batch: usize, limit: usize) -> Arc<Self> {
+    pub(crate) fn new(
+        model_and_device: [String; 2],
+        session: Box<dyn Infer>,
+        max_batch: usize,
+        limit: usize,
+    ) -> Arc<Self> {
         let state = Mutex::new(State {
             session,
             limit,
@@ -90,7 +96,7 @@ impl SharedGpu {
             non_finite_streak: 0,
         });
         Arc::new(Self {
-            names,
+            model_and_device,
             sizes: batch_sizes(max_batch),
             state,
             failure: Mutex::new(None),
@@ -99,6 +105,7 @@ impl SharedGpu {
     }
 
     /// Returns the reason why inference has fallen back to the CPU, if it has.
+    // RENAME: failure_reason
     pub(crate) fn failure(&self) -> Option<String> {
         self.failure
             .lock()
@@ -117,7 +124,7 @@ impl SharedGpu {
 
         let was_hung = self.is_hung.swap(guard.is_none(), Ordering::Relaxed);
         if guard.is_none() && !was_hung {
-            let [model, device] = &self.names;
+            let [model, device] = &self.model_and_device;
             tracing::error!(
                 model,
                 device,
@@ -174,7 +181,7 @@ impl SharedGpu {
                 state.non_finite_streak + 1
             };
         }
-        if size > 0 && state.non_finite_streak >= MAX_NON_FINITE {
+        if size > 0 && state.non_finite_streak >= MAX_NON_FINITE_STREAK {
             size = 0;
             failure = Some("its embeddings are not finite".to_owned());
         }
@@ -190,7 +197,7 @@ impl SharedGpu {
 
     /// Logs a change of the batch size limit, and records whether the GPU has failed.
     fn report_limit(&self, old: usize, new: usize, error: Option<String>) {
-        let [model, device] = &self.names;
+        let [model, device] = &self.model_and_device;
         match (old, new) {
             (0, 0) => {}
             (_, 0) => tracing::error!(

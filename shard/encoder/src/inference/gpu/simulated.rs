@@ -15,6 +15,7 @@ use crate::pipeline::Infer;
 /// The number of runs that a node needs to test and time a GPU.
 const SELF_TEST_RUNS: usize = 6;
 
+// RENAME: GpuSimulation
 pub(crate) struct Simulation {
     batch_time: Duration,
     fault: String,
@@ -41,8 +42,15 @@ impl Simulation {
 
     /// Opens a simulated session, which computes its embeddings with `cpu`.
     ///
-    /// The faults `opening`, `first-run` and `wrong` occur during the self-test, and `later`, `wrong-later` and `hangs`
-    /// after it. `lies` returns wrong embeddings for all images except the canary.
+    /// | Fault | Effect |
+    /// |---|---|
+    /// | `opening` | The session cannot be opened |
+    /// | `first-run` | Every batch fails, including those of the self-test |
+    /// | `wrong` | Every embedding is wrong, including those of the self-test |
+    /// | `later` | Batches fail after the self-test |
+    /// | `wrong-later` | Embeddings are wrong after the self-test |
+    /// | `lies` | Like `wrong-later`, but the test image that ends each batch stays correct |
+    /// | `hangs` | Batches hang shortly after the self-test |
     pub(crate) fn open(self, cpu: Box<dyn Infer>) -> Result<Box<dyn Infer>, BoxError> {
         match self.fault.as_str() {
             "opening" => Err("CUDA failure 100: no CUDA-capable device is detected".into()),
@@ -61,6 +69,7 @@ impl Infer for SimulatedGpu {
         let end = Instant::now() + self.simulation.batch_time;
         let mut embeddings = Vec::new();
         for image in images.chunks(images.len() / batch) {
+            // A sample of the values is enough for a cache key.
             let mut hasher = DefaultHasher::new();
             for value in image.iter().step_by(61) {
                 hasher.write_u32(value.to_bits());

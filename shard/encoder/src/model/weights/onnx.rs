@@ -34,7 +34,7 @@ pub(super) fn external_files(model: &[u8]) -> Result<BTreeSet<String>, DecodeErr
         .collect())
 }
 
-/// The tensors found so far. prost limits how deeply graphs are nested.
+/// Collects the tensors of a model recursively. The recursion is bounded by prost's limit on message nesting.
 #[derive(Default)]
 struct Tensors(Vec<Tensor>);
 

@@ -1,4 +1,7 @@
 //! The scheduling policy of a fair queue, separated from locking and blocking.
+//!
+//! A flow is the unit of fair queuing: either the queries or the writes of one tenant.
+//! A lane is the sub-queue for the images of one flow that need the same set of models.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -9,6 +12,7 @@ use super::Lane;
 use crate::pipeline::virtual_time::VirtualTime;
 
 /// How long a tenant counts as active after it was served.
+// RENAME: ACTIVITY_WINDOW
 pub(super) const ACTIVE_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct State<T> {
@@ -16,7 +20,8 @@ pub(super) struct State<T> {
     pub(super) lanes: VecDeque<(Lane, VecDeque<(Deadline, T)>)>,
     /// The lane of each entry that a thread of this queue works on.
     running: Vec<Lane>,
-    /// The lane of each entry that is still in progress elsewhere.
+    /// The lane of each entry that has moved on to a later stage, but still counts toward its tenant's limit.
+    // RENAME: running_elsewhere
     pub(super) held: Vec<Lane>,
     usage: VirtualTime,
     last_served: LastServed,
@@ -33,6 +38,7 @@ pub(super) struct LastServed {
 }
 
 impl LastServed {
+    // RENAME: record
     pub(super) fn mark(&mut self, tenant: u64, now: Instant) {
         if let Some((other, served_at)) = self.last
             && other != tenant
@@ -42,7 +48,7 @@ impl LastServed {
         self.last = Some((tenant, now));
     }
 
-    /// Whether a tenant other than `tenant` was served within [`ACTIVE_TIME`].
+    /// Whether a tenant other than `tenant` was served within [`ACTIVITY_WINDOW`].
     pub(super) fn others_active(&self, tenant: u64, now: Instant) -> bool {
         let last = match self.last {
             Some((other, served_at)) if other != tenant => Some(served_at),
@@ -65,6 +71,7 @@ impl<T> State<T> {
     }
 
     /// Returns how many entries of `lane` would be served before a new entry with `deadline`.
+    // RENAME: entries_ahead
     pub(super) fn ahead(&self, lane: Lane, deadline: Deadline) -> usize {
         let existing = self.lanes.iter().find(|(other, _)| *other == lane);
         existing.map_or(0, |(_, entries)| {
@@ -108,10 +115,14 @@ impl<T> State<T> {
 
     /// Whether an entry of the lane is within its tenant's concurrency limit.
     ///
-    /// A tenant may occupy `max_per_tenant` threads, and have that many entries in progress for each set of models.
-    /// While other tenants are active, the limit is one lower, and applies to all models together. A tenant's only
-    /// query is still counted per set of models, so that it need not wait for writes that use a slow model.
-    fn may_start(&self, Lane { flow, models }: Lane, max_per_tenant: usize, now: Instant) -> bool {
+    /// The limit is `max_per_tenant`, or one less while other tenants are active. It applies to two counts:
+    ///
+    /// 1. The threads of this queue that the tenant occupies.
+    /// 2. The tenant's entries in progress, including later stages. If no other tenant is active, only entries for the
+    ///    lane's models count. The same holds for a query if the tenant has no other query in progress, so that the
+    ///    query need not wait for writes that use a slow model.
+    fn may_start(&self, lane: Lane, max_per_tenant: usize, now: Instant) -> bool {
+        let flow = lane.flow;
         let is_only_tenant = !self.last_served.others_active(flow.client, now);
         let limit = if is_only_tenant {
             max_per_tenant
@@ -132,7 +143,7 @@ impl<T> State<T> {
         let is_limit_per_model = is_only_tenant || is_only_query;
         let entries = self
             .in_progress(flow.client)
-            .filter(|other| other.models == models || !is_limit_per_model)
+            .filter(|other| other.models == lane.models || !is_limit_per_model)
             .count();
         entries < limit
     }
@@ -144,6 +155,7 @@ impl<T> State<T> {
             .filter(move |lane| lane.flow.client == tenant)
     }
 
+    // RENAME: finish
     pub(super) fn done(&mut self, lane: Lane, elapsed: Duration, now: Instant) {
         remove_one(&mut self.running, lane);
         self.usage.charge(lane.flow.client, elapsed);

@@ -102,11 +102,11 @@ impl Infer for Niceness {
 #[cfg(target_os = "linux")]
 async fn only_jobs_run_at_a_lower_priority_and_sessions_are_dropped_with_their_model() {
     let default_niceness = rustix::process::getpriority_process(None).unwrap();
-    for (purpose, niceness) in [
-        (Purpose::Requests, default_niceness),
-        (Purpose::Jobs, (default_niceness + job_share::NICENESS).min(19)),
+    for (workload, niceness) in [
+        (Workload::Requests, default_niceness),
+        (Workload::Jobs, (default_niceness + job_share::NICENESS).min(19)),
     ] {
-        let pipeline = Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap();
+        let pipeline = Pipeline::start(config(), workload, Arc::new(Budget::new(1 << 20))).unwrap();
         let (report, reports) = mpsc::channel();
         let model = model(&pipeline, 1.0, vec![Box::new(Niceness(report))]);
         pipeline

@@ -140,8 +140,8 @@ async fn an_image_overtakes_the_decoded_backlog_of_another_tenant() {
 
 #[tokio::test]
 async fn only_jobs_wait_for_the_core_budget() {
-    let [jobs, requests] = [Purpose::Jobs, Purpose::Requests]
-        .map(|purpose| Pipeline::start(config(), purpose, Arc::new(Budget::new(1 << 20))).unwrap());
+    let [jobs, requests] = [Workload::Jobs, Workload::Requests]
+        .map(|workload| Pipeline::start(config(), workload, Arc::new(Budget::new(1 << 20))).unwrap());
     let decode = async |pipeline: &Pipeline| {
         pipeline
             .encode(image(1), vec![], Flow::COMMON, soon(), standard_spec(0, true))

@@ -18,7 +18,7 @@ use crate::pipeline::fair_queue::{FairQueue, Flow};
 use crate::pipeline::latest_start::LatestStart;
 
 /// The maximum number of texts that are queued or in progress.
-const MAX_WAITING: usize = 1024;
+const MAX_QUEUED_TEXTS: usize = 1024;
 /// Queries repeat, so the embeddings of recent texts are cached, up to this many bytes.
 const CACHE_BYTES: usize = 32 << 20;
 
@@ -46,7 +46,8 @@ impl TextQueue {
         let embeddings = Arc::new(Cache::new(
             CACHE_BYTES / (size_of::<f32>() * dimension + MAX_TEXT_BYTES),
         ));
-        let waiting = Arc::new(FairQueue::new(1));
+        let max_per_tenant = 1;
+        let waiting = Arc::new(FairQueue::new(max_per_tenant));
         let queue = Arc::clone(&waiting);
         let cache = Arc::clone(&embeddings);
 
@@ -67,7 +68,7 @@ impl TextQueue {
         let thread = std::thread::Builder::new()
             .name("omma-text".to_owned())
             .spawn(move || queue.serve(handle_request));
-        let capacity = QueueCapacity::new(MAX_WAITING, "texts that wait for a model", None);
+        let capacity = QueueCapacity::new(MAX_QUEUED_TEXTS, "texts that wait for a model", None);
         Ok(Self {
             waiting,
             capacity,
@@ -92,6 +93,7 @@ impl TextQueue {
             urgent: true,
         };
         let (sender, receiver) = oneshot::channel();
+        // There are no estimates of the queue time and the processing time for texts.
         let latest_start = LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?;
         let _reservation = self.capacity.take(flow, 1)?;
         self.waiting.push(

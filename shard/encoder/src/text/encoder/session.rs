@@ -19,6 +19,7 @@ pub(super) struct TextSession {
     /// The token embedding table, for a graph that takes token embeddings instead of token IDs.
     table: Option<TokenTable>,
     /// Number of tokens that the graph needs, if it is fixed.
+    // RENAME: fixed_length
     pub length: Option<usize>,
 }
 
@@ -30,12 +31,12 @@ struct Input {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum InputRole {
-    Ids,
+    TokenIds,
     /// The token embeddings.
-    Vectors,
-    Mask,
+    TokenEmbeddings,
+    AttentionMask,
     /// The token type IDs, which distinguish the texts of a pair. They are always 0.
-    Types,
+    TokenTypeIds,
     /// The input of an image encoder in the same graph, with its channels, height and width. It is fed an empty batch.
     Images([usize; 3]),
 }
@@ -52,26 +53,26 @@ impl TextSession {
         table: Option<TokenTable>,
     ) -> Result<Self, BoxError> {
         let mut inputs = Vec::new();
-        let mut length = None;
+        let mut fixed_length = None;
         for outlet in session.inputs() {
             let name = outlet.name();
             let shape = shape(outlet);
             let role = match name {
-                _ if table.is_some() => InputRole::Vectors,
+                _ if table.is_some() => InputRole::TokenEmbeddings,
                 _ if !is_integer(outlet) && shape.len() == 4 => InputRole::Images(image_shape),
                 _ if !is_integer(outlet) || shape.len() != 2 => {
                     let kind = outlet.dtype();
                     return Err(format!("it has an input {name} of {kind:?}, which is not for texts").into());
                 }
-                _ if name.contains("mask") => InputRole::Mask,
-                _ if name.contains("type") => InputRole::Types,
-                _ if inputs.iter().any(|input: &Input| input.role == InputRole::Ids) => {
+                _ if name.contains("mask") => InputRole::AttentionMask,
+                _ if name.contains("type") => InputRole::TokenTypeIds,
+                _ if inputs.iter().any(|input: &Input| input.role == InputRole::TokenIds) => {
                     return Err(format!("it has an unknown input {name}").into());
                 }
-                _ => InputRole::Ids,
+                _ => InputRole::TokenIds,
             };
-            if role == InputRole::Ids {
-                length = usize::try_from(shape[1]).ok().filter(|&length| length > 0);
+            if role == InputRole::TokenIds {
+                fixed_length = usize::try_from(shape[1]).ok().filter(|&fixed_length| fixed_length > 0);
             }
             let kind = outlet.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
             inputs.push(Input {
@@ -82,7 +83,7 @@ impl TextSession {
         }
         if !inputs
             .iter()
-            .any(|input| matches!(input.role, InputRole::Ids | InputRole::Vectors))
+            .any(|input| matches!(input.role, InputRole::TokenIds | InputRole::TokenEmbeddings))
         {
             return Err("it has no input for tokens".into());
         }
@@ -96,7 +97,7 @@ impl TextSession {
             readout,
             pooling,
             table,
-            length,
+            length: fixed_length,
         })
     }
 
@@ -104,20 +105,20 @@ impl TextSession {
     pub(super) fn takes_mask(&self) -> bool {
         self.inputs
             .iter()
-            .any(|input| matches!(input.role, InputRole::Mask | InputRole::Vectors))
+            .any(|input| matches!(input.role, InputRole::AttentionMask | InputRole::TokenEmbeddings))
     }
 
     /// Embeds one text. The vector is not normalized.
     pub(super) fn run(&mut self, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
         let value = |input: &Input| -> Result<SessionInputValue<'static>, BoxError> {
             match input.role {
-                InputRole::Ids => integers(input.kind, &tokens.ids),
-                InputRole::Vectors => {
+                InputRole::TokenIds => integers(input.kind, &tokens.ids),
+                InputRole::TokenEmbeddings => {
                     let table = self.table.as_ref().ok_or("it has no table of tokens")?;
                     Ok(Tensor::from_array(table.input(&tokens.ids, &tokens.mask)?)?.into())
                 }
-                InputRole::Mask => integers(input.kind, &tokens.mask),
-                InputRole::Types => integers(input.kind, &vec![0; tokens.ids.len()]),
+                InputRole::AttentionMask => integers(input.kind, &tokens.mask),
+                InputRole::TokenTypeIds => integers(input.kind, &vec![0; tokens.ids.len()]),
                 InputRole::Images([channels, height, width]) => {
                     Ok(Tensor::from_array(([0, channels, height, width], Vec::<f32>::new()))?.into())
                 }
@@ -131,6 +132,7 @@ impl TextSession {
 
         let outputs = self.session.run(inputs?)?;
         let (shape, values) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
+        // `FirstToken` is the default for an output with one vector per token. The model's settings may override it.
         if let (Pooling::FirstToken, TokenPooling::Mean) = (self.readout.pooling, self.pooling) {
             return masked_sum(&values, &tokens.mask);
         }

@@ -70,7 +70,7 @@ struct ConfigFiles {
 }
 
 impl TextSettings {
-    /// Reads the configuration files of `folders`, the nearest first.
+    /// Reads the configuration files. Each file is taken from the first of `folders` that has it.
     ///
     /// # Errors
     /// Fails if a file cannot be read or is invalid JSON.
@@ -95,6 +95,7 @@ impl TextSettings {
 
     /// Returns a canonical description, which is part of the encoder's ID. `length` is the number of tokens that the
     /// graph requires, if it is fixed.
+    // RENAME: canonical_string
     pub(super) fn canonical(&self, length: Option<usize>) -> String {
         let Self {
             max_tokens,
@@ -124,7 +125,7 @@ impl From<&ConfigFiles> for TextSettings {
         let max_tokens = number(config, "/text_config/max_position_embeddings")
             .or_else(|| number(config, "/text_encoder/max_position_embeddings"))
             .or_else(|| number(config, "/text_cfg/context_length"))
-            // Defaults of these models, which their files omit.
+            // SigLIP and open_clip omit the length from their files if it has the default value.
             .or(siglip.then_some(64))
             .or(open_clip.then_some(77))
             .or_else(|| number(tokenizer, "/model_max_length"))
@@ -133,7 +134,7 @@ impl From<&ConfigFiles> for TextSettings {
         let text = |value: &Value, pointer: &str| value.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
         let padding_id = config.pointer("/text_encoder/padding_idx").and_then(Value::as_u64);
         let padding_token = text(tokenizer, "/pad_token").or_else(|| text(tokenizer, "/pad_token/content"));
-        let mean = files.pooling.get("pooling_mode_mean_tokens").and_then(Value::as_bool) == Some(true);
+        let uses_mean_pooling = files.pooling.get("pooling_mode_mean_tokens").and_then(Value::as_bool) == Some(true);
         Self {
             max_tokens: max_tokens.unwrap_or(DEFAULT_LENGTH),
             is_fixed_length: siglip || open_clip || padding_id.is_some(),
@@ -143,13 +144,17 @@ impl From<&ConfigFiles> for TextSettings {
                 .or_else(|| padding_token.map(Padding::Token)),
             normalization: normalization(files, siglip),
             prefix: text(&files.prompts, "/prompts/query").unwrap_or_default(),
-            pooling: if mean { TokenPooling::Mean } else { TokenPooling::First },
+            pooling: if uses_mean_pooling {
+                TokenPooling::Mean
+            } else {
+                TokenPooling::First
+            },
         }
     }
 }
 
-/// Whether the model is a SigLIP: these need texts of exactly 64 tokens in lower case, which neither graph nor
-/// tokenizer declares.
+/// Whether the model belongs to the SigLIP family. These models need lowercase texts of exactly 64 tokens, but neither
+/// their graph nor their tokenizer says so.
 fn is_siglip(files: &ConfigFiles) -> bool {
     let names_siglip = |value: &Value, pointer: &str| {
         let kind = value.pointer(pointer).and_then(Value::as_str).unwrap_or_default();

@@ -25,16 +25,18 @@ pub(super) struct Tokens {
 }
 
 /// Adds context to a tokenizer error.
+// RENAME: invalid_tokenizer_error
 pub(super) fn unusable(error: BoxError) -> BoxError {
     format!("its tokenizer.json cannot be used: {error}").into()
 }
 
-/// Parses a `tokenizer.json`. Byte-pair encoding is tried first: to detect the kind by itself, the library copies the
-/// vocabulary several times, which takes seconds for SigLIP 2.
+/// Parses a `tokenizer.json`. Tries byte-pair encoding (BPE) first, because the library's automatic detection of the
+/// tokenizer type copies the vocabulary several times, which takes seconds for SigLIP 2.
 pub(super) fn parse(json: &[u8]) -> Result<Tokenizer, BoxError> {
-    type BytePairs = TokenizerImpl<BPE, NormalizerWrapper, PreTokenizerWrapper, PostProcessorWrapper, DecoderWrapper>;
-    // Unlike `from_bytes`, `parse` is not generic, so this crate does not compile the readers of all other kinds.
-    BytePairs::from_bytes(json)
+    type BpeTokenizer =
+        TokenizerImpl<BPE, NormalizerWrapper, PreTokenizerWrapper, PostProcessorWrapper, DecoderWrapper>;
+    // The fallback uses `parse` to save compile time: the generic `from_bytes` would instantiate every deserializer.
+    BpeTokenizer::from_bytes(json)
         .map(Tokenizer::from)
         .or_else(|_| str::from_utf8(json)?.parse())
 }
@@ -49,7 +51,7 @@ impl TextTokenizer {
         mut settings: TextSettings,
         length: Option<usize>,
     ) -> Result<Self, BoxError> {
-        // Otherwise a query could contain the end token.
+        // Treat special tokens in a query as plain text. Otherwise, a query could inject the end token.
         tokenizer.set_encode_special_tokens(true);
 
         let declared_padding = tokenizer.get_padding().cloned();
@@ -66,9 +68,10 @@ impl TextTokenizer {
             settings.is_fixed_length = true;
         }
         let max_tokens = settings.max_tokens;
+        let is_pair = false;
         let special_tokens = tokenizer
             .get_post_processor()
-            .map_or(0, |processor| processor.added_tokens(false));
+            .map_or(0, |processor| processor.added_tokens(is_pair));
         if special_tokens == 0 {
             return Err(unusable(
                 "it does not mark the end of a text, as text encoders need".into(),
@@ -113,11 +116,13 @@ impl TextTokenizer {
     }
 
     /// Tokenizes a text that has already been normalized.
+    // RENAME: tokenize
     pub(super) fn tokens(&self, text: &str) -> Result<Tokens, BoxError> {
         let prefixed = format!("{}{text}", self.settings.prefix);
+        let add_special_tokens = true;
         let encoding = self
             .tokenizer
-            .encode_fast(prefixed, true)
+            .encode_fast(prefixed, add_special_tokens)
             .map_err(|error| format!("the text has no tokens: {error}"))?;
         let widen = |values: &[u32]| values.iter().map(|&value| i64::from(value)).collect();
         Ok(Tokens {

@@ -37,17 +37,17 @@ impl Table {
     pub(super) fn read(file: &'static [u8]) -> Option<Self> {
         let mut rest = file.strip_prefix(MAGIC)?;
         let dimension = read_u32(&mut rest)?;
-        let directions = read_u32(&mut rest)?;
-        let words = read_u32(&mut rest)?;
-        let packed = rest.split_off(..directions.checked_mul(dimension / 2)?)?;
+        let direction_count = read_u32(&mut rest)?;
+        let word_count = read_u32(&mut rest)?;
+        let packed = rest.split_off(..direction_count.checked_mul(dimension / 2)?)?;
         let mut table = Self {
             dimension,
             max_phrase_words: 0,
             directions: packed,
-            vectors: HashMap::with_capacity(words),
+            vectors: HashMap::with_capacity(word_count),
         };
 
-        for _ in 0..words {
+        for _ in 0..word_count {
             let length = *rest.split_off_first()?;
             let word = str::from_utf8(rest.split_off(..usize::from(length))?).ok()?;
             let confidence = *rest.split_off_first()?;
@@ -55,7 +55,7 @@ impl Table {
             let (components, _) = rest.split_off(..3 * usize::from(component_count))?.as_chunks::<3>();
             if components
                 .iter()
-                .any(|component| direction_index(component) >= directions)
+                .any(|component| direction_index(component) >= direction_count)
             {
                 return None;
             }
@@ -66,6 +66,7 @@ impl Table {
     }
 
     /// Normalizes the vector of `word`, scales it by its confidence, and adds it to `sum`.
+    // RENAME: accumulate
     pub(super) fn add(&self, word: WordVector, sum: &mut [f32]) {
         let mut vector = vec![0.0_f32; self.dimension];
         for component in word.components {
@@ -80,9 +81,9 @@ impl Table {
             }
         }
 
-        let length = vector.iter().map(|x| x * x).sum::<f32>().sqrt();
-        if length > 0.0 {
-            let scale = f32::from(word.confidence) / length;
+        let norm = vector.iter().map(|x| x * x).sum::<f32>().sqrt();
+        if norm > 0.0 {
+            let scale = f32::from(word.confidence) / norm;
             for (total, value) in sum.iter_mut().zip(vector) {
                 *total += scale * value;
             }

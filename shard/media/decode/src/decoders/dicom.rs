@@ -177,7 +177,7 @@ fn render_color(object: &DefaultDicomObject, frame: &DecodedPixelData<'_>, sampl
     let pixel_count = samples.len() / 3;
     let shift = frame.bits_stored().saturating_sub(8);
     let is_planar = frame.planar_configuration() != PlanarConfiguration::Standard;
-    // The RLE decoder leaves the colors as they are stored, so the file's tag decides.
+    // The library does not convert RLE-compressed frames to RGB, so their color space is read from the file's tag.
     let is_rle_ycbcr =
         object.meta().transfer_syntax() == RLE_LOSSLESS && text(object, PHOTOMETRIC_INTERPRETATION)? != "RGB";
     let is_ycbcr = is_rle_ycbcr || *frame.photometric_interpretation() != PhotometricInterpretation::Rgb;
@@ -263,8 +263,9 @@ fn gray_transform<'a>(
     }
 
     // A negative rescale slope swaps the two ends of the range.
-    let scanned = || samples.iter().filter(|sample| !is_padding(**sample));
-    let [start, end] = [scanned().min(), scanned().max()].map(|sample| rescaled(sample.copied().unwrap_or(0)));
+    let image_samples = || samples.iter().filter(|sample| !is_padding(**sample));
+    let [start, end] =
+        [image_samples().min(), image_samples().max()].map(|sample| rescaled(sample.copied().unwrap_or(0)));
     let black = start.min(end);
     let range = (start - end).abs().max(f64::MIN_POSITIVE);
     Box::new(move |sample| (rescaled(sample) - black) / range)

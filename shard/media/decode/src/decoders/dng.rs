@@ -1,4 +1,5 @@
-//! Develops the uncompressed sensor data of a DNG that has no large preview (DNG 1.7, chapters 4 to 6).
+//! Converts the uncompressed sensor data of a DNG raw file to RGB (DNG 1.7, chapters 4 to 6). This is only needed if
+//! the file has no large embedded preview.
 //!
 //! Instead of demosaicing, each 2 x 2 block of the color filter array becomes one pixel, which halves the size. The
 //! as-shot white balance is applied, but not the camera's color matrix or tone curve, so the result is paler than the

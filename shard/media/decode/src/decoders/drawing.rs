@@ -14,9 +14,10 @@ const MAX_SHORT_SIDE: u32 = 1600;
 const MAX_LONG_SIDE: f32 = 8192.0;
 /// The memory per pixel for the canvas, a few layers, and the output.
 const BYTES_PER_PIXEL: u64 = 32;
-/// The memory for embedded images. The sandbox allows the same amount again as headroom, so an A4 scan at 600 dpi fits.
+/// The memory reserved for embedded images. The sandbox adds another 256 MiB of headroom, which together is enough for an
+/// A4 scan at 600 dpi.
 const EMBEDDED_IMAGE_BYTES: u64 = 256 << 20;
-/// Equal to `omma_common::limits::MAX_EXTRACTED_TEXT_BYTES`.
+/// The maximum length of the text extracted from a page. Equal to `omma_common::limits::MAX_EXTRACTED_TEXT_BYTES`.
 pub(super) const MAX_TEXT_BYTES: usize = 8 << 10;
 const MAX_TITLE_BYTES: usize = 256;
 
@@ -49,13 +50,15 @@ impl DecodeRequest<'_> {
 }
 
 /// Estimates the memory for the parsed structure of a file.
+// RENAME: estimate_parser_memory
 pub(crate) fn parsing_bytes(file: &[u8]) -> u64 {
     3 * file.len() as u64
 }
 
 /// Combines a rendered page with its text and title. The text is not necessarily visible in the pixels.
 pub(super) fn document_output(pixels: RgbImage, text: &str, title: &str) -> DecoderOutput {
-    let mut output = DecoderOutput::from_pixels(pixels).with_trait_if("document", true);
+    let mut output = DecoderOutput::from_pixels(pixels);
+    output.traits.push("document");
     for (name, value, max_bytes) in [("page_text", text, MAX_TEXT_BYTES), ("title", title, MAX_TITLE_BYTES)] {
         let value = normalize_whitespace(value);
         if !value.is_empty() {

@@ -15,7 +15,7 @@ use crate::format::Format;
 
 /// The memory per pixel for libheif, its codecs, and our copy of the pixels. 8-bit 4:2:0 images need about half of it.
 const BYTES_PER_PIXEL: u64 = 14;
-const PACKAGES: &str = "Debian and Ubuntu: libheif1, from version 1.17 on with libheif-plugin-libde265 and \
+const INSTALL_HINT: &str = "Debian and Ubuntu: libheif1, from version 1.17 on with libheif-plugin-libde265 and \
     libheif-plugin-dav1d; Fedora: libheif-freeworld; macOS: `brew install libheif`";
 
 /// The length of a box header: the size and the type.
@@ -31,7 +31,7 @@ impl DecodeRequest<'_> {
         self.check_size(format, primary.size())?;
         (self.reserve)(area(primary.size()) * BYTES_PER_PIXEL)?;
 
-        // libheif applies the container's rotation. An Exif orientation only repeats it, and is ignored.
+        // libheif applies the container's rotation. The Exif orientation describes the same rotation, so it is ignored.
         let ((width, height), mut bytes) = primary.decode().map_err(map_error)?;
         self.check_size(format, (width, height))?;
 
@@ -66,20 +66,23 @@ impl DecodeRequest<'_> {
     }
 }
 
-/// An ICC profile takes precedence over the H.273 code points, unless these declare HDR.
+/// Chooses the conversion to sRGB. A file can declare its color space with an ICC profile or with CICP codes (ITU-T
+/// H.273). The profile takes precedence, unless the codes declare HDR.
 fn choose_color_conversion(primary: &PrimaryImage<'_>) -> Option<SrgbConversion> {
     let from_cicp = primary
         .cicp()
         .and_then(|(primaries, transfer)| SrgbConversion::from_cicp(primaries, transfer));
     let is_hdr = matches!(from_cicp, Some(SrgbConversion::Hdr(_)));
+    let is_gray = false;
 
     match primary.icc_profile() {
-        Some(profile) if !is_hdr => SrgbConversion::from_icc_profile(&profile, false),
+        Some(profile) if !is_hdr => SrgbConversion::from_icc_profile(&profile, is_gray),
         _ => from_cicp,
     }
 }
 
-/// Whether all pixels are gray, and almost none is near black or white. Compression overshoots the range a little.
+/// Whether the pixels look like grayscale in the limited range of 16 to 235. The test allows a margin and 0.1 % of
+/// outliers, because compression overshoots the range.
 fn looks_like_limited_range_gray(pixels: &[u8], channels: usize) -> bool {
     let pixels = pixels.chunks_exact(channels);
     if !pixels.clone().all(|pixel| pixel[0] == pixel[1] && pixel[1] == pixel[2]) {
@@ -105,10 +108,10 @@ fn unpremultiply([red, green, blue, alpha]: &mut [u8; 4]) {
 fn map_libheif_error(format: &str, error: Error) -> DecodeError {
     match error {
         Error::NotInstalled => DecodeError::Unsupported(format!(
-            "{format} images need the library libheif: install it ({PACKAGES}), and start Omma again"
+            "{format} images need the library libheif: install it ({INSTALL_HINT}), and start Omma again"
         )),
         Error::NoDecoder => DecodeError::Unsupported(format!(
-            "libheif has no decoder for this {format} image: install one ({PACKAGES}), and start Omma again"
+            "libheif has no decoder for this {format} image: install one ({INSTALL_HINT}), and start Omma again"
         )),
         Error::Truncated => damaged(format, TRUNCATED),
         // Every version of libheif rejects some valid files, so the file is not reported as damaged.

@@ -98,11 +98,13 @@ impl Markers {
     }
 
     /// Returns the offset at which the data of the first scan begins, or 0 if the header is unreadable.
+    // RENAME: header_len
     pub(crate) fn header_bytes(jpeg: &[u8]) -> usize {
         Header::parse(jpeg).map_or(0, |header| jpeg.len() - header.scan_data.len())
     }
 
-    /// Returns the bytes that the decoder holds in addition to the pixels.
+    /// Returns the memory that the decoder needs for DCT coefficients, in addition to the pixels.
+    // RENAME: coefficient_bytes
     pub(crate) fn extra_bytes(&self, (width, height): (u32, u32)) -> u64 {
         let padded = |side: u32| u64::from(side).next_multiple_of(MAX_MCU_SIDE);
         if self.keeps_coefficients {
@@ -198,7 +200,7 @@ impl<'a> Header<'a> {
     }
 }
 
-/// Finds quantization table 0, which is the luma table, in the content of a DQT segment, and returns its first steps.
+/// Returns the first quantization steps of the luma table (table 0), given the content of a DQT segment.
 fn luma_steps(mut tables: &[u8]) -> Option<LumaSteps> {
     loop {
         let (precision_and_id, rest) = tables.split_first()?;

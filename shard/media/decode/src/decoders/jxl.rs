@@ -54,7 +54,8 @@ impl DecodeRequest<'_> {
         // The XMP box may be compressed, in which case a byte search of the file misses it.
         let mut metadata = parse_xmp(image.aux_boxes().first_xml().unwrap_or(&[]));
         if exif.is_some() {
-            // A decoder's metadata overrides all other sources, but Exif must take precedence for camera data.
+            // Keep only the descriptive XMP values. Metadata returned from here overrides Exif later, but Exif is the
+            // better source for the camera, the capture time and the location.
             metadata.retain(|name, _| ["keywords", "rating", "title", "caption"].contains(&name.as_str()));
         }
 

@@ -23,7 +23,7 @@ use crate::format::Format;
 use crate::metadata;
 
 /// The number of glyph space units per em.
-const EM: f64 = 1000.0;
+const UNITS_PER_EM: f64 = 1000.0;
 /// A horizontal gap of more than this many ems separates words.
 const WORD_GAP: f64 = 0.15;
 /// A vertical offset of more than this many ems starts a new line.
@@ -121,10 +121,11 @@ fn decode_string(bytes: &[u8]) -> String {
 
 /// Returns the text of a page in drawing order, which is usually the reading order.
 ///
-/// Invisible text is included, because scanners place their OCR results over the scanned image that way.
+/// Invisible text is included, because scanners store their OCR results as invisible text over the scanned image.
 fn extract_text(page: &Page<'_>) -> String {
     let (width, height) = page.render_dimensions();
-    let transform = page.initial_transform(true).to_kurbo();
+    let invert_y = true;
+    let transform = page.initial_transform(invert_y).to_kurbo();
     let bounds = Rect::new(0.0, 0.0, width.into(), height.into());
 
     let cache = InterpreterCache::new();
@@ -151,7 +152,8 @@ impl TextExtractor {
             self.add_separator(gap);
         }
 
-        // Hebrew and Arabic are usually drawn from left to right as well, so each letter is inserted before its run.
+        // PDFs usually draw Hebrew and Arabic glyphs from left to right, which is the reverse of their reading order.
+        // Inserting each letter at the start of the current run restores that order.
         let is_rtl = letters.chars().all(is_rtl_letter);
         let is_adjacent = gap.x.abs() <= WORD_GAP && gap.y.abs() <= LINE_GAP;
         let offset = match self.rtl_run_start {
@@ -193,7 +195,7 @@ impl<'a> Device<'a> for TextExtractor {
                 continue;
             };
             let transform = props.transform * glyph.transform();
-            let gap = (transform.inverse() * self.expected_position).to_vec2() / EM;
+            let gap = (transform.inverse() * self.expected_position).to_vec2() / UNITS_PER_EM;
             match unicode {
                 BfString::Char(letter) => self.add(letter.encode_utf8(&mut [0; 4]), gap),
                 BfString::String(letters) => self.add(&letters, gap),
@@ -202,7 +204,7 @@ impl<'a> Device<'a> for TextExtractor {
                 Glyph::Outline(inner) => inner.advance_width(),
                 Glyph::Type3(inner) => inner.advance_width(),
             };
-            self.expected_position = transform * Point::new(advance.map_or(EM, f64::from), 0.0);
+            self.expected_position = transform * Point::new(advance.map_or(UNITS_PER_EM, f64::from), 0.0);
         }
     }
 

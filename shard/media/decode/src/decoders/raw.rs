@@ -23,7 +23,7 @@ pub(crate) const MIN_LARGE_PREVIEW_SIDE: u32 = 224;
 /// The minimum shorter side of a preview that is used as a last resort, in pixels.
 pub(crate) const MIN_SMALL_PREVIEW_SIDE: u32 = 96;
 /// The maximum number of JPEG signatures that are examined in a file whose directories list no usable preview.
-const MAX_JPEG_STARTS: usize = 64;
+const MAX_JPEG_CANDIDATES: usize = 64;
 /// The maximum number of bytes that are searched for a header.
 const MAX_HEADER_BYTES: usize = 1 << 18;
 
@@ -46,8 +46,8 @@ fn has_raw_photometric(directory: &Directory<'_>) -> bool {
     matches!(directory.number(PHOTOMETRIC), Some(COLOR_FILTER_ARRAY | LINEAR_RAW))
 }
 
-/// Returns the largest embedded JPEG with no side below `min_side` and at most `max_pixels`, and the orientation that the
-/// raw file declares.
+/// Returns the largest embedded JPEG, and the orientation that the raw file declares. JPEGs with a side shorter than
+/// `min_side`, or with more than `max_pixels`, are ignored.
 pub(crate) fn largest_preview(file: &[u8], min_side: u32, max_pixels: u64) -> Option<(&[u8], Orientation)> {
     let directories = Tiff::new(file).map(Tiff::directories).unwrap_or_default();
     let root = directories.first().copied().or_else(|| canon_directory(file, b"CMT1"));
@@ -86,7 +86,7 @@ fn scan_for_jpegs(file: &[u8]) -> impl Iterator<Item = &[u8]> {
         .enumerate()
         .filter(|(_, bytes)| *bytes == b"\xFF\xD8\xFF")
         .map(|(offset, _)| &file[offset..])
-        .take(MAX_JPEG_STARTS)
+        .take(MAX_JPEG_CANDIDATES)
 }
 
 fn largest_jpeg<'a>(jpegs: impl Iterator<Item = &'a [u8]>, min_side: u32, max_pixels: u64) -> Option<&'a [u8]> {

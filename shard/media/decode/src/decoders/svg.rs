@@ -29,7 +29,8 @@ pub(crate) fn is_svg(file: &[u8]) -> bool {
     is_xml && memmem::find(start, b"<svg").is_some()
 }
 
-/// Resolves every font to one bundled font. The sandbox cannot read system fonts, and all machines must agree.
+/// Resolves every font to one bundled font. The sandbox cannot read system fonts, and an SVG must render identically on
+/// all nodes.
 struct BundledFont;
 
 impl FontResolver for BundledFont {
@@ -62,10 +63,11 @@ impl DecodeRequest<'_> {
 
         let mut text = String::new();
         collect_text(tree.root(), &mut text);
+        let title = "";
         Ok(document_output(
             flatten_to_rgb(DynamicImage::ImageRgba8(rgba)),
             &text,
-            "",
+            title,
         ))
     }
 }

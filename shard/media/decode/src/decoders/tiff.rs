@@ -26,7 +26,8 @@ pub(crate) use pages::select_page;
 const MAX_SAMPLES: u16 = 8;
 /// The maximum height of a JPEG block. Some programs include the padding to whole blocks in the last strip's height.
 const MAX_BLOCK_ROWS: u32 = 16;
-/// The bytes that the decoder may read beyond twice the file size. It rereads the shared tables for each embedded JPEG.
+/// The embedded JPEGs may add up to twice the file size plus this allowance. The allowance covers the shared JPEG
+/// tables, which count once for each strip or tile.
 const MAX_TABLE_BYTES: usize = 16 << 20;
 
 /// Rejects a TIFF that decompresses to more than twice `max_pixels`.
@@ -101,7 +102,7 @@ fn check_jpegs(
     let mut peak_memory = 0;
     for (offset, length) in offsets.into_iter().zip(lengths) {
         let chunk = byte_range(file, offset, length).ok_or_else(|| damaged("TIFF", TRUNCATED))?;
-        // Join them as the decoder does: the tables without their end marker, then the chunk without its start marker.
+        // Assemble the JPEG like the decoder: the tables without their end marker, then the chunk without its start marker.
         let jpeg = match tables.as_deref() {
             Some([tables @ .., _, _]) => Cow::Owned([tables, chunk.get(2..).unwrap_or_default()].concat()),
             _ => Cow::Borrowed(chunk),

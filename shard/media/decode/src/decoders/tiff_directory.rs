@@ -96,17 +96,17 @@ impl<'a> Tiff<'a> {
 
     /// Returns the first directory, its successors and their subdirectories, in breadth-first order without duplicates.
     pub(crate) fn directories(self) -> Vec<Directory<'a>> {
-        let mut found: Vec<Directory<'a>> = Vec::new();
+        let mut directories: Vec<Directory<'a>> = Vec::new();
         // The offset of the first directory follows the byte order and the version.
         let mut queue: VecDeque<usize> = self.read_offset(4).into_iter().collect();
 
         while let Some(position) = queue.pop_front()
-            && found.len() < MAX_DIRECTORIES
+            && directories.len() < MAX_DIRECTORIES
         {
             let Some(entry_count) = self.read_u16(position) else {
                 continue;
             };
-            if found.iter().any(|known| known.position == position) {
+            if directories.iter().any(|known| known.position == position) {
                 continue;
             }
             let directory = Directory {
@@ -122,9 +122,9 @@ impl<'a> Tiff<'a> {
                 .numbers(SUB_DIRECTORIES)
                 .filter_map(|offset| usize::try_from(offset).ok());
             queue.extend(subdirectories.take(MAX_DIRECTORIES));
-            found.push(directory);
+            directories.push(directory);
         }
-        found
+        directories
     }
 }
 
@@ -167,6 +167,7 @@ impl<'a> Directory<'a> {
     }
 
     /// Iterates over the integer values of `tag`. It is empty if the tag is missing or has another type.
+    // RENAME: integers
     pub(crate) fn numbers(&self, tag: u16) -> impl Iterator<Item = u32> + use<'a> {
         let (values, size) = self.values(tag).unwrap_or((&[], 1));
         let file = Tiff {
@@ -182,6 +183,7 @@ impl<'a> Directory<'a> {
     }
 
     /// Returns the first integer value of `tag`.
+    // RENAME: integer
     pub(crate) fn number(&self, tag: u16) -> Option<u32> {
         self.numbers(tag).next()
     }
@@ -265,7 +267,7 @@ pub(crate) mod tests {
 
     /// Builds a TIFF with `data` at offset 8, followed by `directories`, in which each tag has one value of type LONG.
     ///
-    /// Each directory is the successor of the previous one, or its subdirectory if that has the tag `SUB_DIRECTORIES`.
+    /// A directory with the tag `SUB_DIRECTORIES` gets the next directory as its child. Others get it as their successor.
     pub(crate) fn tiff(data: &[u8], directories: &[&[(u16, u32)]]) -> Vec<u8> {
         let mut bytes = [b"II*\0", &(8 + data.len() as u32).to_le_bytes()[..], data].concat();
         for (index, tags) in directories.iter().enumerate() {

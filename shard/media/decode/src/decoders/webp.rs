@@ -61,6 +61,7 @@ fn animated_frame_size(content: &[u8]) -> Option<(u32, u32)> {
 /// Returns the size of a frame that is larger than `canvas`, if there is one.
 ///
 /// This checks the frame of a still image, and the first `max_frames` frames of an animation.
+// RENAME: find_oversized_frame
 pub(crate) fn oversized_frame(webp: &[u8], canvas: (u32, u32), max_frames: usize) -> Option<(u32, u32)> {
     let body = webp.get(HEADER_BYTES..).unwrap_or_default();
     let still_sizes = chunks(body).filter_map(frame_size);

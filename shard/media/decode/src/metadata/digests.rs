@@ -1,8 +1,9 @@
-//! Digests all metadata in a file, so that no copy is called redundant while it alone has some of it.
+//! Hashes all metadata in a file. Duplicate detection compares these digests, so that it never suggests deleting a file
+//! whose caption, location or other metadata the remaining copy lacks.
 //!
-//! The parsers beside this module produce values for searching, and drop a lot: translations, the end of a long caption, a value
-//! that another block overrides. So the digests do not use them. They cover the raw bytes of everything in the container, except for
-//! short lists of fields that only describe the encoding. Whatever cannot be split into fields is digested as a whole.
+//! The digests cover the raw bytes of the metadata, except for a few fields that only describe the encoding. Data that
+//! cannot be split into fields is hashed as a whole. The parsed, searchable values are not used, because the parsers
+//! drop data such as translations and the end of a long caption.
 
 mod exif;
 #[cfg(test)]
@@ -19,25 +20,35 @@ const JPEG_XMP_PREFIX: &[u8] = b"http://ns.adobe.com/xap/1.0/\0";
 /// The keyword and the empty options of a text chunk with uncompressed XMP.
 const PNG_XMP_PREFIX: &[u8] = b"XML:com.adobe.xmp\0\0\0\0\0";
 
+// JPEG markers.
+const APP0: u8 = 0xE0;
+const APP1: u8 = 0xE1;
+const APP2: u8 = 0xE2;
+const APP13: u8 = 0xED;
+const APP14: u8 = 0xEE;
+const APP15: u8 = 0xEF;
+const COMMENT: u8 = 0xFE;
+const START_OF_SCAN: u8 = 0xDA;
+
 /// The markers and prefixes of JPEG segments that describe the encoding or name the encoder.
 const JPEG_ENCODING_SEGMENTS: [(u8, &[u8]); 5] = [
-    (0xE0, b"JFIF\0"),
-    (0xE2, b"ICC_PROFILE\0"),
-    (0xEE, b"Adobe"),
-    (0xFE, b"CREATOR: gd-jpeg"),
-    (0xFE, b"Lavc"),
+    (APP0, b"JFIF\0"),
+    (APP2, b"ICC_PROFILE\0"),
+    (APP14, b"Adobe"),
+    (COMMENT, b"CREATOR: gd-jpeg"),
+    (COMMENT, b"Lavc"),
 ];
 /// The PNG chunks that hold the pixels or describe their encoding.
 const PNG_ENCODING_CHUNKS: [&[u8]; 14] = [
     b"IHDR", b"PLTE", b"IDAT", b"IEND", b"tRNS", b"gAMA", b"cHRM", b"sRGB", b"iCCP", b"cICP", b"sBIT", b"bKGD",
     b"pHYs", b"tIME",
 ];
-/// The prefixes of PNG texts that encoders add by themselves.
+/// The prefixes of PNG text chunks that encoders add automatically.
 const PNG_ENCODER_TEXTS: [&[u8]; 3] = [b"Software\0", b"date:", b"Thumb::"];
 /// The WebP chunks that hold the pixels or describe their encoding.
 const WEBP_ENCODING_CHUNKS: [&[u8]; 5] = [b"VP8 ", b"VP8L", b"VP8X", b"ALPH", b"ICCP"];
 
-/// The digests of one file. Each standard has its own, so that adding XMP to a file does not change the digests of its Exif data.
+/// The digests of one file. Exif and XMP are hashed separately, so that adding XMP does not change the Exif digests.
 #[derive(Default)]
 struct FileDigests {
     exif: MetadataDigests,
@@ -54,7 +65,7 @@ pub(super) fn digest_file(file: &[u8], format: Format) -> FileMetadata {
         Format::WebP => digests.add_webp(file),
         Format::Tiff => digests.add_exif(file),
         Format::Bmp => {}
-        // These containers are not split, so only a file with the same bytes is known to have all of their metadata.
+        // Other formats are not parsed here. Hash the whole file, so that only an identical file has the same digest.
         _ => digests.other.add(OTHER, file),
     }
     named_digests::to_metadata([digests.exif, digests.xmp, digests.other])
@@ -64,7 +75,7 @@ impl FileDigests {
     fn add_jpeg(&mut self, file: &[u8]) {
         let mut rest = file.get(2..).unwrap_or_default();
         while let Some((marker, content)) = next_jpeg_segment(&mut rest) {
-            let is_metadata = matches!(marker, 0xE0..=0xEF | 0xFE);
+            let is_metadata = matches!(marker, APP0..=APP15 | COMMENT);
             let is_encoding = |(known, prefix): &(u8, &[u8])| *known == marker && content.starts_with(prefix);
             if !is_metadata || JPEG_ENCODING_SEGMENTS.iter().any(is_encoding) {
                 continue;
@@ -75,10 +86,10 @@ impl FileDigests {
                 content.strip_prefix(EXIF_PREFIX),
                 content.strip_prefix(JPEG_XMP_PREFIX),
             ) {
-                (0xE1, Some(block), _) => self.add_exif(block),
-                (0xE1, _, Some(packet)) => xmp::add_packet(&mut self.xmp, packet),
-                (0xED, ..) => self.other.add("IPTC", content),
-                (0xFE, ..) => self.other.add("comment", content),
+                (APP1, Some(block), _) => self.add_exif(block),
+                (APP1, _, Some(packet)) => xmp::add_packet(&mut self.xmp, packet),
+                (APP13, ..) => self.other.add("IPTC", content),
+                (COMMENT, ..) => self.other.add("comment", content),
                 _ => self.other.add(OTHER, content),
             }
         }
@@ -148,7 +159,8 @@ fn next_jpeg_segment<'a>(rest: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     let (&[0xFF, marker, high, low], after_header) = rest.split_first_chunk::<4>()? else {
         return None;
     };
-    if !matches!(marker, 0xC0..=0xCF | 0xDA..=0xEF | 0xFE) {
+    // Accept only markers that are followed by a length.
+    if !matches!(marker, 0xC0..=0xCF | START_OF_SCAN..=APP15 | COMMENT) {
         return None;
     }
     let length = usize::from(u16::from_be_bytes([high, low])).checked_sub(2)?;
@@ -157,7 +169,7 @@ fn next_jpeg_segment<'a>(rest: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     // Scan data ends at the first marker that is neither a stuffed zero nor a restart.
     let is_marker = |offset: &usize| !matches!(after.get(offset + 1), Some(0x00 | 0xD0..=0xD7));
     let scan_length = match marker {
-        0xDA => memchr::memchr_iter(0xFF, after).find(is_marker).unwrap_or(after.len()),
+        START_OF_SCAN => memchr::memchr_iter(0xFF, after).find(is_marker).unwrap_or(after.len()),
         _ => 0,
     };
     *rest = &after[scan_length..];

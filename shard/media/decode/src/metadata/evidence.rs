@@ -1,4 +1,7 @@
-//! Collects the measurements by which `omma_common::duplicates` decides whether a copy is redundant.
+//! Takes forensic measurements of a file, such as its JPEG quality, power spectrum and pixel hash.
+//!
+//! They are stored as file attributes, mostly under `evidence.*`. `omma_common::duplicates` uses them to decide which of
+//! two duplicates is the better copy, and whether the other one can be deleted without loss.
 
 use image::RgbImage;
 use image::metadata::Orientation;
@@ -12,9 +15,10 @@ use crate::decode::{DecoderOutput, WORKING_MEMORY, area};
 use crate::decoders::jpeg::{self, Markers};
 use crate::format::Format;
 
-/// The name of the attribute that is 1 if the image has the size that its camera recorded, and 0 if it has another one.
+/// The attribute that is 1 if the image still has the dimensions that its camera recorded in Exif, and 0 if they differ.
+// RENAME: IS_NATIVE_SIZE_ATTRIBUTE
 pub(super) const NATIVE: &str = "evidence.native";
-/// The first bytes of the videos that phones append to motion photos, after the length of the box.
+/// The signatures (`ftyp` box type and brand) of the videos that phones append to motion photos.
 const VIDEO_SIGNATURES: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
 
 /// Measures a file. `decoded` is not rotated upright yet, and `metadata` is the result of [`super::read`].
@@ -29,7 +33,7 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
 
     let spectrum = match decoded.reduction {
         None => spectrum(view(&decoded.pixels), center(decoded.pixels.dimensions())),
-        // Measuring would take a second decoding, and the recorded size already shows that the image was not upscaled.
+        // The spectrum serves to detect upscaling. Skip the extra decoding if the image has the camera's native size.
         Some(_) if metadata.get(NATIVE) == Some(&1.into()) => None,
         Some(reduction) => large_jpeg_spectrum(file, reduction.full_size),
     };
@@ -48,6 +52,7 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
 }
 
 /// Borrows the pixels of an image.
+// RENAME: as_pixels
 pub(crate) fn view(image: &RgbImage) -> Pixels<'_> {
     Pixels {
         width: image.width(),
@@ -65,7 +70,7 @@ fn pixel_hash(file: &[u8], format: Format, decoded: &DecoderOutput) -> i64 {
     xxh3_64_with_seed(content, xxh3_64(format.name().as_bytes())) as i64
 }
 
-/// Returns the values of the attribute `traits`: what a file contains that a comparison of thumbnails does not cover.
+/// Returns the values of the attribute `traits`: content that a thumbnail does not show, such as an embedded video.
 fn traits(file: &[u8], format: Format, decoded: &DecoderOutput) -> Vec<&'static str> {
     let header_length = if format == Format::Jpeg {
         Markers::header_bytes(file)

@@ -54,6 +54,7 @@ fn directories(file: &[u8]) -> [Option<Directory<'_>>; 3] {
             root.subdirectory(EXIF_DIRECTORY),
             root.subdirectory(GPS_DIRECTORY),
         ],
+        // A Canon CR3 file stores each directory in a separate box.
         None => [b"CMT1", b"CMT2", b"CMT4"].map(|box_type| canon_directory(file, box_type)),
     }
 }
@@ -64,7 +65,7 @@ pub(super) fn read_camera_data(file: &[u8], size: (u32, u32)) -> FileMetadata {
     let camera = camera_name(text(root, MAKE), text(root, MODEL));
     let software = text(root, SOFTWARE).map(str::trim).filter(|name| !name.is_empty());
 
-    // An image has its native size if that matches the size that a camera recorded, in either orientation.
+    // An image has its native size if its dimensions match those that the camera recorded, in either orientation.
     let [width, height] = [PIXEL_X_DIMENSION, PIXEL_Y_DIMENSION].map(|tag| exif?.number(tag).filter(|side| *side > 0));
     let is_native = width
         .zip(height)

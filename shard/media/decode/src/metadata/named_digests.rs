@@ -1,4 +1,5 @@
-//! Accumulates digests of metadata under names that users can recognize.
+//! Groups the hashes of a file's metadata under user-facing names, such as `caption` or `keywords`. Comparing the
+//! digests of two duplicates tells which metadata would be lost if one were deleted.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +9,12 @@ use super::{FileMetadata, from_entries};
 
 /// The name of the attribute that lists the digests. Each item has the form `NAME=DIGEST`.
 pub const DIGESTS_ATTRIBUTE: &str = "evidence.notes";
-/// The name for metadata that has no name of its own.
+/// The digest name for all metadata without a more specific name.
 pub(super) const OTHER: &str = "other_metadata";
-/// The name for GPS data. Collections that keep no locations drop the digests with this name.
+/// The digest name for GPS data. This digest is dropped in collections that are configured not to store locations.
 pub(super) const PLACE: &str = "place";
 
-/// Further names share the item [`OTHER`], so that the list always fits into an attribute.
+/// The maximum number of names, so that the list fits into an attribute. Further values are added to [`OTHER`].
 const MAX_NAMES: usize = 16;
 const MAX_NAME_BYTES: usize = 32;
 

@@ -81,7 +81,7 @@ fn decode_hex_dump(text: &[u8]) -> Option<Vec<u8>> {
     let pairs = digits.as_chunks::<2>().0;
     let bytes: Vec<u8> = pairs.iter().map(|[high, low]| (high << 4 | low) as u8).collect();
 
-    // Bare Exif and IPTC data get the headers by which their parsers find them.
+    // Prefix bare Exif and IPTC data with the signatures that their parsers search for.
     Some(match bytes[..] {
         [b'I', b'I', ..] | [b'M', b'M', ..] => [b"Exif\0\0", &bytes[..]].concat(),
         [iptc::TAG_MARKER, ..] => [b"8BIM\x04\x04\0\0", &(bytes.len() as u32).to_be_bytes()[..], &bytes].concat(),

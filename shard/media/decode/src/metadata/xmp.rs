@@ -12,10 +12,10 @@ use super::{
     from_entries, location_metadata, parse_time, time_metadata,
 };
 
-const CAPTURE_TIMES: [&str; 2] = ["exif:DateTimeOriginal", "photoshop:DateCreated"];
-const CREATION_TIMES: [&str; 3] = ["xmp:CreateDate", "xap:CreateDate", "exif:DateTimeDigitized"];
+const CAPTURE_TIME_PROPERTIES: [&str; 2] = ["exif:DateTimeOriginal", "photoshop:DateCreated"];
+const CREATION_TIME_PROPERTIES: [&str; 3] = ["xmp:CreateDate", "xap:CreateDate", "exif:DateTimeDigitized"];
 /// The properties that list hierarchical keywords, each with its path separator. Only the last path component is used.
-const HIERARCHIES: [(&str, char); 3] = [
+const HIERARCHICAL_KEYWORD_PROPERTIES: [(&str, char); 3] = [
     ("digiKam:TagsList", '/'),
     ("lr:hierarchicalSubject", '|'),
     ("MicrosoftPhoto:LastKeywordXMP", '/'),
@@ -24,6 +24,7 @@ const MAX_PACKETS: usize = 16;
 const MAX_ITEMS: usize = 1024;
 
 /// Reads an XMP sidecar file: its searchable values, and the digests of all its properties under [`super::DIGESTS_ATTRIBUTE`].
+// RENAME: read_xmp_sidecar
 pub fn read_xmp(sidecar: &[u8]) -> FileMetadata {
     let mut sidecar_digests = MetadataDigests::default();
     digests::xmp::add_packet(&mut sidecar_digests, sidecar);
@@ -54,7 +55,10 @@ pub(crate) fn parse_xmp(bytes: &[u8]) -> FileMetadata {
     ]);
 
     let first_time = |names: &[&str]| names.iter().find_map(|name| parse_time(properties.get(name)?));
-    metadata.extend(time_metadata(first_time(&CAPTURE_TIMES), first_time(&CREATION_TIMES)));
+    metadata.extend(time_metadata(
+        first_time(&CAPTURE_TIME_PROPERTIES),
+        first_time(&CREATION_TIME_PROPERTIES),
+    ));
 
     let title = properties.get_any_length("dc:title");
     let caption = properties.get_any_length("dc:description");
@@ -92,7 +96,10 @@ impl Properties {
             return;
         }
 
-        if let Some((_, separator)) = HIERARCHIES.iter().find(|(property, _)| *property == name) {
+        if let Some((_, separator)) = HIERARCHICAL_KEYWORD_PROPERTIES
+            .iter()
+            .find(|(property, _)| *property == name)
+        {
             let leaf = value.rsplit(*separator).next().unwrap_or_default();
             self.keywords.push(leaf.to_owned());
         } else if name == "dc:subject" {

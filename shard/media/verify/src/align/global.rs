@@ -1,4 +1,5 @@
-//! Aligns two images that have the same framing, by the normalized cross-correlation (NCC) of their 16 x 16 previews.
+//! Aligns two uncropped copies of an image by the normalized cross-correlation (NCC) of their previews, which are
+//! grayscale versions of 16 x 16 pixels.
 //!
 //! All eight combinations of flips and 90-degree rotations are tried. This is much cheaper than matching features.
 

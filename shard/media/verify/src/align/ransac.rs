@@ -9,9 +9,9 @@ use super::matching::{Match, complex_divide};
 use crate::affine::{Affine, Point, distance};
 use crate::least_squares::LeastSquares;
 
-/// A hypothesis is computed from two matches, the first of which is one of this many most distinctive matches.
+/// Each hypothesis is computed from two matches: a seed and a partner. This many of the best matches serve as seeds.
 const MAX_SEED_MATCHES: usize = 40;
-/// The maximum number of hypotheses that share their first match.
+/// The maximum number of partners that yield a hypothesis for one seed.
 const MAX_HYPOTHESES_PER_SEED: usize = 3;
 /// The minimum distance between the two matches of a hypothesis, in pixels. Closer ones give an unreliable angle.
 const MIN_BASELINE: f32 = 8.0;
@@ -25,6 +25,7 @@ const SCALE_RANGE: RangeInclusive<f32> = 0.125..=8.0;
 
 /// An estimated transform, and the number of matches that are consistent with it.
 #[derive(Debug, Clone, Copy)]
+// RENAME: TransformEstimate
 pub(crate) struct Estimate {
     pub(crate) transform: Affine,
     pub(crate) inlier_count: usize,

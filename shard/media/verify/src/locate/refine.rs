@@ -1,5 +1,7 @@
 //! Refines and scores a candidate location with Lucas-Kanade image alignment. See Baker and Matthews, "Lucas-Kanade 20
 //! years on" (2004).
+//!
+//! `part` is the image that is searched for inside the image `whole`. Both are resampled onto a coarse grid of cells.
 
 use std::f32::consts::PI;
 

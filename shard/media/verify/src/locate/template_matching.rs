@@ -1,5 +1,7 @@
 //! Multi-scale template matching by normalized cross-correlation (NCC). See Lewis, "Fast normalized cross-correlation"
 //! (1995).
+//!
+//! `part` is the image that is searched for inside the image `whole`. A cell is one pixel of the downscaled template.
 
 use super::{Candidate, Grid};
 use crate::affine::Affine;
@@ -12,7 +14,7 @@ const TEMPLATE_CELLS: f32 = 80.0;
 const MIN_AREA_FRACTION: f32 = 0.012;
 /// The ratio between successive scales. Refinement can correct an error of half a step.
 const SCALE_STEP: f32 = 0.87;
-/// The true location has a higher NCC than this, even if it falls between two cells and two scales.
+/// The minimum NCC of a candidate. It is low enough for a true match that falls between two cells and two scales.
 const MIN_NCC: f32 = 0.45;
 /// The weight of the logarithm of the scale in a candidate's score. Larger candidates are slightly preferred: there are
 /// fewer of them, so they correlate less often by chance.
@@ -88,7 +90,7 @@ fn match_template(template: &Plane, image: &Plane) -> Plane {
     let sums_of_squares = window_sums(&image.map(|level| level * level));
     let window_area = template.values.len() as f32;
     for ((score, sum), sum_of_squares) in scores.iter_mut().zip(sums).zip(sums_of_squares) {
-        // The lower bound keeps a window with much less contrast than the template from winning with a faint pattern.
+        // The lower bound penalizes windows with much less contrast than the template, whose NCC may be high by chance.
         let window_energy = (sum_of_squares - sum * sum / window_area).max(template_energy / 2.0);
         *score /= (template_energy * window_energy + 1.0).sqrt();
     }

@@ -1,4 +1,4 @@
-//! Divides an overlap into small square blocks, and computes statistics that compare the two images in each block.
+//! Divides the overlap of two aligned images into small square blocks, and compares the images in each block.
 //!
 //! The comparison is invariant to local brightness and contrast: in each block, the means are subtracted and both
 //! images are scaled to the same contrast.
@@ -10,7 +10,7 @@ use crate::plane::Plane;
 /// The width and height of a block, in pixels.
 pub(super) const BLOCK_SIDE: usize = 12;
 const BLOCK_AREA: usize = BLOCK_SIDE * BLOCK_SIDE;
-/// The gradient energy at which a block counts as half textured. It exceeds that of JPEG artifacts in flat areas.
+/// The gradient energy at which a block gets a texture weight of 0.5. JPEG artifacts in flat areas stay below it.
 const HALF_TEXTURE_ENERGY: f32 = 3.0;
 /// This is added to variances, so that contrast normalization does not amplify the noise in flat blocks.
 const VARIANCE_REGULARIZER: f32 = 4.0;
@@ -235,8 +235,8 @@ fn measure_block(planes: &[Plane; 2], origin: [usize; 2]) -> Block {
     });
 
     // To first order, a Gaussian blur of variance v adds v / 2 times the Laplacian, so v follows from regressing the
-    // residual on the Laplacian. The normalization above has removed the components of the Laplacian that look like a
-    // change of brightness or contrast, so they are left out of its energy.
+    // residual on the Laplacian. The residual is already normalized for brightness and contrast, so the same two
+    // components are subtracted from the energy of the Laplacian.
     let centered = average(&a.centered, &b.centered);
     let laplacian = average(&a.laplacian, &b.laplacian);
     let brightness_energy = mean(&laplacian).powi(2);

@@ -27,7 +27,8 @@ const MIN_SMOOTH_FRACTION: f32 = 0.1;
 /// Changed pixels are grouped in square cells with this side. Adjacent cells form a region, which joins letters into
 /// words.
 const CELL_SIDE: usize = 6;
-/// A region is significant if the excess differences of its pixels add up to this many gray levels.
+/// A pixel's excess is its difference minus the tolerance. A region is significant if the excess of its pixels adds up
+/// to this many gray levels.
 const MIN_REGION_EXCESS: f32 = 25.0;
 /// The increase of [`MIN_REGION_EXCESS`] per gray level of noise.
 const REGION_EXCESS_PER_NOISE: f32 = 25.0;
@@ -57,8 +58,8 @@ pub(super) fn estimate_noise(overlap: &Overlap, blocks: &[Block]) -> f32 {
     let flat_blocks = blocks.iter().filter(|block| energy(block) <= median_energy);
     let flat_noise = median(flat_blocks.map(rms_difference));
 
-    // Compression leaves a white background unchanged. To see the noise on the object in front of it, the smooth blocks
-    // are measured separately.
+    // In a product photo, the flat blocks are a white background, which compression leaves unchanged. Measure the
+    // smooth blocks as well, to capture the noise on the product.
     let is_smooth = |block: &&Block| {
         SMOOTH_ENERGY_RANGE.contains(&energy(block)) && block.means.iter().all(|&mean| mean < WHITE_LEVEL)
     };

@@ -1,7 +1,7 @@
 //! Compares the colors of two aligned images.
 //!
-//! A filter changes all colors in the same way, and leaves the image a copy. If only one object changes its color, as
-//! between two variants of a product, the images are different.
+//! A photo filter changes all colors in the same way, and the filtered image still counts as a copy. If only one object
+//! changes its color, as between two variants of a product, the images are different.
 //!
 //! A color is represented by its chroma vector `[Cb, Cr]`. Its length is the saturation, and its direction is the hue.
 
@@ -44,8 +44,8 @@ const UNCLIPPED_RANGE: RangeInclusive<f32> = 8.0..=225.0;
 const MIN_SATURATION_FOR_HUE: f32 = 12.0;
 /// The cosine of the largest hue shift that clipping can cause.
 const MIN_HUE_COSINE: f32 = 0.65;
-/// An image has a single hue if the length of the sum of its chroma vectors is at least this fraction of the sum of
-/// their lengths.
+/// The minimum hue concentration of an image with a single hue. The concentration is `|sum of chroma vectors| / sum of
+/// |chroma vector|`, which is 1 if all hues are equal.
 const MIN_HUE_CONCENTRATION: f32 = 0.97;
 /// The fraction of the saturation that can leak into the luma, through a different grayscale formula or a strong tone
 /// change.
@@ -130,8 +130,8 @@ impl<'a> ChromaGrid<'a> {
         })
     }
 
-    /// Returns, for each cell, the luma difference that a copy can have because filters operate on the RGB channels
-    /// rather than on luma. `tone_change` and the result are in gray levels.
+    /// Returns the extra luma tolerance of each cell. Photo filters operate on the RGB channels, so their effect on the
+    /// luma depends on the cell's color. `tone_change` and the result are in gray levels.
     pub(super) fn luma_tolerance(&self, tone_change: f32) -> Plane {
         let leakage = if self.grayscale_image.is_some() {
             MAX_CHROMA_LEAKAGE

@@ -18,8 +18,8 @@ const RIDGE: f32 = 0.5;
 const MIN_EIGENVALUE: f32 = 0.01;
 /// The flow, in pixels, above which a block of a sharp image has moved.
 const MOTION_THRESHOLD: f32 = 0.3;
-/// A block has only moved if the flow explains more than this fraction of its residual, which is not the case for
-/// noise.
+/// A block has only moved if the flow explains more than this fraction of its residual. This rules out blocks that
+/// merely differ by noise.
 const MIN_EXPLAINED_FRACTION: f32 = 0.45;
 
 /// A block's flow along one eigenvector of its structure tensor.
@@ -57,8 +57,8 @@ fn flow_components(block: &Block) -> [FlowComponent; 2] {
     ]
 }
 
-/// Fits an affine transform to the flow of all blocks. It maps each pixel of an overlap of the given size to the
-/// position at which the higher-resolution image should be sampled instead.
+/// Fits an affine transform to the flow of all blocks. `width` and `height` are the size of the images' overlap. The
+/// result maps each pixel of the overlap to the corrected position at which to sample the higher-resolution image.
 pub(super) fn estimate_correction(blocks: &[Block], [width, height]: Point) -> Affine {
     // The parameters describe the flow as an affine function of the position, normalized to the range -0.5 to 0.5.
     let mut parameters = [0.0; 6];

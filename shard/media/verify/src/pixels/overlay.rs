@@ -15,12 +15,12 @@ const EXCLUSIVE_EDGE_RATIO: f32 = 0.5;
 const MIN_OUTLINE_FRACTION: f32 = 0.55;
 /// At most this fraction of an overlay's outline may be exclusive to the other image.
 const MAX_OPPOSING_OUTLINE_FRACTION: f32 = 0.2;
-/// The value of [`MIN_OUTLINE_FRACTION`] for a banner. It is lower because the region has gaps wherever the image
-/// matches the banner's gray level, and the outline of these gaps follows edges that the banner covers.
+/// Replaces [`MIN_OUTLINE_FRACTION`] for a banner, which is a solid band behind a caption. A banner leaves holes in the
+/// changed region where it matches the pixels beneath. Their edges belong to the other image, so the threshold is lower.
 const MIN_BANNER_OUTLINE_FRACTION: f32 = 0.4;
 /// The maximum fraction of the overlap that overlays may cover.
 const MAX_OVERLAY_AREA: f32 = 0.3;
-/// The maximum fraction of an overlay under which the other image may have salient edges.
+/// At most this fraction of an overlay's pixels may cover salient edges of the other image.
 const MAX_SALIENT_EDGE_FRACTION: f32 = 0.02;
 /// The surroundings of a region extend this many pixels beyond its bounding box.
 const SURROUNDINGS_RADIUS: usize = 12;

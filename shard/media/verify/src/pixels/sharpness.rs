@@ -4,7 +4,7 @@ use super::Overlap;
 use super::blocks::{self, Block};
 use crate::statistics::weighted_median;
 
-/// The maximum number of blurring steps. One step is not enough, because a strong blur is underestimated.
+/// The maximum number of blurring steps. Several are needed, because each step underestimates a strong blur.
 const MAX_ITERATIONS: usize = 4;
 /// A blur with a lower variance than this, in squared pixels, has no noticeable effect on a sharp image.
 const MIN_VARIANCE: f32 = 0.2;

@@ -70,7 +70,7 @@ impl ToneCurve {
             let residual_scale = 3.0 * (curve.median_residual(samples) + 0.5);
             let mut system = LeastSquares::new(RIDGE);
             for &[source, target] in samples {
-                // A clipped target is only a bound, which the curve already satisfies if it predicts clipping too.
+                // Skip a clipped sample if the curve predicts clipping too: its true value is unknown.
                 let predicted = curve.apply(source);
                 if !is_unclipped(target) && !is_unclipped(predicted) {
                     continue;
@@ -181,7 +181,8 @@ fn brightness_offset(blocks: &[Block]) -> f32 {
 }
 
 /// Returns whether the image with the index `image` has clipped highlights where the other image has detail.
-/// The check for detail matters: a darkened copy also has fewer clipped pixels than its original, but is flat there.
+/// Counting clipped pixels would not be enough, because an original has more of them than its darkened copy. In that
+/// copy, however, the same areas are a flat gray without detail.
 fn is_overexposed(samples: &[LevelPair], image: usize) -> bool {
     let other_levels = || {
         let highlights = samples.iter().filter(|pair| pair[image] > HIGHLIGHT_LEVEL);

@@ -19,7 +19,8 @@ const LIBRARY_NAMES: [&str; 4] = [
 ];
 const COLORSPACE_RGB: c_int = 1;
 const COLORSPACE_GRAY: c_int = 2;
-const AS_CODED: c_int = 99;
+/// As a color space or chroma format, requests the pixels without any conversion.
+const UNDEFINED_FORMAT: c_int = 99;
 const INTERLEAVED_RGB: c_int = 10;
 const INTERLEAVED_RGBA: c_int = 11;
 const CHANNEL_INTERLEAVED: c_int = 10;
@@ -234,7 +235,7 @@ impl<'file> PrimaryImage<'file> {
         let mut image = null_mut();
         let mut nclx = null_mut();
         unsafe {
-            if (heif.decode_image)(self.handle, &mut image, AS_CODED, AS_CODED, null()).code != 0 {
+            if (heif.decode_image)(self.handle, &mut image, UNDEFINED_FORMAT, UNDEFINED_FORMAT, null()).code != 0 {
                 return false;
             }
             (heif.image_get_nclx_color_profile)(image, &mut nclx);

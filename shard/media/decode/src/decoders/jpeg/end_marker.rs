@@ -14,12 +14,13 @@ const MAX_COMPONENTS: usize = 4;
 /// A bit mask with one bit for each of the 64 coefficients of a block.
 const ALL_COEFFICIENTS: u64 = u64::MAX;
 
-/// The bytes that are appended to data without an end marker: more 1 bits than the longest code and its value have, the
-/// end marker, and zeros for decoders that read ahead.
+/// The bytes that are appended to data without an end marker. They consist of 64 one bits (longer than any Huffman code
+/// plus its value), the end marker, and zeros for decoders that read ahead.
 const SYNTHETIC_END: &[u8] = b"\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\xD9\0\0\0\0\0\0\0\0";
 
 /// Where the compressed data ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: DataEnd
 pub(crate) enum End {
     /// At an end marker.
     Marked,
@@ -30,7 +31,8 @@ pub(crate) enum End {
 }
 
 impl End {
-    /// Returns the JPEG with an end marker, and whether that was added; `None` if scans are missing.
+    /// Returns the JPEG with an end marker, and whether the marker had to be added. Returns `None` if scans are missing.
+    // RENAME: with_end_marker
     pub(crate) fn terminated(self, jpeg: &[u8]) -> Option<(Cow<'_, [u8]>, bool)> {
         match self {
             Self::Marked => Some((Cow::Borrowed(jpeg), false)),
@@ -42,6 +44,7 @@ impl End {
 
 /// Tracks which coefficients the scans seen so far have delivered.
 #[derive(Debug, Default)]
+// RENAME: ScanCoverage
 pub(super) struct Scans {
     /// Whether the JPEG is progressive: each scan has a part of the coefficients or of their bits.
     progressive: bool,

@@ -16,7 +16,7 @@ use crate::format::Format;
 const REDUCED_BYTES_PER_PIXEL: u64 = 12;
 /// The color that decoders substitute for lost pixels.
 const LOST_PIXEL: [u8; 3] = [128; 3];
-/// An image that has lost more of its pixels is rejected, because its embedding would match the wrong images.
+/// An image that has lost more than this percentage of its pixels is rejected, because its embedding would be wrong.
 const MAX_LOST_PERCENT: u64 = 20;
 
 /// The result of the lenient decoder.
@@ -106,9 +106,10 @@ impl DecodeRequest<'_> {
             return Err(damaged("JPEG", format!("{lost_percent} % of its pixels are lost")));
         }
 
+        let is_gray = false;
         let output = DecoderOutput {
             pixels,
-            ..DecoderOutput::from_exif_and_profile(decoded.exif, decoded.profile.as_deref(), false)
+            ..DecoderOutput::from_exif_and_profile(decoded.exif, decoded.profile.as_deref(), is_gray)
         };
         Ok(Some(LenientOutput {
             output: output.with_trait_if("damage", is_damaged),
@@ -128,7 +129,7 @@ impl DecodeRequest<'_> {
         extra_bytes: u64,
     ) -> Result<Option<DecoderOutput>, DecodeError> {
         let (width, height) = decoder.dimensions();
-        // A margin of one sixth keeps embeddings close enough to those of the full-size image.
+        // Decode at least one sixth larger than requested, so that embeddings stay close to those of the full image.
         let min_side = self.min_short_side.saturating_add(self.min_short_side / 6);
         let divisor = [8, 4]
             .into_iter()
@@ -157,8 +158,8 @@ impl DecodeRequest<'_> {
 
 /// Detects damage that the regular decoder does not report.
 ///
-/// That decoder is silent about a missed restart marker, and if the data ends early, it repeats the same block until the
-/// image is full. The scaled decoder fails in both cases, so it is run on every file that could be affected.
+/// The regular decoder ignores a missing restart marker. If the data ends early, it repeats the same block until the
+/// image is full. The scaled decoder fails in both cases, so suspicious files are decoded again at 1/8 size as a test.
 fn may_be_damaged(jpeg: &[u8], pixels: &RgbImage) -> bool {
     const BLOCK_WIDTH: usize = 16;
     const BLOCK_BYTES: usize = 3 * BLOCK_WIDTH;

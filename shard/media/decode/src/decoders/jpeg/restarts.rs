@@ -4,8 +4,8 @@
 use super::marker::{EOI, RST0};
 use super::{Header, Markers};
 
-/// Restart markers are numbered cyclically from 0 to 7. One that skips more numbers than this is itself treated as damage.
-const MAX_SKIPPED: u8 = 5;
+/// Restart markers are numbered cyclically from 0 to 7. A marker that skips more numbers than this counts as spurious.
+const MAX_SKIPPED_RESTARTS: u8 = 5;
 
 /// Whether the header has a DRI segment, which announces restart markers.
 pub(super) fn has_restart_interval(jpeg: &[u8]) -> bool {
@@ -40,7 +40,7 @@ pub(super) fn repair(jpeg: &[u8]) -> Option<Vec<u8>> {
             .and_then(|(_, next)| skipped_restarts(*next, expected_number));
         match skipped_restarts(marker, expected_number) {
             // An unexpected restart marker is spurious if the expected one comes right after it.
-            Some(skipped) if skipped == 0 || (skipped <= MAX_SKIPPED && next_skipped != Some(0)) => {
+            Some(skipped) if skipped == 0 || (skipped <= MAX_SKIPPED_RESTARTS && next_skipped != Some(0)) => {
                 for step in 0..=skipped {
                     repaired.extend([0xFF, RST0 + (expected_number + step) % 8]);
                 }

@@ -39,7 +39,7 @@ pub fn strip_metadata(jpeg: &[u8]) -> Option<Vec<u8>> {
             // A frame header has the bit depth at offset 0, and the number of components at offset 5.
             SOF0 | SOF2 if content.first() == Some(&8) && matches!(content.get(5), Some(1 | 3)) => true,
             DHT | DQT | DRI | SOS => true,
-            // These segments say how colors are stored. Longer versions contain additional data.
+            // The JFIF and Adobe segments declare the color space. Keep them unless they carry extra data.
             APP0 => content.len() == PLAIN_JFIF_BYTES,
             APP14 => content.len() == PLAIN_ADOBE_BYTES,
             APP1 if content.strip_prefix(EXIF_PREFIX).is_some_and(is_rotated) => return None,

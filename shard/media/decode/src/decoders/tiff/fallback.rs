@@ -31,7 +31,7 @@ enum PixelKind {
     YCbCr,
 }
 
-/// A decoder for one of these variants, which has already read the directory.
+/// A decoder for a TIFF that the `image` crate cannot read. Creating it parses the first directory.
 pub(crate) struct FallbackDecoder<'a> {
     decoder: Decoder<Cursor<Cow<'a, [u8]>>>,
     kind: PixelKind,
@@ -206,7 +206,8 @@ fn convert_row(kind: &PixelKind, bits: u8, row: &[u8], output: &mut [u8]) {
 fn sample_at(row: &[u8], x: usize, bits: u8) -> u8 {
     let position = x * usize::from(bits);
     let shift = 8 - bits - (position % 8) as u8;
-    row[position / 8] >> shift & u8::MAX >> (8 - bits)
+    let mask = u8::MAX >> (8 - bits);
+    (row[position / 8] >> shift) & mask
 }
 
 fn map_tiff_error(error: TiffError) -> ImageError {

@@ -60,12 +60,13 @@ impl Reader<'_> {
         })
     }
 
-    /// Reads the offset of the first directory from the header. In both formats, its position equals its size.
+    /// Reads the offset of the first directory from the header: 4 bytes at position 4 in a TIFF, or 8 bytes at position
+    /// 8 in a BigTIFF.
     fn first_directory(&self) -> Option<u64> {
         self.read_integer(self.offset_bytes, self.offset_bytes)
     }
 
-    /// Returns the offset of each page's directory. It stops after one more than [`MAX_PAGES`].
+    /// Returns the offset of each page's directory. Stops at [`MAX_PAGES`] + 1, so that callers can detect too many pages.
     fn page_offsets(&self) -> Vec<u64> {
         let mut pages = Vec::new();
         let mut visited = HashSet::new();
@@ -99,7 +100,7 @@ impl Reader<'_> {
             .checked_add(first_entry)
             .filter(|end| *end <= self.tiff.len())?;
 
-        // Entries are sorted by tag, and no tag is lower than this one, so only the first entry needs to be checked.
+        // Entries are sorted by tag, and `NEW_SUBFILE_TYPE` is the lowest tag, so it can only be the first entry.
         let subfile_type = if self.read_integer(first_entry, 2) == Some(NEW_SUBFILE_TYPE) {
             self.read_integer(first_entry + 4 + self.offset_bytes, 4)?
         } else {

@@ -1,4 +1,5 @@
-//! Digests the tags of an Exif block or a TIFF (CIPA DC-008, TIFF 6.0).
+//! Hashes the tags of an Exif block or a TIFF (CIPA DC-008, TIFF 6.0). Duplicate detection uses the digests to find
+//! metadata that would be lost if a copy were deleted.
 
 use super::{FileDigests, xmp};
 use crate::decoders::tiff_directory::{Directory, Tiff};
@@ -6,7 +7,8 @@ use crate::metadata::XMP;
 use crate::metadata::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
 use crate::metadata::named_digests::PLACE;
 
-/// Looking up a tag takes linear time, so a block with a larger directory is digested as a whole.
+/// The maximum number of tags in a directory, since each lookup takes linear time. If a directory has more, the caller
+/// hashes the block as a whole.
 const MAX_TAGS: usize = 256;
 
 /// Adds each tag of `block` to the digests. Returns `None` if a part of the block cannot be read.
@@ -47,7 +49,7 @@ fn add_directory(digests: &mut FileDigests, directory: Directory<'_>, name: fn(u
     Some(())
 }
 
-/// Whether a tag only says how and when the file was written, so that a resized copy has another value.
+/// Whether a tag only says how and when the file was written. Such tags differ between copies, and are not hashed.
 fn describes_encoding(tag: u16) -> bool {
     matches!(
         tag,
@@ -62,7 +64,7 @@ fn describes_encoding(tag: u16) -> bool {
     )
 }
 
-/// Returns the name under which a user learns that the kept file lacks this tag.
+/// Returns the user-facing name of a tag, which is shown if only one of two duplicates has the tag.
 fn digest_name(tag: u16) -> &'static str {
     match tag {
         270 => "caption",

@@ -1,7 +1,8 @@
-//! Digests the properties of an XMP packet (ISO 16684-1).
+//! Hashes the properties of an XMP packet (ISO 16684-1). Duplicate detection uses the digests to find metadata that
+//! would be lost if a copy were deleted.
 //!
-//! A property is digested with its markup, so its languages, its order and its nested fields all count. The same value that another
-//! program has formatted differently gets another digest, which only sends the copy to review.
+//! A property is hashed with its markup, which covers its translations, item order and nested fields. Equal values with
+//! different formatting therefore get different digests. This errs on the safe side: the user has to review the copy.
 
 use quick_xml::Reader;
 use quick_xml::events::{BytesStart, Event};
@@ -10,7 +11,7 @@ use crate::metadata::named_digests::{MetadataDigests, OTHER, PLACE};
 
 /// The elements that enclose the properties.
 const CONTAINERS: [&[u8]; 4] = [b"x:xmpmeta", b"x:xapmeta", b"rdf:RDF", b"rdf:Description"];
-/// The prefixes of namespace declarations, and of the identifiers and the history that editors maintain by themselves.
+/// The prefixes of namespace declarations, and of the IDs and edit history that photo editors write automatically.
 const BOOKKEEPING_PREFIXES: [&str; 4] = ["xmlns", "x:", "xmpMM:", "xapMM:"];
 /// The properties that only say how and when the file was written.
 const ENCODING_PROPERTIES: [&str; 18] = [
@@ -33,7 +34,7 @@ const ENCODING_PROPERTIES: [&str; 18] = [
     "xmp:ModifyDate",
     "xmp:Thumbnails",
 ];
-/// The namespaces with many properties that belong together, such as camera data or develop settings. Each has one digest.
+/// Namespaces whose properties share one digest, such as camera data or the settings of a raw converter.
 const GROUPED_NAMESPACES: [&str; 6] = ["aux", "crs", "darktable", "exif", "exifEX", "tiff"];
 
 /// Adds each property of `packet` to `digests`. A packet that is not well-formed is also added as a whole.
@@ -89,7 +90,7 @@ fn add_property(digests: &mut MetadataDigests, key: &[u8], value: &[u8]) {
     }
 }
 
-/// Returns the name under which a user learns that the kept file lacks this property.
+/// Returns the user-facing name of a property, which is shown if only one of two duplicates has the property.
 fn digest_name(property: &str) -> &str {
     let namespace = property.split(':').next().unwrap_or_default();
     match property {

@@ -7,7 +7,7 @@ const CHUNK_PIXELS: usize = 64;
 ///
 /// `pixels` has three bytes per pixel. Scanning stops soon after the range reaches `stop_at`, and the result then only
 /// describes the pixels scanned so far.
-pub fn spread(pixels: &[u8], stop_at: u8) -> (u8, [u8; 3]) {
+pub fn channel_range(pixels: &[u8], stop_at: u8) -> (u8, [u8; 3]) {
     let mut min = [u8::MAX; 3];
     let mut max = [u8::MIN; 3];
     let mut range = 0;

@@ -10,10 +10,10 @@ use super::preprocess::Preprocessing;
 /// A rectangle as left, top, width and height, in fractions of the image size.
 pub(crate) type Window = [f32; 4];
 
-/// The weight of the stretched whole image when its embedding is blended with that of the center crop. The stretched
-/// image alone retrieves fewer similar images, because the subject is usually at the center.
+/// The weight of the stretched whole image when its embedding is blended with that of the center crop. Using only the
+/// stretched image lowers recall, because the main object of a photo is usually at the center.
 pub(crate) const STRETCHED_WEIGHT: f32 = 0.4;
-/// The aspect ratio from which an image counts as elongated. This includes phone screenshots, but not 16:9.
+/// The minimum aspect ratio of an elongated image. Phone screenshots count as elongated, but 16:9 photos do not.
 const MIN_ELONGATED_RATIO: f32 = 1.9;
 /// The maximum number of views along an elongated image. If more would be needed, the views are no longer square.
 const MAX_VIEWS: f32 = 12.0;
@@ -28,13 +28,17 @@ const OVERLAP: f32 = 0.25;
 /// Selects which parts of an image are embedded. All variants except `Regions` produce an embedding of the image as a
 /// whole.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+// RENAME: CropMode
 pub enum Framing {
     /// Uses the model's standard preprocessing, which may crop the image to its center.
     #[default]
+    // RENAME: ModelDefault
     Standard,
     /// Embeds the whole image, including the parts outside the center crop.
+    // RENAME: WholeImage
     Whole,
-    /// Embeds the whole image. An elongated image also gets several views along its longer side.
+    /// Embeds the whole image. An elongated image is also cut into overlapping tiles along its longer side.
+    // RENAME: WholeImageAndTiles
     Views,
     /// Embeds only these regions, given as left, top, width and height from 0 to 1. An empty list selects a grid.
     Regions(Vec<[f32; 4]>),
@@ -44,15 +48,18 @@ pub enum Framing {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum View {
     /// The result of the model's standard preprocessing.
+    // RENAME: ModelDefault
     Standard,
     /// The whole image, stretched to the model's input size.
     Stretched,
     /// A region, stretched to the model's input size. It gets its own embedding.
+    // RENAME: Region
     Part(Window),
 }
 
 impl Framing {
-    /// Returns a framing that embeds the given regions.
+    /// Returns a crop mode that embeds the given regions.
+    // RENAME: from_regions
     pub fn regions(regions: &[BoundingBox]) -> Self {
         Self::Regions(regions.iter().copied().map(boxes::to_array).collect())
     }
@@ -116,7 +123,7 @@ fn aspect_ratio((width, height): (u32, u32)) -> f32 {
 /// increased if the spans could not cover the range otherwise.
 fn spans(length: f32, max_count: f32) -> Vec<(f32, f32)> {
     let length = length.max(1.0 / (max_count - (max_count - 1.0) * OVERLAP));
-    // The subtraction keeps rounding from adding a step.
+    // Subtract an epsilon, so that a floating-point error does not round up to an extra step.
     let step_count = ((1.0 - length) / (length * (1.0 - OVERLAP)) - 0.001).ceil().max(1.0);
     (0..=step_count as usize)
         .map(|step| (step as f32 * (1.0 - length) / step_count, length))
@@ -141,12 +148,13 @@ pub(crate) fn is_blank(pixels: &[u8], width: usize) -> bool {
     const EDGE_THRESHOLD: u8 = 12;
     const PIXEL_DISTANCE: usize = 6;
     const MAX_EDGES_PER_MILLE: usize = 1;
+    const SAMPLING_STRIDE: usize = 5;
 
     let pixels = pixels.as_chunks::<3>().0;
     let mut edges = 0;
     let mut samples = 0;
     for index in (0..pixels.len())
-        .step_by(5)
+        .step_by(SAMPLING_STRIDE)
         .filter(|index| index % width + PIXEL_DISTANCE < width)
     {
         let differs = |other: &[u8; 3]| {
