@@ -1,11 +1,11 @@
 //! Runs models with ONNX Runtime.
 //!
-//! `runtime` loads the library, `session` runs a graph on a `device`, and `readout` extracts the embedding from the
-//! graph's outputs. `gpu` tests and monitors GPU sessions. `graph` runs auxiliary models.
+//! `runtime` loads the library, `session` runs a graph on a `device`, and `embedding_output` extracts the embedding
+//! from the graph's outputs. `gpu` tests and monitors GPU sessions. `graph` runs auxiliary models.
 
 pub(crate) mod device;
+pub(crate) mod embedding_output;
 pub(crate) mod gpu;
 pub(crate) mod graph;
-pub(crate) mod readout;
 pub(crate) mod runtime;
 pub(crate) mod session;

@@ -141,7 +141,7 @@ impl LoadedModel {
         );
 
         let info = EncoderInfo {
-            space_id: model.space_id(&first_session.readout.canonical(), dimension),
+            space_id: model.space_id(&first_session.embedding_output.canonical(), dimension),
             dimension,
             gpu: gpu.as_ref().map(|(_, test)| *test).map_err(BoxError::to_string),
             runtime: runtime.path.display().to_string(),
@@ -401,7 +401,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         model,
         space_id: space,
         runtime,
-        text_encoder,
+        text_encoder: text_encoder_id,
         ..
     } = info;
     match (&info.gpu, requested) {
@@ -420,7 +420,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         _ => {}
     }
     let device = if info.gpu.is_ok() { attempted } else { Device::Cpu }.to_string();
-    tracing::info!(model, space, device, runtime, text_encoder, "encoder");
+    tracing::info!(model, space, device, runtime, text_encoder = text_encoder_id, "encoder");
     Ok(())
 }
 

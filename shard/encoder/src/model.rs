@@ -194,12 +194,12 @@ impl Model {
         self.space_id("", 0) == other.space_id("", 0)
     }
 
-    /// Returns the ID of the vector space. Only embeddings with the same ID can be compared. `readout` describes which
-    /// output is used, and how it is pooled.
-    pub(super) fn space_id(&self, readout: &str, dimension: u32) -> String {
+    /// Returns the ID of the vector space. Only embeddings with the same ID can be compared. `embedding_output`
+    /// describes which output is used, and how it is pooled.
+    pub(super) fn space_id(&self, embedding_output: &str, dimension: u32) -> String {
         let mut hasher = blake3::Hasher::new();
         hasher.update(self.digest.as_bytes());
-        for text in [self.preprocessing.canonical().as_str(), readout] {
+        for text in [self.preprocessing.canonical().as_str(), embedding_output] {
             hasher.update(&(text.len() as u64).to_le_bytes());
             hasher.update(text.as_bytes());
         }

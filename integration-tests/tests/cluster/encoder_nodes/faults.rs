@@ -8,7 +8,7 @@ async fn the_cpu_takes_over_from_the_gpu_of_a_shard_node() -> Result<()> {
     for (fault, message, cause) in [
         ("opening", unusable, "no CUDA-capable device"),
         ("first-run", unusable, "a batch of 1 has failed"),
-        ("wrong", unusable, "not those of the CPU"),
+        ("wrong", unusable, "differ from the CPU"),
         ("later", "the GPU has failed", "launch failure"),
         ("wrong-later", "the GPU has failed", "a known image has changed"),
     ] {

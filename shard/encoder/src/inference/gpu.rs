@@ -70,7 +70,7 @@ impl GpuCandidate<'_> {
                 Ok((self.test(session.as_mut(), &expected)?, session))
             });
             match result {
-                Ok(((min_similarity, batch), session)) => {
+                Ok(((min_similarity, max_batch_size), session)) => {
                     if Some(&precision) != self.precisions.first() {
                         tracing::warn!(error = %failure, "16-bit inference failed on the GPU, falling back to the slower 32 bits");
                     }
@@ -79,7 +79,7 @@ impl GpuCandidate<'_> {
                         GpuTest {
                             precision,
                             min_similarity,
-                            batch,
+                            batch: max_batch_size,
                         },
                     ));
                 }
@@ -123,9 +123,10 @@ impl GpuCandidate<'_> {
             min_similarity = cosines.fold(min_similarity, f32::min);
             max_batch = size;
             if min_similarity < MIN_SIMILARITY {
-                return Err(
-                    format!("its embeddings are not those of the CPU: their cosine is {min_similarity:.3}").into(),
-                );
+                return Err(format!(
+                    "its embeddings differ from the CPU's: the cosine similarity is {min_similarity:.3}"
+                )
+                .into());
             }
         }
         Ok((min_similarity, max_batch))

@@ -14,8 +14,8 @@ use ort::session::{Session, SessionInputValue};
 use ort::value::{DynValue, Outlet, Shape, Tensor, TensorElementType, TensorRef};
 
 use super::device::Device;
+use super::embedding_output::{IMAGE_NAMES, Output, Readout};
 use super::gpu;
-use super::readout::{IMAGE_NAMES, Output, Readout};
 use super::runtime::Runtime;
 use crate::error::{BoxError, no_encoder, unusable_model};
 use crate::model::projection::Projection;
@@ -30,7 +30,7 @@ pub(crate) struct ImageSession {
     /// Inputs of a text encoder in the same graph.
     pub text_inputs: Vec<TextInput>,
     /// The output in use, and how it is read.
-    pub readout: Readout,
+    pub embedding_output: Readout,
     projection: Option<Arc<Projection>>,
     /// Channels, height, width of one image.
     pub shape: [usize; 3],
@@ -59,10 +59,10 @@ impl ImageSession {
     }
 
     fn new(session: Session, model: &Model) -> Result<Self, BoxError> {
-        let (width, height) = model.preprocessing.output().ok_or("its images have no size")?;
+        let (width, height) = model.preprocessing.output().ok_or("its input size is not fixed")?;
         let (input, text_inputs) = inputs(session.inputs(), [height, width])?;
         let outputs = float_outputs(&session);
-        let readout = Readout::choose(&IMAGE_NAMES, &outputs)
+        let embedding_output = Readout::choose(&IMAGE_NAMES, &outputs)
             .ok_or_else(|| format!("no output is an embedding; its float outputs are {outputs:?}"))?;
         let shape = [3, height as usize, width as usize];
         let projection = model.projection.clone();
@@ -70,7 +70,7 @@ impl ImageSession {
             session,
             input,
             text_inputs,
-            readout,
+            embedding_output,
             projection,
             shape,
         })
@@ -111,10 +111,10 @@ impl Infer for ImageSession {
     fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let [channels, height, width] = self.shape;
         let shape = [batch, channels, height, width];
-        let half: Vec<f16>;
+        let f16_images: Vec<f16>;
         let image: SessionInputValue<'_> = if self.input.half {
-            half = Vec::from_f32_slice(images);
-            TensorRef::from_array_view((shape, half.as_slice()))?.into()
+            f16_images = Vec::from_f32_slice(images);
+            TensorRef::from_array_view((shape, f16_images.as_slice()))?.into()
         } else {
             TensorRef::from_array_view((shape, images))?.into()
         };
@@ -124,8 +124,12 @@ impl Infer for ImageSession {
         }
 
         let outputs = self.session.run(inputs)?;
-        let (shape, values) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
-        let vectors = self.readout.read(shape, &values, batch)?;
+        let (shape, values) = floats(
+            outputs
+                .get(&self.embedding_output.name)
+                .ok_or("the output is missing")?,
+        )?;
+        let vectors = self.embedding_output.read(shape, &values, batch)?;
         Ok(match &self.projection {
             Some(projection) => vectors.iter().map(|vector| projection.apply(vector)).collect(),
             None => vectors,
@@ -240,7 +244,9 @@ fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(ImageInput, Vec<TextInpu
         .partition(|input| inputs.len() > 1 && is_integer(input) && shape(input).len() == 2);
     let [image] = images[..] else {
         let names: Vec<&str> = inputs.iter().map(Outlet::name).collect();
-        return Err(format!("it takes the inputs {names:?}, not one for images"));
+        return Err(format!(
+            "it takes the inputs {names:?}, but exactly one image input is required"
+        ));
     };
     let text_input = |input: &Outlet| {
         let kind = input.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
@@ -257,7 +263,7 @@ fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(ImageInput, Vec<TextInpu
 fn image_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<ImageInput, String> {
     let name = input.name();
     let shape = shape(input);
-    let half = match input.dtype().tensor_type() {
+    let is_f16 = match input.dtype().tensor_type() {
         Some(TensorElementType::Float32) => false,
         Some(TensorElementType::Float16) => true,
         _ => {
@@ -283,7 +289,7 @@ fn image_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<ImageInput, 
     }
     Ok(ImageInput {
         name: name.to_owned(),
-        half,
+        half: is_f16,
         has_fixed_batch: shape[0] == 1,
     })
 }

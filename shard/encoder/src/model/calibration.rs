@@ -113,8 +113,8 @@ impl Calibration {
         Ok(calibration)
     }
 
-    /// Returns the defaults for an architecture. `logit_parameters` holds the model's `logit_scale` and `logit_bias`, if it
-    /// has them.
+    /// Returns the defaults for an architecture. `logit_parameters` holds the model's `logit_scale` and `logit_bias`,
+    /// if it has them.
     fn for_architecture(model_type: &str, logit_parameters: Option<(f32, f32)>) -> Self {
         let texts = logit_parameters.map(|(scale, bias)| {
             let score = |logit: f32| (logit - bias) / scale.exp();

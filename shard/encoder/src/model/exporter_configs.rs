@@ -57,7 +57,11 @@ pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
     let filter = match file.interpolation.as_str() {
         "bicubic" => Filter::Bicubic,
         "bilinear" => Filter::Bilinear,
-        other => return Err(format!("has interpolation {other}; bicubic and bilinear are known")),
+        other => {
+            return Err(format!(
+                "has interpolation {other}; only bicubic and bilinear are supported"
+            ));
+        }
     };
     validate(Preprocessing {
         resize: Some(resize),

@@ -65,7 +65,9 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
     let (resize, crop) = parse_resize_and_crop(&file)?;
     let filter = match (resize, file.resample) {
         (None, _) => Filter::Bicubic,
-        (Some(_), Some(n)) => Filter::from_pillow(n).ok_or_else(|| format!("has resample {n}; 0 to 5 are known"))?,
+        (Some(_), Some(n)) => {
+            Filter::from_pillow(n).ok_or_else(|| format!("has resample {n}; only 0 to 5 are supported"))?
+        }
         (Some(_), None) => return Err("has no resample".into()),
     };
     let factor = match file.do_rescale {

@@ -31,7 +31,7 @@ impl LatestStart {
     /// Rejects a query that has reached the front of the queue too late.
     pub(crate) fn check(self) -> Result<(), ApiError> {
         if self.0.has_passed() {
-            Err(overloaded("has waited for the encoder, and has too little time"))
+            Err(overloaded("has waited for the encoder, and has too little time left"))
         } else {
             Ok(())
         }

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slower_pool_sets_the_pace_and_on_shared_cores_both_count() {
+    fn the_slower_pool_sets_the_pace_and_on_a_cpu_both_count() {
         for (workers, runs_on_cpu, decode, wait) in [
             (2, false, 8, 15.),
             (2, false, 40, 30.),

@@ -48,11 +48,12 @@ pub(crate) struct Options {
     /// Crops the image to this window before any other step.
     pub(crate) crop: Option<Window>,
     pub(crate) thumbnail: bool,
-    /// Whether to return the decoded pixels instead of a thumbnail. The file must be a thumbnail, unless `is_high_resolution` is
-    /// set.
+    /// Whether to return the decoded pixels instead of a thumbnail. The file must be a thumbnail, unless
+    /// `is_high_resolution` is set.
     // RENAME: return_pixels
     pub(crate) pixels: bool,
-    /// Whether `return_pixels` accepts an image of any size, and downscales it to at most [`HIGH_RESOLUTION_MAX_PIXELS`].
+    /// Whether `return_pixels` accepts an image of any size, and downscales it to at most
+    /// [`HIGH_RESOLUTION_MAX_PIXELS`].
     pub(crate) is_high_resolution: bool,
 }
 
@@ -100,7 +101,7 @@ impl Decoder {
         match Sandbox::<DecodeWorker>::check_isolation()
             .map_err(|error| sandbox_error(Failure::NotStarted(error), Duration::ZERO))?
         {
-            Some(reason) => tracing::warn!("images are decoded in processes of their own, but {reason}"),
+            Some(reason) => tracing::warn!("images are decoded in separate processes, but {reason}"),
             None => tracing::debug!("images are decoded in a sandbox"),
         }
         Ok(())

@@ -190,8 +190,8 @@ impl Preprocessing {
     /// calls.
     ///
     /// # Errors
-    /// Returns the resizer's message if the image is empty. Also fails if the [output](Preprocessing::output_size) size is
-    /// not fixed.
+    /// Returns the resizer's message if the image is empty. Also fails if the [output](Preprocessing::output_size) size
+    /// is not fixed.
     // RENAME: render_view
     pub(crate) fn pixels(&self, image: &DecodedImage, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
         let (width, height) = self.output().ok_or("the output size depends on the image")?;

@@ -10,8 +10,8 @@ pub(crate) const SHORT_SIDE: u32 = 256;
 const MAX_LONG_SIDE: u32 = 1024;
 /// JPEG quality: a photo of 256 × 341 pixels has about 14 KB.
 const QUALITY: u8 = 75;
-/// A JPEG of up to this size is reused as its own thumbnail. It may be twice as large as a new thumbnail, but reusing it
-/// saves the CPU time for resizing and encoding.
+/// A JPEG of up to this size is reused as its own thumbnail. It may be twice as large as a new thumbnail, but reusing
+/// it saves the CPU time for resizing and encoding.
 const MAX_REUSED_BYTES: usize = 32_000;
 /// The maximum shorter side of a JPEG that is reused as its own thumbnail.
 const MAX_REUSED_SHORT_SIDE: u32 = 2 * SHORT_SIDE;

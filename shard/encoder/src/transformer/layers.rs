@@ -89,8 +89,8 @@ impl<'a> Layers<'a> {
         Ok(self.graph.op_with("LayerNormalization", &[x, &scale, &bias], [epsilon]))
     }
 
-    /// Prepares `x` as the input of the linear layer `name`, by quantizing it if the precision is 8 bits. The result can
-    /// be reused for other layers of the same width.
+    /// Prepares `x` as the input of the linear layer `name`, by quantizing it if the precision is 8 bits. The result
+    /// can be reused for other layers of the same width.
     fn prepare_operand(&mut self, x: &Value, name: &str) -> Result<Operand, BoxError> {
         let [_, inputs] = self.tensors.shape(&format!("{name}.weight"))?;
         Ok(Operand::new(&mut self.graph, x, inputs, self.precision))

@@ -105,7 +105,7 @@ impl Layers<'_> {
         let kernel = self.tensors.read(&kernel)?.values;
         if kernel.len() != channels * inputs {
             return Err(format!(
-                "its tensor {}.weight is not for square patches of three colors",
+                "its tensor {}.weight does not have the shape for square RGB patches",
                 names.patches
             )
             .into());
@@ -192,9 +192,10 @@ impl Layers<'_> {
         let weights = self.tensors.read(&weights)?.values;
         let biases = self.tensors.read(&biases)?.values;
         if [weights.len(), biases.len()] != [3 * inputs * inputs, 3 * inputs] {
-            return Err(
-                format!("its tensors {head}.attention.in_proj_… are not those of queries, keys and values").into(),
-            );
+            return Err(format!(
+                "its tensors {head}.attention.in_proj_… do not have the shapes of the query, key and value projections"
+            )
+            .into());
         }
 
         let probe = self.weights(&format!("{head}.probe"))?;

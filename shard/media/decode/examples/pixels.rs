@@ -1,7 +1,7 @@
 //! Decodes images without a sandbox, for comparison with other decoders: `pixels FOLDER FILE…`.
 //!
-//! Writes the upright pixels of the n-th file to FOLDER/n.ppm, without color conversion. Prints one line of JSON for each
-//! file, with its metadata or its error. `FILE#2` selects the second page.
+//! Writes the upright pixels of the n-th file to FOLDER/n.ppm, without color conversion. Prints one line of JSON for
+//! each file, with its metadata or its error. `FILE#2` selects the second page.
 
 use std::io::Write;
 use std::path::PathBuf;

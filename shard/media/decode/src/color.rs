@@ -27,8 +27,8 @@ pub enum SrgbConversion {
 impl SrgbConversion {
     /// Builds the conversion for an ICC profile.
     ///
-    /// Returns `None` if the conversion would have no visible effect, or if the profile is invalid or does not match the
-    /// image's color type. The pixels are then treated as sRGB, as in most programs.
+    /// Returns `None` if the conversion would have no visible effect, or if the profile is invalid or does not match
+    /// the image's color type. The pixels are then treated as sRGB, as in most programs.
     pub(super) fn from_icc_profile(profile: &[u8], is_gray: bool) -> Option<Self> {
         Self::from_parsed_profile(parse_profile(profile)?, is_gray)
     }

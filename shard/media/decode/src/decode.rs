@@ -205,7 +205,8 @@ impl DecodeRequest<'_> {
         Ok(select_frame(decoded, is_animated, format, file))
     }
 
-    /// Decodes the best source in a camera raw file: a large preview, else uncompressed sensor data, else a small preview.
+    /// Decodes the best source in a camera raw file: a large preview, else uncompressed sensor data, else a small
+    /// preview.
     fn decode_raw(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
         let large_preview = raw::largest_preview(file, raw::MIN_LARGE_PREVIEW_SIDE, self.max_pixels);
         let small_preview = raw::largest_preview(file, raw::MIN_SMALL_PREVIEW_SIDE, self.max_pixels);
@@ -270,8 +271,8 @@ impl DecodeRequest<'_> {
         self.check_size(format, decoder.dimensions())?;
         let map_error = |e| map_image_error(format, e);
 
-        // `Limits::reserve` lowers the limit, so the output size is checked on a clone. The decoder needs the full limit,
-        // because the TIFF decoder subtracts the output size itself.
+        // `Limits::reserve` lowers the limit, so the output size is checked on a clone. The decoder needs the full
+        // limit, because the TIFF decoder subtracts the output size itself.
         let mut limits = Limits::default();
         limits.max_alloc = Some(self.max_pixels.saturating_mul(4).saturating_add(WORKING_MEMORY));
         limits.clone().reserve(decoder.total_bytes()).map_err(map_error)?;

@@ -73,7 +73,8 @@ const SIGNATURES: &[(&[u8], DetectedFormat, DetectionMode)] = &[
     (b"II+\0", Ok(Format::Tiff), Both),
     (b"MM\0+", Ok(Format::Tiff), Both),
     (b"BM", Ok(Format::Bmp), Decoding),
-    // Raw files that are not TIFFs, or use a nonstandard TIFF version number: Olympus, Panasonic, Fujifilm, Sigma, Minolta.
+    // Raw files that are not TIFFs, or use a nonstandard TIFF version number: Olympus, Panasonic, Fujifilm, Sigma,
+    // Minolta.
     (b"IIRO", Ok(Format::Raw), Both),
     (b"IIRS", Ok(Format::Raw), Both),
     (b"MMOR", Ok(Format::Raw), Both),

@@ -1,10 +1,12 @@
 //! Tone-maps high dynamic range (HDR) images to sRGB. Without this, they look washed out.
 //!
-//! The transfer functions are from ITU-R BT.2100, the gamut conversion from BT.2087, and the reference white from BT.2408.
+//! The transfer functions are from ITU-R BT.2100, the gamut conversion from BT.2087, and the reference white from
+//! BT.2408.
 
 /// The luminance of diffuse white in an HDR image, in cd/m².
 const REFERENCE_WHITE: f32 = 203.0;
-/// Light up to this fraction of the reference white is unchanged. Brighter light is compressed into the remaining range.
+/// Light up to this fraction of the reference white is unchanged. Brighter light is compressed into the remaining
+/// range.
 const KNEE: f32 = 0.75;
 /// The matrix that converts linear BT.2020 to linear sRGB.
 const BT2020_TO_SRGB: [[f32; 3]; 3] = [

@@ -1,7 +1,7 @@
 //! Reads the metadata of an image file from its Exif block, its XMP packets and its IPTC record.
 //!
-//! The modules `exif`, `xmp` and `iptc` each parse one standard into searchable values, and [`read`] merges the results.
-//! `evidence` and `digests` add the values that duplicate detection needs.
+//! The modules `exif`, `xmp` and `iptc` each parse one standard into searchable values, and [`read`] merges the
+//! results. `evidence` and `digests` add the values that duplicate detection needs.
 
 mod digests;
 pub(crate) mod evidence;
@@ -74,8 +74,8 @@ pub(crate) fn read(
     let embedded_exif = decoder_exif.or_else(|| exif::find(head)).or_else(|| exif::find(tail));
     let exif_blocks = [tiff_file, embedded_exif];
 
-    // Earlier sources take precedence. As in the Metadata Working Group's guidelines, Exif is preferred for camera data,
-    // and XMP for titles, captions and keywords.
+    // Earlier sources take precedence. As in the Metadata Working Group's guidelines, Exif is preferred for camera
+    // data, and XMP for titles, captions and keywords.
     let mut metadata = FileMetadata::new();
     for block in exif_blocks.into_iter().flatten() {
         metadata = merge(metadata, exif::read_camera_data(block, (width, height)));
@@ -128,7 +128,8 @@ fn merge(mut primary: FileMetadata, mut secondary: FileMetadata) -> FileMetadata
     primary
 }
 
-/// Sets `taken` to the capture time. Without one, it falls back to the creation time and records that in `taken_source`.
+/// Sets `taken` to the capture time. Without one, it falls back to the creation time and records that in
+/// `taken_source`.
 fn time_metadata(captured: Option<Value>, created: Option<Value>) -> FileMetadata {
     let source = (captured.is_none() && created.is_some()).then(|| "created".into());
     from_entries([("taken", captured.or(created)), ("taken_source", source)])
@@ -267,7 +268,8 @@ fn camera_name(make: Option<&str>, model: Option<&str>) -> Option<Value> {
 
 /// Returns the location attributes for coordinates in degrees north and east.
 ///
-/// The result is empty if a coordinate is missing or out of range, and for (0, 0), which cameras write without a GPS fix.
+/// The result is empty if a coordinate is missing or out of range, and for (0, 0), which cameras write without a GPS
+/// fix.
 pub fn location_metadata(latitude: Option<f64>, longitude: Option<f64>) -> FileMetadata {
     let Some((latitude, longitude)) = latitude.zip(longitude) else {
         return FileMetadata::new();

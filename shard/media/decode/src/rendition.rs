@@ -1,7 +1,7 @@
 //! Sandboxed decoding for clients.
 //!
-//! A *rendition* is a small JPEG that a client uploads in place of an image that exceeds the server's limits, or in place
-//! of one page of a multi-page file. The same sandbox also renders previews and compares files.
+//! A *rendition* is a small JPEG that a client uploads in place of an image that exceeds the server's limits, or in
+//! place of one page of a multi-page file. The same sandbox also renders previews and compares files.
 
 use std::time::{Duration, Instant};
 
@@ -62,8 +62,8 @@ pub struct Renderer(Sandbox<RenderWorker>);
 impl Renderer {
     /// Reads only the header of `file`, and returns whether the file exceeds `limits`, and its page count.
     ///
-    /// The page count is 0 if the file contains no image, and `None` if the file is unreadable. Callers can still upload
-    /// an unreadable file, because the server gives the best error message.
+    /// The page count is 0 if the file contains no image, and `None` if the file is unreadable. Callers can still
+    /// upload an unreadable file, because the server gives the best error message.
     pub fn inspect(&mut self, file: &[u8], limits: RenditionLimits) -> (bool, Option<u32>) {
         // Most files are JPEGs. Parsing their header here is cheaper than copying them to the sandbox.
         let jpeg_size = jpeg::size(file).filter(|_| detect_format(file) == Ok(Format::Jpeg));

@@ -1,8 +1,8 @@
 //! Image forensics for duplicate detection: measurements that tell an original from a degraded or edited copy.
 //!
-//! [`spectrum`], [`mean_color`] and [`is_page_of_text`] measure a single image. The server calls them while it decodes an
-//! upload, because it does not keep the file. [`first_difference`] and [`may_be_upscaled`] compare two images at full
-//! resolution, so they run on the client, which has both files. This crate does no I/O.
+//! [`spectrum`], [`mean_color`] and [`is_page_of_text`] measure a single image. The server calls them while it decodes
+//! an upload, because it does not keep the file. [`first_difference`] and [`may_be_upscaled`] compare two images at
+//! full resolution, so they run on the client, which has both files. This crate does no I/O.
 //!
 //! # Example
 //!

@@ -1,7 +1,7 @@
 //! Predicts one image from another one of a different size, with the linear filter that fits best.
 //!
-//! The filter is fitted by least squares, so it reproduces any combination of resampling, sharpening and blurring. If the target
-//! was made from the source in that way, only the noise of the target's own compression remains.
+//! The filter is fitted by least squares, so it reproduces any combination of resampling, sharpening and blurring. If
+//! the target was made from the source in that way, only the noise of the target's own compression remains.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -194,7 +194,8 @@ impl Region {
     }
 }
 
-/// Groups the pixels within `radius` into rings that share one weight of a symmetric filter. The first ring is the center.
+/// Groups the pixels within `radius` into rings that share one weight of a symmetric filter. The first ring is the
+/// center.
 ///
 /// The offsets are relative to the top left corner of a window with the radius [`FILTER_RADIUS`].
 fn rings(radius: usize) -> Vec<Vec<(usize, usize)>> {

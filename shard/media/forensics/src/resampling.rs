@@ -2,7 +2,8 @@
 //! upscaled?
 //!
 //! Each image is predicted by resizing the other. The residual is the mean difference between an image and its
-//! prediction. For the derived image, the residual is just compression noise. For the original, it includes lost detail.
+//! prediction. For the derived image, the residual is just compression noise. For the original, it includes lost
+//! detail.
 
 use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 

@@ -24,8 +24,9 @@ type Coefficients = [f32; 2 * FREQUENCY_COUNT];
 
 /// Returns the power of the luma at 1 to 16 cycles per 32 pixels, in units of 0.5 dB.
 ///
-/// The power is multiplied by the squared frequency, which makes the spectrum of a typical photo flat. `region` is the left, top,
-/// width and height of the area to measure, and must lie inside `image`. Returns `None` if a side of it is below 32 pixels.
+/// The power is multiplied by the squared frequency, which makes the spectrum of a typical photo flat. `region` is the
+/// left, top, width and height of the area to measure, and must lie inside `image`. Returns `None` if a side of it is
+/// below 32 pixels.
 pub fn spectrum(image: Pixels<'_>, region: [u32; 4]) -> Option<[u8; FREQUENCY_COUNT]> {
     let [left, top, width, height] = region.map(|pixels| pixels as usize);
     if width.min(height) < SEGMENT_LENGTH {

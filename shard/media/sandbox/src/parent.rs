@@ -225,7 +225,8 @@ impl ChildProcess {
                 ChildMessage::Done(response) => return Ok((response, payload)),
                 ChildMessage::Reserve(bytes) => {
                     let granted = (task.reserve)(bytes).ok_or_else(|| io::Error::other(Failure::Cancelled))?;
-                    // Add 50 %, because the limit applies to address space, which exceeds the memory that is really used.
+                    // Add 50 %, because the limit applies to address space, which exceeds the memory that is really
+                    // used.
                     let _ = self.set_memory_limit(file_memory.saturating_add(granted).saturating_add(granted / 2));
 
                     channel = self.channel(task.time_limit, task.deadline);

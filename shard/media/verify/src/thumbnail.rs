@@ -13,7 +13,8 @@ use crate::plane::Plane;
 const MAX_SHORT_SIDE: f32 = 256.0;
 /// Images are downscaled until their longer side has at most this many pixels.
 const MAX_LONG_SIDE: f32 = 1024.0;
-/// The factor by which chroma is subsampled in each direction. JPEG compression discards most finer color detail anyway.
+/// The factor by which chroma is subsampled in each direction. JPEG compression discards most finer color detail
+/// anyway.
 pub(crate) const CHROMA_SUBSAMPLING: usize = 4;
 /// An image with a side of fewer pixels is too small for keypoint detection and block comparison.
 const MIN_SIDE: usize = 24;

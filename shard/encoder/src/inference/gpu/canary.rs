@@ -42,9 +42,10 @@ impl Infer for CanarySession {
             None => self.embedding = Some(current),
             Some(MIN_SIMILARITY..) => {}
             Some(similarity) => {
-                return Err(
-                    format!("its embedding of a known image has changed, to a cosine of {similarity:.3}").into(),
-                );
+                return Err(format!(
+                    "its embedding of a known image has changed: the cosine similarity is {similarity:.3}"
+                )
+                .into());
             }
         }
         Ok(embeddings)

@@ -85,11 +85,11 @@ fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
         (Some(fake(Some(0), None)), "a batch of 1 has failed: out of memory"),
         (
             Some(fake(None, Some(|embeddings| embeddings[0][0] = f32::NAN))),
-            "not those of the CPU",
+            "differ from the CPU",
         ),
         (
             Some(fake(None, Some(|embeddings| embeddings.reverse()))),
-            "not those of the CPU",
+            "differ from the CPU",
         ),
         (
             Some(fake(

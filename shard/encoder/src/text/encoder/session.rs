@@ -6,7 +6,7 @@ use ort::value::{Tensor, TensorElementType};
 use super::settings::TokenPooling;
 use super::tokens::Tokens;
 use crate::error::BoxError;
-use crate::inference::readout::{Pooling, Readout, TEXT_NAMES};
+use crate::inference::embedding_output::{Pooling, Readout, TEXT_NAMES};
 use crate::inference::session::{float_outputs, floats, integers, is_integer, shape};
 use crate::transformer::TokenTable;
 
@@ -14,7 +14,7 @@ use crate::transformer::TokenTable;
 pub(super) struct TextSession {
     session: Session,
     inputs: Vec<Input>,
-    readout: Readout,
+    embedding_output: Readout,
     pooling: TokenPooling,
     /// The token embedding table, for a graph that takes token embeddings instead of token IDs.
     table: Option<TokenTable>,
@@ -62,7 +62,7 @@ impl TextSession {
                 _ if !is_integer(outlet) && shape.len() == 4 => InputRole::Images(image_shape),
                 _ if !is_integer(outlet) || shape.len() != 2 => {
                     let kind = outlet.dtype();
-                    return Err(format!("it has an input {name} of {kind:?}, which is not for texts").into());
+                    return Err(format!("it has an input {name} of {kind:?}, which is not a text input").into());
                 }
                 _ if name.contains("mask") => InputRole::AttentionMask,
                 _ if name.contains("type") => InputRole::TokenTypeIds,
@@ -89,12 +89,12 @@ impl TextSession {
         }
 
         let outputs = float_outputs(&session);
-        let readout = Readout::choose(&TEXT_NAMES, &outputs)
+        let embedding_output = Readout::choose(&TEXT_NAMES, &outputs)
             .ok_or_else(|| format!("none of its outputs is an embedding: {outputs:?}"))?;
         Ok(Self {
             session,
             inputs,
-            readout,
+            embedding_output,
             pooling,
             table,
             length: fixed_length,
@@ -114,7 +114,7 @@ impl TextSession {
             match input.role {
                 InputRole::TokenIds => integers(input.kind, &tokens.ids),
                 InputRole::TokenEmbeddings => {
-                    let table = self.table.as_ref().ok_or("it has no table of tokens")?;
+                    let table = self.table.as_ref().ok_or("it has no token embedding table")?;
                     Ok(Tensor::from_array(table.input(&tokens.ids, &tokens.mask)?)?.into())
                 }
                 InputRole::AttentionMask => integers(input.kind, &tokens.mask),
@@ -131,12 +131,16 @@ impl TextSession {
             .collect();
 
         let outputs = self.session.run(inputs?)?;
-        let (shape, values) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
+        let (shape, values) = floats(
+            outputs
+                .get(&self.embedding_output.name)
+                .ok_or("the output is missing")?,
+        )?;
         // `FirstToken` is the default for an output with one vector per token. The model's settings may override it.
-        if let (Pooling::FirstToken, TokenPooling::Mean) = (self.readout.pooling, self.pooling) {
+        if let (Pooling::FirstToken, TokenPooling::Mean) = (self.embedding_output.pooling, self.pooling) {
             return masked_sum(&values, &tokens.mask);
         }
-        self.readout
+        self.embedding_output
             .read(shape, &values, 1)?
             .pop()
             .ok_or_else(|| "the output is empty".into())

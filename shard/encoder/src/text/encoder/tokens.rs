@@ -74,7 +74,7 @@ impl TextTokenizer {
             .map_or(0, |processor| processor.added_tokens(is_pair));
         if special_tokens == 0 {
             return Err(unusable(
-                "it does not mark the end of a text, as text encoders need".into(),
+                "it does not mark the end of a text with a special token".into(),
             ));
         }
         if max_tokens <= special_tokens {

@@ -264,7 +264,8 @@ fn png(color_type: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
     chunk(b"tRNS", transparency);
     let samples = if color_type == 2 { 3 } else { 1 };
     let row = [vec![0; 1 + 4 * samples], vec![1; 4 * samples]].concat();
-    // A zlib stream with one stored block: the header, the length and its complement, the data, and the Adler-32 checksum.
+    // A zlib stream with one stored block: the header, the length and its complement, the data, and the Adler-32
+    // checksum.
     let checksum = row.iter().fold((1u32, 0), |(a, b), &byte| {
         ((a + u32::from(byte)) % 65521, (a + u32::from(byte) + b) % 65521)
     });

@@ -53,7 +53,8 @@ pub(crate) fn largest_preview(file: &[u8], min_side: u32, max_pixels: u64) -> Op
     let root = directories.first().copied().or_else(|| canon_directory(file, b"CMT1"));
     let orientation = root.and_then(|root| root.orientation());
 
-    // The sensor data itself may be stored as JPEG tiles with unprocessed colors. These must not be mistaken for previews.
+    // The sensor data itself may be stored as JPEG tiles with unprocessed colors. These must not be mistaken for
+    // previews.
     let listed_jpegs = directories
         .iter()
         .filter(|directory| !has_raw_photometric(directory))

@@ -94,7 +94,7 @@ fn parse(file: &[u8]) -> Result<Tree, DecodeError> {
     let tree = Tree::from_data(metadata::decode_text(file).as_bytes(), &options, &resolvers)
         .map_err(|e| damaged("SVG", sanitize(&e)))?;
     if has_external_image.load(Ordering::Relaxed) {
-        let problem = "the SVG shows another file or address, which is never opened: embed that image in it";
+        let problem = "the SVG references an external file or URL, which is never opened: embed that image in the SVG";
         return Err(DecodeError::Unsupported(problem.to_owned()));
     }
     Ok(tree)

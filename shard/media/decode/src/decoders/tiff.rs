@@ -102,7 +102,8 @@ fn check_jpegs(
     let mut peak_memory = 0;
     for (offset, length) in offsets.into_iter().zip(lengths) {
         let chunk = byte_range(file, offset, length).ok_or_else(|| damaged("TIFF", TRUNCATED))?;
-        // Assemble the JPEG like the decoder: the tables without their end marker, then the chunk without its start marker.
+        // Assemble the JPEG like the decoder: the tables without their end marker, then the chunk without its start
+        // marker.
         let jpeg = match tables.as_deref() {
             Some([tables @ .., _, _]) => Cow::Owned([tables, chunk.get(2..).unwrap_or_default()].concat()),
             _ => Cow::Borrowed(chunk),

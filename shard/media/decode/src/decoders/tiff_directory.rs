@@ -1,5 +1,5 @@
-//! A minimal reader for TIFF image file directories (TIFF 6.0, section 2), for Exif blocks, camera raw files and unusual
-//! TIFFs.
+//! A minimal reader for TIFF image file directories (TIFF 6.0, section 2), for Exif blocks, camera raw files and
+//! unusual TIFFs.
 //!
 //! A value whose offset is outside the file is treated as missing.
 
@@ -267,7 +267,8 @@ pub(crate) mod tests {
 
     /// Builds a TIFF with `data` at offset 8, followed by `directories`, in which each tag has one value of type LONG.
     ///
-    /// A directory with the tag `SUB_DIRECTORIES` gets the next directory as its child. Others get it as their successor.
+    /// A directory with the tag `SUB_DIRECTORIES` gets the next directory as its child. Others get it as their
+    /// successor.
     pub(crate) fn tiff(data: &[u8], directories: &[&[(u16, u32)]]) -> Vec<u8> {
         let mut bytes = [b"II*\0", &(8 + data.len() as u32).to_le_bytes()[..], data].concat();
         for (index, tags) in directories.iter().enumerate() {

@@ -8,8 +8,8 @@ const HEADER_BYTES: usize = 12;
 /// The length of an animation frame's header: position, size and duration. The frame's chunks follow.
 const FRAME_HEADER_BYTES: usize = 16;
 
-/// A chunk's type, and the rest of the file from its content on. The content is not cut off at the declared size, because
-/// the decoder does not always stop there.
+/// A chunk's type, and the rest of the file from its content on. The content is not cut off at the declared size,
+/// because the decoder does not always stop there.
 type RiffChunk<'a> = ([u8; 4], &'a [u8]);
 
 fn chunks(mut rest: &[u8]) -> impl Iterator<Item = RiffChunk<'_>> {
@@ -46,8 +46,8 @@ fn frame_size((kind, content): RiffChunk<'_>) -> Option<(u32, u32)> {
     }
 }
 
-/// Returns the size of an animation frame. If its first chunk is the alpha channel, the decoder reads the second one as a
-/// lossy frame, whatever its type.
+/// Returns the size of an animation frame. If its first chunk is the alpha channel, the decoder reads the second one as
+/// a lossy frame, whatever its type.
 fn animated_frame_size(content: &[u8]) -> Option<(u32, u32)> {
     let mut frame_chunks = chunks(content.get(FRAME_HEADER_BYTES..)?);
     let first = frame_chunks.next()?;

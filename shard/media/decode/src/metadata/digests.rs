@@ -148,7 +148,8 @@ impl FileDigests {
     }
 }
 
-/// Removes a segment and its scan data from the front of `rest`, and returns its marker and content (ITU-T T.81, B.1.1).
+/// Removes a segment and its scan data from the front of `rest`, and returns its marker and content (ITU-T T.81,
+/// B.1.1).
 ///
 /// Returns `None` at the end-of-image marker, and if `rest` does not begin with a complete segment.
 fn next_jpeg_segment<'a>(rest: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {

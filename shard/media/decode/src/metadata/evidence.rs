@@ -1,7 +1,7 @@
 //! Takes forensic measurements of a file, such as its JPEG quality, power spectrum and pixel hash.
 //!
-//! They are stored as file attributes, mostly under `evidence.*`. `omma_common::duplicates` uses them to decide which of
-//! two duplicates is the better copy, and whether the other one can be deleted without loss.
+//! They are stored as file attributes, mostly under `evidence.*`. `omma_common::duplicates` uses them to decide which
+//! of two duplicates is the better copy, and whether the other one can be deleted without loss.
 
 use image::RgbImage;
 use image::metadata::Orientation;
@@ -15,7 +15,8 @@ use crate::decode::{DecoderOutput, WORKING_MEMORY, area};
 use crate::decoders::jpeg::{self, Markers};
 use crate::format::Format;
 
-/// The attribute that is 1 if the image still has the dimensions that its camera recorded in Exif, and 0 if they differ.
+/// The attribute that is 1 if the image still has the dimensions that its camera recorded in Exif, and 0 if they
+/// differ.
 // RENAME: IS_NATIVE_SIZE_ATTRIBUTE
 pub(super) const NATIVE: &str = "evidence.native";
 /// The signatures (`ftyp` box type and brand) of the videos that phones append to motion photos.
@@ -61,7 +62,8 @@ pub(crate) fn view(image: &RgbImage) -> Pixels<'_> {
     }
 }
 
-/// Hashes the format and the pixels. A JPEG may have been decoded at a reduced size, so its compressed data is hashed instead.
+/// Hashes the format and the pixels. A JPEG may have been decoded at a reduced size, so its compressed data is hashed
+/// instead.
 fn pixel_hash(file: &[u8], format: Format, decoded: &DecoderOutput) -> i64 {
     let content: &[u8] = match format {
         Format::Jpeg => &file[Markers::header_bytes(file)..],
@@ -125,12 +127,14 @@ fn packed_mean_color(decoded: &DecoderOutput) -> i64 {
         .fold(0, |packed, mean| packed << 16 | i64::from(*mean))
 }
 
-/// Returns the left, top, width and height of the central region, which shows the same content in rotated and scaled copies.
+/// Returns the left, top, width and height of the central region, which shows the same content in rotated and scaled
+/// copies.
 fn center((width, height): (u32, u32)) -> [u32; 4] {
     [width / 4, height / 4, width / 2, height / 2]
 }
 
-/// Decodes the center of a JPEG at full size, and measures it. Returns `None` if that exceeds the decoder's working memory.
+/// Decodes the center of a JPEG at full size, and measures it. Returns `None` if that exceeds the decoder's working
+/// memory.
 fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
     let [left, top, width, height] = center(size);
     let decoded_size = (size.0, top + height);

@@ -1,6 +1,7 @@
 //! Extracts the metadata blocks of a PNG (W3C PNG, section 11.3).
 //!
-//! They can be in an `eXIf` chunk, in a compressed text chunk, or in a hex dump that ImageMagick wrote into a text chunk.
+//! They can be in an `eXIf` chunk, in a compressed text chunk, or in a hex dump that ImageMagick wrote into a text
+//! chunk.
 
 use std::io::Read;
 

@@ -23,7 +23,8 @@ const HIERARCHICAL_KEYWORD_PROPERTIES: [(&str, char); 3] = [
 const MAX_PACKETS: usize = 16;
 const MAX_ITEMS: usize = 1024;
 
-/// Reads an XMP sidecar file: its searchable values, and the digests of all its properties under [`super::DIGESTS_ATTRIBUTE`].
+/// Reads an XMP sidecar file: its searchable values, and the digests of all its properties under
+/// [`super::DIGESTS_ATTRIBUTE`].
 // RENAME: read_xmp_sidecar
 pub fn read_xmp(sidecar: &[u8]) -> FileMetadata {
     let mut sidecar_digests = MetadataDigests::default();
@@ -34,8 +35,8 @@ pub fn read_xmp(sidecar: &[u8]) -> FileMetadata {
     metadata
 }
 
-/// Parses the searchable values of all XMP packets in `bytes`. The first value of a property wins, and damaged parts are
-/// ignored.
+/// Parses the searchable values of all XMP packets in `bytes`. The first value of a property wins, and damaged parts
+/// are ignored.
 pub(crate) fn parse_xmp(bytes: &[u8]) -> FileMetadata {
     let properties = Properties::parse(bytes);
     let camera = camera_name(properties.get("tiff:Make"), properties.get("tiff:Model"));

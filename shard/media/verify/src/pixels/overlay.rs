@@ -16,7 +16,8 @@ const MIN_OUTLINE_FRACTION: f32 = 0.55;
 /// At most this fraction of an overlay's outline may be exclusive to the other image.
 const MAX_OPPOSING_OUTLINE_FRACTION: f32 = 0.2;
 /// Replaces [`MIN_OUTLINE_FRACTION`] for a banner, which is a solid band behind a caption. A banner leaves holes in the
-/// changed region where it matches the pixels beneath. Their edges belong to the other image, so the threshold is lower.
+/// changed region where it matches the pixels beneath. Their edges belong to the other image, so the threshold is
+/// lower.
 const MIN_BANNER_OUTLINE_FRACTION: f32 = 0.4;
 /// The maximum fraction of the overlap that overlays may cover.
 const MAX_OVERLAY_AREA: f32 = 0.3;

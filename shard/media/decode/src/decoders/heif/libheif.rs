@@ -105,7 +105,8 @@ functions! {
 }
 
 static LIBHEIF: LazyLock<Option<Functions>> = LazyLock::new(|| {
-    // SAFETY: a library with one of these names is libheif. `heif_init`, which loads the codec plugins, has this signature.
+    // SAFETY: a library with one of these names is libheif. `heif_init`, which loads the codec plugins, has this
+    // signature.
     unsafe {
         let library = Box::leak(Box::new(
             LIBRARY_NAMES.iter().find_map(|name| Library::new(*name).ok())?,
@@ -141,7 +142,8 @@ pub(super) struct PrimaryImage<'file> {
 }
 
 // SAFETY, for all calls in this impl: `context` and `handle` live as long as `self`, and the file outlives them. Each
-// buffer has the size that libheif reported for it. Objects that libheif returns are only read before they are released.
+// buffer has the size that libheif reported for it. Objects that libheif returns are only read before they are
+// released.
 impl<'file> PrimaryImage<'file> {
     pub(super) fn open(file: &'file [u8]) -> Result<Self, Error> {
         let heif = LIBHEIF.as_ref().ok_or(Error::NotInstalled)?;

@@ -1,9 +1,9 @@
 //! Finds the end of a JPEG's compressed data, even without an end marker (ITU-T T.81, sections B.1, B.2.3 and G.1).
 //!
-//! Phones and cameras append videos and panoramas to a photo, and some omit the end marker in between. The image is still
-//! complete if all scans are present and the last one is not truncated. The scan headers show whether all are present.
-//! To detect truncation, the data is padded with 1 bits. No JPEG Huffman code consists only of 1 bits, so the decoder
-//! fails if it needs the padding.
+//! Phones and cameras append videos and panoramas to a photo, and some omit the end marker in between. The image is
+//! still complete if all scans are present and the last one is not truncated. The scan headers show whether all are
+//! present. To detect truncation, the data is padded with 1 bits. No JPEG Huffman code consists only of 1 bits, so the
+//! decoder fails if it needs the padding.
 
 use std::borrow::Cow;
 
@@ -31,7 +31,8 @@ pub(crate) enum End {
 }
 
 impl End {
-    /// Returns the JPEG with an end marker, and whether the marker had to be added. Returns `None` if scans are missing.
+    /// Returns the JPEG with an end marker, and whether the marker had to be added. Returns `None` if scans are
+    /// missing.
     // RENAME: with_end_marker
     pub(crate) fn terminated(self, jpeg: &[u8]) -> Option<(Cow<'_, [u8]>, bool)> {
         match self {

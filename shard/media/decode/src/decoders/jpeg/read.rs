@@ -11,8 +11,8 @@ use crate::decode::{
 use crate::error::{DecodeError, damaged};
 use crate::format::Format;
 
-/// The memory per output pixel of a scaled decoding: three planes, three more for upsampled chroma, the RGB pixels, and a
-/// rotated copy.
+/// The memory per output pixel of a scaled decoding: three planes, three more for upsampled chroma, the RGB pixels, and
+/// a rotated copy.
 const REDUCED_BYTES_PER_PIXEL: u64 = 12;
 /// The color that decoders substitute for lost pixels.
 const LOST_PIXEL: [u8; 3] = [128; 3];
@@ -71,8 +71,8 @@ impl DecodeRequest<'_> {
         Ok(output.with_trait_if("damage", is_zero_filled))
     }
 
-    /// Decodes like an image viewer, which resumes at the next restart marker after an error. This decoder also supports
-    /// rare variants such as arithmetic coding.
+    /// Decodes like an image viewer, which resumes at the next restart marker after an error. This decoder also
+    /// supports rare variants such as arithmetic coding.
     ///
     /// Returns `None` if it fails as well, or if the file is truncated.
     fn decode_jpeg_leniently(&mut self, file: &[u8]) -> Result<Option<LenientOutput>, DecodeError> {
@@ -117,8 +117,8 @@ impl DecodeRequest<'_> {
         }))
     }
 
-    /// Decodes `jpeg` at a quarter or an eighth of its size. Half the size is not used, because it is no faster than the
-    /// full size.
+    /// Decodes `jpeg` at a quarter or an eighth of its size. Half the size is not used, because it is no faster than
+    /// the full size.
     ///
     /// Returns `None` if the result would have too few pixels, or if the scaled decoder fails. The regular decoder then
     /// either succeeds or reports the error.

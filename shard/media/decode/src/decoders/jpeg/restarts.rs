@@ -14,7 +14,8 @@ pub(super) fn has_restart_interval(jpeg: &[u8]) -> bool {
 
 /// Removes the spurious markers that damage has created, and inserts the restart markers that it has destroyed.
 ///
-/// Returns `None` if there is nothing to repair, or if the JPEG has no restart interval, no end marker, or several scans.
+/// Returns `None` if there is nothing to repair, or if the JPEG has no restart interval, no end marker, or several
+/// scans.
 pub(super) fn repair(jpeg: &[u8]) -> Option<Vec<u8>> {
     let header = Header::parse(jpeg)?;
     if header.has_several_scans() || !has_restart_interval(jpeg) {

@@ -128,7 +128,7 @@ fn read_samples(mut decoder: Decoder<Cursor<Cow<'_, [u8]>>>) -> ImageResult<Vec<
         DecodingResult::U8(samples) if layout.planes == 1 => Ok(samples),
         _ => Err(unsupported_feature(
             ImageFormat::Tiff.into(),
-            "samples in planes of their own".to_owned(),
+            "planar sample layout".to_owned(),
         )),
     }
 }

@@ -66,7 +66,8 @@ impl Reader<'_> {
         self.read_integer(self.offset_bytes, self.offset_bytes)
     }
 
-    /// Returns the offset of each page's directory. Stops at [`MAX_PAGES`] + 1, so that callers can detect too many pages.
+    /// Returns the offset of each page's directory. Stops at [`MAX_PAGES`] + 1, so that callers can detect too many
+    /// pages.
     fn page_offsets(&self) -> Vec<u64> {
         let mut pages = Vec::new();
         let mut visited = HashSet::new();

@@ -25,7 +25,7 @@ pub(crate) enum Pooling {
 // RENAME: EmbeddingOutput
 pub(crate) struct Readout {
     /// Name of the output.
-    pub output: String,
+    pub name: String,
     /// How the output is reduced to one vector per image.
     pub pooling: Pooling,
 }
@@ -76,7 +76,7 @@ impl Readout {
             _ => return None,
         };
         Some(Self {
-            output: output.name.clone(),
+            name: output.name.clone(),
             pooling,
         })
     }
@@ -84,13 +84,13 @@ impl Readout {
     /// Returns a description that is part of the vector space ID, so its format must never change.
     // RENAME: canonical_string
     pub(crate) fn canonical(&self) -> String {
-        format!("{}:{:?}", self.output, self.pooling)
+        format!("{}:{:?}", self.name, self.pooling)
     }
 
     /// Returns one vector per image, or an error if the shape is unexpected. `values` is a row-major tensor of `shape`.
     // RENAME: extract_embeddings
     pub(crate) fn read(&self, shape: &[i64], values: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, String> {
-        let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch}", self.output);
+        let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch}", self.name);
         let dims: Option<Vec<usize>> = shape
             .iter()
             .map(|&n| usize::try_from(n).ok().filter(|&n| n > 0))
@@ -126,7 +126,8 @@ mod tests {
             .iter()
             .map(|&(n, rank)| Output { name: n.into(), rank })
             .collect();
-        Readout::choose(&IMAGE_NAMES, &outputs).map(|readout| (readout.output, readout.pooling))
+        Readout::choose(&IMAGE_NAMES, &outputs)
+            .map(|embedding_output| (embedding_output.name, embedding_output.pooling))
     }
 
     #[test]
@@ -160,7 +161,7 @@ mod tests {
         let values: Vec<f32> = (0..12u8).map(f32::from).collect();
         let read = |pooling, shape: &[i64], batch| {
             Readout {
-                output: "o".into(),
+                name: "o".into(),
                 pooling,
             }
             .read(shape, &values, batch)
