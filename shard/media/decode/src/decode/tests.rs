@@ -66,7 +66,7 @@ fn limits_are_checked_before_pixels_are_decoded() {
 
 #[test]
 fn the_largest_allowed_image_is_decoded() {
-    // Larger than [`WORKING_MEMORY`]: the limit must cover the pixels of an allowed image in every format.
+    // Larger than `WORKING_MEMORY_BYTES`: the limit must cover the pixels of an allowed image in every format.
     let image = RgbImage::from_pixel(4000, 4000, Rgb([1, 2, 3]));
     for format in [ImageFormat::Png, ImageFormat::Bmp, ImageFormat::Tiff] {
         let decoded = decode(&encode(image.clone(), format), 4000 * 4000).unwrap();
