@@ -14,8 +14,8 @@ use ort::session::{Session, SessionInputValue};
 use ort::value::{DynValue, Outlet, Shape, Tensor, TensorElementType, TensorRef};
 
 use super::device::Device;
+use super::embedding_output::{IMAGE_NAMES, Output, Readout};
 use super::gpu;
-use super::readout::{IMAGE_NAMES, Output, Readout};
 use super::runtime::Runtime;
 use crate::error::{BoxError, no_encoder, unusable_model};
 use crate::model::projection::Projection;
@@ -30,7 +30,7 @@ pub(crate) struct ImageSession {
     /// Inputs of a text encoder in the same graph.
     pub text_inputs: Vec<TextInput>,
     /// The output in use, and how it is read.
-    pub readout: Readout,
+    pub embedding_output: Readout,
     projection: Option<Arc<Projection>>,
     /// Channels, height, width of one image.
     pub shape: [usize; 3],
@@ -38,7 +38,8 @@ pub(crate) struct ImageSession {
 
 pub(crate) struct ImageInput {
     name: String,
-    /// Whether it takes 16-bit floats.
+    /// Whether the input takes 16-bit floats.
+    // RENAME: is_f16
     half: bool,
     /// Whether the graph was exported for a batch of exactly one.
     pub has_fixed_batch: bool,
@@ -58,10 +59,10 @@ impl ImageSession {
     }
 
     fn new(session: Session, model: &Model) -> Result<Self, BoxError> {
-        let (width, height) = model.preprocessing.output().ok_or("its images have no size")?;
+        let (width, height) = model.preprocessing.output().ok_or("its input size is not fixed")?;
         let (input, text_inputs) = inputs(session.inputs(), [height, width])?;
         let outputs = float_outputs(&session);
-        let readout = Readout::choose(&IMAGE_NAMES, &outputs)
+        let embedding_output = Readout::choose(&IMAGE_NAMES, &outputs)
             .ok_or_else(|| format!("no output is an embedding; its float outputs are {outputs:?}"))?;
         let shape = [3, height as usize, width as usize];
         let projection = model.projection.clone();
@@ -69,13 +70,14 @@ impl ImageSession {
             session,
             input,
             text_inputs,
-            readout,
+            embedding_output,
             projection,
             shape,
         })
     }
 
     /// Tests the model with a blank and a striped image. Returns the embedding dimension.
+    // RENAME: self_test
     pub(crate) fn probe(&mut self) -> Result<u32, BoxError> {
         let image = vec![0.0; self.shape.iter().product()];
         let embedding = self.run(&image, 1)?.pop().unwrap_or_default();
@@ -109,10 +111,10 @@ impl Infer for ImageSession {
     fn run(&mut self, images: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, BoxError> {
         let [channels, height, width] = self.shape;
         let shape = [batch, channels, height, width];
-        let half: Vec<f16>;
+        let f16_images: Vec<f16>;
         let image: SessionInputValue<'_> = if self.input.half {
-            half = Vec::from_f32_slice(images);
-            TensorRef::from_array_view((shape, half.as_slice()))?.into()
+            f16_images = Vec::from_f32_slice(images);
+            TensorRef::from_array_view((shape, f16_images.as_slice()))?.into()
         } else {
             TensorRef::from_array_view((shape, images))?.into()
         };
@@ -122,8 +124,12 @@ impl Infer for ImageSession {
         }
 
         let outputs = self.session.run(inputs)?;
-        let (shape, values) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
-        let vectors = self.readout.read(shape, &values, batch)?;
+        let (shape, values) = floats(
+            outputs
+                .get(&self.embedding_output.name)
+                .ok_or("the output is missing")?,
+        )?;
+        let vectors = self.embedding_output.read(shape, &values, batch)?;
         Ok(match &self.projection {
             Some(projection) => vectors.iter().map(|vector| projection.apply(vector)).collect(),
             None => vectors,
@@ -176,6 +182,7 @@ pub(crate) struct ExecutionOptions {
 }
 
 /// Opens a session of `graph`. `model` is its name, for messages.
+// RENAME: open_session
 pub(crate) fn build(
     runtime: &Runtime,
     model: &str,
@@ -199,6 +206,7 @@ pub(crate) fn build(
     })
 }
 
+// RENAME: session_builder
 pub(super) fn options(runtime: &Runtime, execution: ExecutionOptions) -> ort::Result<SessionBuilder> {
     // No spinning: several sessions run in parallel, and decoding needs cores too.
     let mut builder = Session::builder(&runtime.environment)?
@@ -236,7 +244,9 @@ fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(ImageInput, Vec<TextInpu
         .partition(|input| inputs.len() > 1 && is_integer(input) && shape(input).len() == 2);
     let [image] = images[..] else {
         let names: Vec<&str> = inputs.iter().map(Outlet::name).collect();
-        return Err(format!("it takes the inputs {names:?}, not one for images"));
+        return Err(format!(
+            "it takes the inputs {names:?}, but exactly one image input is required"
+        ));
     };
     let text_input = |input: &Outlet| {
         let kind = input.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
@@ -253,7 +263,7 @@ fn inputs(inputs: &[Outlet], size: [u32; 2]) -> Result<(ImageInput, Vec<TextInpu
 fn image_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<ImageInput, String> {
     let name = input.name();
     let shape = shape(input);
-    let half = match input.dtype().tensor_type() {
+    let is_f16 = match input.dtype().tensor_type() {
         Some(TensorElementType::Float32) => false,
         Some(TensorElementType::Float16) => true,
         _ => {
@@ -279,7 +289,7 @@ fn image_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<ImageInput, 
     }
     Ok(ImageInput {
         name: name.to_owned(),
-        half,
+        half: is_f16,
         has_fixed_batch: shape[0] == 1,
     })
 }
@@ -297,6 +307,7 @@ pub(crate) fn is_integer(outlet: &Outlet) -> bool {
 }
 
 /// Creates a `[1, n]` integer tensor with the element type `kind`.
+// RENAME: integer_tensor
 pub(crate) fn integers(kind: TensorElementType, row: &[i64]) -> Result<SessionInputValue<'static>, BoxError> {
     let shape = [1, row.len()];
     if kind == TensorElementType::Int32 {
@@ -322,6 +333,7 @@ pub(crate) fn float_outputs(session: &Session) -> Vec<Output> {
 }
 
 /// Returns the shape and the values of a tensor of 32-bit or 16-bit floats.
+// RENAME: extract_floats
 pub(crate) fn floats(value: &DynValue) -> Result<(&Shape, Cow<'_, [f32]>), BoxError> {
     if let Ok((shape, values)) = value.try_extract_tensor::<f32>() {
         return Ok((shape, Cow::Borrowed(values)));

@@ -27,8 +27,8 @@ pub enum SrgbConversion {
 impl SrgbConversion {
     /// Builds the conversion for an ICC profile.
     ///
-    /// Returns `None` if the conversion would have no visible effect, or if the profile is invalid or does not match the
-    /// image's color type. The pixels are then treated as sRGB, as in most programs.
+    /// Returns `None` if the conversion would have no visible effect, or if the profile is invalid or does not match
+    /// the image's color type. The pixels are then treated as sRGB, as in most programs.
     pub(super) fn from_icc_profile(profile: &[u8], is_gray: bool) -> Option<Self> {
         Self::from_parsed_profile(parse_profile(profile)?, is_gray)
     }
@@ -43,11 +43,12 @@ impl SrgbConversion {
         const HLG: u8 = 18;
 
         let hdr = |transfer| Some(Self::Hdr(Box::new(ToneMap::new(transfer, primaries == BT_2020))));
+        let is_gray = false;
         match (primaries, transfer) {
             (_, PQ) => hdr(Transfer::Pq),
             (_, HLG) => hdr(Transfer::Hlg),
-            (BT_2020, _) => Self::from_parsed_profile(ColorProfile::new_bt2020(), false),
-            (DISPLAY_P3, _) => Self::from_parsed_profile(ColorProfile::new_display_p3(), false),
+            (BT_2020, _) => Self::from_parsed_profile(ColorProfile::new_bt2020(), is_gray),
+            (DISPLAY_P3, _) => Self::from_parsed_profile(ColorProfile::new_display_p3(), is_gray),
             _ => None,
         }
     }

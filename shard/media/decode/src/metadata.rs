@@ -1,7 +1,7 @@
 //! Reads the metadata of an image file from its Exif block, its XMP packets and its IPTC record.
 //!
-//! The modules `exif`, `xmp` and `iptc` each parse one standard into searchable values, and [`read`] merges the results.
-//! `evidence` and `digests` add the values that duplicate detection needs.
+//! The modules `exif`, `xmp` and `iptc` each parse one standard into searchable values, and [`read`] merges the
+//! results. `evidence` and `digests` add the values that duplicate detection needs.
 
 mod digests;
 pub(crate) mod evidence;
@@ -33,8 +33,10 @@ const MAX_CAPTION_BYTES: usize = 1024;
 const MAX_TITLE_BYTES: usize = MAX_CAPTION_BYTES / 4;
 const MAX_KEYWORDS: usize = 64;
 /// The TIFF tag that holds the XMP packet.
+// RENAME: XMP_TAG
 const XMP: u16 = 700;
 /// The TIFF tag that holds the IPTC record.
+// RENAME: IPTC_TAG
 const IPTC: u16 = 33723;
 
 /// Reads and merges all metadata of a file.
@@ -72,8 +74,8 @@ pub(crate) fn read(
     let embedded_exif = decoder_exif.or_else(|| exif::find(head)).or_else(|| exif::find(tail));
     let exif_blocks = [tiff_file, embedded_exif];
 
-    // Earlier sources take precedence. As in the Metadata Working Group's guidelines, Exif is preferred for camera data,
-    // and XMP for what people wrote.
+    // Earlier sources take precedence. As in the Metadata Working Group's guidelines, Exif is preferred for camera
+    // data, and XMP for titles, captions and keywords.
     let mut metadata = FileMetadata::new();
     for block in exif_blocks.into_iter().flatten() {
         metadata = merge(metadata, exif::read_camera_data(block, (width, height)));
@@ -104,7 +106,7 @@ pub(crate) fn read(
 /// Adds the values of `secondary` that `primary` lacks.
 ///
 /// There are two exceptions: keyword lists are combined, and a capture time replaces a creation or digitization time.
-/// The latter two are marked by the key `taken_source`.
+/// The key `taken_source` is present if `taken` holds only a creation or digitization time.
 fn merge(mut primary: FileMetadata, mut secondary: FileMetadata) -> FileMetadata {
     let secondary_has_capture_time = secondary.contains_key("taken") && !secondary.contains_key("taken_source");
     if primary.contains_key("taken_source") && secondary_has_capture_time {
@@ -126,7 +128,8 @@ fn merge(mut primary: FileMetadata, mut secondary: FileMetadata) -> FileMetadata
     primary
 }
 
-/// Sets `taken` to the capture time. Without one, it falls back to the creation time and records that in `taken_source`.
+/// Sets `taken` to the capture time. Without one, it falls back to the creation time and records that in
+/// `taken_source`.
 fn time_metadata(captured: Option<Value>, created: Option<Value>) -> FileMetadata {
     let source = (captured.is_none() && created.is_some()).then(|| "created".into());
     from_entries([("taken", captured.or(created)), ("taken_source", source)])
@@ -194,8 +197,7 @@ fn from_entries<const N: usize>(entries: [(&str, Option<Value>); N]) -> FileMeta
 /// Converts "2024:05:01 12:30:00", "2024-05-01T12:30+02:00", or a prefix of either, to an RFC 3339 string.
 ///
 /// Most files do not record a time zone, so any offset is ignored and the local time is labeled as UTC. This keeps each
-/// photo on the calendar day that the photographer experienced. Returns `None` if the date is invalid. An invalid time
-/// of day becomes midnight.
+/// photo on its local calendar day. Returns `None` if the date is invalid. An invalid time of day becomes midnight.
 pub fn parse_time(text: &str) -> Option<Value> {
     let text = text.trim();
     let (date, rest) = text.split_once([' ', 'T']).unwrap_or((text, ""));
@@ -266,7 +268,8 @@ fn camera_name(make: Option<&str>, model: Option<&str>) -> Option<Value> {
 
 /// Returns the location attributes for coordinates in degrees north and east.
 ///
-/// The result is empty if a coordinate is missing or out of range, and for (0, 0), which cameras write without a GPS fix.
+/// The result is empty if a coordinate is missing or out of range, and for (0, 0), which cameras write without a GPS
+/// fix.
 pub fn location_metadata(latitude: Option<f64>, longitude: Option<f64>) -> FileMetadata {
     let Some((latitude, longitude)) = latitude.zip(longitude) else {
         return FileMetadata::new();

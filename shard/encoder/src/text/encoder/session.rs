@@ -6,7 +6,7 @@ use ort::value::{Tensor, TensorElementType};
 use super::settings::TokenPooling;
 use super::tokens::Tokens;
 use crate::error::BoxError;
-use crate::inference::readout::{Pooling, Readout, TEXT_NAMES};
+use crate::inference::embedding_output::{Pooling, Readout, TEXT_NAMES};
 use crate::inference::session::{float_outputs, floats, integers, is_integer, shape};
 use crate::transformer::TokenTable;
 
@@ -14,11 +14,12 @@ use crate::transformer::TokenTable;
 pub(super) struct TextSession {
     session: Session,
     inputs: Vec<Input>,
-    readout: Readout,
+    embedding_output: Readout,
     pooling: TokenPooling,
     /// The token embedding table, for a graph that takes token embeddings instead of token IDs.
     table: Option<TokenTable>,
     /// Number of tokens that the graph needs, if it is fixed.
+    // RENAME: fixed_length
     pub length: Option<usize>,
 }
 
@@ -30,12 +31,12 @@ struct Input {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum InputRole {
-    Ids,
+    TokenIds,
     /// The token embeddings.
-    Vectors,
-    Mask,
+    TokenEmbeddings,
+    AttentionMask,
     /// The token type IDs, which distinguish the texts of a pair. They are always 0.
-    Types,
+    TokenTypeIds,
     /// The input of an image encoder in the same graph, with its channels, height and width. It is fed an empty batch.
     Images([usize; 3]),
 }
@@ -52,26 +53,26 @@ impl TextSession {
         table: Option<TokenTable>,
     ) -> Result<Self, BoxError> {
         let mut inputs = Vec::new();
-        let mut length = None;
+        let mut fixed_length = None;
         for outlet in session.inputs() {
             let name = outlet.name();
             let shape = shape(outlet);
             let role = match name {
-                _ if table.is_some() => InputRole::Vectors,
+                _ if table.is_some() => InputRole::TokenEmbeddings,
                 _ if !is_integer(outlet) && shape.len() == 4 => InputRole::Images(image_shape),
                 _ if !is_integer(outlet) || shape.len() != 2 => {
                     let kind = outlet.dtype();
-                    return Err(format!("it has an input {name} of {kind:?}, which is not for texts").into());
+                    return Err(format!("it has an input {name} of {kind:?}, which is not a text input").into());
                 }
-                _ if name.contains("mask") => InputRole::Mask,
-                _ if name.contains("type") => InputRole::Types,
-                _ if inputs.iter().any(|input: &Input| input.role == InputRole::Ids) => {
+                _ if name.contains("mask") => InputRole::AttentionMask,
+                _ if name.contains("type") => InputRole::TokenTypeIds,
+                _ if inputs.iter().any(|input: &Input| input.role == InputRole::TokenIds) => {
                     return Err(format!("it has an unknown input {name}").into());
                 }
-                _ => InputRole::Ids,
+                _ => InputRole::TokenIds,
             };
-            if role == InputRole::Ids {
-                length = usize::try_from(shape[1]).ok().filter(|&length| length > 0);
+            if role == InputRole::TokenIds {
+                fixed_length = usize::try_from(shape[1]).ok().filter(|&fixed_length| fixed_length > 0);
             }
             let kind = outlet.dtype().tensor_type().unwrap_or(TensorElementType::Int64);
             inputs.push(Input {
@@ -82,21 +83,21 @@ impl TextSession {
         }
         if !inputs
             .iter()
-            .any(|input| matches!(input.role, InputRole::Ids | InputRole::Vectors))
+            .any(|input| matches!(input.role, InputRole::TokenIds | InputRole::TokenEmbeddings))
         {
             return Err("it has no input for tokens".into());
         }
 
         let outputs = float_outputs(&session);
-        let readout = Readout::choose(&TEXT_NAMES, &outputs)
+        let embedding_output = Readout::choose(&TEXT_NAMES, &outputs)
             .ok_or_else(|| format!("none of its outputs is an embedding: {outputs:?}"))?;
         Ok(Self {
             session,
             inputs,
-            readout,
+            embedding_output,
             pooling,
             table,
-            length,
+            length: fixed_length,
         })
     }
 
@@ -104,20 +105,20 @@ impl TextSession {
     pub(super) fn takes_mask(&self) -> bool {
         self.inputs
             .iter()
-            .any(|input| matches!(input.role, InputRole::Mask | InputRole::Vectors))
+            .any(|input| matches!(input.role, InputRole::AttentionMask | InputRole::TokenEmbeddings))
     }
 
     /// Embeds one text. The vector is not normalized.
     pub(super) fn run(&mut self, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
         let value = |input: &Input| -> Result<SessionInputValue<'static>, BoxError> {
             match input.role {
-                InputRole::Ids => integers(input.kind, &tokens.ids),
-                InputRole::Vectors => {
-                    let table = self.table.as_ref().ok_or("it has no table of tokens")?;
+                InputRole::TokenIds => integers(input.kind, &tokens.ids),
+                InputRole::TokenEmbeddings => {
+                    let table = self.table.as_ref().ok_or("it has no token embedding table")?;
                     Ok(Tensor::from_array(table.input(&tokens.ids, &tokens.mask)?)?.into())
                 }
-                InputRole::Mask => integers(input.kind, &tokens.mask),
-                InputRole::Types => integers(input.kind, &vec![0; tokens.ids.len()]),
+                InputRole::AttentionMask => integers(input.kind, &tokens.mask),
+                InputRole::TokenTypeIds => integers(input.kind, &vec![0; tokens.ids.len()]),
                 InputRole::Images([channels, height, width]) => {
                     Ok(Tensor::from_array(([0, channels, height, width], Vec::<f32>::new()))?.into())
                 }
@@ -130,11 +131,16 @@ impl TextSession {
             .collect();
 
         let outputs = self.session.run(inputs?)?;
-        let (shape, values) = floats(outputs.get(&self.readout.output).ok_or("the output is missing")?)?;
-        if let (Pooling::FirstToken, TokenPooling::Mean) = (self.readout.pooling, self.pooling) {
+        let (shape, values) = floats(
+            outputs
+                .get(&self.embedding_output.name)
+                .ok_or("the output is missing")?,
+        )?;
+        // `FirstToken` is the default for an output with one vector per token. The model's settings may override it.
+        if let (Pooling::FirstToken, TokenPooling::Mean) = (self.embedding_output.pooling, self.pooling) {
             return masked_sum(&values, &tokens.mask);
         }
-        self.readout
+        self.embedding_output
             .read(shape, &values, 1)?
             .pop()
             .ok_or_else(|| "the output is empty".into())

@@ -66,7 +66,7 @@ fn limits_are_checked_before_pixels_are_decoded() {
 
 #[test]
 fn the_largest_allowed_image_is_decoded() {
-    // Larger than [`WORKING_MEMORY`]: the limit must cover the pixels of an allowed image in every format.
+    // Larger than `WORKING_MEMORY_BYTES`: the limit must cover the pixels of an allowed image in every format.
     let image = RgbImage::from_pixel(4000, 4000, Rgb([1, 2, 3]));
     for format in [ImageFormat::Png, ImageFormat::Bmp, ImageFormat::Tiff] {
         let decoded = decode(&encode(image.clone(), format), 4000 * 4000).unwrap();
@@ -264,7 +264,8 @@ fn png(color_type: u8, palette: &[u8], transparency: &[u8]) -> Vec<u8> {
     chunk(b"tRNS", transparency);
     let samples = if color_type == 2 { 3 } else { 1 };
     let row = [vec![0; 1 + 4 * samples], vec![1; 4 * samples]].concat();
-    // A zlib stream with one stored block: the header, the length and its complement, the data, and the Adler-32 checksum.
+    // A zlib stream with one stored block: the header, the length and its complement, the data, and the Adler-32
+    // checksum.
     let checksum = row.iter().fold((1u32, 0), |(a, b), &byte| {
         ((a + u32::from(byte)) % 65521, (a + u32::from(byte) + b) % 65521)
     });

@@ -29,7 +29,8 @@ pub(crate) fn is_svg(file: &[u8]) -> bool {
     is_xml && memmem::find(start, b"<svg").is_some()
 }
 
-/// Resolves every font to one bundled font. The sandbox cannot read system fonts, and all machines must agree.
+/// Resolves every font to one bundled font. The sandbox cannot read system fonts, and an SVG must render identically on
+/// all nodes.
 struct BundledFont;
 
 impl FontResolver for BundledFont {
@@ -62,10 +63,11 @@ impl DecodeRequest<'_> {
 
         let mut text = String::new();
         collect_text(tree.root(), &mut text);
+        let title = "";
         Ok(document_output(
             flatten_to_rgb(DynamicImage::ImageRgba8(rgba)),
             &text,
-            "",
+            title,
         ))
     }
 }
@@ -92,7 +94,7 @@ fn parse(file: &[u8]) -> Result<Tree, DecodeError> {
     let tree = Tree::from_data(metadata::decode_text(file).as_bytes(), &options, &resolvers)
         .map_err(|e| damaged("SVG", sanitize(&e)))?;
     if has_external_image.load(Ordering::Relaxed) {
-        let problem = "the SVG shows another file or address, which is never opened: embed that image in it";
+        let problem = "the SVG references an external file or URL, which is never opened: embed that image in the SVG";
         return Err(DecodeError::Unsupported(problem.to_owned()));
     }
     Ok(tree)

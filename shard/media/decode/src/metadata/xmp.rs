@@ -12,10 +12,10 @@ use super::{
     from_entries, location_metadata, parse_time, time_metadata,
 };
 
-const CAPTURE_TIMES: [&str; 2] = ["exif:DateTimeOriginal", "photoshop:DateCreated"];
-const CREATION_TIMES: [&str; 3] = ["xmp:CreateDate", "xap:CreateDate", "exif:DateTimeDigitized"];
+const CAPTURE_TIME_PROPERTIES: [&str; 2] = ["exif:DateTimeOriginal", "photoshop:DateCreated"];
+const CREATION_TIME_PROPERTIES: [&str; 3] = ["xmp:CreateDate", "xap:CreateDate", "exif:DateTimeDigitized"];
 /// The properties that list hierarchical keywords, each with its path separator. Only the last path component is used.
-const HIERARCHIES: [(&str, char); 3] = [
+const HIERARCHICAL_KEYWORD_PROPERTIES: [(&str, char); 3] = [
     ("digiKam:TagsList", '/'),
     ("lr:hierarchicalSubject", '|'),
     ("MicrosoftPhoto:LastKeywordXMP", '/'),
@@ -23,7 +23,9 @@ const HIERARCHIES: [(&str, char); 3] = [
 const MAX_PACKETS: usize = 16;
 const MAX_ITEMS: usize = 1024;
 
-/// Reads an XMP sidecar file: its searchable values, and the digests of all its properties under [`super::DIGESTS_ATTRIBUTE`].
+/// Reads an XMP sidecar file: its searchable values, and the digests of all its properties under
+/// [`super::DIGESTS_ATTRIBUTE`].
+// RENAME: read_xmp_sidecar
 pub fn read_xmp(sidecar: &[u8]) -> FileMetadata {
     let mut sidecar_digests = MetadataDigests::default();
     digests::xmp::add_packet(&mut sidecar_digests, sidecar);
@@ -33,8 +35,8 @@ pub fn read_xmp(sidecar: &[u8]) -> FileMetadata {
     metadata
 }
 
-/// Parses the searchable values of all XMP packets in `bytes`. The first value of a property wins, and damaged parts are
-/// ignored.
+/// Parses the searchable values of all XMP packets in `bytes`. The first value of a property wins, and damaged parts
+/// are ignored.
 pub(crate) fn parse_xmp(bytes: &[u8]) -> FileMetadata {
     let properties = Properties::parse(bytes);
     let camera = camera_name(properties.get("tiff:Make"), properties.get("tiff:Model"));
@@ -54,7 +56,10 @@ pub(crate) fn parse_xmp(bytes: &[u8]) -> FileMetadata {
     ]);
 
     let first_time = |names: &[&str]| names.iter().find_map(|name| parse_time(properties.get(name)?));
-    metadata.extend(time_metadata(first_time(&CAPTURE_TIMES), first_time(&CREATION_TIMES)));
+    metadata.extend(time_metadata(
+        first_time(&CAPTURE_TIME_PROPERTIES),
+        first_time(&CREATION_TIME_PROPERTIES),
+    ));
 
     let title = properties.get_any_length("dc:title");
     let caption = properties.get_any_length("dc:description");
@@ -92,7 +97,10 @@ impl Properties {
             return;
         }
 
-        if let Some((_, separator)) = HIERARCHIES.iter().find(|(property, _)| *property == name) {
+        if let Some((_, separator)) = HIERARCHICAL_KEYWORD_PROPERTIES
+            .iter()
+            .find(|(property, _)| *property == name)
+        {
             let leaf = value.rsplit(*separator).next().unwrap_or_default();
             self.keywords.push(leaf.to_owned());
         } else if name == "dc:subject" {

@@ -19,7 +19,8 @@ const LIBRARY_NAMES: [&str; 4] = [
 ];
 const COLORSPACE_RGB: c_int = 1;
 const COLORSPACE_GRAY: c_int = 2;
-const AS_CODED: c_int = 99;
+/// As a color space or chroma format, requests the pixels without any conversion.
+const UNDEFINED_FORMAT: c_int = 99;
 const INTERLEAVED_RGB: c_int = 10;
 const INTERLEAVED_RGBA: c_int = 11;
 const CHANNEL_INTERLEAVED: c_int = 10;
@@ -104,7 +105,8 @@ functions! {
 }
 
 static LIBHEIF: LazyLock<Option<Functions>> = LazyLock::new(|| {
-    // SAFETY: a library with one of these names is libheif. `heif_init`, which loads the codec plugins, has this signature.
+    // SAFETY: a library with one of these names is libheif. `heif_init`, which loads the codec plugins, has this
+    // signature.
     unsafe {
         let library = Box::leak(Box::new(
             LIBRARY_NAMES.iter().find_map(|name| Library::new(*name).ok())?,
@@ -140,7 +142,8 @@ pub(super) struct PrimaryImage<'file> {
 }
 
 // SAFETY, for all calls in this impl: `context` and `handle` live as long as `self`, and the file outlives them. Each
-// buffer has the size that libheif reported for it. Objects that libheif returns are only read before they are released.
+// buffer has the size that libheif reported for it. Objects that libheif returns are only read before they are
+// released.
 impl<'file> PrimaryImage<'file> {
     pub(super) fn open(file: &'file [u8]) -> Result<Self, Error> {
         let heif = LIBHEIF.as_ref().ok_or(Error::NotInstalled)?;
@@ -234,7 +237,7 @@ impl<'file> PrimaryImage<'file> {
         let mut image = null_mut();
         let mut nclx = null_mut();
         unsafe {
-            if (heif.decode_image)(self.handle, &mut image, AS_CODED, AS_CODED, null()).code != 0 {
+            if (heif.decode_image)(self.handle, &mut image, UNDEFINED_FORMAT, UNDEFINED_FORMAT, null()).code != 0 {
                 return false;
             }
             (heif.image_get_nclx_color_profile)(image, &mut nclx);

@@ -20,17 +20,19 @@ pub(crate) enum Pooling {
     MeanPlane,
 }
 
-/// The chosen output, and its pooling.
+/// The graph output that holds the embedding, and its pooling.
 #[derive(Debug, Clone, PartialEq, Eq)]
+// RENAME: EmbeddingOutput
 pub(crate) struct Readout {
     /// Name of the output.
-    pub output: String,
-    /// How it becomes one vector per image.
+    pub name: String,
+    /// How the output is reduced to one vector per image.
     pub pooling: Pooling,
 }
 
 /// The output names of image encoders, in order of preference: the projection of CLIP-like models, the pooled state,
 /// and the names that various exporters use for these two.
+// RENAME: IMAGE_OUTPUT_NAMES
 pub(crate) const IMAGE_NAMES: [&str; 8] = [
     "image_embeds",
     "pooler_output",
@@ -42,6 +44,7 @@ pub(crate) const IMAGE_NAMES: [&str; 8] = [
     "embeddings",
 ];
 /// The output names of text encoders, in order of preference.
+// RENAME: TEXT_OUTPUT_NAMES
 pub(crate) const TEXT_NAMES: [&str; 7] = [
     "text_embeds",
     "pooler_output",
@@ -53,7 +56,8 @@ pub(crate) const TEXT_NAMES: [&str; 7] = [
 ];
 
 impl Readout {
-    /// Chooses the output with the first of `names`, else the first with two dimensions, else `last_hidden_state`.
+    /// Chooses the output that holds the embedding. Tries `names` in order, then the first output with two dimensions,
+    /// and finally `last_hidden_state`.
     pub(crate) fn choose(names: &[&str], outputs: &[Output]) -> Option<Self> {
         let find_by_name = |name: &str| {
             outputs
@@ -72,19 +76,21 @@ impl Readout {
             _ => return None,
         };
         Some(Self {
-            output: output.name.clone(),
+            name: output.name.clone(),
             pooling,
         })
     }
 
     /// Returns a description that is part of the vector space ID, so its format must never change.
+    // RENAME: canonical_string
     pub(crate) fn canonical(&self) -> String {
-        format!("{}:{:?}", self.output, self.pooling)
+        format!("{}:{:?}", self.name, self.pooling)
     }
 
     /// Returns one vector per image, or an error if the shape is unexpected. `values` is a row-major tensor of `shape`.
+    // RENAME: extract_embeddings
     pub(crate) fn read(&self, shape: &[i64], values: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, String> {
-        let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch}", self.output);
+        let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch}", self.name);
         let dims: Option<Vec<usize>> = shape
             .iter()
             .map(|&n| usize::try_from(n).ok().filter(|&n| n > 0))
@@ -120,7 +126,8 @@ mod tests {
             .iter()
             .map(|&(n, rank)| Output { name: n.into(), rank })
             .collect();
-        Readout::choose(&IMAGE_NAMES, &outputs).map(|readout| (readout.output, readout.pooling))
+        Readout::choose(&IMAGE_NAMES, &outputs)
+            .map(|embedding_output| (embedding_output.name, embedding_output.pooling))
     }
 
     #[test]
@@ -154,7 +161,7 @@ mod tests {
         let values: Vec<f32> = (0..12u8).map(f32::from).collect();
         let read = |pooling, shape: &[i64], batch| {
             Readout {
-                output: "o".into(),
+                name: "o".into(),
                 pooling,
             }
             .read(shape, &values, batch)
