@@ -84,6 +84,7 @@ pub struct Args {
 
 impl Args {
     /// Returns the addresses in `--shard-nodes`, trimmed and without empty entries.
+    // RENAME: seed_addresses
     pub(crate) fn seeds(&self) -> Vec<String> {
         self.shard_nodes
             .iter()
@@ -123,6 +124,7 @@ pub struct AccessArgs {
 
 impl AccessArgs {
     /// Returns the JWT settings, or `None` if JWT authentication is disabled.
+    // RENAME: jwt_config
     pub(crate) fn jwt(&self) -> Option<JwtConfig> {
         let issuer = self.jwt_issuer.clone()?;
         let audience = self.jwt_audience.clone()?;
@@ -146,7 +148,7 @@ pub(crate) struct JwtConfig {
 }
 
 /// Returns a parser that accepts values from `min` to `max`. Flags cannot raise a limit that shard nodes also enforce.
-fn within(min: usize, max: usize) -> impl Fn(&str) -> Result<usize, String> + Clone {
+fn parse_in_range(min: usize, max: usize) -> impl Fn(&str) -> Result<usize, String> + Clone {
     move |text| match text.parse() {
         Ok(value) if (min..=max).contains(&value) => Ok(value),
         _ => Err(format!("only values from {min} to {max} are allowed")),
@@ -154,7 +156,7 @@ fn within(min: usize, max: usize) -> impl Fn(&str) -> Result<usize, String> + Cl
 }
 
 /// Returns a parser that raises values below `min` to `min`.
-fn at_least<T: FromStr + Ord + Copy>(min: T) -> impl Fn(&str) -> Result<T, T::Err> + Clone {
+fn parse_with_floor<T: FromStr + Ord + Copy>(min: T) -> impl Fn(&str) -> Result<T, T::Err> + Clone {
     move |text| text.parse().map(|limit: T| limit.max(min))
 }
 
@@ -166,54 +168,58 @@ pub struct Limits {
     pub max_image_bytes: usize,
     /// Maximum size of a message. Must be at least 17 MiB, so that any image file fits.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_MESSAGE_BYTES,
-          value_parser = within(MIN_MESSAGE_BYTES, MAX_MESSAGE_BYTES))]
+          value_parser = parse_in_range(MIN_MESSAGE_BYTES, MAX_MESSAGE_BYTES))]
     pub max_message_bytes: usize,
     /// Maximum number of hits per query.
-    #[arg(long, value_name = "HITS", default_value_t = MAX_K as usize, value_parser = within(1, MAX_K as usize))]
+    #[arg(long, value_name = "HITS", default_value_t = MAX_K as usize,
+          value_parser = parse_in_range(1, MAX_K as usize))]
     pub max_k: usize,
     /// Maximum number of queries per batch.
-    #[arg(long, value_name = "QUERIES", default_value_t = MAX_QUERIES, value_parser = within(1, MAX_QUERIES))]
+    #[arg(long, value_name = "QUERIES", default_value_t = MAX_QUERIES, value_parser = parse_in_range(1, MAX_QUERIES))]
     pub max_queries: usize,
     /// Maximum number of images per UpsertImages request.
     #[arg(long, value_name = "IMAGES", default_value_t = MAX_UPSERT_IMAGES,
-          value_parser = within(1, MAX_UPSERT_IMAGES))]
+          value_parser = parse_in_range(1, MAX_UPSERT_IMAGES))]
     pub max_upsert_images: usize,
     /// Maximum length of a new image's ID.
-    #[arg(long, value_name = "BYTES", default_value_t = MAX_ID_BYTES, value_parser = within(1, MAX_ID_BYTES))]
+    #[arg(long, value_name = "BYTES", default_value_t = MAX_ID_BYTES, value_parser = parse_in_range(1, MAX_ID_BYTES))]
     pub max_id_bytes: usize,
     /// Maximum number of attributes per image.
-    #[arg(long, value_name = "ATTRIBUTES", default_value_t = MAX_ATTRIBUTES, value_parser = within(0, MAX_ATTRIBUTES))]
+    #[arg(long, value_name = "ATTRIBUTES", default_value_t = MAX_ATTRIBUTES,
+          value_parser = parse_in_range(0, MAX_ATTRIBUTES))]
     pub max_attributes: usize,
     /// Maximum total size of an image's attribute names and values.
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ATTRIBUTE_BYTES,
-          value_parser = within(0, MAX_ATTRIBUTE_BYTES))]
+          value_parser = parse_in_range(0, MAX_ATTRIBUTE_BYTES))]
     pub max_attribute_bytes: usize,
     /// Maximum total number of strings in an image's list attributes.
-    #[arg(long, value_name = "STRINGS", default_value_t = MAX_LIST_STRINGS, value_parser = within(0, MAX_LIST_STRINGS))]
+    #[arg(long, value_name = "STRINGS", default_value_t = MAX_LIST_STRINGS,
+          value_parser = parse_in_range(0, MAX_LIST_STRINGS))]
     pub max_list_strings: usize,
     /// Cluster-wide quotas.
     #[command(flatten)]
     pub quotas: QuotaArgs,
     /// Maximum number of unacknowledged images per ingest stream.
-    #[arg(long, value_name = "IMAGES", default_value_t = 64, value_parser = at_least(1_usize))]
+    #[arg(long, value_name = "IMAGES", default_value_t = 64, value_parser = parse_with_floor(1_usize))]
     pub ingest_window: usize,
     /// Maximum total size of unacknowledged images per ingest stream. A single image may exceed it.
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 20)]
     pub ingest_bytes: usize,
     /// Memory budget for requests in flight, including the responses of shard nodes. One client can use up to half of
     /// it. The minimum is 128.
-    #[arg(long, value_name = "MIB", default_value_t = 256, value_parser = at_least(MIN_REQUEST_MEMORY_MIB))]
+    #[arg(long, value_name = "MIB", default_value_t = 256, value_parser = parse_with_floor(MIN_REQUEST_MEMORY_MIB))]
     pub request_memory_mib: usize,
     /// Maximum number of concurrent requests and streams across all connections. One client can use up to half of them.
-    /// A client is a tenant, or otherwise an API key or token, or otherwise an IPv4 address or IPv6 /64 network.
-    #[arg(long, value_name = "REQUESTS", default_value_t = 1024, value_parser = at_least(1_usize))]
+    /// Clients are identified by tenant, by API key or token if there is no tenant, and by IPv4 address or IPv6 /64
+    /// network if there are no credentials.
+    #[arg(long, value_name = "REQUESTS", default_value_t = 1024, value_parser = parse_with_floor(1_usize))]
     pub max_requests: usize,
     /// Maximum time from the first byte of a request to the start of its response. Caps the client's deadline, which
     /// defaults to 30 s. Should not exceed the shard nodes' --retry-window.
-    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = at_least(1_u64))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = parse_with_floor(1_u64))]
     pub max_request_seconds: u64,
     /// Close an ingest stream if its client sends no images, or reads no responses, for this long.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = at_least(1_u64))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = parse_with_floor(1_u64))]
     pub idle_stream_seconds: u64,
 }
 
@@ -280,9 +286,9 @@ mod tests {
 
     /// Every limit has a unit, is on by default, and is listed in docs/reference/limits.md.
     #[test]
-    fn every_limit_has_a_unit_a_default_and_a_row() {
-        const SIZES: [&str; 4] = ["BYTES", "MIB", "SECONDS", "HITS"];
-        const COUNTS: [&str; 12] = [
+    fn every_limit_has_a_unit_and_a_default_and_is_documented() {
+        const SIZE_UNITS: [&str; 4] = ["BYTES", "MIB", "SECONDS", "HITS"];
+        const COUNT_UNITS: [&str; 12] = [
             "REQUESTS",
             "CONNECTIONS",
             "IMAGES",
@@ -296,8 +302,8 @@ mod tests {
             "PROJECTIONS",
             "SUBSCRIPTIONS",
         ];
-        let table = include_str!("../../docs/reference/limits.md");
-        let mut limits = 0;
+        let documentation = include_str!("../../docs/reference/limits.md");
+        let mut limit_count = 0;
         for flag in <Cli as clap::CommandFactory>::command().get_arguments() {
             let long = flag.get_long().unwrap_or_default();
             if !["max-", "ingest-", "idle-", "handshake-", "request-"]
@@ -311,13 +317,16 @@ mod tests {
                 .map(|names| names[0].as_str())
                 .unwrap_or_default();
             assert!(
-                SIZES.contains(&unit) || COUNTS.contains(&unit),
+                SIZE_UNITS.contains(&unit) || COUNT_UNITS.contains(&unit),
                 "--{long} has the unit {unit:?}"
             );
             assert!(!flag.get_default_values().is_empty(), "--{long} has no default");
-            assert!(table.contains(&format!("`--{long}`")), "--{long} is not in limits.md");
-            limits += 1;
+            assert!(
+                documentation.contains(&format!("`--{long}`")),
+                "--{long} is not in limits.md"
+            );
+            limit_count += 1;
         }
-        assert!(limits >= 18, "{limits}");
+        assert!(limit_count >= 18, "{limit_count}");
     }
 }

@@ -26,6 +26,7 @@ pub(crate) struct Coordinator {
     pub(crate) search_hedge: HedgeDelay,
     /// Lookups by ID have a separate hedge delay, because they are much faster than searches.
     pub(crate) lookup_hedge: HedgeDelay,
+    // RENAME: event_poll
     pub(crate) events: EventPoll,
     pub(crate) limits: Limits,
     pub(crate) limiters: Arc<Limiters>,
@@ -104,7 +105,8 @@ impl Context {
         }
     }
 
-    /// Runs CPU-bound work on a blocking thread. See [`Limiters::compute`].
+    /// Runs CPU-bound work on a blocking thread. See [`Limiters::run_blocking`].
+    // RENAME: run_blocking
     pub(crate) async fn compute<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -113,6 +115,7 @@ impl Context {
     }
 
     /// Reserves memory for a shard node's response until the request completes.
+    // RENAME: reserve_memory_for
     pub(crate) fn reserve(&self, response: &impl Message) -> Result<(), ApiError> {
         self.memory.reserve(response.encoded_len())
     }
@@ -129,14 +132,15 @@ impl Context {
             .authorize_collection(collection.map_or(name, |collection| &collection.entry.name), name)
     }
 
-    /// Returns the collection name for the audit log. If the request has a UID, its name is untrusted and is looked up.
+    /// Returns the collection name for the audit log. If the request identifies its collection by UID, the name is
+    /// taken from the cluster map, because the client could send any name along with the UID.
     pub(crate) fn audited_name(&self, scope: Scope<'_>) -> String {
         let map = self
             .cluster()
             .cached_map()
             .filter(|_| matches!(scope, Scope::Pinned(..)));
-        let pinned = map.as_ref().and_then(|map| find_collection(map, scope));
-        pinned
+        let collection_by_uid = map.as_ref().and_then(|map| find_collection(map, scope));
+        collection_by_uid
             .map_or(scope.collection(), |collection| &collection.entry.name)
             .to_owned()
     }

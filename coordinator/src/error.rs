@@ -26,7 +26,7 @@ pub(crate) enum RetryAction {
     OtherReplica,
     /// Retry like `OtherReplica`, but with the same request ID, because a write may have been applied.
     OutcomeUnknown,
-    /// Retry with a newer cluster map, because slots have moved or are moving. The request had no effect.
+    /// Retry with a newer cluster map, because hash slots have moved or are moving. The request had no effect.
     RefreshMap,
     /// Return the error, because a retry would fail in the same way.
     Stop,
@@ -77,6 +77,7 @@ fn parse_leader_hint(error: &ApiError) -> Option<LeaderAddress> {
 }
 
 /// Classifies the status of a failed request to the node at `address`.
+// RENAME: classify_node_error
 pub(crate) fn classify(status: &Status, address: &str) -> NodeRequestError {
     match reason_of(status) {
         Some(reason) => node_error(reason, status).into(),
@@ -173,11 +174,14 @@ fn was_never_sent(status: &Status) -> bool {
     std::iter::successors(status.source(), |&error| error.source()).any(|error| error.is::<tonic::ConnectError>())
 }
 
-/// An error metadata key: the last attempt failed because slots moved, but an earlier one may have been applied.
+/// A key in the metadata of an `OUTCOME_UNKNOWN` error. It is set if the last attempt failed because hash slots have
+/// moved, so that the caller knows to retry with a newer cluster map.
 pub(crate) const SLOTS_MOVED_KEY: &str = "slots_moved";
 
-/// Returns whether a retry may succeed. Such an error does not rule out that an earlier attempt was applied, whereas an
-/// invalid request was invalid in every attempt.
+/// Returns whether a retry of the failed request may succeed.
+///
+/// If a retried write fails with a transient error, an earlier attempt may still have been applied. A permanent error
+/// rules this out, because every attempt was invalid in the same way.
 pub(crate) fn is_transient(error: &ApiError) -> bool {
     !matches!(
         error.reason.code(),
@@ -186,6 +190,7 @@ pub(crate) fn is_transient(error: &ApiError) -> bool {
 }
 
 /// Returns the error for a shard group that is no longer in the cluster map.
+// RENAME: group_removed_error
 pub(crate) fn group_removed(group: GroupId) -> ApiError {
     ApiError::new(
         Reason::SlotsMoved,
@@ -290,7 +295,7 @@ mod tests {
             (info.reason.as_str(), info.metadata["format"].as_str()),
             ("INVALID_IMAGE", "PNG")
         );
-        let plain = ApiError::new(Reason::Overloaded, "busy").to_rpc_status();
-        assert_eq!(with_field_path(plain.clone(), "image"), plain);
+        let without_fields = ApiError::new(Reason::Overloaded, "busy").to_rpc_status();
+        assert_eq!(with_field_path(without_fields.clone(), "image"), without_fields);
     }
 }

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use omma_common::limits::MAX_COLLECTIONS;
 use parking_lot::Mutex;
 
-/// Counts a completed request. A token issuer can create any number of tenants, so only the first [`MAX_COLLECTIONS`]
-/// get a label. Later ones are counted under the empty label.
+/// Counts a completed request by tenant and outcome.
+///
+/// A token issuer can create any number of tenants. To bound the metric's cardinality, only the first
+/// [`MAX_COLLECTIONS`] tenants get their own label. All other tenants are counted under the empty label.
 pub(crate) fn count_request(tenant: Option<&str>, outcome: &str) {
     static LABELED_TENANTS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 

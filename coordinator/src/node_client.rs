@@ -30,11 +30,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection is closed if a ping gets no response within this time.
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long other replicas are preferred after a request to a node has failed.
-const AVOID_AFTER_FAILURE: Duration = Duration::from_secs(1);
+const FAILURE_COOLDOWN: Duration = Duration::from_secs(1);
 /// How long other replicas are preferred after a request was abandoned, because of a hedge or a deadline.
-const AVOID_AFTER_ABANDONED: Duration = Duration::from_millis(250);
+const ABANDONED_REQUEST_COOLDOWN: Duration = Duration::from_millis(250);
 /// A request that is abandoned sooner than this is no evidence that the node is slow.
-const MIN_ABANDONED_TIME: Duration = Duration::from_millis(20);
+const SLOW_REQUEST_THRESHOLD: Duration = Duration::from_millis(20);
 
 /// A network connection to a shard node, or a direct channel to a node in this process.
 pub(crate) type Transport = BoxCloneSyncService<Request<Body>, Response<Body>, Status>;
@@ -49,7 +49,9 @@ pub(crate) struct NodeClient {
     completed_requests: AtomicU64,
     failed_requests: AtomicU64,
     /// The number of requests from [`crate::reads::any_node`] that the node has served.
+    // RENAME: completed_any_node_requests
     pub(crate) tasks_done: AtomicU64,
+    /// Until this time, other replicas are preferred over this node.
     avoided_until: Mutex<Option<Instant>>,
 }
 
@@ -80,8 +82,8 @@ impl Drop for InFlight<'_> {
         if !self.has_response {
             self.node.failed_requests.fetch_add(1, Ordering::Relaxed);
         }
-        if !self.has_response && sent_at.elapsed() > MIN_ABANDONED_TIME {
-            self.node.avoid(AVOID_AFTER_ABANDONED);
+        if !self.has_response && sent_at.elapsed() > SLOW_REQUEST_THRESHOLD {
+            self.node.avoid(ABANDONED_REQUEST_COOLDOWN);
         }
     }
 }
@@ -204,6 +206,7 @@ impl NodeClient {
     }
 
     /// Returns the number of completed requests, and how many of them did not reach the node or were abandoned.
+    // RENAME: request_and_failure_counts
     pub(crate) fn totals(&self) -> (u64, u64) {
         (
             self.completed_requests.load(Ordering::Relaxed),
@@ -212,21 +215,24 @@ impl NodeClient {
     }
 
     /// Returns whether the node recently failed or was too slow.
+    // RENAME: is_in_cooldown
     pub(crate) fn is_avoided(&self) -> bool {
         self.avoided_until.lock().is_some_and(|until| Instant::now() < until)
     }
 
-    fn avoid(&self, time: Duration) {
-        let until = Instant::now() + time;
+    // RENAME: start_cooldown
+    fn avoid(&self, duration: Duration) {
+        let until = Instant::now() + duration;
         let mut avoided_until = self.avoided_until.lock();
         *avoided_until = Some(avoided_until.map_or(until, |previous| previous.max(until)));
     }
 
     /// Waits until the transport is ready for a request.
+    // RENAME: wait_until_ready
     async fn ready(&self, deadline: Deadline) -> Result<Transport, NodeRequestError> {
         let mut transport = self.transport.clone();
         let unreachable = |cause: String| {
-            self.avoid(AVOID_AFTER_FAILURE);
+            self.avoid(FAILURE_COOLDOWN);
             NodeRequestError::from(ApiError::new(
                 Reason::NodeUnreachable,
                 format!("shard node {}: {cause}", self.address),
@@ -247,7 +253,7 @@ impl NodeClient {
     fn record_outcome<T>(&self, result: Result<T, Status>) -> Result<T, NodeRequestError> {
         let result = result.map_err(|status| classify(&status, &self.address));
         match &result {
-            Err(failure) if failure.error.reason == Reason::NodeUnreachable => self.avoid(AVOID_AFTER_FAILURE),
+            Err(failure) if failure.error.reason == Reason::NodeUnreachable => self.avoid(FAILURE_COOLDOWN),
             // This is inconclusive: the node may be frozen, or the deadline may have been too short.
             Err(failure) if failure.error.reason == Reason::DeadlineExceeded => {}
             _ => *self.avoided_until.lock() = None,

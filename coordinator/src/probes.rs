@@ -87,8 +87,8 @@ impl HealthSource for Coordinator {
     }
 }
 
-/// Writes the collection metrics. `readers` maps each collection's UID to its number of event readers.
-fn scrape_collections(out: &mut Scrape, map: &ClusterMap, readers: &HashMap<u64, usize>) {
+/// Writes the collection metrics. `reader_counts` maps each collection's UID to its number of event readers.
+fn scrape_collections(out: &mut Scrape, map: &ClusterMap, reader_counts: &HashMap<u64, usize>) {
     let live_collections = || {
         map.collections
             .values()
@@ -115,7 +115,7 @@ fn scrape_collections(out: &mut Scrape, map: &ClusterMap, readers: &HashMap<u64,
             "omma_subscription_readers",
             help,
             &labels,
-            readers.get(&uid).map_or(0.0, |count| *count as f64),
+            reader_counts.get(&uid).map_or(0.0, |count| *count as f64),
         );
     }
 }

@@ -1,5 +1,7 @@
-//! Routes reads to shard groups: to the leader, or to any replica if the consistency level allows it. Also retries
-//! reads and writes whose slots have moved to another group.
+//! Routes reads to shard groups: to the leader, or to any replica if the consistency level allows it.
+//!
+//! Each image ID hashes to a slot, and each slot is owned by one shard group. Resharding moves slots between groups,
+//! so this module also retries reads and writes whose slots have moved.
 
 pub(crate) mod moves;
 mod node_batch;
@@ -21,12 +23,14 @@ use crate::scatter::replica::send_to_replica;
 use crate::scatter::retry_budget::RetryBudget;
 
 /// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map.
+// RENAME: is_slots_moved_error
 pub(crate) fn slots_moved(error: &ApiError) -> bool {
     error.reason == Reason::SlotsMoved || error.metadata.iter().any(|(key, _)| *key == SLOTS_MOVED_KEY)
 }
 
 /// Converts the error of a retry whose earlier attempt had an unknown outcome. A transient error becomes
 /// `OUTCOME_UNKNOWN`, because the earlier attempt may have been applied.
+// RENAME: to_outcome_unknown
 pub(crate) fn outcome_unknown(error: ApiError) -> ApiError {
     if is_transient(&error) {
         ApiError {
@@ -38,7 +42,7 @@ pub(crate) fn outcome_unknown(error: ApiError) -> ApiError {
     }
 }
 
-/// A read that is sent to all shard groups. Each group responds for its slots.
+/// A read that is sent to all shard groups. Each group reads only the slots that the request lists.
 pub(crate) trait ScatterRequest: NodeRequest {
     /// Returns a copy of the request that is addressed to `group`.
     fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self;
@@ -138,8 +142,8 @@ impl GroupReader<'_> {
                 groups.iter().map(|_| RetryBudget::independent(deadline)).collect()
             };
             let map = &map;
-            let nodes = node_batch::group_by_node(self, map, groups.into_iter().zip(budgets));
-            let pending = nodes
+            let node_batches = node_batch::group_by_node(self, map, groups.into_iter().zip(budgets));
+            let pending = node_batches
                 .into_iter()
                 .map(|(node, groups)| self.query_node(map, node, groups, request));
             // If slots have moved, fail without waiting for the other groups, because all of them are queried again.
@@ -155,7 +159,8 @@ impl GroupReader<'_> {
     /// # Errors
     /// Fails with the error of the first group that fails.
     pub(crate) async fn scatter_or_fail<R: ScatterRequest>(self, request: &R) -> Result<Vec<R::Response>, ApiError> {
-        let results = self.scatter(request, false).await?;
+        let allow_partial = false;
+        let results = self.scatter(request, allow_partial).await?;
         results.into_iter().map(|(_, result)| result).collect()
     }
 

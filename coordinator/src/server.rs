@@ -31,10 +31,11 @@ use crate::node_client::NodePool;
 /// The interval and timeout of pings to clients, which detect dead connections.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The maximum number of concurrent requests on one connection. Clients queue any others.
+/// The maximum number of concurrent requests on one connection. Further requests wait in the client.
 const MAX_STREAMS: u32 = 512;
-/// The HTTP/2 flow-control windows of a stream and of a connection. Their buffers do not count as request memory. With
-/// a round trip of 50 ms, they allow 10 MB/s and 40 MB/s, which is more than the encoder can process.
+/// The HTTP/2 flow-control windows of a stream and of a connection. Their buffers do not count against
+/// `--request-memory-mib`. With a round trip of 50 ms, the windows allow 10 MB/s per stream and 40 MB/s per connection,
+/// which is more than the image encoder can process.
 const STREAM_WINDOW_BYTES: u32 = 512 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 2 << 20;
 /// How often the health status is updated. It is also updated whenever the cluster map changes.
@@ -55,7 +56,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// Fails if no shard node is configured, if certificates or credentials cannot be loaded, or if traffic would cross the
-/// network unencrypted without being allowed to.
+/// network unencrypted although the flags do not allow plaintext.
 pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutdown: Shutdown) -> Result<(), BoxError> {
     let address = grpc.local_addr()?;
     let http_address = http.as_ref().map(TcpListener::local_addr).transpose()?;
@@ -95,11 +96,12 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             .originals
             .clone()
             .map(|originals| OriginalRenderer::new(originals, coordinator.cluster.watch()));
+        // The HTTP port accepts a quarter as many connections as the gRPC port.
         let connections = ConnectionLimits {
             max_connections: connections.max_connections.div_ceil(4),
             ..connections
         };
-        // The gRPC endpoint that the web UI shows in commands to run on this machine.
+        // The web UI shows this gRPC endpoint in example commands, which the user runs on the server's machine.
         let local_address = if address.ip().is_unspecified() {
             SocketAddr::from(([127, 0, 0, 1], address.port()))
         } else {
@@ -166,8 +168,8 @@ fn build_coordinator(
         if !access.requires_credentials() && !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
-                    "anyone who can reach this port can read, write and delete all data: \
-                     use --api-keys FILE to require keys"
+                "anyone who can reach this port can read, write and delete all data: \
+                 use --api-keys FILE to require keys"
             );
         }
     }

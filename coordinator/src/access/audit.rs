@@ -14,17 +14,17 @@ use omma_common::serve::ConnectInfo;
 use tonic::codegen::http::Request;
 
 /// The audit entry of a request or stream. It is logged on drop, so that cancelled requests are logged too.
-pub(crate) struct AuditEvent<'address> {
+pub(crate) struct AuditEvent<'a> {
     /// The caller's name, or `None` if authentication is disabled.
-    pub(crate) caller_name: Option<&'address str>,
+    pub(crate) caller_name: Option<&'a str>,
     pub(crate) address: Option<SocketAddr>,
-    pub(crate) rpc: &'address str,
+    pub(crate) rpc: &'a str,
     /// Whether the request is a routine read, which is only logged at `debug`.
     pub(crate) is_read: bool,
     /// Empty if the request does not refer to a collection.
-    pub(crate) collection: &'address str,
+    pub(crate) collection: &'a str,
     /// `OK`, the error's reason, or [`CANCELLED`].
-    pub(crate) outcome: &'address str,
+    pub(crate) outcome: &'a str,
 }
 
 /// The outcome of a request that the client cancelled. It may or may not have taken effect.
@@ -35,19 +35,19 @@ pub(crate) fn may_have_taken_effect(reason: Reason) -> bool {
     matches!(reason, Reason::OutcomeUnknown | Reason::DeadlineExceeded)
 }
 
-/// Returns the rate limit for entries with this outcome. Each error reason has a separate limit, so that one cannot
-/// suppress another. Requests that may have taken effect are not limited.
+/// Returns the rate limit for entries with this outcome. Each error reason has a separate limit, so that a flood of one
+/// error cannot hide other errors. Requests that may have taken effect are always logged.
 fn rate_limit_for(outcome: &str) -> Option<&'static LogLimit> {
     static LIMITS: [LogLimit; Reason::ALL.len()] = [const { LogLimit::new() }; Reason::ALL.len()];
     let is_match = |reason: &Reason| reason.name() == outcome && !may_have_taken_effect(*reason);
-    Reason::ALL.iter().position(is_match).map(|reason| &LIMITS[reason])
+    Reason::ALL.iter().position(is_match).map(|index| &LIMITS[index])
 }
 
 impl Drop for AuditEvent<'_> {
     /// Logs the entry, or counts it as skipped if it is rate-limited.
     fn drop(&mut self) {
         let Self {
-            caller_name: Some(who),
+            caller_name: Some(caller_name),
             rpc,
             outcome,
             ..
@@ -62,19 +62,19 @@ impl Drop for AuditEvent<'_> {
             .map(Reason::name)
             .contains(&outcome);
         if !is_denied && self.is_read {
-            tracing::debug!(target: "audit", who, address, rpc, collection, outcome);
+            tracing::debug!(target: "audit", who = caller_name, address, rpc, collection, outcome);
         } else if let Some(LogPermit { skipped }) =
             rate_limit_for(outcome).map_or(Some(LogPermit::default()), LogLimit::try_acquire)
         {
-            tracing::info!(target: "audit", who, address, rpc, collection, outcome, skipped);
+            tracing::info!(target: "audit", who = caller_name, address, rpc, collection, outcome, skipped);
         }
     }
 }
 
 /// Logs a request that was rejected before its body was read.
-pub(super) fn audit_rejection<B>(request: &Request<B>, who: Option<&str>, error: &ApiError) {
+pub(super) fn audit_rejection<B>(request: &Request<B>, caller_name: Option<&str>, error: &ApiError) {
     drop(AuditEvent {
-        caller_name: who,
+        caller_name,
         address: request.extensions().get::<ConnectInfo>().map(|info| info.address),
         rpc: request.uri().path().rsplit('/').next().unwrap_or_default(),
         is_read: false,

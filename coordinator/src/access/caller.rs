@@ -129,9 +129,10 @@ impl Caller {
         self.collections == Collections::All
     }
 
-    /// Whether the caller is an admin of all collections. Only the limits of the cluster apply to such a caller, not
-    /// those of a tenant. Tenant limits depend on the order of arrival, so they could reject the restore of a valid
-    /// backup.
+    /// Returns whether the caller is an admin of all collections.
+    ///
+    /// Such a caller is subject to the cluster's quotas, but not to per-tenant quotas. A tenant's quota depends on how
+    /// much the other tenants already use, so restoring a valid backup in a different order could exceed it.
     pub(crate) fn is_cluster_admin(&self) -> bool {
         self.has_all_collections() && self.roles.contains(&Role::Admin)
     }
@@ -145,6 +146,10 @@ impl Caller {
     }
 
     /// Returns the default tenant of a collection that this caller creates. Empty if authentication is disabled.
+    ///
+    /// This is the caller's own tenant, if it has one. Otherwise, the tenant is named after the first collection that
+    /// the credentials list, or after the new collection if they cover all collections.
+    // RENAME: default_tenant_for
     pub(crate) fn tenant_for<'a>(&'a self, collection: &'a str) -> &'a str {
         match (&self.tenant, &self.collections) {
             (Some(tenant), _) => tenant,
@@ -164,7 +169,7 @@ impl Caller {
         Err(ApiError::new(Reason::PermissionDenied, message).with("role", role.name()))
     }
 
-    /// Returns whether the caller's roles apply to `collection`. Other callers must not learn that it exists.
+    /// Returns whether the caller has access to `collection`. A caller without access must not learn that it exists.
     pub(crate) fn can_access(&self, collection: &str) -> bool {
         match &self.collections {
             Collections::All => true,
@@ -203,8 +208,8 @@ impl Caller {
     }
 }
 
-/// The unit of fair sharing: a hash of the caller's tenant, or otherwise of its name, or otherwise of its network
-/// address.
+/// Identifies a client for per-client limits. It is a hash of the first of these that is known: the caller's tenant,
+/// the caller's name, and the network address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct ClientId(pub(crate) u64);
 

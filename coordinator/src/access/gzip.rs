@@ -1,5 +1,5 @@
-//! Decompresses gzip requests (RFC 1952). The size is read from the trailer first, so that limits apply before any
-//! work.
+//! Decompresses gzip requests (RFC 1952). The uncompressed size is read from the trailer first, so that size limits can
+//! be checked before anything is decompressed.
 
 use std::io::Read;
 

@@ -47,8 +47,8 @@ pub(crate) struct TokenValidator {
 struct Claims {
     sub: String,
     exp: f64,
-    /// Declared so that it must be a number: the library ignores a value of another type (CVE-2026-25537). The library
-    /// then checks the time.
+    /// The "not before" time, which `jsonwebtoken` checks. The library ignores this claim if it is not a number
+    /// (CVE-2026-25537). Declaring the field makes deserialization reject such tokens.
     #[serde(default, rename = "nbf")]
     _nbf: Option<f64>,
     #[serde(default)]
@@ -205,6 +205,7 @@ impl TokenValidator {
         Ok(caller)
     }
 
+    // RENAME: find_key
     fn key(&self, id: Option<&str>) -> Option<&TokenKey> {
         match (id, self.keys.as_slice()) {
             (Some(id), keys) => keys.iter().find(|key| key.id.as_deref() == Some(id)),

@@ -24,7 +24,7 @@ use subtle::ConstantTimeEq;
 use super::AccessError;
 use super::caller::{Caller, Collections, Role, parse_tenant};
 
-const PREFIX: &str = "omma.";
+const KEY_PREFIX: &str = "omma.";
 const HASH_PREFIX: &str = "sha256:";
 
 /// The error for invalid arguments to [`new_key`].
@@ -65,7 +65,7 @@ pub fn new_key(
     expires: Option<SystemTime>,
 ) -> Result<NewKey, InvalidKey> {
     let secret: [u8; 32] = rand::random();
-    let key = format!("{PREFIX}{id}.{}", URL_SAFE_NO_PAD.encode(secret));
+    let key = format!("{KEY_PREFIX}{id}.{}", URL_SAFE_NO_PAD.encode(secret));
     let roles: Vec<&str> = roles.iter().map(|role| role.name()).collect();
     let expires = expires.map_or_else(
         || "never".to_owned(),
@@ -86,9 +86,9 @@ fn hash(key: &str) -> String {
         .fold(HASH_PREFIX.to_owned(), |text, byte| format!("{text}{byte:02x}"))
 }
 
-/// Whether a credential is a key and not a token.
+/// Returns whether a credential is an API key rather than a JSON Web Token.
 pub(super) fn is_key(credential: &str) -> bool {
-    credential.starts_with(PREFIX)
+    credential.starts_with(KEY_PREFIX)
 }
 
 #[derive(Debug)]
@@ -135,7 +135,7 @@ impl Keys {
 
     /// Returns the caller that a key belongs to, or `None` if the key is unknown or has expired.
     pub(super) fn authenticate(&self, key: &str) -> Option<Caller> {
-        let (id, _) = key.strip_prefix(PREFIX)?.split_once('.')?;
+        let (id, _) = key.strip_prefix(KEY_PREFIX)?.split_once('.')?;
         let key_hash = hash(key);
         let now = SystemTime::now();
         // IDs are not secret, but hashes must be compared in constant time.
@@ -254,8 +254,8 @@ mod tests {
 
     #[test]
     fn errors_include_the_line_number() {
-        let valid_key = key("a", None).line;
-        let mut columns: Vec<&str> = valid_key.split(' ').collect();
+        let valid_line = key("a", None).line;
+        let mut columns: Vec<&str> = valid_line.split(' ').collect();
         for (column, invalid_value) in [
             (0, "A"),
             (1, "sha256:00"),
@@ -266,7 +266,7 @@ mod tests {
             (4, "soon"),
         ] {
             let original = std::mem::replace(&mut columns[column], invalid_value);
-            let problem = Keys::parse(&format!("{valid_key}\n{}", columns.join(" "))).unwrap_err();
+            let problem = Keys::parse(&format!("{valid_line}\n{}", columns.join(" "))).unwrap_err();
             assert!(problem.starts_with("line 2: "), "{problem}");
             columns[column] = original;
         }
@@ -276,7 +276,7 @@ mod tests {
         assert!(
             ["A", "acme more"]
                 .iter()
-                .all(|rest| Keys::parse(&format!("{valid_key} {rest}")).is_err())
+                .all(|rest| Keys::parse(&format!("{valid_line} {rest}")).is_err())
         );
     }
 

@@ -43,8 +43,9 @@ pub(crate) struct AdmittedRequest {
 #[derive(Debug, Clone)]
 pub(crate) struct AdmissionLayer {
     pub(crate) access: Access,
+    // RENAME: limiters
     pub(crate) limits: Arc<Limiters>,
-    /// Returns the roles that each grant access to the RPC at a path, or `None` for an unknown RPC.
+    /// Returns the roles for the RPC at a path, or `None` for an unknown RPC. The caller needs any one of them.
     pub(crate) roles_for_path: fn(&str) -> Option<&'static [Role]>,
 }
 
@@ -70,6 +71,7 @@ impl AdmissionLayer {
 
         let caller = self.access.authenticate(request.headers());
         let caller = caller.inspect_err(|error| audit_rejection(request, Some("unknown"), error))?;
+        // Any of the roles is sufficient. If the caller has none, the error names the first role.
         if let Some([primary_role, other_roles @ ..]) = roles
             && other_roles.iter().all(|role| caller.check_role(*role).is_err())
         {
@@ -105,6 +107,7 @@ impl AdmissionLayer {
 
         let path = request.uri().path();
         let roles = (self.roles_for_path)(path);
+        // The request type of the RPC `Foo` is always named `FooRequest`.
         let message_type = roles.map(|_| format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into());
         let is_read = roles.is_some_and(|roles| roles.starts_with(&[Role::Read]));
         Ok(BodyAdmission {

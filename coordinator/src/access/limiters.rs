@@ -16,11 +16,12 @@ use super::scheduler::FairScheduler;
 use crate::config::Limits;
 use crate::metrics::REJECTED_REQUESTS;
 
-/// Messages up to this size do not count as request memory, because `--max-requests` already keeps their total small.
+/// Messages up to this size do not count against `--request-memory-mib`. `--max-requests` keeps their total small.
 pub(super) const MIN_COUNTED_BYTES: usize = 16 << 10;
 /// The maximum number of decoded protobuf fields that a client may have in flight. A larger request runs alone.
 const MAX_DECODED_FIELDS: u32 = 1 << 17;
-/// The maximum number of rejections that are being delayed. Each takes memory, so any others are sent immediately.
+/// The maximum number of error responses that are delayed at the same time, because each takes memory. Beyond this
+/// number, requests are rejected without a delay.
 const MAX_DELAYED_REJECTIONS: usize = 8_192;
 const SCHEDULER_PERMITS_PER_CORE: u32 = 8;
 const MAX_CONCURRENT_TRAININGS: usize = 2;
@@ -37,12 +38,14 @@ pub(crate) struct Limiters {
     pub(crate) memory: Arc<FairQuota>,
     pub(crate) rejections: RejectionThrottle,
     pub(crate) scheduler: FairScheduler,
-    /// Requests that train a projection or a map layout. Each takes a core for seconds, and hundreds of megabytes.
+    /// Requests that train a projection or the 2D layout of an image map. Each uses a core for seconds, and hundreds
+    /// of megabytes.
     pub(crate) training: FairSemaphore,
     /// Requests that decode and resize an original image file.
     pub(crate) renders: FairSemaphore,
-    /// Requests that upload weights or read all metadata. Each client can run one at a time.
-    pub(crate) transfers: ClientSemaphores,
+    /// Requests that upload a field's learned weights or read all cluster metadata. Each client can run one at a time.
+    // RENAME: large_transfers
+    transfers: ClientSemaphores,
     /// Decoded protobuf fields of reads. See [`super::messages`].
     read_fields: ClientSemaphores,
     /// Decoded protobuf fields of all other requests. They are counted separately, so that reads do not wait for
@@ -78,6 +81,7 @@ impl Limiters {
 
     /// Runs CPU-bound work on a blocking thread. Use it for any work whose size the client controls, which would
     /// otherwise stall other requests on the async workers.
+    // RENAME: run_blocking
     pub(crate) async fn compute<T: Send + 'static>(
         &self,
         client: ClientId,
@@ -91,6 +95,7 @@ impl Limiters {
 
     /// Runs type-erased `work`, so that tokio's task code is not instantiated for every caller. Returns `None` on a
     /// panic.
+    // RENAME: run_type_erased
     async fn compute_any(
         &self,
         client: ClientId,
@@ -111,7 +116,13 @@ impl Limiters {
         task.join_next().await?.flatten().ok()
     }
 
+    /// Waits until `client` may start a large transfer, such as uploading weights or reading all cluster metadata.
+    pub(crate) async fn acquire_transfer_permit(&self, client: ClientId) -> Option<OwnedSemaphorePermit> {
+        self.transfers.acquire(client.0, 1).await
+    }
+
     /// Waits until `client` may decode `fields` more protobuf fields.
+    // RENAME: acquire_field_permits
     pub(crate) async fn admit_fields(
         &self,
         client: ClientId,
@@ -154,23 +165,23 @@ struct Reservation {
     guard: QuotaGuard,
     /// The size of the largest message so far. A stream's read buffer never shrinks.
     largest_message_bytes: usize,
-    /// Bytes from [`RequestMemory::reserve_part`] that have not been reserved yet.
+    /// Bytes from [`RequestMemory::reserve_cumulative`] that have not been reserved yet.
     pending_bytes: usize,
     /// The permits for the request's decoded fields, which are held until the handler returns.
     field_permits: Option<OwnedSemaphorePermit>,
 }
 
 impl RequestMemory {
-    pub(crate) fn new(limits: &Limiters, client: ClientId) -> Self {
+    pub(crate) fn new(limiters: &Limiters, client: ClientId) -> Self {
         Self(Arc::new(Mutex::new(Reservation {
-            guard: limits.memory.guard(client.0),
+            guard: limiters.memory.guard(client.0),
             largest_message_bytes: 0,
             pending_bytes: 0,
             field_permits: None,
         })))
     }
 
-    /// Reserves `bytes` more.
+    /// Adds `bytes` to the reservation. Sizes up to [`MIN_COUNTED_BYTES`] are ignored.
     ///
     /// # Errors
     /// Fails with `OVERLOADED` if the client has used up its share.
@@ -182,7 +193,9 @@ impl RequestMemory {
         Err(out_of_memory(reservation.guard.total()))
     }
 
-    /// Reserves memory for one of many parts. Unlike with [`Self::reserve`], small sizes add up.
+    /// Accumulates small sizes, which [`Self::reserve`] ignores, and reserves them once their sum exceeds
+    /// [`MIN_COUNTED_BYTES`].
+    // RENAME: reserve_cumulative
     pub(crate) fn reserve_part(&self, bytes: usize) -> Result<(), ApiError> {
         let mut reservation = self.0.lock();
         reservation.pending_bytes += bytes;
@@ -233,12 +246,14 @@ mod tests {
 
     #[tokio::test]
     async fn unpolled_computations_hold_no_permit() {
-        let limits = Limiters::new(&Limits::default());
-        let mut unpolled: Vec<_> = (0..256).map(|_| Box::pin(limits.compute(ClientId(1), || ()))).collect();
+        let limiters = Limiters::new(&Limits::default());
+        let mut unpolled: Vec<_> = (0..256)
+            .map(|_| Box::pin(limiters.compute(ClientId(1), || ())))
+            .collect();
         for computation in &mut unpolled {
             let _ = futures::poll!(computation);
         }
-        tokio::time::timeout(Duration::from_secs(30), limits.compute(ClientId(1), || ()))
+        tokio::time::timeout(Duration::from_secs(30), limiters.compute(ClientId(1), || ()))
             .await
             .unwrap()
             .unwrap();
@@ -246,17 +261,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_client_cannot_use_all_permits_and_its_rejections_are_paced() {
-        let limits = Limiters::new(&Limits {
+        let limiters = Limiters::new(&Limits {
             max_requests: 4,
             ..Limits::default()
         });
         let start = tokio::time::Instant::now();
 
-        let results = futures::future::join_all((0..60).map(|_| limits.admit(ClientId(1)))).await;
+        let results = futures::future::join_all((0..60).map(|_| limiters.admit(ClientId(1)))).await;
 
         assert_eq!(results.iter().flatten().count(), 3);
         // Each of the 57 rejections delays the next one by about a millisecond.
         assert!((50..60).contains(&start.elapsed().as_millis()), "{:?}", start.elapsed());
-        limits.admit(ClientId(2)).await.unwrap();
+        limiters.admit(ClientId(2)).await.unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! Admits the messages of a request body before they are decoded.
+//! Applies admission control to each message of a request body, before the message is decoded.
 //!
 //! Memory for a message is reserved as soon as its length is known. However, the cost of decoding and processing it
 //! depends on its number of protobuf fields rather than on its length. A message therefore stays encoded until its
@@ -27,6 +27,7 @@ const MAX_FIELDS_WITHOUT_PERMITS: usize = 256;
 
 /// Admits the messages of one request.
 pub(super) struct BodyAdmission {
+    // RENAME: limiters
     pub(super) limits: Arc<Limiters>,
     pub(super) client: ClientId,
     pub(super) memory: RequestMemory,
@@ -40,7 +41,8 @@ pub(super) struct BodyAdmission {
 impl BodyAdmission {
     /// Wraps `body`, so that it yields one frame for each admitted message.
     pub(super) fn wrap_body(self, body: Body) -> Body {
-        let state = (self, body, BytesMut::new(), true);
+        let is_first = true;
+        let state = (self, body, BytesMut::new(), is_first);
         let frames = futures::stream::try_unfold(state, |(admission, mut body, mut buffer, is_first)| async move {
             let message = admission.next_message(&mut body, &mut buffer, is_first).await?;
             Ok::<_, Status>((!message.is_empty()).then(|| (Frame::data(message), (admission, body, buffer, false))))
@@ -68,7 +70,7 @@ impl BodyAdmission {
         loop {
             if let Some([_, length @ ..]) = buffer.first_chunk::<HEADER_BYTES>() {
                 let length = u32::from_be_bytes(*length) as usize;
-                // tonic would decode all extra messages, only to discard them.
+                // Reject extra messages here. tonic would decode all of them, only to discard them.
                 if !is_first && !self.is_stream() {
                     return Err(ApiError::new(Reason::InvalidArgument, "this RPC accepts only one message").into());
                 }
@@ -100,11 +102,13 @@ impl BodyAdmission {
 
     /// Decompresses a message if necessary. For an oversized message, returns only the header, which tonic rejects.
     async fn decompress(&self, message: Bytes) -> Result<Bytes, ApiError> {
-        if !self.is_gzip || message[0] != 1 {
+        let is_compressed = message[0] == 1;
+        if !self.is_gzip || !is_compressed {
             return Ok(message);
         }
 
         let size = gzip::declared_size(&message[HEADER_BYTES..]);
+        // The header of the decompressed message, with the compression flag cleared.
         let header = [&[0][..], &(size as u32).to_be_bytes()].concat();
         if size > self.max_message_bytes() {
             return Ok(header.into());
@@ -144,7 +148,7 @@ mod tests {
     use super::*;
     use crate::config::Limits;
 
-    fn limits() -> Arc<Limiters> {
+    fn limiters() -> Arc<Limiters> {
         Limiters::new(&Limits {
             request_memory_mib: 1,
             ..Limits::default()
@@ -155,15 +159,15 @@ mod tests {
         [&[0][..], &(bytes as u32).to_be_bytes(), &vec![7; bytes]].concat()
     }
 
-    fn request(limits: &Arc<Limiters>, client: u64, name: &str, frames: Vec<Vec<u8>>) -> (Body, RequestMemory) {
+    fn request(limiters: &Arc<Limiters>, client: u64, name: &str, frames: Vec<Vec<u8>>) -> (Body, RequestMemory) {
         let client = ClientId(client);
         let message_type = Some(name.into());
-        let memory = RequestMemory::new(limits, client);
+        let memory = RequestMemory::new(limiters, client);
         let frames = frames
             .into_iter()
-            .map(|piece| Ok::<_, Status>(Frame::data(Bytes::from(piece))));
+            .map(|chunk| Ok::<_, Status>(Frame::data(Bytes::from(chunk))));
         let admission = BodyAdmission {
-            limits: limits.clone(),
+            limits: limiters.clone(),
             client,
             memory: memory.clone(),
             message_type,
@@ -177,22 +181,23 @@ mod tests {
     }
 
     /// Sends a body in `frames`, and returns how much memory is reserved afterwards.
-    fn reserved_bytes(limits: &Arc<Limiters>, frames: Vec<Vec<u8>>) -> Result<usize, Status> {
+    fn reserved_bytes(limiters: &Arc<Limiters>, frames: Vec<Vec<u8>>) -> Result<usize, Status> {
         let input = frames.concat();
-        let (body, _memory) = request(limits, 1, IngestImagesRequest::NAME, frames);
+        let (body, _memory) = request(limiters, 1, IngestImagesRequest::NAME, frames);
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         assert_eq!(runtime.block_on(body.collect())?.to_bytes(), input);
-        Ok(limits.memory.used())
+        Ok(limiters.memory.used())
     }
 
     proptest! {
         #[test]
         fn the_largest_message_counts_for_any_frame_sizes(
             sizes in prop::collection::vec(prop_oneof![0usize..9, MIN_COUNTED_BYTES + 1..99_999], 1..9),
-            piece in 1usize..70_000,
+            frame_size in 1usize..70_000,
         ) {
             let input: Vec<u8> = sizes.iter().flat_map(|bytes| message(*bytes)).collect();
-            let actual = reserved_bytes(&limits(), input.chunks(piece).map(<[u8]>::to_vec).collect()).unwrap();
+            let frames = input.chunks(frame_size).map(<[u8]>::to_vec).collect();
+            let actual = reserved_bytes(&limiters(), frames).unwrap();
             let largest = sizes.into_iter().max().unwrap();
             prop_assert!(actual <= largest && actual + MIN_COUNTED_BYTES >= largest, "{actual} for {largest}");
         }
@@ -200,21 +205,21 @@ mod tests {
 
     #[test]
     fn a_message_that_exceeds_the_memory_is_rejected_before_it_arrives() {
-        let limits = limits();
+        let limiters = limiters();
         let header = message(600 << 10)[..HEADER_BYTES].to_vec();
-        assert_eq!(reserved_bytes(&limits, vec![header.clone()]).unwrap(), 600 << 10);
-        let _other = limits.memory.take(2, 500 << 10).unwrap();
-        let status = reserved_bytes(&limits, vec![header]).unwrap_err();
+        assert_eq!(reserved_bytes(&limiters, vec![header.clone()]).unwrap(), 600 << 10);
+        let _other = limiters.memory.take(2, 500 << 10).unwrap();
+        let status = reserved_bytes(&limiters, vec![header]).unwrap_err();
         assert_eq!(omma_common::error::reason_of(&status), Some(Reason::Overloaded));
         assert_eq!(
-            limits.memory.used(),
+            limiters.memory.used(),
             500 << 10,
             "completed requests must release their memory"
         );
     }
 
     async fn admit_body(input: Vec<u8>) -> Result<Bytes, Option<Reason>> {
-        let collected = request(&limits(), 1, "UpsertImagesRequest", vec![input])
+        let collected = request(&limiters(), 1, "UpsertImagesRequest", vec![input])
             .0
             .collect()
             .await;
@@ -237,7 +242,8 @@ mod tests {
         let compressed = |bytes| framed(gzip::tests::gzip(&vec![7; bytes]));
         assert_eq!(admit_body(compressed(99_999)).await.unwrap(), message(99_999));
         assert_eq!(admit_body(compressed(2 << 20)).await, Err(Some(Reason::Overloaded)));
-        // The last four bytes declare 135 MB, which is only plausible for the longer input.
+        // The gzip trailer declares 0x08080808 bytes (135 MB). The longer input could inflate to that size, so it is
+        // passed on as oversized. The shorter input could not, so it is rejected as corrupt.
         assert_eq!(admit_body(framed(vec![8; 140_000])).await.unwrap(), [0, 8, 8, 8, 8][..]);
         assert_eq!(
             admit_body(framed(vec![8; 20])).await,
@@ -247,11 +253,11 @@ mod tests {
 
     #[tokio::test]
     async fn messages_with_many_fields_only_wait_for_the_same_client() {
-        let limits = limits();
+        let limiters = limiters();
         let empty_images = [0x12, 0].repeat(8192);
         let input = [&message(empty_images.len())[..HEADER_BYTES], &empty_images].concat();
         let admit = |client| {
-            let (body, memory) = request(&limits, client, "UpsertImagesRequest", vec![input.clone()]);
+            let (body, memory) = request(&limiters, client, "UpsertImagesRequest", vec![input.clone()]);
             body.collect().now_or_never().map(|_| memory)
         };
         let mut running: Vec<_> = (0..99).map_while(|_| admit(1)).collect();

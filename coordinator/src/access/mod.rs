@@ -53,6 +53,7 @@ pub struct AccessError {
 pub(crate) struct Access {
     keys: Option<Reloadable<Keys>>,
     tokens: Option<Reloadable<TokenValidator>>,
+    /// The caller of all requests if authentication is disabled.
     unrestricted: Arc<Caller>,
 }
 

@@ -1,5 +1,5 @@
-//! Throttles clients by delaying their rejections. Otherwise, a client that ignores the retry delay or keeps sending
-//! large invalid requests would cost as much as one that is served.
+//! Throttles misbehaving clients by delaying the error responses to their rejected requests. Without the delay, a
+//! client could use as many resources as a regular client by retrying too early or by sending large invalid requests.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -15,15 +15,17 @@ use super::caller::ClientId;
 const MAX_CLIENTS: usize = 4096;
 /// The rate at which a client can send rejected bytes without being delayed.
 const REJECTED_BYTES_PER_SECOND: f64 = 16_777_216.0;
-/// Rejected requests below this size are free.
+/// Rejected requests below this size cause no delay.
 const MIN_COUNTED_BYTES: usize = 256 << 10;
 /// The maximum delay of a rejection. With a lower cap, the requests of a flood would all be retried at the same time.
 const MAX_DELAY: Duration = Duration::from_secs(10);
 
-/// What a rejection costs the client.
+/// The penalty for a rejected request. It determines how long the client's next rejection is delayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RejectionCost {
-    /// The client was told to wait this long. If it is rejected again sooner, that rejection is delayed until then.
+    /// The client was told to wait this long before a retry. If it retries sooner and is rejected again, the response
+    /// is delayed for the rest of this time.
+    // RENAME: RetryAfter
     Retry(Duration),
     /// The size of the rejected request.
     Bytes(usize),
@@ -31,6 +33,7 @@ pub(crate) enum RejectionCost {
 
 impl RejectionCost {
     /// The cost of a request that is rejected before its body is read. It allows 1,024 rejections per second.
+    // RENAME: BEFORE_BODY_READ
     pub(super) const UNREAD: Self = Self::Bytes(16 << 10);
 
     /// Returns the cost of rejecting a request of `bytes` with `error`.
@@ -56,7 +59,8 @@ impl RejectionCost {
 pub(crate) struct RejectionThrottle(Mutex<HashMap<ClientId, Instant>>);
 
 impl RejectionThrottle {
-    /// Records a rejection. Returns its delay, which depends on the rejections before it.
+    /// Records a rejection, and returns how long to delay its response. Only earlier rejections add to this delay.
+    // RENAME: record_rejection
     pub(crate) fn delay(&self, client: ClientId, cost: RejectionCost, now: Instant) -> Duration {
         let mut clients = self.0.lock();
         if clients.len() >= MAX_CLIENTS {

@@ -7,8 +7,8 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::limits::DEFAULT_DEADLINE_SECONDS;
 use tonic::codegen::http::HeaderMap;
 
-/// The timeout of an admitted request, stored in its extensions. It runs from the first byte, as it does for the
-/// client.
+/// The timeout of a request, stored in the request's extensions. It is measured from the first byte of the request,
+/// so that it expires at about the same time as the client's own timer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestTimeout {
     started: tokio::time::Instant,
@@ -66,13 +66,14 @@ impl RequestTimeout {
     }
 
     /// Adds the server's limit to a `DEADLINE_EXCEEDED` error, unless it was the client's timeout that expired.
+    // RENAME: add_limit_to_error
     pub(crate) fn explain(self, error: ApiError) -> ApiError {
         if error.reason != Reason::DeadlineExceeded || self.client_timeout == Some(self.duration()) {
             return error;
         }
 
         let seconds = self.duration().as_secs();
-        let (name, limit) = if self.duration() == self.max_timeout {
+        let (limit_name, explanation) = if self.duration() == self.max_timeout {
             (
                 "max-request-seconds",
                 format!("the server allows {seconds} s (--max-request-seconds)"),
@@ -84,10 +85,10 @@ impl RequestTimeout {
             )
         };
         ApiError {
-            message: format!("{}; {limit}", error.message),
+            message: format!("{}; {explanation}", error.message),
             ..error
         }
-        .with_limit(name, seconds)
+        .with_limit(limit_name, seconds)
     }
 }
 

@@ -9,7 +9,8 @@ use omma_common::fair::ClientSemaphores;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-/// A request releases its permit after this time, because it is probably waiting for the encoder or an election.
+/// A request that is still running after this time releases its permit. It is probably not using the CPU, but waiting
+/// for the image encoder or for a leader election.
 const TIME_SLICE: Duration = Duration::from_millis(25);
 /// If the time slice's timer fires at least this late, the workers are saturated, and the request keeps its permit.
 const SATURATION_LAG: Duration = Duration::from_millis(5);
@@ -60,12 +61,12 @@ impl FairScheduler {
     }
 
     /// Runs `task` as soon as `client` has a free permit. The caller must apply a timeout.
-    pub(crate) async fn run<F: Future>(&self, client: u64, work: WorkKind, task: impl FnOnce() -> F) -> F::Output {
+    pub(crate) async fn run<F: Future>(&self, client: u64, kind: WorkKind, task: impl FnOnce() -> F) -> F::Output {
         if self.is_sole_client(client) {
             return task().await;
         }
 
-        let permit = self.semaphores[work as usize].acquire(client, 1).await;
+        let permit = self.semaphores[kind as usize].acquire(client, 1).await;
         // Yield while holding the permit. Otherwise, tasks that never await anything would never contend for permits.
         tokio::task::yield_now().await;
         let mut task = std::pin::pin!(task());
@@ -104,11 +105,11 @@ mod tests {
     async fn tasks_only_wait_for_the_same_client_while_workers_are_saturated() {
         let scheduler = scheduler_with_two_clients();
         let quick_task = |client, work| Box::pin(scheduler.run(client, work, || ready(())));
-        let mut stuck_tasks = join_all((0..2).map(|_| scheduler.run(1, Work::Read, pending::<()>)));
-        let mut queued_task = quick_task(1, Work::Read);
+        let mut stuck_tasks = join_all((0..2).map(|_| scheduler.run(1, WorkKind::Read, pending::<()>)));
+        let mut queued_task = quick_task(1, WorkKind::Read);
         for _ in 0..3 {
             assert!(poll!(&mut stuck_tasks).is_pending() && poll!(&mut queued_task).is_pending());
-            tokio::join!(quick_task(2, Work::Read), quick_task(1, Work::Write));
+            tokio::join!(quick_task(2, WorkKind::Read), quick_task(1, WorkKind::Write));
             tokio::time::sleep(TIME_SLICE + 2 * SATURATION_LAG).await;
         }
         tokio::select! {
@@ -122,11 +123,9 @@ mod tests {
         let scheduler = scheduler_with_two_clients();
         let order = &std::cell::RefCell::new(Vec::new());
         let task = |client| {
-            scheduler.run(
-                client,
-                Work::Read,
-                move || async move { order.borrow_mut().push(client) },
-            )
+            scheduler.run(client, WorkKind::Read, move || async move {
+                order.borrow_mut().push(client)
+            })
         };
         join_all([1; 20].into_iter().chain([2]).map(task)).await;
         assert!(order.borrow()[..10].contains(&2), "{order:?}");

@@ -7,7 +7,9 @@ pub(crate) enum Scope<'a> {
     Collection(&'a str),
     /// A collection name or an alias.
     CollectionOrAlias(&'a str),
-    /// A collection UID, with the name or alias that it had when a multi-request operation started.
+    /// A collection that is identified by its UID, so that an operation with several requests stays on the same
+    /// collection if an alias changes. The string is the name or alias with which the operation started.
+    // RENAME: CollectionUid
     Pinned(&'a str, u64),
     /// The cluster as a whole.
     Cluster,
@@ -18,7 +20,7 @@ pub(crate) enum Scope<'a> {
 use Scope::{Cluster, Collection, CollectionOrAlias, Deferred, Pinned};
 
 impl<'a> Scope<'a> {
-    /// Returns the scope of a request with the fields `collection` and `collection_uid`.
+    /// Returns the scope of a request with the fields `collection` and `collection_uid`. A UID of 0 means unset.
     pub(crate) fn new(name: &'a str, uid: u64) -> Self {
         if uid == 0 {
             CollectionOrAlias(name)
@@ -28,6 +30,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Returns the collection name or alias from the request, or an empty string if there is none.
+    // RENAME: collection_name
     pub(crate) fn collection(self) -> &'a str {
         match self {
             Collection(name) | CollectionOrAlias(name) | Pinned(name, _) => name,

@@ -293,10 +293,10 @@ mod tests {
     }
 
     fn image() -> pb::NewImage {
-        let content = Some(pb::new_image::Data::Content(vec![0xFF, 0xD8].into()));
+        let data = Some(pb::new_image::Data::Content(vec![0xFF, 0xD8].into()));
         pb::NewImage {
             id: "a".into(),
-            data: content,
+            data,
             attributes: [("size".to_owned(), number())].into(),
             reencode: true,
             ..Default::default()

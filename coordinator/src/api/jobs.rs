@@ -1,4 +1,5 @@
-//! Handlers that list, get, pause, resume and cancel jobs. Shard nodes run the jobs, and report to the metadata group.
+//! Handlers that list, get, pause, resume and cancel background jobs. A job is split into parts that the shard groups
+//! run. The groups report their progress to the metadata group, which stores it in the cluster metadata.
 
 use std::time::{Duration, SystemTime};
 
@@ -23,6 +24,9 @@ use crate::reads::{self, pages};
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 use crate::validate;
+
+/// The group ID of a job part for which no shard group has reported progress yet.
+const UNREPORTED_GROUP: u32 = 0;
 
 pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ApiError> {
     let name = Some(request.collection.as_str()).filter(|name| !name.is_empty());
@@ -57,6 +61,7 @@ pub(super) async fn get(context: Context, request: pb::GetJobRequest) -> Result<
     })
 }
 
+/// Lists the images that a job could not process, with the reason for each.
 pub(super) async fn list_skipped(
     context: Context,
     request: pb::ListSkippedImagesRequest,
@@ -67,6 +72,7 @@ pub(super) async fn list_skipped(
     let job = find(&context, &map.jobs, request.job_id)?;
     let field_id = match job.work {
         Some(Work::Backfill(field)) => field,
+        // A duplicate detection job stores its results in this built-in field.
         Some(Work::FindDuplicates(_)) => MATCHES,
         Some(Work::UpdateMatching(_)) if job.parts.iter().any(|part| part.skipped_count > 0) => {
             let advice = "list the images that match its filter and lack the new values";
@@ -97,7 +103,7 @@ pub(super) async fn list_skipped(
         field_ids: vec![MATCHES],
         ..Default::default()
     };
-    let (images, next) = reads::list::read(reader, &list_request).await?;
+    let (images, last_key) = reads::list::read(reader, &list_request).await?;
 
     let to_skipped_image = |image: GroupImage| {
         let GroupImage {
@@ -118,7 +124,9 @@ pub(super) async fn list_skipped(
             reason: reason.into(),
         }
     };
-    let next_page_token = next.map(|next| pages::encode_token(&next)).unwrap_or_default();
+    let next_page_token = last_key
+        .map(|last_key| pages::encode_token(&last_key))
+        .unwrap_or_default();
     Ok(pb::ListSkippedImagesResponse {
         images: images.into_iter().map(to_skipped_image).collect(),
         next_page_token,
@@ -189,12 +197,12 @@ async fn set_state(
     }
 }
 
-/// Converts a job to its public form, adding up its parts. `all_jobs` and `epoch` come from the same cluster map as the
-/// job.
+/// Converts a job to its public form, and sums the progress of its parts. `all_jobs` and `epoch` must come from the
+/// same cluster map as the job.
 fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     let mut session = Session::default();
     session.require(METADATA_GROUP, epoch);
-    for part in job.parts.iter().filter(|part| part.group_id != 0) {
+    for part in job.parts.iter().filter(|part| part.group_id != UNREPORTED_GROUP) {
         session.require(part.group_id, part.applied_index);
     }
 
@@ -204,7 +212,7 @@ fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     let remaining_count = sum(|part| part.remaining_count);
     let images_per_second = active_parts.fold(0.0, |sum, part| sum + part.images_per_second);
     // The remaining work is unknown until all groups have reported.
-    let all_groups_reported = job.parts.iter().all(|part| part.group_id != 0);
+    let all_groups_reported = job.parts.iter().all(|part| part.group_id != UNREPORTED_GROUP);
     let time_left = Duration::try_from_secs_f64(remaining_count as f64 / images_per_second)
         .ok()
         .filter(|_| all_groups_reported);
@@ -235,7 +243,7 @@ fn to_public(job: &JobEntry, all_jobs: &[JobEntry], epoch: u64) -> pb::Job {
     }
 }
 
-/// Explains why a job makes no progress, if that needs somebody's attention.
+/// Returns the error that keeps a job from making progress, if there is one.
 fn last_error(job: &JobEntry, all_jobs: &[JobEntry]) -> Option<String> {
     match job.state() {
         JobState::Failed => Some(job.failure.clone()),

@@ -1,6 +1,9 @@
-//! The table of all RPCs of the public API. Each entry has the required role, the handler, the scope of the request,
-//! and the REST routes. Authorization, the audit log, the gRPC services, the OpenAPI document and the fuzzer are all
-//! derived from it. An RPC without an entry is denied.
+//! The table of all RPCs of the public API. Each entry has the required role, the handler, a function that returns the
+//! [`Scope`] (the resource to authorize), and the REST routes. The scope `Deferred` means that the handler checks
+//! access itself.
+//!
+//! Authorization, the audit log, the gRPC services, the OpenAPI document and the fuzzer are all derived from this
+//! table. An RPC without an entry is denied.
 
 use std::sync::LazyLock;
 
@@ -8,7 +11,7 @@ use axum::http::Method;
 
 use super::backup::{restore, snapshots};
 use super::cluster::{self, models, nodes};
-use super::collections::{aliases, fields, learn, manage as collections, projections};
+use super::collections::{aliases, fields, learn, manage as collections, stored_weights};
 use super::images::{delete, ingest, matching, read, update, upsert};
 use super::rpc::table::RpcTable;
 use super::subscriptions::{events, manage as subscriptions};
@@ -183,7 +186,8 @@ fn add_cluster_rpcs(table: &mut RpcTable) {
         .json_route(DELETE, "/v1/cluster/nodes/{node}");
 }
 
-/// RPCs that change a collection accept no aliases, because the name could race with a newly created collection.
+/// RPCs that change a collection do not resolve aliases. Otherwise, a request that was authorized for an alias could
+/// reach a collection that has just been created with the same name.
 fn add_collection_rpcs(table: &mut RpcTable) {
     table
         .unary(Read, collections::list, |_| Deferred)
@@ -316,7 +320,9 @@ fn add_learning_rpcs(table: &mut RpcTable) {
         .idempotent(Admin, learn::learn, |request| Collection(&request.collection))
         .json_route(POST, "/v1/collections/{collection}/learn");
     table
-        .in_collection(Read, projections::get, |request| CollectionOrAlias(&request.collection))
+        .in_collection(Read, stored_weights::get, |request| {
+            CollectionOrAlias(&request.collection)
+        })
         .or_role(Admin)
         .json_route(GET, "/v1/collections/{collection}/fields/{field}/weights");
     table

@@ -46,7 +46,7 @@ pub(super) async fn search_one(
     let mut plan = search::plan(reader, "query", query).await?;
     let token = PageToken::first_page(&request.collection, &collection, query)
         .resume(&request.page_token, &context.coordinator.limits)?;
-    plan.query.previous_pages.clone_from(&token.shown);
+    plan.query.previous_pages.clone_from(&token.previous_pages);
     let result = search::execute(reader, &[plan], options)
         .await?
         .pop()
@@ -88,7 +88,7 @@ pub(super) async fn batch_search(
         &request.queries,
     )
     .await?;
-    Box::pin(check_collection(reader, &plans)).await?;
+    Box::pin(fail_if_collection_is_stale(reader, &plans)).await?;
 
     let errors: Vec<_> = plans
         .iter()
@@ -113,9 +113,9 @@ pub(super) async fn batch_search(
             continue;
         }
         let result = plan_results.next().unwrap_or_default();
-        // Text that no model can encode and no keyword matches fails only this query.
-        if let Some(rejection) = &result.rejection {
-            results.push(failure(rejection.to_rpc_status()));
+        // If no model can encode the text and no keyword matches it, only this query fails, not the whole batch.
+        if let Some(error) = &result.rejection {
+            results.push(failure(error.to_rpc_status()));
             continue;
         }
 
@@ -124,7 +124,8 @@ pub(super) async fn batch_search(
         let page = result.into_page(reader, options, token, &mut remaining_bytes).await?;
         let page_bytes = page.encoded_len();
         if page.truncated || page_bytes > available_bytes {
-            // Clients do not expect truncated results in a batch. Later queries fail too, without reading thumbnails.
+            // Fail the query, because clients do not expect truncated results in a batch. With no bytes left, later
+            // queries fail too, and skip reading their thumbnails.
             remaining_bytes = 0;
             results.push(failure(response_full_error().to_rpc_status()));
         } else {
@@ -180,11 +181,14 @@ async fn plan_all(reader: GroupReader<'_>, queries: &[pb::Query]) -> Result<Vec<
 }
 
 /// Fails the whole batch if an item failed because the cached collection is stale, so that the request is retried.
-async fn check_collection<T>(reader: GroupReader<'_>, results: &[Result<T, ApiError>]) -> Result<(), ApiError> {
+async fn fail_if_collection_is_stale<T>(
+    reader: GroupReader<'_>,
+    results: &[Result<T, ApiError>],
+) -> Result<(), ApiError> {
     let find_error = |reasons: &[Reason]| {
         results
             .iter()
-            .filter_map(|plan| plan.as_ref().err())
+            .filter_map(|result| result.as_ref().err())
             .find(|error| reasons.contains(&error.reason))
             .cloned()
     };
@@ -239,7 +243,7 @@ pub(super) async fn embed(
         &request,
     )
     .await?;
-    Box::pin(check_collection(reader, &outcomes)).await?;
+    Box::pin(fail_if_collection_is_stale(reader, &outcomes)).await?;
 
     let failure = |error: ApiError| pb::EmbedResult {
         error: Some(error.to_rpc_status()),
@@ -263,8 +267,8 @@ pub(super) async fn embed(
 mod tests {
     use super::*;
 
-    /// A future contains the futures that it awaits by value. Its size can multiply at each level, and it is copied
-    /// when it starts.
+    /// Guards the size of the search future. A future stores all futures that it awaits inline, so its size can grow
+    /// unnoticed, and every request has to copy it.
     #[tokio::test]
     async fn a_search_takes_little_memory_while_it_waits() {
         use crate::api::rpc::{fuzz_support, unary};

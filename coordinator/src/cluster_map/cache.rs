@@ -35,9 +35,9 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
 /// that overloaded shard nodes do not take coordinators out of service.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The minimum difference between a projection's match threshold and its unrelated score. Scores are divided by this
-/// difference, so a projection with a smaller one is treated as uncalibrated.
-const MIN_SCALE_SPAN: f32 = 1e-4;
+/// The minimum difference between a projection's `match_threshold` and its `unrelated_score`, the typical score of
+/// unrelated images. Calibration divides by this difference. If it is smaller, the projection counts as uncalibrated.
+const MIN_CALIBRATION_RANGE: f32 = 1e-4;
 
 /// The newest known cluster map and leaders.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ pub(crate) struct ClusterCache {
     pub(crate) nodes: NodePool,
     map: watch::Sender<Option<Arc<ClusterMap>>>,
     pub(crate) leaders: watch::Sender<Leaders>,
-    /// The traits of each model, by vector space ID, as last reported by the nodes.
+    /// The properties of each model (score calibration and text support) by vector space ID, as the nodes report them.
     traits: Mutex<BTreeMap<String, ModelTraits>>,
     /// When a node last responded to a poll.
     last_contact: Mutex<Option<Instant>>,
@@ -88,6 +88,7 @@ impl ClusterCache {
     }
 
     /// Returns the time since a node last confirmed the map.
+    // RENAME: time_since_last_contact
     pub(crate) fn age(&self) -> Option<Duration> {
         self.last_contact.lock().map(|instant| instant.elapsed())
     }
@@ -102,15 +103,17 @@ impl ClusterCache {
         self.map.borrow().clone()
     }
 
-    /// Returns the traits of a field's model or projection, or `None` if it has neither or no node has loaded the
-    /// model.
+    /// Returns the score calibration and text support of a field's model or projection. Returns `None` if the field has
+    /// neither a model nor a projection, or if no node has loaded the model.
+    // RENAME: model_traits
     pub(crate) fn traits(&self, field: FieldView) -> Option<ModelTraits> {
         if let Some(projection) = &field.projection {
             let scale = ScoreScale {
                 unrelated: projection.unrelated_score,
                 match_threshold: projection.match_threshold,
             };
-            let image_scale = Some(scale).filter(|scale| scale.match_threshold - scale.unrelated >= MIN_SCALE_SPAN);
+            let is_calibrated = scale.match_threshold - scale.unrelated >= MIN_CALIBRATION_RANGE;
+            let image_scale = is_calibrated.then_some(scale);
             return Some(ModelTraits {
                 calibration: Some(Calibration {
                     images: image_scale,
@@ -134,15 +137,15 @@ impl ClusterCache {
     }
 
     /// Reads all metadata from the metadata leader. Subscription embeddings are only included for the collection whose
-    /// UID is `backup_of`.
+    /// UID is `backup_collection_uid`.
     pub(crate) async fn read_metadata(
         &self,
-        backup_of: u64,
+        backup_collection_uid: Option<u64>,
         deadline: Deadline,
     ) -> Result<GetMetadataResponse, ApiError> {
         let request = GetMetadataRequest {
             linearizable: true,
-            backup_collection_uid: backup_of,
+            backup_collection_uid: backup_collection_uid.unwrap_or_default(),
             ..Default::default()
         };
         send_to_leader(self, METADATA_GROUP, deadline, request).await
@@ -166,7 +169,11 @@ impl ClusterCache {
     /// Reads the map from the metadata leader, so that it reflects all changes that were committed before this call.
     pub(crate) async fn fresh_map(&self, deadline: Deadline) -> Result<Arc<ClusterMap>, ApiError> {
         let refresh = async {
-            let response = send_to_leader(self, METADATA_GROUP, deadline, self.metadata_request(true)).await?;
+            let request = GetMetadataRequest {
+                linearizable: true,
+                ..self.metadata_request()
+            };
+            let response = send_to_leader(self, METADATA_GROUP, deadline, request).await?;
             self.apply_metadata(response);
             Ok::<_, ApiError>(())
         };
@@ -212,6 +219,7 @@ impl ClusterCache {
     }
 
     /// Returns a map whose epoch is at least `epoch`.
+    // RENAME: map_with_min_epoch
     pub(crate) async fn map_since(&self, epoch: u64, deadline: Deadline) -> Result<Arc<ClusterMap>, ApiError> {
         if self.map().await?.epoch < epoch {
             self.refresh().await;
@@ -231,12 +239,11 @@ impl ClusterCache {
         deadline.run("a newer cluster map", pause).await.unwrap_or(false)
     }
 
-    fn metadata_request(&self, linearizable: bool) -> GetMetadataRequest {
+    fn metadata_request(&self) -> GetMetadataRequest {
         let (known_version, known_cluster_id) = self
             .cached_map()
             .map_or_else(Default::default, |map| (map.version, map.cluster_id.clone()));
         GetMetadataRequest {
-            linearizable,
             known_version,
             known_cluster_id,
             ..Default::default()
@@ -262,8 +269,7 @@ impl ClusterCache {
     async fn poll_nodes(&self, addresses: BTreeSet<&str>) -> bool {
         let deadline = Deadline::after(POLL_TIMEOUT);
         let clients = addresses.into_iter().filter_map(|address| self.nodes.get(address).ok());
-        let poll_node =
-            |client: Arc<NodeClient>| async move { client.send(deadline, self.metadata_request(false)).await };
+        let poll_node = |client: Arc<NodeClient>| async move { client.send(deadline, self.metadata_request()).await };
         let mut responses: FuturesUnordered<_> = clients.map(poll_node).collect();
 
         let mut wait_until = deadline;
@@ -380,8 +386,8 @@ pub(crate) fn unknown_collection(name: &str) -> ApiError {
     ApiError::new(Reason::CollectionNotFound, format!("there is no collection {name:?}")).with("collection", name)
 }
 
-/// Coalesces concurrent refreshes: callers that arrive during one run share the next. Holds the start time of the
-/// latest successful run.
+/// Coalesces concurrent refreshes. All callers that arrive while a refresh is running wait for one further refresh.
+/// The mutex holds the start time of the latest successful refresh.
 #[derive(Debug, Default)]
 struct SingleFlight(tokio::sync::Mutex<Option<Instant>>);
 

@@ -8,11 +8,12 @@ use omma_proto::internal::v1::GroupRequestHeader;
 /// The metadata of a collection that is needed to serve requests.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Collection {
+    /// The name, UID, fields and settings of the collection.
     pub(crate) entry: omma_proto::v1::Collection,
     pub(crate) is_deleting: bool,
     /// The highest field ID that has ever been assigned in this collection.
     pub(crate) last_field_id: FieldId,
-    /// Collection UIDs are only unique within this cluster.
+    /// The cluster that the collection belongs to. Collection UIDs are only unique within a cluster.
     pub(crate) cluster_id: String,
 }
 
@@ -55,7 +56,9 @@ impl Collection {
         self.vector_field(path, &self.entry.default_field)
     }
 
-    /// Returns the field of a client-supplied embedding that does not specify one.
+    /// Returns the field to use for a client-supplied embedding that names no field. This is the collection's first
+    /// field.
+    // RENAME: default_embedding_field
     pub(crate) fn embedding_field(&self, path: &str) -> Result<FieldView<'_>, ApiError> {
         self.schema().embedding_field().ok_or_else(|| {
             let problem = format!(
@@ -82,6 +85,7 @@ impl Collection {
 
     /// Returns the header of a request to `group`. [`super::ClusterMap::prepare_request`] completes it for each
     /// attempt.
+    // RENAME: request_header
     pub(crate) fn header(&self, group: GroupId) -> GroupRequestHeader {
         GroupRequestHeader {
             group_id: group,

@@ -1,7 +1,8 @@
 //! Sends requests to the leader of a Raft group, and updates the cached leader from their errors.
 //!
-//! After a failure, a request follows one leader hint immediately. It then refreshes the cluster map and backs off,
-//! until its deadline.
+//! Retries happen in rounds. If a follower redirects the request with a leader hint, the request is retried at once,
+//! but only once per round. After any other transient failure, the cluster map is refreshed, and a new round begins
+//! after a backoff. This continues until the deadline.
 
 use std::sync::Arc;
 
@@ -111,8 +112,8 @@ impl Attempts {
     }
 }
 
-/// Sends `request` to the leader of `group`. Retries until it succeeds, fails permanently, finds that slots have moved,
-/// or runs out of time.
+/// Sends `request` to the leader of `group`. Retries until it succeeds, fails permanently, finds that its hash slots
+/// have moved to another group, or runs out of time.
 ///
 /// Attempts with an unknown outcome are retried too, so a write must have a request ID.
 pub(crate) async fn send_to_leader<R: NodeRequest>(

@@ -27,7 +27,7 @@ impl Leaders {
     }
 
     /// Records that `node_id` leads `group` in `term`, if the term is newer or its leader was unknown. Returns whether
-    /// anything changed.
+    /// anything changed. A `node_id` of 0 means that the sender knows no leader, and is ignored.
     pub(crate) fn observe_term(&mut self, group: GroupId, node_id: NodeId, term: u64) -> bool {
         let leader = self.0.entry(group).or_default();
         let is_newer = node_id != 0 && (term > leader.term || (term == leader.term && leader.node_id.is_none()));

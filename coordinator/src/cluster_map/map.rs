@@ -1,4 +1,5 @@
-//! The cluster map: an immutable view of the metadata that maps slots to shard groups, replicas and node addresses.
+//! The cluster map: an immutable snapshot of the cluster metadata, indexed for routing. An image ID hashes to a slot,
+//! each slot is owned by one shard group, and each group has replicas on several nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use crate::node_client::NodeRequest;
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterMap {
     pub(crate) version: u64,
+    /// The version of the routing information. Requests carry it, so that nodes can detect a stale map.
     pub(crate) epoch: u64,
     pub(crate) cluster_id: String,
     pub(crate) nodes: BTreeMap<NodeId, Node>,
@@ -25,6 +27,7 @@ pub(crate) struct ClusterMap {
     pub(crate) collections: BTreeMap<String, Arc<Collection>>,
     /// Maps each alias to a collection name. Aliases and collections share one namespace.
     pub(crate) aliases: BTreeMap<String, String>,
+    /// The vector space of the model that the shard nodes were started with.
     pub(crate) encoder_space: Option<VectorSpace>,
     /// Sorted by collection UID and ID. Embeddings are only included if the map was read for a backup.
     subscriptions: Vec<SubscriptionEntry>,
@@ -39,6 +42,8 @@ pub(crate) struct ClusterMap {
     /// The desired number of shard groups.
     pub(crate) target_groups: u32,
     collections_by_uid: BTreeMap<u64, Arc<Collection>>,
+    /// The shard group that owns each slot.
+    // RENAME: slot_owners
     slots: Box<[GroupId]>,
     all_nodes: Vec<NodeId>,
 }
@@ -51,8 +56,8 @@ impl ClusterMap {
         if let Some(header) = request.header() {
             header.epoch = self.epoch;
 
-            // Use the current fields. Otherwise, a group that has just received slots could store images without a
-            // field that was already backfilled.
+            // The request may have been built with an older schema. Replace its fields, so that a group that has just
+            // received slots does not store new images without a field whose backfill has already finished.
             let current = self
                 .collections_by_uid
                 .get(&header.collection_uid)
@@ -92,8 +97,8 @@ impl ClusterMap {
             }
         }
 
-        // The metadata group owns no slots, so its ID marks the unassigned ones.
-        let mut slots = vec![METADATA_GROUP; SLOTS as usize].into_boxed_slice();
+        // The metadata group owns no slots, so its ID can serve as the marker for unassigned slots.
+        let mut slot_owners = vec![METADATA_GROUP; SLOTS as usize].into_boxed_slice();
         let mut groups = BTreeMap::new();
         for group in metadata
             .groups
@@ -108,7 +113,7 @@ impl ClusterMap {
                 return Err(format!("group {id} has a replica on node {node}, which is not known"));
             }
             for slot in group.slots.iter().flat_map(|range| range.first..=range.last) {
-                match slots.get_mut(slot as usize) {
+                match slot_owners.get_mut(slot as usize) {
                     Some(owner) if *owner == METADATA_GROUP => *owner = id,
                     Some(owner) => return Err(format!("slot {slot} belongs to the groups {owner} and {id}")),
                     None => return Err(format!("group {id} owns slot {slot}, but there are only {SLOTS}")),
@@ -116,7 +121,7 @@ impl ClusterMap {
             }
             groups.insert(id, group);
         }
-        if let Some(slot) = slots.iter().position(|group| *group == METADATA_GROUP) {
+        if let Some(slot) = slot_owners.iter().position(|group| *group == METADATA_GROUP) {
             return Err(format!("slot {slot} belongs to no group"));
         }
 
@@ -160,7 +165,7 @@ impl ClusterMap {
                 target => target,
             },
             groups,
-            slots,
+            slots: slot_owners,
         })
     }
 
@@ -180,13 +185,11 @@ impl ClusterMap {
     }
 
     /// Whether a subscription and its collection exist.
-    pub(crate) fn has_subscription(
-        &self,
-        SubscriptionKey {
+    pub(crate) fn has_subscription(&self, key: SubscriptionKey) -> bool {
+        let SubscriptionKey {
             collection_uid,
             subscription_id,
-        }: SubscriptionKey,
-    ) -> bool {
+        } = key;
         let position = self
             .subscriptions
             .binary_search_by_key(&(collection_uid, subscription_id), |entry| {
@@ -196,6 +199,7 @@ impl ClusterMap {
     }
 
     /// Returns the shard group that owns an image ID.
+    // RENAME: group_for_image
     pub(crate) fn group_of(&self, image_id: &str) -> GroupId {
         self.slots[slot_of(image_id) as usize]
     }
@@ -240,6 +244,7 @@ impl ClusterMap {
     }
 
     /// Resolves an alias to its collection name. Other names are returned unchanged.
+    // RENAME: resolve_alias
     pub(crate) fn resolve<'a>(&'a self, name: &'a str) -> &'a str {
         self.aliases.get(name).map_or(name, String::as_str)
     }

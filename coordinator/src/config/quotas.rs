@@ -6,7 +6,7 @@ use omma_common::limits::{
 };
 use omma_proto::internal::v1::Quotas;
 
-use super::within;
+use super::parse_in_range;
 
 const MAX_PROJECTION_MIB: usize = (MAX_PROJECTION_BYTES >> 20) as usize;
 const MAX_SUBSCRIPTION_MIB: usize = (2 * MAX_SUBSCRIPTION_BYTES) >> 20;
@@ -16,31 +16,33 @@ const MAX_SUBSCRIPTION_MIB: usize = (2 * MAX_SUBSCRIPTION_BYTES) >> 20;
 pub struct QuotaArgs {
     /// Maximum number of collections in the cluster.
     #[arg(long, value_name = "COLLECTIONS", default_value_t = MAX_COLLECTIONS,
-          value_parser = within(1, MAX_COLLECTIONS))]
+          value_parser = parse_in_range(1, MAX_COLLECTIONS))]
     pub max_collections: usize,
     /// Maximum number of aliases in the cluster.
-    #[arg(long, value_name = "ALIASES", default_value_t = MAX_ALIASES, value_parser = within(0, MAX_ALIASES))]
+    #[arg(long, value_name = "ALIASES", default_value_t = MAX_ALIASES, value_parser = parse_in_range(0, MAX_ALIASES))]
     pub max_aliases: usize,
     /// Maximum number of unfinished jobs in the cluster, excluding the jobs of background fields.
-    #[arg(long, value_name = "JOBS", default_value_t = MAX_JOBS, value_parser = within(0, MAX_JOBS))]
+    #[arg(long, value_name = "JOBS", default_value_t = MAX_JOBS, value_parser = parse_in_range(0, MAX_JOBS))]
     pub max_jobs: usize,
     /// Maximum number of unfinished update-by-filter and delete-by-filter jobs in the cluster.
-    #[arg(long, value_name = "JOBS", default_value_t = MAX_FILTER_JOBS, value_parser = within(0, MAX_FILTER_JOBS))]
+    #[arg(long, value_name = "JOBS", default_value_t = MAX_FILTER_JOBS,
+          value_parser = parse_in_range(0, MAX_FILTER_JOBS))]
     pub max_filter_jobs: usize,
     /// Maximum number of fields in the cluster that are computed in the background.
     #[arg(long, value_name = "FIELDS", default_value_t = MAX_BACKGROUND_FIELDS,
-          value_parser = within(0, MAX_BACKGROUND_FIELDS))]
+          value_parser = parse_in_range(0, MAX_BACKGROUND_FIELDS))]
     pub max_background_fields: usize,
     /// Maximum total size of the weights of all tags, map and projection fields in the cluster.
-    #[arg(long, value_name = "MIB", default_value_t = MAX_PROJECTION_MIB, value_parser = within(0, MAX_PROJECTION_MIB))]
+    #[arg(long, value_name = "MIB", default_value_t = MAX_PROJECTION_MIB,
+          value_parser = parse_in_range(0, MAX_PROJECTION_MIB))]
     pub max_projection_mib: usize,
     /// Maximum number of subscriptions in the cluster.
     #[arg(long, value_name = "SUBSCRIPTIONS", default_value_t = MAX_CLUSTER_SUBSCRIPTIONS,
-          value_parser = within(0, MAX_CLUSTER_SUBSCRIPTIONS))]
+          value_parser = parse_in_range(0, MAX_CLUSTER_SUBSCRIPTIONS))]
     pub max_subscriptions: usize,
     /// Maximum total size of all subscriptions in the cluster.
     #[arg(long, value_name = "MIB", default_value_t = MAX_SUBSCRIPTION_MIB,
-          value_parser = within(0, MAX_SUBSCRIPTION_MIB))]
+          value_parser = parse_in_range(0, MAX_SUBSCRIPTION_MIB))]
     pub max_subscription_mib: usize,
 }
 

@@ -14,8 +14,8 @@ use crate::error::RetryAction;
 use crate::node_client::NodeRequest;
 use crate::scatter::retry_budget::MAX_RETRY_TIME;
 
-/// If a node completes none of these requests for this long, it may be frozen, and the next node is tried as well. A
-/// node that makes progress is merely busy, and hedging would only multiply the load.
+/// If a node completes no request from this module for this long, it may be frozen, and the next node is tried as well.
+/// A node that still completes other requests is merely busy, and hedging would only multiply the load.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends `request` to the least busy node. Tries another node if the first one fails or stalls, or if `check` rejects
@@ -58,11 +58,8 @@ pub(crate) async fn send<R: NodeRequest, T>(
             // No timeout is needed, because every attempt has the request's deadline.
             0 => attempts.next().await,
             untried_count => loop {
-                let progress = || {
-                    nodes[nodes.len() - untried_count - 1]
-                        .tasks_done
-                        .load(Ordering::Relaxed)
-                };
+                let last_tried_node = &nodes[nodes.len() - untried_count - 1];
+                let progress = || last_tried_node.tasks_done.load(Ordering::Relaxed);
                 let previous_progress = progress();
                 match tokio::time::timeout(STALL_TIMEOUT, attempts.next()).await {
                     Err(_) if progress() != previous_progress => {}

@@ -1,4 +1,4 @@
-//! Counts images, and the values of their attributes.
+//! Counts images, and computes facets: the number of images for each value of an attribute.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,7 +15,17 @@ use super::hidden;
 use super::missing::{MissingCounts, fields_used_by};
 use crate::router::GroupReader;
 
-/// Counts the images that satisfy a filter, and how many of them have each value of some attributes.
+/// Counts the images that match `filter`, without computing any facets.
+pub(crate) async fn count_images(
+    reader: GroupReader<'_>,
+    filter: Option<&pb::Filter>,
+) -> Result<pb::CountImagesResponse, ApiError> {
+    let max_values = 0;
+    count(reader, filter, &[], max_values).await
+}
+
+/// Counts the images that match `filter`. For each of the `attributes`, also returns the `max_values` most frequent
+/// values among these images.
 pub(crate) async fn count(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
@@ -26,6 +36,7 @@ pub(crate) async fn count(
 }
 
 /// Counts like [`count`], but rounds each timestamp down to the start of its `period`.
+// RENAME: count_by_period
 pub(crate) async fn count_by(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
@@ -33,16 +44,17 @@ pub(crate) async fn count_by(
     period: pb::Period,
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    let mut response = count_stored(reader, filter, attributes, period, max_values).await?;
+    let mut response = count_in_groups(reader, filter, attributes, period, max_values).await?;
 
-    // An image that is marked as hidden is only hidden while its kept copy exists, so these are counted again.
+    // A duplicate that is marked as hidden becomes visible again if the copy that was kept in its place is deleted. The
+    // stored marks therefore overcount. Count them again with a filter on the mark, which checks for the kept copy.
     for hidden_counts in response
         .attributes
         .iter_mut()
         .filter(|counts| counts.attribute == HIDDEN)
     {
-        let hidden = all_of(filter.cloned().into_iter().chain([exists(HIDDEN)]));
-        let recount = count_stored(reader, Some(&hidden), &[HIDDEN.to_owned()], period, max_values).await?;
+        let hidden_filter = all_of(filter.cloned().into_iter().chain([exists(HIDDEN)]));
+        let recount = count_in_groups(reader, Some(&hidden_filter), &[HIDDEN.to_owned()], period, max_values).await?;
         hidden_counts.values = recount
             .attributes
             .into_iter()
@@ -52,7 +64,7 @@ pub(crate) async fn count_by(
     Ok(response)
 }
 
-async fn count_stored(
+async fn count_in_groups(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
     attributes: &[String],
@@ -93,7 +105,7 @@ pub(crate) async fn missing_counts(
     if fields_used_by(reader.collection.schema(), filter, []).is_empty() {
         return Ok(BTreeMap::new());
     }
-    Ok(count(reader, filter, &[], 0).await?.missing_counts)
+    Ok(count_images(reader, filter).await?.missing_counts)
 }
 
 /// Sums the value counts of one attribute over all groups, and keeps the `max_values` most frequent values.
@@ -127,6 +139,7 @@ fn merge_values<'a>(
 
     let mut values: Vec<_> = counts.into_values().collect();
     truncated |= values.len() > max_values;
+    // Choose the values with the same tie-breaker as the shard nodes, and then sort ties by value for display.
     values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(tie_break)));
     values.truncate(max_values);
     values.sort_by_cached_key(|value| (Reverse(value.image_count), value.value.as_ref().map(value_key)));

@@ -15,8 +15,11 @@ use crate::router::moves::{by_group, retry_if_moved};
 use crate::scatter::retry_budget::RetryBudget;
 
 /// The number of images to read at a time while filling a response, if they include thumbnails or embeddings.
+// RENAME: BATCH_SIZE_WITH_BLOBS
 pub(crate) const LARGE_IMAGE_BATCH_SIZE: usize = 100;
-/// The number of images to read at a time while filling a response, if they only include attributes.
+/// The number of images to read at a time while filling a response, if they only include attributes. The maximum of
+/// 1,000 IDs per request then takes three batches.
+// RENAME: BATCH_SIZE_WITHOUT_BLOBS
 pub(crate) const SMALL_IMAGE_BATCH_SIZE: usize = 334;
 
 /// Reads one image with the values of `field_ids`. Fails if it does not exist.

@@ -1,4 +1,8 @@
-//! Looks up the kept copies of images that are marked as hidden. See [`omma_common::duplicates::hidden`].
+//! Resolves filter conditions on hidden duplicates.
+//!
+//! When duplicates are hidden, one image (the kept copy) stays visible, and the others are marked as hidden. A marked
+//! image whose kept copy no longer exists is an orphan, and must be visible again. The kept copy can be in any shard
+//! group, so the coordinator has to find the orphans. See [`omma_common::duplicates::hidden`].
 
 use omma_common::duplicates::hidden::{Orphans, hidden_conditions, mentions_hidden};
 use omma_common::duplicates::state::HIDDEN;
@@ -12,11 +16,12 @@ use crate::router::GroupReader;
 
 /// Rewrites the filter of a read, so that its conditions on the hidden mark match only images that have a kept copy.
 ///
-/// `requirements` describes what else limits the read, such as an ID prefix or the words of a search. A condition that
-/// excludes hidden images excludes only those whose kept copy meets these requirements.
+/// `requirements` holds the other restrictions of the read, such as an ID prefix or the keywords of a search. If a kept
+/// copy does not meet them, its duplicates are not excluded as hidden. Otherwise, the read would return no copy at all.
 ///
 /// # Errors
 /// Fails if a shard group does not respond.
+// RENAME: rewrite_filter
 pub(crate) async fn resolve(
     reader: GroupReader<'_>,
     filter: Option<Filter>,
@@ -25,7 +30,7 @@ pub(crate) async fn resolve(
     let Some(mut filter) = filter else {
         return Ok(None);
     };
-    // The web UI always sends such a condition, and most collections hide nothing.
+    // Fast path: the web UI always excludes hidden images, but most collections have none.
     if !mentions_hidden(&filter) || !Box::pin(has_marked_images(reader)).await? {
         return Ok(Some(filter));
     }

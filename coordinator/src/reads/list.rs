@@ -72,12 +72,13 @@ pub(crate) async fn read_page(
         }
     };
 
-    let count = pages::size(request.page_size)?;
+    let page_size = pages::size(request.page_size)?;
     let reader = GroupReader {
         context,
         collection: &collection,
         freshness: &freshness,
     };
+    // A hidden duplicate is only left out if the copy that was kept in its place also has the ID prefix.
     let kept_copy_requirements = node::GetKeptCopiesRequest {
         filter: (!request.id_prefix.is_empty()).then(|| begins_with(words::ID, &request.id_prefix)),
         ..Default::default()
@@ -86,7 +87,7 @@ pub(crate) async fn read_page(
         filter: hidden::resolve(reader, filter, &kept_copy_requirements).await?,
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
-        count: count as u32,
+        count: page_size as u32,
         after,
         field_ids: select_fields(collection.schema()),
         ..Default::default()
@@ -104,9 +105,9 @@ pub(crate) async fn read_page(
         sort_attribute,
     ));
 
-    let (images, next) = merge_pages(group_pages, count);
-    let next_page_token = next
-        .map(|next| token_after(request, &collection, &next))
+    let (images, last_key) = merge_pages(group_pages, page_size);
+    let next_page_token = last_key
+        .map(|last_key| token_after(request, &collection, &last_key))
         .unwrap_or_default();
     let unmatched_filter = group_request
         .filter
@@ -150,14 +151,15 @@ pub(crate) fn token_after(request: &pb::ListImagesRequest, collection: &Collecti
     pages::encode_token(&[&request_hash(request), &collection.entry.uid.to_be_bytes()[..], key].concat())
 }
 
-/// Passes the images that match `filter` to `visit`, one page at a time in ID order, until it breaks.
+/// Passes the images that match `filter` to `visit`, one page at a time in ID order. Stops early if `visit` returns
+/// [`ControlFlow::Break`].
 pub(crate) async fn scan(
     reader: GroupReader<'_>,
     filter: Filter,
     field_ids: Vec<FieldId>,
     mut visit: impl FnMut(Vec<GroupImage>) -> Result<ControlFlow<()>, ApiError>,
 ) -> Result<(), ApiError> {
-    let count = pages::size(i32::MAX)? as u32;
+    let count = pages::MAX_PAGE_SIZE as u32;
     let mut request = node::ListGroupRequest {
         filter: Some(filter),
         count,
@@ -181,6 +183,7 @@ pub(crate) async fn scan(
 }
 
 /// Reads one page from all groups. Returns its images, and the sort key to continue after if there are more.
+// RENAME: read_merged_page
 pub(crate) async fn read(
     reader: GroupReader<'_>,
     request: &node::ListGroupRequest,
@@ -210,14 +213,17 @@ fn request_hash(request: &pb::ListImagesRequest) -> [u8; 4] {
     hash
 }
 
-/// Merges the pages of all groups. The result stops at the earliest end of a page whose group has more images, because
-/// the order is only known up to there.
+/// Merges the sorted pages of all groups into one page of at most `count` images. Also returns the sort key to continue
+/// after, if there are more images.
+///
+/// If a group has more images than it returned, they could sort anywhere after its last entry. The merged page
+/// therefore ends at the smallest last key of any such group.
 fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupImage>, Option<Bytes>) {
     let last_entries = pages
         .iter()
         .filter(|page| page.has_more)
         .filter_map(|page| page.images.last());
-    let end = last_entries.map(|image| image.sort_key.clone()).min();
+    let cutoff_key = last_entries.map(|image| image.sort_key.clone()).min();
     let mut entries: Vec<_> = pages.into_iter().flat_map(|page| page.images).collect();
     entries.sort_by(|a, b| a.sort_key.cmp(&b.sort_key));
 
@@ -227,25 +233,29 @@ fn merge_pages(pages: Vec<node::ListGroupResponse>, count: usize) -> (Vec<GroupI
     for entry in entries {
         bytes += entry.image.as_ref().map_or(0, response_size);
         let is_full = images.len() == count || (bytes > MAX_PAGE_BYTES && !images.is_empty());
-        if is_full || end.as_ref().is_some_and(|end| entry.sort_key > *end) {
+        if is_full
+            || cutoff_key
+                .as_ref()
+                .is_some_and(|cutoff_key| entry.sort_key > *cutoff_key)
+        {
             return (images, Some(last_key));
         }
         last_key = entry.sort_key;
         images.extend(entry.image);
     }
-    (images, end.map(|_| last_key))
+    (images, cutoff_key.map(|_| last_key))
 }
 
 /// Returns an upper bound on the size of a stored image in the public response.
 fn response_size(image: &GroupImage) -> usize {
-    // Embeddings are stored as f16 but sent as f32, so the values of added fields are counted twice.
-    let added_field_bytes: usize = image
+    // Embeddings are stored as f16 but sent as f32, so the values of user-defined fields are counted twice.
+    let user_field_bytes: usize = image
         .values
         .range(LAST_RESERVED + 1..)
         .map(|(_, value)| value.len())
         .sum();
     pages::encoded_size(image)
-        + added_field_bytes
+        + user_field_bytes
         + pages::overhead(&image.values)
         + MAX_FIELD_NAME_OVERHEAD * image.values.len()
 }
@@ -278,8 +288,8 @@ mod tests {
                         image: Some(GroupImage { id: id.to_string(), ..Default::default() }),
                         sort_key: id.to_be_bytes().to_vec().into(),
                     });
-                    let more = page_len < remaining.len();
-                    node::ListGroupResponse { images: images.collect(), has_more: more, ..Default::default() }
+                    let has_more = page_len < remaining.len();
+                    node::ListGroupResponse { images: images.collect(), has_more, ..Default::default() }
                 });
                 let (images, next) = merge_pages(pages.collect(), count);
                 prop_assert!(images.len() <= count);

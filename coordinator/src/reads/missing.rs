@@ -7,7 +7,7 @@ use omma_common::ids::FieldId;
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::v1::Filter;
 
-use crate::validate::filter::attributes;
+use crate::validate::filter::{negated_attributes, required_attributes};
 
 /// The number of images that lack each field, summed over shard groups.
 #[derive(Debug, Clone, Default)]
@@ -21,7 +21,7 @@ impl MissingCounts {
         }
     }
 
-    /// Returns the counts of `fields` by name, without the fields that all images have.
+    /// Returns the count for each of `fields` by field name. A field is omitted if no image lacks it.
     pub(crate) fn by_name(&self, fields: &[FieldView<'_>]) -> BTreeMap<String, u64> {
         fields
             .iter()
@@ -38,8 +38,8 @@ pub(crate) fn fields_used_by<'a, 'b>(
 ) -> Vec<FieldView<'a>> {
     let mut names: Vec<String> = other_attributes.into_iter().cloned().collect();
     if let Some(filter) = filter {
-        names.extend(attributes(filter, false));
-        names.extend(attributes(filter, true));
+        names.extend(required_attributes(filter));
+        names.extend(negated_attributes(filter));
     }
     names
         .iter()

@@ -1,4 +1,4 @@
-//! Reads from the shard groups, for handlers and for the stages of searches.
+//! Operations that read from the shard groups. RPC handlers and search stages share them.
 
 pub(crate) mod any_node;
 pub(crate) mod count;

@@ -9,11 +9,12 @@ use crate::context::Context;
 use crate::validate;
 
 const DEFAULT_PAGE_SIZE: usize = 100;
-const MAX_PAGE_SIZE: usize = 1000;
+pub(crate) const MAX_PAGE_SIZE: usize = 1000;
 /// The prefix that distinguishes a page token from other strings.
 const TOKEN_PREFIX: &str = "c1.";
 
-/// Validates a requested page size. Zero selects the default, and larger values are capped.
+/// Validates a requested page size. Zero selects the default, and values above [`MAX_PAGE_SIZE`] are capped.
+// RENAME: validate_page_size
 pub(crate) fn size(requested_size: i32) -> Result<usize, ApiError> {
     match requested_size {
         0 => Ok(DEFAULT_PAGE_SIZE),
@@ -28,8 +29,9 @@ pub(crate) fn encoded_size(entry: &impl Message) -> usize {
     prost::encoding::message::encoded_len(1, entry)
 }
 
-/// Returns the extra size to charge against a page for the attributes in `values`. A short string takes about twenty
-/// times its encoded size once decoded, so pages with many strings must end earlier.
+/// Returns a surcharge in bytes for the attributes in `values`, which counts toward the size limit of a page. A short
+/// string takes about twenty times its encoded size once decoded, so pages with many strings must be shorter.
+// RENAME: decoding_overhead
 pub(crate) fn overhead(values: &Values) -> usize {
     /// The protobuf tag that starts each attribute name and each string. Counting it avoids decoding the values.
     const STRING_TAG: u8 = 0x0A;
@@ -38,10 +40,14 @@ pub(crate) fn overhead(values: &Values) -> usize {
     BYTES_PER_STRING * encoded_values.flatten().filter(|byte| **byte == STRING_TAG).count()
 }
 
-/// Reserves the memory for decoding these values, and returns their [`overhead`].
+/// Reserves the memory for decoding these values, and returns their [`decoding_overhead`].
+// RENAME: reserve_decoding_overhead
 pub(crate) fn reserve_overhead(context: &Context, values: &Values) -> Result<usize, ApiError> {
+    /// The estimated number of bytes in memory for each byte of the surcharge.
+    const MEMORY_FACTOR: usize = 3;
+
     let overhead = overhead(values);
-    context.memory.reserve_part(3 * overhead)?;
+    context.memory.reserve_part(MEMORY_FACTOR * overhead)?;
     Ok(overhead)
 }
 
@@ -98,8 +104,8 @@ mod tests {
 
         #[test]
         fn arbitrary_tokens_do_not_panic(token in "\\PC{0,20}") {
-            if let Ok(name) = decode_token(&token) {
-                prop_assert!(token.is_empty() || encode_token(&name).eq_ignore_ascii_case(&token));
+            if let Ok(last_key) = decode_token(&token) {
+                prop_assert!(token.is_empty() || encode_token(&last_key).eq_ignore_ascii_case(&token));
             }
         }
     }

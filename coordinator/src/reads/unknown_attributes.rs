@@ -10,9 +10,9 @@ use omma_common::filter::exists;
 use omma_proto::v1::Filter;
 
 use crate::context::Context;
-use crate::reads::count::count;
+use crate::reads::count::count_images;
 use crate::router::GroupReader;
-use crate::validate::filter::{attributes, leaves};
+use crate::validate::filter::{leaf_conditions, required_attributes};
 use crate::validate::mistyped::with_other_type;
 
 /// The maximum number of attributes that are checked for one request.
@@ -20,13 +20,16 @@ const MAX_CHECKED_ATTRIBUTES: usize = 16;
 /// Hints are optional, so they must not delay the response for long.
 const HINT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// See `SearchResponse.unknown_attributes` and `SearchResponse.mistyped_attributes`.
+/// The names of attributes that may explain an empty result. See `SearchResponse.unknown_attributes` and
+/// `SearchResponse.mistyped_attributes`.
+// RENAME: AttributeHints
 pub(crate) struct Hints {
     pub(crate) unknown: Vec<String>,
     pub(crate) mistyped: Vec<String>,
 }
 
 /// Returns likely reasons why no image matches `filters`. This is best effort, and ignores errors.
+// RENAME: find_hints
 pub(crate) async fn hints(reader: GroupReader<'_>, filters: &[&Filter]) -> Hints {
     let lookups = futures::future::join(find_unknown(reader, filters), find_mistyped(reader, filters));
     let (unknown, mistyped) = Box::pin(lookups).await;
@@ -37,7 +40,7 @@ pub(crate) async fn hints(reader: GroupReader<'_>, filters: &[&Filter]) -> Hints
 async fn find_mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let conditions = filters
         .iter()
-        .flat_map(|filter| leaves(filter))
+        .flat_map(|filter| leaf_conditions(filter))
         .filter(|(_, is_negated)| !is_negated);
     let (names, retyped_filters): (Vec<_>, Vec<_>) = conditions
         .filter_map(|(leaf, _)| with_other_type(leaf))
@@ -72,11 +75,12 @@ fn hint_context(context: &Context) -> Context {
 /// Returns the attributes that `filters` require but no image has. Returns nothing if the lookup times out, or if the
 /// collection is empty.
 pub(crate) async fn find_unknown(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
-    let names: BTreeSet<_> = filters.iter().flat_map(|filter| attributes(filter, false)).collect();
-    let is_attribute = |name: &String| name != HIDDEN && reader.collection.schema().field_by_attribute(name).is_none();
+    let names: BTreeSet<_> = filters.iter().flat_map(|filter| required_attributes(filter)).collect();
+    let is_user_attribute =
+        |name: &String| name != HIDDEN && reader.collection.schema().field_by_attribute(name).is_none();
     let names: Vec<_> = names
         .into_iter()
-        .filter(is_attribute)
+        .filter(is_user_attribute)
         .take(MAX_CHECKED_ATTRIBUTES)
         .collect();
     let reader = GroupReader {
@@ -104,5 +108,5 @@ pub(crate) async fn find_unknown(reader: GroupReader<'_>, filters: &[&Filter]) -
 }
 
 async fn image_count(reader: GroupReader<'_>, filter: Option<Filter>) -> Option<u64> {
-    Some(count(reader, filter.as_ref(), &[], 0).await.ok()?.image_count)
+    Some(count_images(reader, filter.as_ref()).await.ok()?.image_count)
 }

@@ -1,5 +1,5 @@
-//! Retries requests during resharding. A group rejects requests for slots that it no longer owns, and they are then
-//! sent again with a newer cluster map.
+//! Retries requests during resharding, which moves hash slots between shard groups. A group rejects requests for slots
+//! that it no longer owns. These requests are then sent again with a newer cluster map.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -12,6 +12,9 @@ use omma_common::retry::Backoff;
 use super::slots_moved;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
+
+/// The `min_epoch` of a request that any version of the cluster map can route.
+pub(crate) const ANY_EPOCH: u64 = 0;
 
 /// The results of one attempt, in which all requests were routed with the same cluster map.
 pub(crate) struct Round<A> {
@@ -39,9 +42,11 @@ impl<Request, T> RoundResults for Vec<(Request, Result<T, ApiError>)> {
     }
 }
 
-/// Calls `send` with the `pending` work and a cluster map of at least `min_epoch`, and refreshes the map if slots have
-/// moved. `handle_round` then either breaks with the final result, or continues with the remaining work. It may only
-/// continue if [`Round::should_retry`] is set.
+/// Sends work to shard groups in rounds, until no part of it has to be retried because of a slot move.
+///
+/// Each round calls `send` with the `pending` work and a cluster map whose epoch is at least `min_epoch`. If slots have
+/// moved, the map is refreshed. `handle_round` then either breaks with the final result, or continues with the
+/// remaining work. It may only continue if [`Round::should_retry`] is set.
 pub(crate) async fn follow_moves<Pending, T, F: Future<Output: RoundResults>>(
     context: &Context,
     min_epoch: u64,
@@ -73,19 +78,18 @@ pub(crate) fn retry_if_moved<T, F: Future<Output = Result<T, ApiError>>>(
     min_epoch: u64,
     send: impl Fn(Arc<ClusterMap>) -> F,
 ) -> impl Future<Output = Result<T, ApiError>> {
-    let handle_round = |Round {
-                            results, should_retry, ..
-                        }| {
-        if should_retry {
+    let handle_round = |round: Round<Result<T, ApiError>>| {
+        if round.should_retry {
             ControlFlow::Continue(())
         } else {
-            ControlFlow::Break(results)
+            ControlFlow::Break(round.results)
         }
     };
     follow_moves(context, min_epoch, (), move |map, ()| send(map), handle_round)
 }
 
 /// Partitions `items` by the shard group that owns their image ID.
+// RENAME: partition_by_group
 pub(crate) fn by_group<T>(map: &ClusterMap, items: Vec<T>, id: fn(&T) -> &str) -> BTreeMap<GroupId, Vec<T>> {
     let mut groups = BTreeMap::<_, Vec<T>>::new();
     for item in items {

@@ -78,6 +78,7 @@ pub(super) async fn search(
     let started = Instant::now();
     let hedge = &context.coordinator.search_hedge;
     let has_other_replicas = groups.iter().any(|group| group.replicas.len() > 1);
+    // Wait for twice the usual hedge delay, because this request covers several groups.
     let response = tokio::select! {
         biased;
         response = node.send(context.deadline, request) => Some(response.ok()?),
@@ -92,7 +93,8 @@ pub(super) async fn search(
     Some(response.responses.into_iter().collect())
 }
 
-/// Waits until it is worth giving up on an unresponsive node: for `delay`, and for a new leader if the read needs one.
+/// Waits until the caller should give up on an unresponsive node. This always takes at least `delay`. If the read must
+/// be served by leaders, it also waits until one of the groups has elected a new leader.
 async fn wait_for_fallback(reader: GroupReader<'_>, groups: &[&Group], delay: std::time::Duration) {
     let cluster = reader.context.cluster();
     let leaders: Vec<_> = groups

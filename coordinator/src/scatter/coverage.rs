@@ -7,7 +7,7 @@ use omma_common::ids::GroupId;
 use omma_proto::v1::{Coverage, GroupFailure};
 
 /// How long to wait for slow groups if the client accepts partial results.
-const PARTIAL_TIMEOUT: Duration = Duration::from_secs(2);
+const PARTIAL_RESULT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of group IDs in an error's metadata. A longer value could be truncated in the middle of an ID.
 const MAX_REPORTED_GROUPS: usize = 20;
 
@@ -15,13 +15,13 @@ const MAX_REPORTED_GROUPS: usize = 20;
 pub(crate) fn fan_out_timeout(remaining: Duration, allow_partial: bool) -> Duration {
     let timeout = remaining.mul_f64(0.9);
     if allow_partial {
-        timeout.min(PARTIAL_TIMEOUT)
+        timeout.min(PARTIAL_RESULT_TIMEOUT)
     } else {
         timeout
     }
 }
 
-/// Returns the coverage of a search in which `failures` out of `total_groups` groups failed.
+/// Returns the coverage of a search: how many of the `total_groups` responded, and why the other groups failed.
 pub(crate) fn coverage(total_groups: usize, failures: &[(GroupId, ApiError)]) -> Coverage {
     Coverage {
         total_groups: total_groups as u32,
@@ -43,7 +43,8 @@ pub(crate) fn check_coverage(
     failures: &[(GroupId, ApiError)],
     allow_partial: bool,
 ) -> Result<(), ApiError> {
-    // A field was dropped. The search is retried with the remaining fields, even if some groups still had it.
+    // A field was dropped during the search. Fail even if some groups still had the field, so that the caller retries
+    // with the remaining fields.
     if let Some((_, error)) = failures.iter().find(|(_, error)| error.reason == Reason::FieldNotFound) {
         return Err(error.clone());
     }
@@ -62,7 +63,7 @@ pub(crate) fn check_coverage(
             return Err(error.clone());
         }
     }
-    // If all failures are due to overload, pass one on, because it tells the client when to retry.
+    // If all failures are due to overload, return the first error, which tells the client when to retry.
     if failures.iter().all(|(_, error)| error.reason == Reason::Overloaded) {
         return Err(failures[0].1.clone());
     }
@@ -82,8 +83,8 @@ pub(crate) fn check_coverage(
             "; set allow_partial to accept partial results"
         }
     );
-    Err(ApiError::new(Reason::PartialResult, message)
-        .with("group_id", groups[..groups.len().min(MAX_REPORTED_GROUPS)].join(",")))
+    let reported_groups = &groups[..groups.len().min(MAX_REPORTED_GROUPS)];
+    Err(ApiError::new(Reason::PartialResult, message).with("group_id", reported_groups.join(",")))
 }
 
 #[cfg(test)]
@@ -137,7 +138,7 @@ mod tests {
     fn groups_have_less_time_than_the_request() {
         let second = Duration::from_secs(1);
         assert_eq!(fan_out_timeout(second, false), Duration::from_millis(900));
-        assert_eq!(fan_out_timeout(second * 30, true), PARTIAL_TIMEOUT);
+        assert_eq!(fan_out_timeout(second * 30, true), PARTIAL_RESULT_TIMEOUT);
         assert_eq!(fan_out_timeout(second, true), Duration::from_millis(900));
     }
 }

@@ -1,5 +1,7 @@
-//! Wakes event readers when their subscriptions have new events. All readers on a coordinator share one poll of each
-//! shard group, so the cost of waiting does not depend on their number.
+//! Wakes readers when their subscriptions have new events. A reader is a request or stream that waits for events.
+//!
+//! All readers on a coordinator share one poll of each shard group, so the load on the shard nodes does not grow with
+//! the number of readers.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
@@ -29,6 +31,7 @@ impl EventPoll {
     }
 
     /// Returns the number of readers for each collection UID.
+    // RENAME: reader_counts
     pub(crate) fn readers(&self) -> HashMap<u64, usize> {
         let mut counts = HashMap::new();
         for (key, readers) in self.0.lock().iter() {
@@ -43,9 +46,10 @@ impl EventPoll {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             self.0.lock().retain(|_, readers| !readers.is_closed());
-            let Some(map) = cluster.cached_map().filter(|_| !self.0.lock().is_empty()) else {
+            let Some(map) = cluster.cached_map() else { continue };
+            if self.0.lock().is_empty() {
                 continue;
-            };
+            }
 
             let changed_keys = poll(cluster, &map, &mut applied_indexes).await;
             for (key, readers) in self.0.lock().iter() {

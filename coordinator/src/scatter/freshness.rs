@@ -29,8 +29,8 @@ impl Freshness {
         }
     }
 
-    /// Returns the minimum epoch of the cluster map. An older map could route the read to the previous owner of a slot
-    /// that the session has written to.
+    /// Returns the minimum epoch of the cluster map, which a session stores under the ID of the metadata group. After
+    /// resharding, an older map could route the read to a shard group that lacks the session's writes.
     pub(crate) fn min_epoch(&self) -> u64 {
         self.min_applied_index(METADATA_GROUP)
     }
@@ -49,7 +49,7 @@ mod tests {
     fn only_session_reads_wait_for_an_index() {
         let mut session = Session::default();
         session.require(2, 40);
-        for (consistency, leader, index) in [
+        for (consistency, needs_leader, index) in [
             (Consistency::Unspecified, true, 0),
             (Consistency::Linearizable, true, 0),
             (Consistency::Session, false, 40),
@@ -61,7 +61,7 @@ mod tests {
             };
             assert_eq!(
                 (freshness.needs_leader(), freshness.min_applied_index(2)),
-                (leader, index)
+                (needs_leader, index)
             );
         }
     }

@@ -29,11 +29,13 @@ impl Default for HedgeDelay {
 
 impl HedgeDelay {
     /// Returns the current delay, between 2 and 200 ms.
+    // RENAME: delay
     pub(crate) fn current(&self) -> Duration {
         Duration::from_secs_f64(*self.0.lock())
     }
 
     /// Updates the estimate with the latency of one response.
+    // RENAME: record_latency
     pub(crate) fn observe(&self, elapsed: Duration) {
         let mut estimate = self.0.lock();
         *estimate = update_estimate(*estimate, elapsed.as_secs_f64());
@@ -66,15 +68,15 @@ mod tests {
 
     #[test]
     fn the_delay_has_a_minimum_and_a_maximum() {
-        let delay = HedgeDelay::default();
-        assert_eq!(delay.current(), INITIAL_DELAY);
+        let hedge = HedgeDelay::default();
+        assert_eq!(hedge.current(), INITIAL_DELAY);
         for _ in 0..10_000 {
-            delay.observe(Duration::ZERO);
+            hedge.observe(Duration::ZERO);
         }
-        assert_eq!(delay.current(), MIN_DELAY);
+        assert_eq!(hedge.current(), MIN_DELAY);
         for _ in 0..10_000 {
-            delay.observe(Duration::from_secs(9));
+            hedge.observe(Duration::from_secs(9));
         }
-        assert_eq!(delay.current(), MAX_DELAY);
+        assert_eq!(hedge.current(), MAX_DELAY);
     }
 }

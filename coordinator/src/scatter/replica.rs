@@ -1,5 +1,5 @@
-//! Sends reads that any replica can serve. A read goes to the preferred replica first, is hedged if that one is slow,
-//! and moves on to the next replica after a failure.
+//! Sends reads that any replica can serve. A read goes to the preferred replica first. If that replica is slow, a
+//! hedged request goes to a second replica. After a failure, the next replica is tried.
 
 use std::pin::pin;
 
@@ -43,7 +43,7 @@ pub(crate) async fn send_to_replica<R: NodeRequest>(
             .map(|node| node.send(deadline, map.prepare_request(request)));
         let last_error = match race(attempts, deadline, hedge).await {
             Ok(response) => return Ok(response),
-            // Retrying in this group cannot help: the error is permanent, or the slots are elsewhere.
+            // A retry in this group cannot help: the error is permanent, or the images have moved to another group.
             Err(Some(NodeRequestError {
                 retry: RetryAction::Stop | RetryAction::RefreshMap,
                 error,
@@ -193,7 +193,7 @@ mod tests {
             [RetryAction::RefreshMap, RetryAction::OutcomeUnknown],
             [RetryAction::OtherReplica, RetryAction::RefreshMap],
         ] {
-            let nodes = nodes.map(|next| (Duration::ZERO, Err(next))).to_vec();
+            let nodes = nodes.map(|action| (Duration::ZERO, Err(action))).to_vec();
             assert_eq!(run_race(nodes).await.0, Err(Some(RetryAction::RefreshMap)));
         }
         let nodes = vec![(Duration::ZERO, Err(RetryAction::RefreshMap)), (Duration::ZERO, Ok(2))];

@@ -54,8 +54,9 @@ impl RetryBudget {
         (0..groups).map(new_budget).collect()
     }
 
-    /// Marks the group as unavailable, awaits `backoff`, and returns whether to retry. Returns `false` if `backoff`
-    /// does, or if the grace period ends first.
+    /// Marks the group as unavailable, awaits `backoff`, and returns whether to retry. There is no retry if `backoff`
+    /// returns `false`, or if the grace period ends first.
+    // RENAME: wait_for_retry
     pub(super) async fn after_failure(&mut self, backoff: impl Future<Output = bool>) -> bool {
         drop(self.pending_guard.take());
         tokio::select! {

@@ -1,4 +1,5 @@
-//! Combines the embeddings of a query's targets into one, and derives the score scale of the result.
+//! Combines the embeddings of a query's targets (its weighted images and texts) into one embedding, and derives the
+//! score scale of the result.
 //!
 //! Text scores vary much less than image scores, so images would dominate a plain sum. Each embedding is therefore
 //! divided by the span of its scale, which is the match threshold minus the score of unrelated images. An image then
@@ -52,7 +53,7 @@ pub(super) fn weighted_sum(
             *sum += factor * value;
         }
     }
-    let length = dot(&sum, &sum).sqrt();
+    let norm = dot(&sum, &sum).sqrt();
     vector::normalize(&mut sum, dimension).ok()?;
 
     let scale = scales.map(|scales| {
@@ -64,8 +65,8 @@ pub(super) fn weighted_sum(
             total_weight += weight(target).abs();
         }
         ScoreScale {
-            unrelated: (threshold - total_weight) / length,
-            match_threshold: threshold / length,
+            unrelated: (threshold - total_weight) / norm,
+            match_threshold: threshold / norm,
         }
     });
     // Tiny weights can underflow, which leaves the scale without a usable span.
@@ -85,9 +86,9 @@ fn negative_weight_factor(targets: &[WeightedEmbedding]) -> f32 {
 /// Returns the expected similarity to `target` of an image that barely matches the whole query, from 0 (unrelated) to 1
 /// (the match threshold).
 ///
-/// A negative target often resembles a positive one, as a boot resembles a shoe, and then so do the good hits. Ignoring
-/// this similarity would reject most of them, and fully allowing for it would accept unrelated images, so half of it is
-/// used.
+/// A negative target often resembles a positive target. In a search for shoes but not boots, even good hits are
+/// somewhat similar to a boot. Expecting no similarity would reject most good hits. Expecting the full similarity
+/// between the two targets would accept unrelated images. The compromise is half of that similarity.
 fn expected_similarity(target: &WeightedEmbedding, all_targets: &[WeightedEmbedding], calibration: Calibration) -> f32 {
     if target.weight > 0.0 {
         return 1.0;
@@ -96,20 +97,19 @@ fn expected_similarity(target: &WeightedEmbedding, all_targets: &[WeightedEmbedd
     let similarity_to = |positive_target: &WeightedEmbedding| {
         let scale = match (target.is_text, positive_target.is_text) {
             (false, false) => calibration.images?,
-            // Text-to-text scores are not calibrated. Assume a match, because users only exclude what they would
-            // otherwise get.
+            // Text-to-text scores are not calibrated. Assume that the texts are similar, because users only exclude
+            // things that appear in their results.
             (true, true) => return Some(1.0),
             _ => calibration.texts?,
         };
         Some((dot(&target.embedding, &positive_target.embedding) - scale.unrelated) / span(scale))
     };
-    all_targets
+    let max_similarity = all_targets
         .iter()
         .filter(|other| other.weight > 0.0)
         .filter_map(similarity_to)
-        .fold(0.0, f32::max)
-        .min(1.0)
-        / 2.0
+        .fold(0.0, f32::max);
+    max_similarity.min(1.0) / 2.0
 }
 
 fn span(scale: ScoreScale) -> f32 {
@@ -132,7 +132,7 @@ mod tests {
         unrelated: 0.0,
         match_threshold: 0.1,
     };
-    const MODEL: Calibration = Calibration {
+    const CALIBRATION: Calibration = Calibration {
         images: Some(IMAGE_SCALE),
         texts: Some(TEXT_SCALE),
     };
@@ -154,7 +154,7 @@ mod tests {
 
     /// Returns how far the score of `image` is above the match threshold, in units of the scale's span.
     fn margin(targets: &[WeightedEmbedding], image: [f32; 2]) -> f32 {
-        let (sum, scale) = weighted_sum(targets, MODEL, 2).unwrap();
+        let (sum, scale) = weighted_sum(targets, CALIBRATION, 2).unwrap();
         (dot(&sum, &image) - scale.unwrap().match_threshold) / span(scale.unwrap())
     }
 
@@ -223,7 +223,14 @@ mod tests {
     fn uncalibrated_targets_give_a_plain_sum() {
         let targets = [image([1.0, 0.0], 3.0), text([0.0, 1.0], 4.0)];
         assert_eq!(
-            weighted_sum(&targets, Calibration { texts: None, ..MODEL }, 2),
+            weighted_sum(
+                &targets,
+                Calibration {
+                    texts: None,
+                    ..CALIBRATION
+                },
+                2
+            ),
             Some((vec![0.6, 0.8], None))
         );
     }
@@ -231,9 +238,9 @@ mod tests {
     #[test]
     fn targets_can_cancel_each_other_out() {
         assert_eq!(
-            weighted_sum(&[text([0.6, 0.8], 1.0), text([0.6, 0.8], -1.0)], MODEL, 2),
+            weighted_sum(&[text([0.6, 0.8], 1.0), text([0.6, 0.8], -1.0)], CALIBRATION, 2),
             None
         );
-        assert_eq!(weighted_sum(&[], MODEL, 2), None);
+        assert_eq!(weighted_sum(&[], CALIBRATION, 2), None);
     }
 }

@@ -36,10 +36,10 @@ pub(crate) async fn embed(
                 .is_none_or(|traits| traits.supports_text)
         };
         let all_targets: Vec<_> = inputs.iter().flatten().flatten().cloned().collect();
-        // Use the input field of a projection, because queries and upserts expect those embeddings.
-        select_fields("inputs", reader.collection, &[], &all_targets, supports_text)?[0]
-            .0
-            .base()
+        let selected_fields = select_fields("inputs", reader.collection, &[], &all_targets, supports_text)?;
+        let (selected_field, _weight) = selected_fields[0];
+        // For a projection field, use its input field, because queries and upserts take unprojected embeddings.
+        selected_field.base()
     } else {
         validate::collection_name("field", &request.field)?;
         reader.collection.vector_field("field", &request.field)?

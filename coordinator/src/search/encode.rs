@@ -1,4 +1,7 @@
-//! Encodes the targets of a query into one embedding for a field. Any shard node can encode images and text.
+//! Encodes the targets of a query (images, text, embeddings or image IDs) into one embedding for a field. Any shard
+//! node can encode images and text.
+//!
+//! A projection field stores a learned linear transform of the embeddings in its input field, which is called its base.
 
 use std::time::{Duration, Instant};
 
@@ -46,7 +49,8 @@ pub(super) struct QueryImage {
 
 impl EncodedQuery<'_> {
     /// Returns whether the model knows none of the words other than colors. Such a query must not match by color alone:
-    /// "red Kleid" should not return everything that is red.
+    /// if the model does not know the German "Kleid" (dress), "red Kleid" should not return everything that is red.
+    // RENAME: has_only_unknown_words
     pub(super) fn is_unknown(&self) -> bool {
         self.embedding.is_none() && !self.details.unknown_words.is_empty()
     }
@@ -57,8 +61,9 @@ impl EncodedQuery<'_> {
 pub(super) struct EncodingDetails {
     /// Images that match this filter rank higher. It tests for the colors in the query.
     pub(super) boost: Option<Filter>,
+    /// The words that are not in the model's vocabulary.
     pub(super) unknown_words: Vec<String>,
-    /// See `Word.is_common`.
+    /// The words that the text encoder considers everyday vocabulary. See `Word.is_common`.
     pub(super) common_words: Vec<String>,
     pub(super) timings: SearchTimings,
 }
@@ -85,7 +90,7 @@ pub(super) struct QueryEncoder<'a> {
     pub(super) reader: GroupReader<'a>,
     pub(super) field: FieldView<'a>,
     pub(super) weight: f32,
-    /// Whether the query is also compared with regions, if the field has any.
+    /// Whether the query is also compared with the embeddings of image regions, if the field has any.
     pub(super) with_regions: bool,
 }
 
@@ -218,7 +223,8 @@ impl<'a> QueryEncoder<'a> {
             }
             Target::ImageId(id) if crop.is_some() => self.encode_thumbnail(path, id, *crop).await,
             Target::ImageId(id) => {
-                // A projection has no regions, so only verification can find the image inside others.
+                // A projection has no region embeddings. Finding this image inside other images therefore takes
+                // geometric verification, which needs the thumbnail.
                 let needs_thumbnail = self.with_regions && base.id != self.field.id && base.regions_field().is_some();
                 let field_ids = if needs_thumbnail {
                     vec![THUMBNAIL, base.id]
@@ -257,13 +263,13 @@ impl<'a> QueryEncoder<'a> {
         let client = self.reader.context.client.0;
         let base = self.field.base();
         let vector_space_id = base.space_id().to_owned();
-        let thumbnail = crop.is_some() || (self.with_regions && base.regions_field().is_some());
+        let needs_thumbnail = crop.is_some() || (self.with_regions && base.regions_field().is_some());
         let request = node::EncodeImageRequest {
             content,
             vector_space_id,
             client,
             crop,
-            thumbnail,
+            thumbnail: needs_thumbnail,
             ..Default::default()
         };
 
@@ -313,10 +319,10 @@ impl<'a> QueryEncoder<'a> {
             EncodedTarget {
                 embedding: Some(packed),
                 ..
-            } if packed.len() != dimension * 4 => {
+            } if packed.len() != dimension * size_of::<f32>() => {
                 let message = format!(
                     "node {address} returned an embedding with {} dimensions; the field's dimension is {dimension}",
-                    packed.len() / 4
+                    packed.len() / size_of::<f32>()
                 );
                 Err(ApiError::new(Reason::VectorSpaceMismatch, message))
             }
@@ -362,14 +368,13 @@ impl From<node::EncodeImageResponse> for EncodedTarget {
 }
 
 impl From<node::EncodeTextResponse> for EncodedTarget {
-    fn from(
-        node::EncodeTextResponse {
+    fn from(response: node::EncodeTextResponse) -> Self {
+        let node::EncodeTextResponse {
             subject,
             unknown_words,
             boost,
             common_words,
-        }: node::EncodeTextResponse,
-    ) -> Self {
+        } = response;
         let embedding = match subject {
             Some(Subject::Embedding(embedding)) => Some(embedding),
             Some(Subject::OnlyColors(_)) => None,

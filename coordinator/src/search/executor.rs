@@ -21,8 +21,8 @@ use crate::router::GroupReader;
 const MAX_CONCURRENT_PLANS: usize = 4;
 /// The maximum number of retrievals for one plan: the first one, and those that its stages request.
 const MAX_RETRIEVALS: usize = 3;
-/// Merging grouped hits with more bytes of fingerprints than this takes milliseconds, so it runs outside the async
-/// workers.
+/// In a grouped search, each hit carries fingerprints of its `group_by` values. If their total size exceeds this limit,
+/// the merge takes milliseconds, and therefore runs on a blocking thread.
 const MAX_INLINE_MERGE_BYTES: usize = 64 << 10;
 
 /// Executes `plans`, and returns their results in the same order. The first retrieval sends all plans in one request
@@ -132,11 +132,11 @@ async fn retrieve(
 
         let started = Instant::now();
         let context = options.fan_out_context(reader.context);
-        let groups = GroupReader {
+        let fan_out_reader = GroupReader {
             context: &context,
             ..reader
         };
-        let results = groups.scatter(&request, options.allow_partial).await?;
+        let results = fan_out_reader.scatter(&request, options.allow_partial).await?;
         report.fan_out_time += started.elapsed();
 
         let started = Instant::now();
@@ -147,7 +147,8 @@ async fn retrieve(
     Ok(merges.into_iter().map(Merge::into_ranking).collect())
 }
 
-/// Adds the hits of one round to the incomplete merges. Each group has one entry for each of these, in order.
+/// Adds the hits of one round to the incomplete merges. For each shard group, `hits_by_group` has one entry per
+/// incomplete merge, in the same order.
 async fn merge_round(
     context: &Context,
     mut merges: Vec<Merge>,

@@ -1,4 +1,7 @@
 //! Selects the vector fields that a query searches.
+//!
+//! A projection field stores a learned linear transform of another field's embeddings. That input field is called its
+//! base. Any other vector field is its own base.
 
 use std::ops::RangeInclusive;
 
@@ -25,7 +28,7 @@ pub(super) fn select_fields<'a>(
     let can_encode = |field: FieldView| {
         targets.iter().all(|target| match target.input {
             Target::Text(_) => field.has_model() && supports_text(field),
-            // A crop is compared with regions, and projections have none.
+            // A cropped query is compared with the embeddings of image regions, which a projection field lacks.
             _ if target.crop.is_some() => field.has_model(),
             Target::Image(_) => field.base().has_model(),
             Target::Embedding(_) | Target::ImageId(_) => true,
@@ -74,7 +77,8 @@ pub(super) fn select_fields<'a>(
 
     let any_can_encode = |fields: &[(FieldView, f32)]| fields.iter().any(|(field, _)| can_encode(*field));
     if !any_can_encode(&selection) {
-        // Fall back from projections to their input fields. If those cannot encode the query either, they report why.
+        // Fall back from projections to their input fields. If these cannot encode the query either, the encoding step
+        // reports the error.
         for (field, _) in &mut selection {
             *field = field.base();
         }
@@ -121,7 +125,8 @@ mod tests {
 
     use super::*;
 
-    /// Selects fields in a collection whose default field has no text encoder, and whose newest is being backfilled.
+    /// Returns the names of the selected fields in a test collection. Its default field, `images`, has no text encoder,
+    /// and its field `new` is still being backfilled.
     fn selected_names(requested_fields: &[&str], input: Target) -> Result<String, String> {
         let field = |id, name: &str, source: &str, state: FieldState| Field {
             id,

@@ -11,8 +11,9 @@ use super::{Plan, query_parser};
 use crate::cluster_map::Collection;
 use crate::validate::QueryTarget;
 
-/// The bonus for a perfect keyword match, in spans of the score scale (match threshold minus unrelated score). A
-/// perfect match thus outranks all semantic hits, whereas a weak match only ranks among them.
+/// The score bonus for a perfect keyword match, as a multiple of the model's score span. The span is the match
+/// threshold minus the typical score of unrelated images. With this bonus, a perfect keyword match outranks all
+/// semantic hits, whereas a weak keyword match ranks among them.
 const PERFECT_MATCH_BONUS: f32 = 3.0;
 /// The span to assume for an uncalibrated model.
 const DEFAULT_SPAN: f32 = 0.1;
@@ -90,7 +91,7 @@ impl KeywordQuery {
             match_threshold: 1.0 / PERFECT_MATCH_BONUS,
         });
         Plan {
-            query: plan::single(plan::words(self.words), 0),
+            query: plan::single(plan::words(self.words), Plan::UNSET_LIMIT),
             scale,
             ..Plan::default()
         }
@@ -99,13 +100,13 @@ impl KeywordQuery {
 
 /// Returns the attributes that keyword search covers in a collection.
 pub(super) fn searched_attributes(collection: &Collection) -> Vec<String> {
-    let fields = collection
+    let ocr_fields = collection
         .schema()
         .user_fields()
         .filter(|field| field.is_text())
         .map(|field| field.name.clone());
     let mut attributes = Vec::from(DEFAULT_ATTRIBUTES.map(str::to_owned));
-    for name in collection.entry.text_attributes.iter().cloned().chain(fields) {
+    for name in collection.entry.text_attributes.iter().cloned().chain(ocr_fields) {
         if !attributes.contains(&name) {
             attributes.push(name);
         }

@@ -1,9 +1,10 @@
 //! Merges the hits of all shard groups for one query.
 //!
-//! Most queries need one round. A grouped (collapsed) query may need more, because the merge can discard hits whose
-//! group value is already full. A shard group's response says nothing about images that rank below its last hit, so
-//! hits are only accepted down to that cutoff. The next round then excludes the accepted hits, as the next page of a
-//! search would. Each round adds at least one hit.
+//! Most queries need one round. A collapsed query (`group_by`) allows only a few hits per attribute value. Its merge
+//! discards the hits over that limit, and may need more rounds to replace them.
+//!
+//! A shard group's response says nothing about images that rank below its last hit, so hits are only accepted down to
+//! that cutoff. The next round repeats the query without the accepted hits. Each round adds at least one hit.
 
 use omma_common::plan::{self, Collapser, by_rank};
 use omma_proto::internal::v1::{GroupHit, GroupHits, GroupQuery};
@@ -42,14 +43,15 @@ impl Merge {
     pub(super) fn next_query(&self) -> GroupQuery {
         let mut query = self.query.clone();
         if !self.ranking.hits.is_empty() {
-            let shown = query.previous_pages.get_or_insert_default();
+            let previous_pages = query.previous_pages.get_or_insert_default();
             let accepted_values = self.ranking.hits.iter().flat_map(|hit| &hit.collapsed_by);
-            shown.values = shown.values.iter().chain(accepted_values).copied().collect();
+            previous_pages.values = previous_pages.values.iter().chain(accepted_values).copied().collect();
         }
         query
     }
 
-    /// Adds the responses of all groups to [`Merge::next_query`].
+    /// Merges the hits that all shard groups have returned for [`Merge::next_query`].
+    // RENAME: add_round
     pub(super) fn add(&mut self, groups: Vec<GroupHits>) {
         let limit = self.query.limit as usize;
         let previous_count = self.ranking.hits.len();
@@ -62,21 +64,17 @@ impl Merge {
             .cloned();
 
         let mut candidates = Vec::new();
-        let reserves = &mut self.ranking.reserves;
-        for GroupHits {
-            hits,
-            extra_hits: own_hits,
-        } in groups
-        {
+        let extra_candidates = &mut self.ranking.reserves;
+        for GroupHits { hits, extra_hits } in groups {
             candidates.extend(hits);
-            reserves.extend(own_hits);
+            extra_candidates.extend(extra_hits);
         }
 
         if self.query.collapse.is_none() {
-            // Candidates beyond the limit are kept in reserve, because they may be among one retriever's top hits.
-            let needs_reserves = self.query.retrievers.iter().any(|retriever| retriever.extra_hits > 0);
-            self.ranking.hits = plan::merge(candidates, if needs_reserves { usize::MAX } else { limit });
-            reserves.extend(self.ranking.hits.drain(limit.min(self.ranking.hits.len())..));
+            // Keep the hits beyond the limit as extra candidates, because they may be the top hits of one retriever.
+            let needs_extra_candidates = self.query.retrievers.iter().any(|retriever| retriever.extra_hits > 0);
+            self.ranking.hits = plan::merge(candidates, if needs_extra_candidates { usize::MAX } else { limit });
+            extra_candidates.extend(self.ranking.hits.drain(limit.min(self.ranking.hits.len())..));
         } else {
             candidates.retain(|hit| cutoff.as_ref().is_none_or(|cutoff| by_rank(hit, cutoff).is_le()));
             for hit in plan::merge(candidates, usize::MAX) {
@@ -88,7 +86,7 @@ impl Merge {
         self.is_complete = cutoff.is_none() || hit_count == limit || hit_count == previous_count;
     }
 
-    /// Accepts `hit` unless the ranking or one of the hit's group values is full.
+    /// Accepts `hit`, unless the ranking is full or one of the hit's `group_by` values already has enough hits.
     fn try_accept(&mut self, hit: GroupHit) {
         if self.ranking.hits.len() < self.query.limit as usize && self.collapser.try_admit(&hit.collapsed_by) {
             // Exclude the hit by ID, because its attribute may change before the next round.

@@ -12,6 +12,7 @@ use crate::validate;
 
 /// The validated options of a search, batch search or recommendation.
 #[derive(Debug, Clone, Copy)]
+// RENAME: SearchOptions
 pub(crate) struct Options<'a> {
     /// When the coordinator started to handle the request.
     pub(super) started: Instant,
@@ -24,7 +25,7 @@ pub(crate) struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    /// Validates the request fields with the same names.
+    /// Validates the options. Each argument is the value of the request field of that name.
     ///
     /// # Errors
     /// Fails if there are too many attribute names, or if one is invalid.

@@ -17,7 +17,7 @@ use crate::router::GroupReader;
 #[derive(Debug, Clone)]
 pub(super) struct PageHit {
     pub(super) hit: pb::Hit,
-    /// See `GroupHit.collapsed_by`.
+    /// In a grouped search, the fingerprints of the hit's values of the grouping attribute.
     pub(super) collapsed_by: Bytes,
     /// The encoded attributes and fields, which are only decoded if the hit fits on the page.
     pub(super) values: Values,
@@ -29,14 +29,17 @@ pub(crate) struct PlanResult {
     pub(super) hits: Vec<PageHit>,
     /// Whether there are `k` hits, so that another page may follow.
     pub(super) is_full: bool,
-    /// See [`super::Plan::rejection`].
+    /// Set if no model could encode the query, and keyword search found nothing either. The search fails with this
+    /// error.
+    // RENAME: encoding_error
     pub(crate) rejection: Option<ApiError>,
     /// The response, without its hits and page token.
     pub(super) response: pb::SearchResponse,
 }
 
 impl PlanResult {
-    /// Builds the page at `token` from the hits that fit into `remaining_bytes`, and subtracts their size from it.
+    /// Builds a page from the hits that fit into `remaining_bytes`, and subtracts their size from it. `token` is the
+    /// position at which the page starts.
     pub(crate) async fn into_page(
         self,
         reader: GroupReader<'_>,
@@ -47,10 +50,10 @@ impl PlanResult {
         let Self {
             mut hits,
             is_full,
-            rejection,
+            rejection: encoding_error,
             response,
         } = self;
-        if let Some(error) = rejection {
+        if let Some(error) = encoding_error {
             return Err(error);
         }
 

@@ -30,12 +30,16 @@ pub(crate) struct Plan {
     pub(super) parsed_query: Option<ParsedQuery>,
     /// Why no model could encode the query text. The search fails with this error unless keyword search finds
     /// something.
+    // RENAME: encoding_error
     pub(super) rejection: Option<ApiError>,
     /// The timings of the target that took longest to encode.
     pub(super) timings: SearchTimings,
 }
 
 impl Plan {
+    /// A placeholder for `query.limit`, which the executor sets for each retrieval.
+    pub(super) const UNSET_LIMIT: usize = 0;
+
     /// The number of hits that the first stage needs.
     pub(super) fn depth(&self) -> usize {
         self.stages
@@ -59,14 +63,14 @@ impl Plan {
         }
     }
 
-    /// Returns each signal of the fusion, with the k-NN retriever of its vector field.
+    /// Returns each signal (a weighted term of the fused score), with the k-NN retriever of its vector field.
     pub(crate) fn vector_signals(&self) -> impl Iterator<Item = (&Signal, &Knn)> {
         let signals = self.query.fusion.iter().flat_map(|fusion| &fusion.signals);
         signals.filter_map(|signal| Some((signal, self.knn(signal.inputs.first()?.retriever)?)))
     }
 
-    /// Returns what a kept copy needs, apart from passing the filter, so that this plan finds it in place of a hidden
-    /// image.
+    /// Returns the conditions, other than the filter, under which this plan can find an image: its keywords and vector
+    /// fields. A hidden duplicate is only dropped if the copy that was kept in its place meets these conditions.
     pub(super) fn kept_copy_requirements(&self) -> GetKeptCopiesRequest {
         GetKeptCopiesRequest {
             words: keywords::from_plan(self).cloned(),
@@ -137,11 +141,11 @@ impl StageContext<'_> {
     /// Fails if a group fails and the search does not allow partial results.
     pub(super) async fn fan_out<R: ScatterRequest>(&mut self, request: &R) -> Result<Vec<R::Response>, ApiError> {
         let context = self.options.fan_out_context(self.reader.context);
-        let groups = GroupReader {
+        let reader = GroupReader {
             context: &context,
             ..self.reader
         };
-        let results = groups.scatter(request, self.options.allow_partial).await?;
+        let results = reader.scatter(request, self.options.allow_partial).await?;
         self.report.record(results)
     }
 }
@@ -153,9 +157,11 @@ pub(super) struct Ranking {
     pub(super) hits: Vec<GroupHit>,
     /// Whether the retrieval reached its limit, so that more images may match.
     pub(super) reached_limit: bool,
-    /// Extra candidates that a stage may promote to hits. See `Retriever.own_hits`.
+    /// Extra candidates that a stage may promote to hits. See `Retriever.extra_hits`.
+    // RENAME: extra_candidates
     pub(super) reserves: Vec<GroupHit>,
     /// The IDs of the hits that passed geometric verification.
+    // RENAME: verified_ids
     pub(super) verified: HashSet<String>,
     /// See `SearchTimings.rerank`.
     pub(super) rerank_time: Option<Duration>,
@@ -163,6 +169,7 @@ pub(super) struct Ranking {
 
 impl Ranking {
     /// Returns the IDs of the first `limit` hits.
+    // RENAME: top_ids
     pub(super) fn ids(&self, limit: usize) -> Vec<String> {
         self.hits.iter().take(limit).map(|hit| hit.id.clone()).collect()
     }

@@ -48,7 +48,7 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     Ok(plan)
 }
 
-/// Builds a plan for semantic search only, without date parsing, keyword search or lookups of kept copies.
+/// Builds a plan for semantic search only, without date parsing, keyword search or lookups of hidden duplicates.
 /// Subscriptions use it, because a stored query must not depend on the collection's current contents.
 pub(crate) async fn plan_semantic_only(
     reader: GroupReader<'_>,
@@ -56,7 +56,9 @@ pub(crate) async fn plan_semantic_only(
     query: &pb::Query,
 ) -> Result<Plan, ApiError> {
     let targets = validate::targets(path, query, &reader.context.coordinator.limits)?;
-    build_plan(reader, path, query, targets, None, 0.0).await
+    let date_filter = None;
+    let text_weight = 0.0;
+    build_plan(reader, path, query, targets, date_filter, text_weight).await
 }
 
 /// Builds the plan for validated `targets`, which may only be empty if a `date_filter` was parsed from the query text.
@@ -89,7 +91,7 @@ async fn build_plan(
         let date_query = GroupQuery {
             filter,
             collapse,
-            ..plan::single(plan::condition(date_filter.clone()), 0)
+            ..plan::single(plan::condition(date_filter.clone()), Plan::UNSET_LIMIT)
         };
         return Ok(Plan {
             query: date_query,
@@ -100,7 +102,8 @@ async fn build_plan(
         });
     }
 
-    // Regions do not improve text queries, and text scores are calibrated on whole images.
+    // Text is only compared with whole images. Region embeddings do not improve text queries, and text scores are
+    // calibrated on whole images.
     let with_regions = !query.without_regions
         && targets
             .iter()
@@ -140,10 +143,8 @@ async fn build_plan(
         ..plan.query
     };
 
-    let has_box = targets.iter().any(|target| target.crop.is_some());
-    let verify = encodings
-        .first()
-        .and_then(|_| Verify::new(&mut plan.query, &encodings, with_regions, has_box));
+    let is_crop = targets.iter().any(|target| target.crop.is_some());
+    let verify = Verify::new(&mut plan.query, &encodings, with_regions, is_crop);
     let threshold = Threshold::new(min_score, min_relevance, plan.scale).ok_or_else(|| {
         ApiError::bad_field(
             Reason::NotCalibrated,
@@ -151,7 +152,8 @@ async fn build_plan(
             "cannot be used: the model is not calibrated for such a query",
         )
     })?;
-    let diversify = Diversify::new(encodings.first().map_or(fields[0].0, |first| first.field), k, diversity);
+    let primary_field = encodings.first().map_or(fields[0].0, |encoding| encoding.field);
+    let diversify = Diversify::new(primary_field, k, diversity);
     let stages = [
         drop_hidden,
         verify.map(boxed),
@@ -191,17 +193,17 @@ fn hybrid_plan<'a>(
 
     let encodings = match encodings {
         Ok(encodings) => encodings,
-        Err(rejection) => {
+        Err(error) => {
             let is_text_only = targets
                 .iter()
                 .all(|target| matches!(target.input, Target::Text(_)) && target.weight > 0.0);
             let Some(keyword_query) =
-                keyword_query.filter(|_| is_text_only && TEXT_UNSUPPORTED_REASONS.contains(&rejection.reason))
+                keyword_query.filter(|_| is_text_only && TEXT_UNSUPPORTED_REASONS.contains(&error.reason))
             else {
-                return Err(rejection);
+                return Err(error);
             };
             let plan = Plan {
-                rejection: Some(rejection),
+                rejection: Some(error),
                 ..keyword_query.into_plan()
             };
             return Ok((plan, Vec::new()));
@@ -272,7 +274,7 @@ async fn encode<'a>(
     let pending: Vec<_> = encoders.iter().map(|encoder| encoder.encode(path, targets)).collect();
     let mut encodings = join_all(pending).await;
 
-    // If any model understands the query, skip those that know none of its words or have no text encoder.
+    // If any model understands the query, skip the models that know none of its words or have no text encoder.
     if encodings.iter().flatten().any(|encoding| !encoding.is_unknown()) {
         encodings.retain(|result| match result {
             Ok(encoding) => !encoding.is_unknown(),

@@ -1,5 +1,5 @@
-//! Finds a date and a negation in the text of a query. Embedding models ignore both. The result depends only on the
-//! text.
+//! Finds a date ("in 2019") and a negation ("without a hat") in the text of a query, because embedding models
+//! understand neither. Parsing depends only on the text, not on the collection or the current time.
 
 mod period;
 
@@ -13,7 +13,7 @@ use crate::validate::QueryTarget;
 const NEGATIONS: [&str; 4] = ["without", "no", "not", "except"];
 /// Words that end a negated phrase.
 const PHRASE_BOUNDARIES: [&str; 8] = ["and", "but", "with", "in", "on", "at", "from", "near"];
-/// Words that carry no meaning if the rest of the query is a date, as in "my photos from 2019".
+/// Words that are dropped if the query has nothing else except a date, as in "my photos from 2019".
 const FILLER_WORDS: [&str; 12] = [
     "all", "my", "our", "the", "taken", "photo", "photos", "picture", "pictures", "pics", "image", "images",
 ];
@@ -59,10 +59,10 @@ pub(super) fn parse_targets(
     let Some((position, parsed_query)) = targets.iter().enumerate().find_map(parse_target) else {
         return (None, None);
     };
-    let Some(filter) = parse(&parsed_query.filter)
-        .ok()
-        .filter(|_| !parsed_query.filter.is_empty())
-    else {
+    if parsed_query.filter.is_empty() {
+        return (Some(parsed_query), None);
+    }
+    let Ok(filter) = parse(&parsed_query.filter) else {
         return (Some(parsed_query), None);
     };
 
@@ -74,13 +74,15 @@ pub(super) fn parse_targets(
     (Some(parsed_query), Some(filter))
 }
 
-/// Returns the date as keywords to match in file names and OCR text. Keyword order is ignored, so this returns `None`
-/// for a query that is only a numeric month: "2019-07" would also match "2019-03-07".
+/// Returns the date without its preposition, as keywords to match in file names and OCR text.
+///
+/// Returns `None` if the whole query is a numeric month. Keywords match in any position, so "2019-07" would also match
+/// "2019-03-07".
 pub(super) fn date_keywords(ParsedQuery { date, text, .. }: &ParsedQuery) -> Option<&str> {
-    let rest = date
+    let split_at_preposition = date
         .split_once(' ')
         .filter(|(first, _)| RANGE_PREPOSITIONS.contains(&first.to_lowercase().as_str()));
-    let date = rest.map_or(date.as_str(), |(_, rest)| rest);
+    let date = split_at_preposition.map_or(date.as_str(), |(_, rest)| rest);
     let is_numeric_month = date.len() == "2019-07".len() && !date.contains(char::is_alphabetic);
     (!is_numeric_month || !text.is_empty()).then_some(date)
 }
@@ -153,10 +155,10 @@ fn negated_phrase(words: &[Word<'_>]) -> String {
         .iter()
         .position(|word| NEGATIONS.contains(&word.normalize().as_str()));
     let rest = start.map_or(&[][..], |index| &words[index + 1..]);
-    let ends_before = |index: &usize| {
+    let starts_next_phrase = |index: &usize| {
         PHRASE_BOUNDARIES.contains(&rest[*index].normalize().as_str()) || rest[index - 1].text.ends_with([',', ';'])
     };
-    let end = (1..rest.len()).find(ends_before).unwrap_or(rest.len());
+    let end = (1..rest.len()).find(starts_next_phrase).unwrap_or(rest.len());
     join_words(&rest[..end])
 }
 

@@ -1,4 +1,5 @@
-//! Recommends images: clusters the liked images into interests, searches for each interest, and interleaves the hits.
+//! Recommends images based on the images that a user has liked and disliked. The likes are clustered, and each cluster
+//! is called an interest. There is one search for each interest, and the hits of these searches are interleaved.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -62,6 +63,7 @@ pub(crate) async fn recommend(
     let token = PageToken::first_page(&request.collection, reader.collection, &token_query)
         .resume(&request.page_token, &reader.context.coordinator.limits)?;
 
+    // A hidden duplicate is only left out if the copy that was kept in its place has an embedding in this field.
     let kept_copy_requirements = GetKeptCopiesRequest {
         field_ids: vec![field.id],
         ..Default::default()
@@ -82,8 +84,8 @@ pub(crate) async fn recommend(
             filter: filter.clone(),
             collapse: request.collapse_duplicates.then(collapse_by_duplicate_group),
             excluded_ids: request.likes.iter().chain(&request.dislikes).cloned().collect(),
-            previous_pages: token.shown.clone(),
-            ..plan::single(plan::knn(field.id, to_bytes(&embedding)), 0)
+            previous_pages: token.previous_pages.clone(),
+            ..plan::single(plan::knn(field.id, to_bytes(&embedding)), Plan::UNSET_LIMIT)
         };
         // Interests may have hits in common, so each one retrieves at least `k` hits.
         let (k, stage) = match Diversify::new(field, k, diversity) {
@@ -95,7 +97,8 @@ pub(crate) async fn recommend(
                 }),
             ),
         };
-        let drop_hidden = DropHidden::new(false, filter.as_ref()).map(boxed);
+        let include_hidden = false;
+        let drop_hidden = DropHidden::new(include_hidden, filter.as_ref()).map(boxed);
         Plan {
             query,
             k,
@@ -196,7 +199,8 @@ fn build_interests(
 ) -> (Vec<Interest>, Vec<InterestQuery>) {
     let scale = calibration.images;
     let dimension = likes.embeddings[0].len();
-    // This is stricter than the match threshold: two kinds of fruit match each other, but are separate interests.
+    // Likes are merged if their similarity is three quarters of the way from the match threshold to 1. The match
+    // threshold itself would be too low: two kinds of fruit match each other, but are separate interests.
     let merge_threshold = scale.map(|scale| 1.0 - (1.0 - scale.match_threshold) / 4.0);
     let interests = omma_learn::cluster_interests(&likes.embeddings, MAX_INTERESTS.min(k), merge_threshold);
 
@@ -207,7 +211,8 @@ fn build_interests(
             is_text: false,
         })
     };
-    // Each dislike applies to the interest of its nearest like, and is ignored if it resembles none.
+    // Each dislike applies to the interest of its nearest like. It is ignored unless their similarity is closer to the
+    // match threshold than to the score of unrelated images.
     let is_related =
         |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.match_threshold);
     let nearest_like =
@@ -238,7 +243,8 @@ fn build_interests(
 /// Picks up to `k` distinct hits, alternating between the interests according to their number of likes.
 fn interleave_hits(interests: &[Interest], hits_by_interest: Vec<Vec<PageHit>>, k: usize) -> Vec<(&Interest, PageHit)> {
     let mut seen_ids = HashSet::new();
-    let mut collapser = Collapser::new(1);
+    let max_hits_per_duplicate_group = 1;
+    let mut collapser = Collapser::new(max_hits_per_duplicate_group);
     let weights: Vec<usize> = interests.iter().map(|interest| interest.likes.len()).collect();
     let mut queues: Vec<_> = hits_by_interest.into_iter().map(Vec::into_iter).collect();
     let mut hits = Vec::new();
@@ -257,7 +263,7 @@ fn interleave_hits(interests: &[Interest], hits_by_interest: Vec<Vec<PageHit>>, 
     hits
 }
 
-/// Sets the `seed_id` of each hit to the most similar like of its interest.
+/// Sets the `seed_id` of each hit to the liked image that is most similar to it, among the likes in its interest.
 async fn add_seed_ids(
     reader: GroupReader<'_>,
     field: FieldView<'_>,

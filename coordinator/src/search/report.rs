@@ -1,4 +1,4 @@
-//! Tracks the shard groups' part in a search: their failures, their missing field values and their latency.
+//! Collects statistics about the shard groups during a search: failures, missing field values and latency.
 
 use std::time::Duration;
 
@@ -12,9 +12,10 @@ use crate::reads::missing::MissingCounts;
 use crate::router::GroupResults;
 use crate::scatter::coverage::{check_coverage, coverage};
 
-/// Every fan-out of a search passes its results through one report, so a group that fails in any round appears in the
-/// coverage.
+/// The combined outcome of all rounds of requests that one search sends to the shard groups. A group that fails in any
+/// round is reported in the response's `coverage`.
 #[derive(Debug, Clone, Default)]
+// RENAME: FanOutReport
 pub(super) struct Report {
     allow_partial: bool,
     /// The largest number of groups that one round has queried.
@@ -67,7 +68,7 @@ impl Report {
     /// queries.
     ///
     /// # Errors
-    /// Fails like [`Report::record`]. A response with the wrong number of results counts as a failure.
+    /// Fails like [`Self::record`]. A response with the wrong number of results counts as a failure.
     pub(super) fn record_hits(
         &mut self,
         mut results: GroupResults<SearchGroupResponse>,
@@ -92,6 +93,7 @@ impl Report {
     }
 
     /// Whether every group has responded in every round.
+    // RENAME: all_groups_responded
     pub(super) fn is_complete(&self) -> bool {
         self.failures.is_empty()
     }

@@ -19,14 +19,14 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
     let vector_fields: BTreeMap<u32, FieldView> = (0..plan.query.retrievers.len() as u32)
         .filter_map(|position| Some((position, schema.get(plan.knn(position)?.field_id)?)))
         .collect();
-    let compared_fields = plan.vector_signals().filter_map(|(_, knn)| schema.get(knn.field_id));
+    let searched_fields = plan.vector_signals().filter_map(|(_, knn)| schema.get(knn.field_id));
 
     let response = pb::SearchResponse {
         coverage: Some(report.coverage()),
         timings: Some(timings(plan, &ranking, report, options)),
         unknown_words: keywords::unmatched_unknown_words(plan, &ranking.hits),
         parsed_query: plan.parsed_query.clone(),
-        fields: compared_fields.map(|field| field.name.clone()).collect(),
+        fields: searched_fields.map(|field| field.name.clone()).collect(),
         missing_counts: report
             .missing_counts
             .by_name(&fields_used(schema, plan, &vector_fields)),
@@ -35,7 +35,7 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
 
     let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
     let found_nothing = ranking.hits.is_empty() && plan.query.previous_pages.is_none();
-    let rejection = plan.rejection.clone().filter(|_| found_nothing);
+    let encoding_error = plan.rejection.clone().filter(|_| found_nothing);
     let to_page_hit = |hit: GroupHit| {
         let is_verified = ranking.verified.contains(&hit.id);
         page_hit(plan, &vector_fields, hit, is_verified)
@@ -43,7 +43,7 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
     PlanResult {
         hits: ranking.hits.into_iter().map(to_page_hit).collect(),
         is_full,
-        rejection,
+        rejection: encoding_error,
         response,
     }
 }
@@ -63,7 +63,8 @@ fn fields_used<'a>(
     fields
 }
 
-/// `vector_fields` has the field of each k-NN retriever, by its position in the plan.
+/// Converts an internal hit for the response. `vector_fields` maps each k-NN retriever's position in the plan to its
+/// field.
 fn page_hit(plan: &Plan, vector_fields: &BTreeMap<u32, FieldView>, hit: GroupHit, is_verified: bool) -> PageHit {
     let relevance = plan
         .scale
@@ -107,6 +108,7 @@ fn timings(plan: &Plan, ranking: &Ranking, report: &Report, options: Options) ->
 
 /// For each filtered plan whose first page is empty, adds hints about misspelled or mistyped attributes to its
 /// response.
+// RENAME: add_hints_to_empty_results
 pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], results: &mut [PlanResult]) {
     let mut empty_results = Vec::new();
     for (plan, result) in plans.iter().zip(results) {
@@ -121,8 +123,9 @@ pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], resul
     let hints = unknown_attributes::hints(reader, &filters).await;
 
     for (filter, response) in empty_results {
-        let mut required_attributes = filter::attributes(filter, false);
-        // A parsed date adds conditions on all text attributes, which the caller did not name.
+        let mut required_attributes = filter::required_attributes(filter);
+        // A date in the query text adds conditions on all keyword-searchable attributes. The client did not write these
+        // conditions, so it gets no hints about them.
         if response
             .parsed_query
             .as_ref()

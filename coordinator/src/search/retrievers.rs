@@ -1,7 +1,8 @@
 //! Builds the vector retrievers of a query, and the fusion of their scores.
 //!
-//! Different models have different score ranges, so each score is divided by the span of its scale, as in
-//! [`super::combine`].
+//! The fused score is a weighted sum with one term, called a signal, for each vector field. Different models have
+//! different score ranges, so each score is divided by the span of its model's scale: the match threshold minus the
+//! typical score of unrelated images.
 
 use bytes::Bytes;
 use omma_common::plan::{self, fusion};
@@ -32,7 +33,7 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
     if embeddings.is_empty()
         && let Some(colors) = &boost
     {
-        let query = plan::single(plan::condition(colors.clone()), 0);
+        let query = plan::single(plan::condition(colors.clone()), Plan::UNSET_LIMIT);
         let scale = encodings.iter().find_map(|encoding| encoding.scale);
         return Plan {
             query,

@@ -18,9 +18,10 @@ use crate::cluster_map::Collection;
 use crate::config::Limits;
 use crate::validate;
 
-/// The maximum pagination depth, as a multiple of `--max-k`. A page costs as much as one search for all hits up to it.
+/// The maximum pagination depth, as a multiple of `--max-k`. Deep pages are expensive: page n costs as much as one
+/// search for the hits of all n pages.
 const MAX_PAGES: usize = 10;
-/// The maximum number of group values in the token of a grouped search.
+/// The maximum number of `group_by` values in the token of a grouped search.
 const MAX_GROUP_VALUES: usize = 20_000;
 const MAX_TOKEN_BYTES: usize = 256 << 10;
 /// Only this prefix of a query image is hashed, which is enough to detect that a different one was sent by mistake.
@@ -35,9 +36,9 @@ pub(crate) struct PageToken {
     /// A fingerprint of the request fields that must be the same for all pages.
     #[prost(bytes, tag = 2)]
     request_hash: Vec<u8>,
-    /// The hits of earlier pages. `None` for the first page, or if there were too many group values.
+    /// The hits of earlier pages. `None` for the first page, or if [`MAX_GROUP_VALUES`] was exceeded.
     #[prost(message, optional, tag = 3)]
-    pub(crate) shown: Option<PreviousPages>,
+    pub(crate) previous_pages: Option<PreviousPages>,
 }
 
 impl PageToken {
@@ -78,7 +79,7 @@ impl PageToken {
         Self {
             collection_uid: collection.entry.uid,
             request_hash: fingerprint(request.encode_to_vec()).into(),
-            shown: None,
+            previous_pages: None,
         }
     }
 
@@ -100,9 +101,9 @@ impl PageToken {
 
         let max_hits = MAX_PAGES * limits.max_k;
         if token
-            .shown
+            .previous_pages
             .as_ref()
-            .is_none_or(|shown| unpack(&shown.ids).len() >= max_hits)
+            .is_none_or(|previous_pages| unpack(&previous_pages.ids).len() >= max_hits)
         {
             let problem = format!(
                 "leads beyond the first {max_hits} hits, or {MAX_GROUP_VALUES} values of grouped hits: \
@@ -116,7 +117,7 @@ impl PageToken {
     /// Returns the encoded token of the page after `hits`. At the pagination limit, it returns a token that will be
     /// rejected, because an empty one would wrongly signal the end of the results.
     pub(super) fn next_token(self, hits: &[PageHit]) -> String {
-        let PreviousPages { ids, values } = self.shown.unwrap_or_default();
+        let PreviousPages { ids, values } = self.previous_pages.unwrap_or_default();
         let mut ids = Vec::from(ids);
         let mut values = Vec::from(values);
         for PageHit { hit, collapsed_by, .. } in hits {
@@ -124,11 +125,11 @@ impl PageToken {
             values.extend(collapsed_by);
         }
 
-        let shown = (unpack(&values).len() <= MAX_GROUP_VALUES).then(|| PreviousPages {
+        let previous_pages = (unpack(&values).len() <= MAX_GROUP_VALUES).then(|| PreviousPages {
             ids: ids.into(),
             values: values.into(),
         });
-        URL_SAFE_NO_PAD.encode(Self { shown, ..self }.encode_to_vec())
+        URL_SAFE_NO_PAD.encode(Self { previous_pages, ..self }.encode_to_vec())
     }
 }
 
@@ -144,7 +145,7 @@ mod tests {
         let first = PageToken {
             collection_uid: 7,
             request_hash: vec![1],
-            shown: None,
+            previous_pages: None,
         };
         let limits = Limits::default();
         for (values, pages) in [(0, 10), (2, 10), (5, 5), (30, 1)] {

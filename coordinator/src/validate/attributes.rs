@@ -1,4 +1,4 @@
-//! Validates attributes.
+//! Validates attributes. `path` is their location in the request.
 
 use std::collections::BTreeMap;
 
@@ -16,23 +16,23 @@ use crate::config::Limits;
 
 /// Checks the attributes that a client sets in an upsert or an update.
 pub(super) fn check_user_attributes(
-    field: &str,
+    path: &str,
     attributes: &BTreeMap<String, AttributeValue>,
     collection: &Collection,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    check_attributes(field, attributes, limits)?;
-    check_list_strings(field, attributes, limits)?;
-    check_name_lengths(field, attributes)?;
-    check_reserved_names(field, attributes, collection.schema())?;
-    check_expiry_time(field, attributes, &collection.entry.expiry_attribute)
+    check_attributes(path, attributes, limits)?;
+    check_list_strings(path, attributes, limits)?;
+    check_name_lengths(path, attributes)?;
+    check_reserved_names(path, attributes, collection.schema())?;
+    check_expiry_time(path, attributes, &collection.entry.expiry_attribute)
 }
 
 /// Rejects a value of the expiry attribute that is not a timestamp, because the image would never expire.
 ///
 /// Restores are exempt: a backup must be restorable whatever it contains.
 fn check_expiry_time(
-    field: &str,
+    path: &str,
     attributes: &BTreeMap<String, AttributeValue>,
     expiry_attribute: &str,
 ) -> Result<(), ApiError> {
@@ -49,17 +49,17 @@ fn check_expiry_time(
          send {{\"time\": \"2030-01-31T12:00:00Z\"}} in JSON, \
          2030-01-31T12:00:00Z on the command line, timestamp_value in gRPC, or a datetime or Date in a client library"
     );
-    Err(ApiError::field(format!("{field}[{expiry_attribute:?}]"), problem))
+    Err(ApiError::field(format!("{path}[{expiry_attribute:?}]"), problem))
 }
 
 /// Checks the number, total size, names and values of attributes. This also applies to images from a backup.
 pub(super) fn check_attributes(
-    field: &str,
+    path: &str,
     attributes: &BTreeMap<String, AttributeValue>,
     limits: &Limits,
 ) -> Result<(), ApiError> {
     at_most(
-        field,
+        path,
         ["has", "entries"],
         attributes.len(),
         "max-attributes",
@@ -67,7 +67,7 @@ pub(super) fn check_attributes(
     )?;
     let bytes = byte_count(attributes);
     at_most(
-        field,
+        path,
         ["is", "bytes long"],
         bytes,
         "max-attribute-bytes",
@@ -78,20 +78,17 @@ pub(super) fn check_attributes(
         // `check_name_lengths` checks the length.
         if name.is_empty() || name.contains(char::is_control) {
             let problem = format!("has the name {name:?}; names must not be empty or contain control characters");
-            return Err(ApiError::field(field, problem));
+            return Err(ApiError::field(path, problem));
         }
-        check_value(value).map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))?;
+        check_value(value).map_err(|problem| ApiError::field(format!("{path}[{name:?}]"), problem))?;
     }
     Ok(())
 }
 
 /// Checks the file metadata of an image.
-pub(super) fn check_file_attributes(
-    field: &str,
-    attributes: &BTreeMap<String, AttributeValue>,
-) -> Result<(), ApiError> {
+pub(super) fn check_file_attributes(path: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
     at_most(
-        field,
+        path,
         ["has", "entries"],
         attributes.len(),
         "file attributes",
@@ -99,7 +96,7 @@ pub(super) fn check_file_attributes(
     )?;
     let bytes = byte_count(attributes);
     at_most(
-        field,
+        path,
         ["is", "bytes long"],
         bytes,
         "file attribute bytes",
@@ -107,8 +104,7 @@ pub(super) fn check_file_attributes(
     )?;
 
     for (name, value) in attributes {
-        file_attributes::check(name, value)
-            .map_err(|problem| ApiError::field(format!("{field}[{name:?}]"), problem))?;
+        file_attributes::check(name, value).map_err(|problem| ApiError::field(format!("{path}[{name:?}]"), problem))?;
     }
     Ok(())
 }
@@ -116,13 +112,13 @@ pub(super) fn check_file_attributes(
 /// Checks the number of strings in all lists of a new image. Images from a backup are exempt, because they may be older
 /// than this limit.
 pub(super) fn check_list_strings(
-    field: &str,
+    path: &str,
     attributes: &BTreeMap<String, AttributeValue>,
     limits: &Limits,
 ) -> Result<(), ApiError> {
     let strings = list_string_count(attributes);
     at_most(
-        field,
+        path,
         ["has", "strings in its lists"],
         strings,
         "max-list-strings",
@@ -131,10 +127,10 @@ pub(super) fn check_list_strings(
 }
 
 /// Checks the length of attribute names. Images from a backup are exempt, because they may be older than this limit.
-pub(super) fn check_name_lengths(field: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
+pub(super) fn check_name_lengths(path: &str, attributes: &BTreeMap<String, AttributeValue>) -> Result<(), ApiError> {
     let max_length = attributes.keys().map(String::len).max().unwrap_or(0);
     at_most(
-        field,
+        path,
         ["has a name of", "bytes"],
         max_length,
         "attribute name bytes",

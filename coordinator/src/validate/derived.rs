@@ -1,5 +1,5 @@
-//! Validates new fields whose values are attributes computed from another field's embeddings: tags, maps, outlier
-//! scores and label checks.
+//! Validates new derived fields, whose values are attributes that are computed from the embeddings of an input field.
+//! A field's source says what is computed: tags, positions on a 2D map, outlier scores, or whether a label is wrong.
 //!
 //! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
@@ -17,6 +17,7 @@ use super::fields::check_settings_match_source;
 use super::{at_most, attribute_name, bytes_at_most, min_score, projection};
 
 /// Validates the settings in `requested` that apply to `field_source`, and copies them into `field`.
+// RENAME: apply_settings
 pub(super) fn complete(
     path: &str,
     requested: Field,
@@ -25,6 +26,7 @@ pub(super) fn complete(
     schema: Schema,
 ) -> Result<Field, ApiError> {
     field.input = resolve_input(path, &requested, schema)?.name.clone();
+    // A value that depends on an image's nearest neighbors can only be computed by a background job.
     field.background = field_source.has_neighbors;
     if field_source.has_labels {
         attribute_name(
@@ -41,12 +43,12 @@ pub(super) fn complete(
             min_score(&format!("{path}tags.min_score"), tags.min_score)?;
             tags.min_score = Some(tags.min_score());
             field.tags = Some(tags);
-            complete_weights(&format!("{path}tags.embeddings"), &mut field, schema)?;
+            validate_weights(&format!("{path}tags.embeddings"), &mut field, schema)?;
         }
         source::MAP => {
             weights_input(path, &requested, schema)?;
             field.map = requested.map;
-            complete_weights(&format!("{path}map.layout"), &mut field, schema)?;
+            validate_weights(&format!("{path}map.layout"), &mut field, schema)?;
         }
         _ => {}
     }
@@ -54,7 +56,7 @@ pub(super) fn complete(
 }
 
 /// Checks the weights of a tags or map field, and sets their digest and size.
-fn complete_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Result<(), ApiError> {
+fn validate_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Result<(), ApiError> {
     let float_count = field
         .weights()
         .map_or(0, |weights| weights.data.len() / size_of::<f32>());
@@ -77,7 +79,8 @@ fn complete_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Re
     Ok(())
 }
 
-/// Returns the input field that the request names, or else the base of the collection's default field.
+/// Returns the input field that the request names. The default is the collection's default field or, if that is a
+/// projection, the projection's input field.
 fn resolve_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
     let name = match schema.default_field() {
         Some(default) if requested.input.is_empty() => &default.base().settings().name,
@@ -86,7 +89,7 @@ fn resolve_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Resul
     projection::input_field(path, name, schema)
 }
 
-/// Checks the number and the length of the class names and attribute names in a new field of any source.
+/// Checks the number and the length of the tag, cluster and attribute names in a new field, whatever its source is.
 pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiError> {
     let check_list = |name: &str, entries: &[String], max_entries, max_bytes| -> Result<(), ApiError> {
         let list_path = format!("{path}{name}");
@@ -128,7 +131,9 @@ pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiE
     )
 }
 
-/// Checks everything that must hold before the weights of a tags or map field are computed, and returns its input.
+/// Checks the settings of a tags or map field apart from its weights, which may not have been computed yet. Returns the
+/// input field.
+// RENAME: check_tags_or_map_settings
 pub(crate) fn weights_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
     check_name_sizes(path, requested)?;
     check_settings_match_source(path, requested, &requested.source)?;

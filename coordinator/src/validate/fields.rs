@@ -1,5 +1,8 @@
 //! Validates new fields, and fills in the defaults for what a request omits.
 //!
+//! A field's source says what produces its values: a model, the client (`supplied`), or a computation on another
+//! field, such as `regions` or `projection`.
+//!
 //! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
 use omma_common::error::{ApiError, Reason};
@@ -13,7 +16,7 @@ use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, Quantizati
 
 use super::{collection_name, derived, map_name_error, projection};
 
-/// The default name of a field with supplied embeddings.
+/// The default name of a field whose embeddings the client supplies.
 const DEFAULT_NAME: &str = "default";
 
 /// The state that a new field is validated against.
@@ -25,8 +28,8 @@ pub(crate) struct FieldContext<'a> {
     pub(crate) sources: &'a [FieldSource],
 }
 
-/// Validates a new field, and returns its complete definition without an ID. Its state is `READY`, unless the request
-/// says `BACKFILLING`, as a restore may.
+/// Validates a new field, and returns its complete definition without an ID. The field's state is `READY`, unless the
+/// request sets `BACKFILLING`. A restore does that for a field that was still being backfilled during the backup.
 pub(crate) fn new_field(path: &str, requested: Field, context: FieldContext) -> Result<Field, ApiError> {
     let schema = Schema::from(context.collection);
     check_syntax(path, &requested)?;
@@ -131,7 +134,7 @@ fn check_nothing_is_ignored(path: &str, requested: &Field, field: FieldView) -> 
     check_settings_match_source(path, requested, &field.source)
 }
 
-/// Rejects the settings messages of other sources. Each message is named after its source.
+/// Rejects settings that belong to a different source. For example, `Field.tags` requires the source `tags`.
 pub(super) fn check_settings_match_source(path: &str, requested: &Field, source: &str) -> Result<(), ApiError> {
     let settings = [
         ("projection", requested.projection.is_some()),
@@ -184,9 +187,14 @@ fn vector_field(path: &str, requested: Field, models: &[Model]) -> Result<Field,
 
 /// Returns the model that the request names, or whose vector space it specifies.
 fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<Option<&'a Model>, ApiError> {
-    let field = |name: &str| format!("{path}{name}");
+    let child_path = |name: &str| format!("{path}{name}");
     let model = match (requested.model.as_str(), &requested.vector_space) {
-        ("", None) => return Err(ApiError::field(field("model"), "must be set, or else vector_space")),
+        ("", None) => {
+            return Err(ApiError::field(
+                child_path("model"),
+                "must be set, or else vector_space",
+            ));
+        }
         ("", Some(space)) => {
             let has_space = |model: &&Model| {
                 model
@@ -199,7 +207,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
         (name, _) => Some(models.iter().find(|model| model.name == name).ok_or_else(|| {
             let problem =
                 format!("is {name:?}, which the cluster does not have: upload it with `omma collection add-model`");
-            ApiError::bad_field(Reason::ModelNotFound, field("model"), problem)
+            ApiError::bad_field(Reason::ModelNotFound, child_path("model"), problem)
         })?),
     };
 
@@ -214,7 +222,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
             );
             return Err(ApiError::bad_field(
                 Reason::VectorSpaceMismatch,
-                field("vector_space.id"),
+                child_path("vector_space.id"),
                 problem,
             ));
         }
@@ -224,7 +232,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
                 requested_space.dimension, model_space.dimension
             );
             return Err(
-                ApiError::field(field("vector_space.dimension"), problem).with("expected", model_space.dimension)
+                ApiError::field(child_path("vector_space.dimension"), problem).with("expected", model_space.dimension)
             );
         }
     }
@@ -235,7 +243,8 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
 fn regions_field(path: &str, requested: Field, schema: Schema) -> Result<Field, ApiError> {
     let is_requested = |input: &FieldView| match requested.input.as_str() {
         "" => input.has_model() && (requested.model.is_empty() || input.model == requested.model),
-        // A supplied field only has regions after a restore without models, which specifies the vector space.
+        // Regions normally need a model. The exception is a backup that is restored without its models: the input
+        // field then has none, and the request specifies the vector space instead.
         name => input.name == name && (input.has_model() || requested.vector_space.is_some()),
     };
     let inputs = schema
@@ -258,7 +267,8 @@ fn regions_field(path: &str, requested: Field, schema: Schema) -> Result<Field, 
     })
 }
 
-/// Defines an OCR field. The model may only be missing in a restore without models, which specifies the field's kind.
+/// Defines an OCR field, which normally needs an OCR model. The exception is a backup that is restored without its
+/// models, in which case the request specifies the field's kind instead.
 fn ocr_field(path: &str, requested: Field, source: &FieldSource, ocr_model: Option<&Model>) -> Result<Field, ApiError> {
     if ocr_model.is_none() && !(requested.model.is_empty() && requested.kind == source.kind) {
         let problem = format!(
@@ -281,21 +291,22 @@ fn ocr_field(path: &str, requested: Field, source: &FieldSource, ocr_model: Opti
     })
 }
 
-/// Defines a field with a source from the shard nodes' registry. Its attribute names are not prefixed yet.
+/// Defines a field whose source is one of the `sources` that the shard nodes report. The caller must still prefix the
+/// field's attribute names with the field name.
 fn registry_field(path: &str, requested: Field, sources: &[FieldSource], schema: Schema) -> Result<Field, ApiError> {
     let field_source = sources
         .iter()
         .find(|field_source| field_source.name == requested.source)
         .ok_or_else(|| {
-            let others = sources
+            let registered_sources = sources
                 .iter()
                 .map(|field_source| format!("; {} ({})", field_source.name, field_source.description))
                 .collect::<String>();
-            let with_settings = [source::MODEL, source::SUPPLIED, source::REGIONS, source::PROJECTION].join("; ");
+            let built_in_sources = [source::MODEL, source::SUPPLIED, source::REGIONS, source::PROJECTION].join("; ");
             ApiError::field(
                 format!("{path}source"),
                 format!(
-                    "is {:?}; the available sources are: {with_settings}{others}",
+                    "is {:?}; the available sources are: {built_in_sources}{registered_sources}",
                     requested.source
                 ),
             )
@@ -325,11 +336,14 @@ fn default_name(field: &Field, schema: Schema) -> String {
         source::SUPPLIED => return DEFAULT_NAME.to_owned(),
         source::PROJECTION => return String::new(),
         other if schema.view(field).is_derived_attribute() => return other.to_owned(),
-        _ if let Some(same) = fields_with_model().find(|existing| existing.vector_space == field.vector_space) => {
-            return same.name.clone();
+        _ if let Some(equivalent) =
+            fields_with_model().find(|existing| existing.vector_space == field.vector_space) =>
+        {
+            return equivalent.name.clone();
         }
         source::REGIONS => "-regions",
         source::MODEL if fields_with_model().next().is_none() => "",
+        // A model can either embed the whole image, or crop it as its published preprocessing does.
         source::MODEL if has_views(schema.view(field).space_id()) => "-whole",
         source::MODEL => "-published",
         other => return other.to_owned(),
@@ -362,34 +376,35 @@ fn check_name(path: &str, field: FieldView, expiry_attribute: &str) -> Result<()
 }
 
 /// Checks the ID and the dimension of a vector space.
-pub(crate) fn vector_space(field: &str, space: &VectorSpace) -> Result<(), ApiError> {
+pub(crate) fn vector_space(path: &str, space: &VectorSpace) -> Result<(), ApiError> {
     map_name_error(
-        &format!("{field}.id"),
+        &format!("{path}.id"),
         "vector space id bytes",
         check_request_id(&space.id),
     )?;
     if space.id.is_empty() {
-        return Err(ApiError::field(format!("{field}.id"), InvalidName::Empty));
+        return Err(ApiError::field(format!("{path}.id"), InvalidName::Empty));
     }
     if !(1..=MAX_DIMENSION).contains(&space.dimension) {
         let problem = format!("is {}; 1 to {MAX_DIMENSION} are allowed", space.dimension);
-        return Err(ApiError::field(format!("{field}.dimension"), problem).with_limit("dimension", MAX_DIMENSION));
+        return Err(ApiError::field(format!("{path}.dimension"), problem).with_limit("dimension", MAX_DIMENSION));
     }
     Ok(())
 }
 
 /// Checks that this version knows the quantization.
-pub(crate) fn quantization(field: &str, value: i32) -> Result<(), ApiError> {
+pub(crate) fn quantization(path: &str, value: i32) -> Result<(), ApiError> {
     match Quantization::try_from(value) {
         Ok(_) => Ok(()),
         Err(_) => Err(ApiError::field(
-            field,
+            path,
             format!("is {value}, which this server does not know"),
         )),
     }
 }
 
 /// Checks that one of the `fields` has a model to embed the image or text at `path`.
+// RENAME: check_has_model
 pub(crate) fn encodable<'a>(path: &str, fields: impl Iterator<Item = FieldView<'a>> + Clone) -> Result<(), ApiError> {
     if fields.clone().any(FieldView::has_model) {
         return Ok(());

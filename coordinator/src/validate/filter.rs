@@ -20,24 +20,25 @@ use crate::validate;
 
 /// The maximum number of parameters of a filter expression.
 const MAX_PARAMETERS: usize = 1000;
-/// The maximum number of conditions on the hidden mark. Each needs a lookup, and grows by the keys that lack a kept
-/// copy.
+/// The maximum number of conditions that test whether an image is a hidden duplicate. Each such condition needs a
+/// lookup in all shard groups, and can make the filter much larger. See [`crate::reads::hidden`].
 const MAX_HIDDEN_CONDITIONS: usize = 2;
 
-/// Validates a filter, and parses the text expressions in it. `field` is its path in the request.
-pub(crate) fn validate(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+/// Validates a filter, and parses the text expressions in it. `path` is its location in the request.
+pub(crate) fn validate(path: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     FilterValidator {
-        root: field,
+        root: path,
         max_bytes: MAX_FILTER_BYTES,
         ..FilterValidator::default()
     }
     .run(filter)
 }
 
-/// Validates the filter of an update or deletion. Empty parts are rejected, because they could accidentally widen it.
-pub(crate) fn validate_for_write(field: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
+/// Validates the filter of an update or deletion. Empty lists and clauses are rejected, because they could make the
+/// filter match more images than intended.
+pub(crate) fn validate_for_write(path: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     FilterValidator {
-        root: field,
+        root: path,
         max_bytes: MAX_JOB_FILTER_BYTES,
         is_for_write: true,
         ..FilterValidator::default()
@@ -46,14 +47,16 @@ pub(crate) fn validate_for_write(field: &str, filter: Option<&Filter>) -> Result
 }
 
 /// Returns the leaf conditions of a filter, each with whether it is negated.
-pub(crate) fn leaves(filter: &Filter) -> Vec<(&Condition, bool)> {
+pub(crate) fn leaf_conditions(filter: &Filter) -> Vec<(&Condition, bool)> {
     match &filter.condition {
         None => Vec::new(),
-        Some(Condition::Not(part)) => leaves(part)
+        Some(Condition::Not(part)) => leaf_conditions(part)
             .into_iter()
             .map(|(leaf, negated)| (leaf, !negated))
             .collect(),
-        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => list.filters.iter().flat_map(leaves).collect(),
+        Some(Condition::AllOf(list) | Condition::AnyOf(list)) => {
+            list.filters.iter().flat_map(leaf_conditions).collect()
+        }
         Some(leaf) => vec![(leaf, false)],
     }
 }
@@ -65,12 +68,29 @@ pub(crate) fn list_value_count(filter: &Filter) -> usize {
         Condition::Ids(list) => list.ids.len(),
         _ => 0,
     };
-    leaves(filter).into_iter().map(length).sum()
+    leaf_conditions(filter).into_iter().map(length).sum()
 }
 
-/// Returns the attributes of the filter's negated conditions if `negated` is set, and otherwise those of its positive
-/// conditions. An image without an attribute only matches negated conditions on it.
-pub(crate) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
+/// Returns the attributes of the conditions that are not negated. An image needs the attribute to match such a
+/// condition.
+pub(crate) fn required_attributes(filter: &Filter) -> BTreeSet<String> {
+    attribute_names(
+        leaf_conditions(filter)
+            .into_iter()
+            .filter(|(_, is_negated)| !is_negated),
+    )
+}
+
+/// Returns the attributes of the negated conditions. An image that lacks the attribute matches such a condition.
+pub(crate) fn negated_attributes(filter: &Filter) -> BTreeSet<String> {
+    attribute_names(
+        leaf_conditions(filter)
+            .into_iter()
+            .filter(|(_, is_negated)| *is_negated),
+    )
+}
+
+fn attribute_names<'a>(conditions: impl Iterator<Item = (&'a Condition, bool)>) -> BTreeSet<String> {
     let name = |(leaf, _): (&Condition, bool)| match leaf {
         Condition::Equals(leaf) => Some(leaf.attribute.clone()),
         Condition::In(leaf) => Some(leaf.attribute.clone()),
@@ -82,29 +102,29 @@ pub(crate) fn attributes(filter: &Filter, negated: bool) -> BTreeSet<String> {
         Condition::Within(leaf) => Some(format!("{}.latitude", leaf.attribute)),
         Condition::Ids(_) | Condition::Text(_) | Condition::Not(_) | Condition::AllOf(_) | Condition::AnyOf(_) => None,
     };
-    leaves(filter)
-        .into_iter()
-        .filter(|(_, is_negated)| *is_negated == negated)
-        .filter_map(name)
-        .collect()
+    conditions.filter_map(name).collect()
 }
 
 /// Returns the first attribute in a filter, negated or not, that satisfies `predicate`.
 pub(crate) fn find_attribute(filter: &Filter, predicate: impl Fn(&str) -> bool) -> Option<String> {
-    [false, true]
+    required_attributes(filter)
         .into_iter()
-        .flat_map(|negated| attributes(filter, negated))
+        .chain(negated_attributes(filter))
         .find(|name| predicate(name))
 }
 
 /// Validates one filter. It keeps running totals, so that it fails early if expressions expand beyond the limits.
 #[derive(Default)]
 struct FilterValidator<'a> {
+    // RENAME: root_path
     root: &'a str,
     max_bytes: usize,
     is_for_write: bool,
+    // RENAME: condition_count
     conditions: usize,
+    // RENAME: value_count
     values: usize,
+    // RENAME: total_bytes
     bytes: usize,
 }
 
@@ -130,22 +150,23 @@ impl FilterValidator<'_> {
             .map_err(|error| error.with("actual", bytes))
     }
 
-    /// Validates a subtree of the filter. Returns `None` if it consists only of empty expressions.
-    fn visit(&mut self, field: &str, filter: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
+    /// Validates a subtree of the filter, whose root has a `depth` of 1. Returns `None` if the subtree consists only of
+    /// empty expressions.
+    fn visit(&mut self, path: &str, filter: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
         if depth > MAX_FILTER_DEPTH {
             let problem = format!("is deeper than {MAX_FILTER_DEPTH} levels");
-            return Err(ApiError::field(field, problem).with_limit("filter depth", MAX_FILTER_DEPTH));
+            return Err(ApiError::field(path, problem).with_limit("filter depth", MAX_FILTER_DEPTH));
         }
-        check_parameters(field, filter)?;
+        check_parameters(path, filter)?;
 
         let condition = filter
             .condition
             .as_ref()
-            .ok_or_else(|| ApiError::field(field, "has no condition"))?;
+            .ok_or_else(|| ApiError::field(path, "has no condition"))?;
         if let Condition::Text(text) = condition
             && !text.trim().is_empty()
         {
-            return self.visit_expression(field, text, filter, depth);
+            return self.visit_expression(path, text, filter, depth);
         }
 
         self.conditions += 1;
@@ -157,7 +178,7 @@ impl FilterValidator<'_> {
             MAX_FILTER_CONDITIONS,
         )?;
 
-        let child_path = |name: &str| format!("{field}.{name}");
+        let child_path = |name: &str| format!("{path}.{name}");
         let empty_error = |name: &str| {
             ApiError::field(
                 child_path(name),
@@ -165,7 +186,8 @@ impl FilterValidator<'_> {
             )
         };
         match condition {
-            Condition::Text(_) => return self.check_not_empty(field, depth == 1).map(|()| None),
+            // The text is empty. In a write, that is only allowed for the whole filter.
+            Condition::Text(_) => return self.check_not_empty(path, depth == 1).map(|()| None),
             Condition::AllOf(list) => {
                 let parts: Vec<_> = self
                     .visit_all(&child_path("all_of"), &list.filters, depth)?
@@ -191,12 +213,12 @@ impl FilterValidator<'_> {
             }
             Condition::In(leaf) => {
                 check_attribute(&child_path("in"), &leaf.attribute)?;
-                self.check_list(&child_path("in.values"), &leaf.values, |field, value| {
-                    check_value(field, Some(value))
+                self.check_list(&child_path("in.values"), &leaf.values, |path, value| {
+                    check_value(path, Some(value))
                 })?;
             }
-            Condition::Ids(leaf) => self.check_list(&child_path("ids.ids"), &leaf.ids, |field, id| {
-                validate::image_id(field, id)
+            Condition::Ids(leaf) => self.check_list(&child_path("ids.ids"), &leaf.ids, |path, id| {
+                validate::image_id(path, id)
             })?,
             Condition::Range(leaf) => check_range(&child_path("range"), leaf)?,
             Condition::Exists(leaf) => check_attribute(&child_path("exists"), &leaf.attribute)?,
@@ -210,9 +232,9 @@ impl FilterValidator<'_> {
         Ok(Some(filter.clone()))
     }
 
-    fn visit_all(&mut self, field: &str, filters: &[Filter], depth: usize) -> Result<Vec<Option<Filter>>, ApiError> {
+    fn visit_all(&mut self, path: &str, filters: &[Filter], depth: usize) -> Result<Vec<Option<Filter>>, ApiError> {
         validate::count(
-            &format!("{field}.filters"),
+            &format!("{path}.filters"),
             filters.len(),
             "filter conditions",
             MAX_FILTER_CONDITIONS,
@@ -220,25 +242,25 @@ impl FilterValidator<'_> {
         filters
             .iter()
             .enumerate()
-            .map(|(i, part)| self.visit(&format!("{field}.filters[{i}]"), part, depth + 1))
+            .map(|(i, part)| self.visit(&format!("{path}.filters[{i}]"), part, depth + 1))
             .collect()
     }
 
     fn visit_expression(
         &mut self,
-        field: &str,
+        path: &str,
         text: &str,
         filter: &Filter,
         depth: usize,
     ) -> Result<Option<Filter>, ApiError> {
         let parsed_filter =
-            parse_with(text, filter).map_err(|problem| ApiError::field(field, format!("cannot be read: {problem}")))?;
+            parse_with(text, filter).map_err(|problem| ApiError::field(path, format!("cannot be read: {problem}")))?;
         // Paths inside the parsed expression do not exist in the request, so errors refer to the whole expression.
-        self.visit(field, &parsed_filter, depth)
+        self.visit(path, &parsed_filter, depth)
             .map_err(|error| match error.fields.first() {
-                Some((path, problem)) if path.len() > field.len() => ApiError {
+                Some((error_path, problem)) if error_path.len() > path.len() => ApiError {
                     metadata: error.metadata.clone(),
-                    ..ApiError::field(field, format!("has a part that {problem}"))
+                    ..ApiError::field(path, format!("has a part that {problem}"))
                 },
                 _ => error,
             })
@@ -246,31 +268,31 @@ impl FilterValidator<'_> {
 
     fn check_list<T>(
         &mut self,
-        field: &str,
+        path: &str,
         entries: &[T],
         check: impl Fn(&str, &T) -> Result<(), ApiError>,
     ) -> Result<(), ApiError> {
         self.values += entries.len();
         validate::at_most(
-            field,
+            path,
             ["brings the filter to", "values"],
             self.values,
             "filter values",
             MAX_FILTER_VALUES,
         )?;
-        self.check_not_empty(field, !entries.is_empty())?;
+        self.check_not_empty(path, !entries.is_empty())?;
 
         // Only format the path of an entry once it is known to be invalid.
-        let invalid_index = entries.iter().position(|entry| check(field, entry).is_err());
-        invalid_index.map_or(Ok(()), |i| check(&format!("{field}[{i}]"), &entries[i]))
+        let invalid_index = entries.iter().position(|entry| check(path, entry).is_err());
+        invalid_index.map_or(Ok(()), |i| check(&format!("{path}[{i}]"), &entries[i]))
     }
 
-    fn check_not_empty(&self, field: &str, has_content: bool) -> Result<(), ApiError> {
+    fn check_not_empty(&self, path: &str, has_content: bool) -> Result<(), ApiError> {
         if has_content || !self.is_for_write {
             Ok(())
         } else {
             Err(ApiError::field(
-                field,
+                path,
                 "is empty, which is not allowed in a write: send the request only if there are values",
             ))
         }
@@ -278,12 +300,12 @@ impl FilterValidator<'_> {
 }
 
 /// Checks the number and use of a filter's parameters. Their values are checked after substitution.
-fn check_parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
+fn check_parameters(path: &str, filter: &Filter) -> Result<(), ApiError> {
     let count = filter.parameters.len() + filter.list_parameters.len();
-    validate::at_most(field, ["has", "parameters"], count, "filter parameters", MAX_PARAMETERS)?;
+    validate::at_most(path, ["has", "parameters"], count, "filter parameters", MAX_PARAMETERS)?;
     let value_count = filter.list_parameters.values().map(|list| list.values.len()).sum();
     validate::at_most(
-        field,
+        path,
         ["has", "values in its parameters"],
         value_count,
         "filter values",
@@ -300,28 +322,28 @@ fn check_parameters(field: &str, filter: &Filter) -> Result<(), ApiError> {
         let problem = format!(
             "has quotation marks around the parameter ${name:.40}: remove them, and make the whole value a parameter"
         );
-        return Err(ApiError::field(field, problem));
+        return Err(ApiError::field(path, problem));
     }
 
     match filter.condition {
         Some(Condition::Text(_)) => Ok(()),
         _ if count == 0 => Ok(()),
         _ => Err(ApiError::field(
-            field,
+            path,
             "has parameters, but no text: set them on the filter whose text uses them",
         )),
     }
 }
 
-/// Returns the possible parameter names after each `$` inside quotes. Other letters may follow a name there, so every
-/// prefix is returned.
+/// Returns the possible parameter names after each `$` inside quotes. Other letters may directly follow a name, so
+/// every prefix is returned: `'$abc'` yields `a`, `ab` and `abc`.
 fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
     const MAX_PREFIX_LEN: usize = 32;
     let mut quote = None;
     let mut is_escaped = false;
     let dollar_signs = text.bytes().enumerate().filter(move |(_, byte)| {
         match (quote, *byte) {
-            _ if std::mem::take(&mut is_escaped) => {}
+            _ if is_escaped => is_escaped = false,
             (Some(_), b'\\') => is_escaped = true,
             (Some(open), byte) if open == byte => quote = None,
             (None, b'\'' | b'"' | b'`') => quote = Some(*byte),
@@ -341,65 +363,65 @@ fn quoted_names(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-fn check_attribute(field: &str, name: &str) -> Result<(), ApiError> {
-    validate::attribute_name(&format!("{field}.attribute"), name)
+fn check_attribute(path: &str, name: &str) -> Result<(), ApiError> {
+    validate::attribute_name(&format!("{path}.attribute"), name)
 }
 
-fn check_value(field: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
-    let value = value.ok_or_else(|| ApiError::field(field, "must be set"))?;
+fn check_value(path: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
+    let value = value.ok_or_else(|| ApiError::field(path, "must be set"))?;
     if let Some(Kind::StringListValue(_)) = &value.kind {
         return Err(ApiError::field(
-            field,
+            path,
             "is a list of strings; compare with its strings one by one",
         ));
     }
-    super::attributes::check_value(value).map_err(|problem| ApiError::field(field, problem))
+    super::attributes::check_value(value).map_err(|problem| ApiError::field(path, problem))
 }
 
-fn check_attribute_or_id(field: &str, name: &str) -> Result<(), ApiError> {
+fn check_attribute_or_id(path: &str, name: &str) -> Result<(), ApiError> {
     if name == words::ID {
         Ok(())
     } else {
-        check_attribute(field, name)
+        check_attribute(path, name)
     }
 }
 
-fn check_has_words(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
-    check_attribute_or_id(field, attribute)?;
-    let field = format!("{field}.text");
+fn check_has_words(path: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
+    check_attribute_or_id(path, attribute)?;
+    let path = format!("{path}.text");
     validate::bytes_at_most(
-        &field,
+        &path,
         text.len(),
         "filter text bytes",
         MAX_WORDS * words::MAX_WORD_BYTES,
     )?;
     match words::tokenize_query(text).len() {
         0 => Err(ApiError::field(
-            field,
+            path,
             "has no word: only letters and digits are compared",
         )),
-        count => validate::at_most(&field, ["has", "words"], count, "filter words", MAX_WORDS),
+        count => validate::at_most(&path, ["has", "words"], count, "filter words", MAX_WORDS),
     }
 }
 
-fn check_begins_with(field: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
-    check_attribute_or_id(field, attribute)?;
-    let field = format!("{field}.text");
+fn check_begins_with(path: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
+    check_attribute_or_id(path, attribute)?;
+    let path = format!("{path}.text");
     let max_bytes = if attribute == words::ID {
         MAX_ID_BYTES
     } else {
         MAX_PREFIX_BYTES
     };
     match text.len() {
-        0 => Err(ApiError::field(field, "is empty, so it would match every string")),
-        bytes => validate::bytes_at_most(&field, bytes, "filter prefix bytes", max_bytes),
+        0 => Err(ApiError::field(path, "is empty, so it would match every string")),
+        bytes => validate::bytes_at_most(&path, bytes, "filter prefix bytes", max_bytes),
     }
 }
 
-fn check_circle(field: &str, circle: &WithinCondition) -> Result<(), ApiError> {
-    check_attribute(field, &circle.attribute)?;
+fn check_circle(path: &str, circle: &WithinCondition) -> Result<(), ApiError> {
+    check_attribute(path, &circle.attribute)?;
 
-    let error = |name: &str, problem: &str| ApiError::field(format!("{field}.{name}"), problem);
+    let error = |name: &str, problem: &str| ApiError::field(format!("{path}.{name}"), problem);
     if !(-90.0..=90.0).contains(&circle.latitude) {
         return Err(error("latitude", "must be a latitude from -90 to 90"));
     }
@@ -412,8 +434,8 @@ fn check_circle(field: &str, circle: &WithinCondition) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn check_range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {
-    check_attribute(field, &range.attribute)?;
+fn check_range(path: &str, range: &RangeCondition) -> Result<(), ApiError> {
+    check_attribute(path, &range.attribute)?;
     let lower = range.lower.as_ref().map(|lower| match lower {
         Lower::GreaterThan(value) => ("greater_than", value),
         Lower::AtLeast(value) => ("at_least", value),
@@ -423,22 +445,22 @@ fn check_range(field: &str, range: &RangeCondition) -> Result<(), ApiError> {
         Upper::AtMost(value) => ("at_most", value),
     });
     if lower.is_none() && upper.is_none() {
-        return Err(ApiError::field(field, "has neither a lower nor an upper bound"));
+        return Err(ApiError::field(path, "has neither a lower nor an upper bound"));
     }
 
     let mut is_timestamp = Vec::new();
     for (name, bound) in lower.into_iter().chain(upper) {
-        let field = format!("{field}.{name}");
-        check_value(&field, Some(bound))?;
+        let path = format!("{path}.{name}");
+        check_value(&path, Some(bound))?;
         is_timestamp.push(match &bound.kind {
             Some(Kind::TimestampValue(_)) => true,
             Some(Kind::IntegerValue(_) | Kind::FloatValue(_)) => false,
-            _ => return Err(ApiError::field(field, "must be an integer, a float or a timestamp")),
+            _ => return Err(ApiError::field(path, "must be an integer, a float or a timestamp")),
         });
     }
     match is_timestamp[..] {
         [lower, upper] if lower != upper => Err(ApiError::field(
-            field,
+            path,
             "has a number and a timestamp as bounds, which cannot be compared",
         )),
         _ => Ok(()),

@@ -80,25 +80,26 @@ pub(crate) fn image(
         )),
         None => Ok(()),
         Some(Data::Content(bytes)) => {
-            let field = format!("{path}.content");
-            image_file(&field, bytes, limits)?;
-            encodable(&field, collection.schema().user_fields())
+            let content_path = format!("{path}.content");
+            image_file(&content_path, bytes, limits)?;
+            encodable(&content_path, collection.schema().user_fields())
         }
         Some(Data::Embedding(supplied_embedding)) => {
-            let field = format!("{path}.embedding");
+            let embedding_path = format!("{path}.embedding");
             embedding(
-                &field,
+                &embedding_path,
                 &mut supplied_embedding.values,
-                collection.embedding_field(&field)?,
+                collection.embedding_field(&embedding_path)?,
             )
         }
     }
 }
 
-fn check_boxes(field: &str, image: &NewImage, collection: &Collection) -> Result<(), ApiError> {
-    at_most(field, ["has", "entries"], image.boxes.len(), "boxes", MAX_BOXES)?;
+/// Checks the bounding boxes that the client supplies. Each box is embedded as a searchable region of the image.
+fn check_boxes(path: &str, image: &NewImage, collection: &Collection) -> Result<(), ApiError> {
+    at_most(path, ["has", "entries"], image.boxes.len(), "boxes", MAX_BOXES)?;
     for (i, bounding_box) in image.boxes.iter().enumerate() {
-        boxes::check(*bounding_box).map_err(|problem| ApiError::field(format!("{field}[{i}]"), problem))?;
+        boxes::check(*bounding_box).map_err(|problem| ApiError::field(format!("{path}[{i}]"), problem))?;
     }
     match image.data {
         _ if image.boxes.is_empty() => Ok(()),
@@ -106,11 +107,11 @@ fn check_boxes(field: &str, image: &NewImage, collection: &Collection) -> Result
         Some(Data::Content(_)) => {
             let name = &collection.entry.name;
             Err(ApiError::field(
-                field,
+                path,
                 format!("need regions: `omma collection update {name} --regions on` adds them"),
             ))
         }
-        _ => Err(ApiError::field(field, "can only be set together with content")),
+        _ => Err(ApiError::field(path, "can only be set together with content")),
     }
 }
 
@@ -196,23 +197,24 @@ pub(crate) fn etags(etags: &BTreeMap<String, String>, ids: &[String]) -> Result<
 }
 
 /// Checks the ID of a new image.
-pub(crate) fn new_id(field: &str, id: &str, limits: &Limits) -> Result<(), ApiError> {
+// RENAME: new_image_id
+pub(crate) fn new_id(path: &str, id: &str, limits: &Limits) -> Result<(), ApiError> {
     let actual = id.len();
     let limit = limits.max_id_bytes;
     if actual > limit {
-        return map_name_error(field, "max-id-bytes", Err(InvalidName::TooLong { actual, limit }));
+        return map_name_error(path, "max-id-bytes", Err(InvalidName::TooLong { actual, limit }));
     }
-    image_id(field, id)
+    image_id(path, id)
 }
 
 /// Checks the size of an image file.
-pub(crate) fn image_file(field: &str, bytes: &[u8], limits: &Limits) -> Result<(), ApiError> {
+pub(crate) fn image_file(path: &str, bytes: &[u8], limits: &Limits) -> Result<(), ApiError> {
     let max_bytes = limits.max_image_bytes;
     match bytes.len() {
-        0 => Err(ApiError::bad_field(Reason::InvalidImage, field, "must not be empty")),
+        0 => Err(ApiError::bad_field(Reason::InvalidImage, path, "must not be empty")),
         size if size > max_bytes => {
             let problem = format!("is {size} bytes long; at most {max_bytes} are allowed");
-            let error = ApiError::bad_field(Reason::ImageTooLarge, field, problem);
+            let error = ApiError::bad_field(Reason::ImageTooLarge, path, problem);
             Err(error.with_limit("max-image-bytes", max_bytes).with("actual", size))
         }
         _ => Ok(()),
@@ -220,9 +222,9 @@ pub(crate) fn image_file(field: &str, bytes: &[u8], limits: &Limits) -> Result<(
 }
 
 /// Checks an embedding and scales it to unit length.
-pub(crate) fn embedding(field: &str, values: &mut [f32], vector_field: FieldView) -> Result<(), ApiError> {
+pub(crate) fn embedding(path: &str, values: &mut [f32], vector_field: FieldView) -> Result<(), ApiError> {
     vector::normalize(values, vector_field.dimension())
-        .map_err(|problem| ApiError::bad_field(Reason::InvalidEmbedding, field, problem))
+        .map_err(|problem| ApiError::bad_field(Reason::InvalidEmbedding, path, problem))
 }
 
 #[cfg(test)]
@@ -310,9 +312,9 @@ mod tests {
         let fields: Vec<_> = error.fields.iter().map(|field| field.0.as_str()).collect();
         assert_eq!(fields, ["images[1].id", "images[2].id", "images[3].embedding"]);
         assert!(error.fields[1].1.contains("images[0].id"));
-        let mut oversized_input: Vec<_> = (0..200).map(|_| with_embedding("", &[])).collect();
+        let mut invalid_images: Vec<_> = (0..200).map(|_| with_embedding("", &[])).collect();
         assert_eq!(
-            images(&mut oversized_input, &collection(2), &limits())
+            images(&mut invalid_images, &collection(2), &limits())
                 .unwrap_err()
                 .fields
                 .len(),
@@ -339,8 +341,8 @@ mod tests {
         assert!(check_attribute("x", time(i64::MAX, 0)).is_err());
         assert!(check_attribute("", Some(Kind::BoolValue(true))).is_err());
         assert!(check_attribute("x", Some(Kind::StringValue("y".repeat(64 << 10)))).is_err());
-        let mut oversized_input = with_embedding("a", &[1.0, 0.0]);
-        oversized_input.attributes = (0..65)
+        let mut image = with_embedding("a", &[1.0, 0.0]);
+        image.attributes = (0..65)
             .map(|i| {
                 (
                     i.to_string(),
@@ -350,6 +352,6 @@ mod tests {
                 )
             })
             .collect();
-        assert!(check(&mut oversized_input).is_err());
+        assert!(check(&mut image).is_err());
     }
 }

@@ -10,7 +10,7 @@ use omma_proto::v1::filter::Condition;
 use omma_proto::v1::range_condition::{Lower, Upper};
 use omma_proto::v1::{AttributeValue, Filter};
 
-use super::filter::leaves;
+use super::filter::leaf_conditions;
 
 /// A class of attribute values that can be compared with each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +58,10 @@ impl ValueType {
 pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
     let mut checks = Vec::new();
     let any_string = string("");
-    for (leaf, _) in leaves(filter).into_iter().filter(|(_, is_negated)| *is_negated) {
+    for (leaf, _) in leaf_conditions(filter)
+        .into_iter()
+        .filter(|(_, is_negated)| *is_negated)
+    {
         let (name, values) = match leaf {
             Condition::Equals(equals) => (&equals.attribute, equals.value.iter().collect::<Vec<_>>()),
             Condition::In(list) => (&list.attribute, list.values.iter().collect()),
@@ -89,6 +92,7 @@ pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
 
 /// Returns the attribute of an equality test, and the same test with strings converted to numbers or booleans, and vice
 /// versa.
+// RENAME: retyped_condition
 pub(crate) fn with_other_type(condition: &Condition) -> Option<(String, Filter)> {
     let (name, values) = match condition {
         Condition::Equals(equals) => (&equals.attribute, equals.value.as_slice()),

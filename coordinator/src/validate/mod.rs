@@ -1,4 +1,5 @@
-//! Validates requests, without any I/O. Each error has the path of the invalid field and describes its problem.
+//! Validates requests, without any I/O. Each error describes the problem, and has the `path` of the invalid value in
+//! the request, such as `images[3].id`.
 
 mod attributes;
 mod derived;
@@ -34,20 +35,21 @@ const MAX_PROBLEMS: usize = 16;
 /// The maximum length of a page or backup token. A page token holds an ID and a sort key in hexadecimal.
 const MAX_TOKEN_BYTES: usize = 2048;
 
-/// Converts the result of a name check into an API error for `field`. `limit` is the name of the length limit.
-fn map_name_error(field: &str, limit: &'static str, check: Result<(), InvalidName>) -> Result<(), ApiError> {
+/// Converts the result of a name check into an API error for `path`. `limit_name` names the length limit.
+fn map_name_error(path: &str, limit_name: &'static str, check: Result<(), InvalidName>) -> Result<(), ApiError> {
     check.map_err(|problem| {
-        let error = ApiError::field(field, &problem);
+        let error = ApiError::field(path, &problem);
         match problem {
-            InvalidName::TooLong { actual, limit: max } => error.with_limit(limit, max).with("actual", actual),
+            InvalidName::TooLong { actual, limit } => error.with_limit(limit_name, limit).with("actual", actual),
             InvalidName::Empty | InvalidName::Character { .. } => error,
         }
     })
 }
 
-/// Checks a collection's name.
-pub(crate) fn collection_name(field: &str, name: &str) -> Result<(), ApiError> {
-    map_name_error(field, "collection name bytes", check_collection_name(name))
+/// Checks the name of a collection, alias, field or model. All of these follow the same rules.
+// RENAME: resource_name
+pub(crate) fn collection_name(path: &str, name: &str) -> Result<(), ApiError> {
+    map_name_error(path, "collection name bytes", check_collection_name(name))
 }
 
 /// Checks a request ID, which may be empty.
@@ -56,22 +58,22 @@ pub(crate) fn request_id(id: &str) -> Result<(), ApiError> {
 }
 
 /// Checks a collection's image URL template, which may be empty. The web UI links to it, so only HTTP(S) is allowed.
-pub(crate) fn image_url(field: &str, url: &str) -> Result<(), ApiError> {
-    bytes_at_most(field, url.len(), "image url bytes", MAX_IMAGE_URL_BYTES)?;
+pub(crate) fn image_url(path: &str, url: &str) -> Result<(), ApiError> {
+    bytes_at_most(path, url.len(), "image url bytes", MAX_IMAGE_URL_BYTES)?;
     let is_http = ["http://", "https://"].iter().any(|scheme| url.starts_with(scheme));
     let has_placeholder = url.contains("{id}") && !url.contains(char::is_control);
     if url.is_empty() || (is_http && has_placeholder) {
         Ok(())
     } else {
         let problem = "must be like https://images.example/{id}, where {id} stands for the image's ID";
-        Err(ApiError::field(field, problem))
+        Err(ApiError::field(path, problem))
     }
 }
 
 /// Checks the names of the additional attributes that keyword search covers.
-pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiError> {
+pub(crate) fn text_attributes(path: &str, names: &[String]) -> Result<(), ApiError> {
     at_most(
-        field,
+        path,
         ["has", "entries"],
         names.len(),
         "text attributes",
@@ -79,10 +81,10 @@ pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiEr
     )?;
 
     for (i, name) in names.iter().enumerate() {
-        let path = format!("{field}[{i}]");
-        attribute_name(&path, name)?;
+        let entry_path = format!("{path}[{i}]");
+        attribute_name(&entry_path, name)?;
         bytes_at_most(
-            &path,
+            &entry_path,
             name.len(),
             "text attribute name bytes",
             MAX_TEXT_ATTRIBUTE_NAME_BYTES,
@@ -92,13 +94,13 @@ pub(crate) fn text_attributes(field: &str, names: &[String]) -> Result<(), ApiEr
 }
 
 /// Checks a collection's recall target.
-pub(crate) fn target_recall(field: &str, recall: Option<f64>) -> Result<(), ApiError> {
+pub(crate) fn target_recall(path: &str, recall: Option<f64>) -> Result<(), ApiError> {
     let (min, max) = omma_common::limits::TARGET_RECALLS.into_inner();
     if let Some(recall) = recall
         && !(min..=max).contains(&recall)
     {
         return Err(ApiError::field(
-            field,
+            path,
             format!("is {recall}; {min} to {max} are allowed"),
         ));
     }
@@ -106,37 +108,38 @@ pub(crate) fn target_recall(field: &str, recall: Option<f64>) -> Result<(), ApiE
 }
 
 /// Checks the name of the expiry attribute, which may be empty.
-pub(crate) fn expiry_attribute(field: &str, name: &str) -> Result<(), ApiError> {
+pub(crate) fn expiry_attribute(path: &str, name: &str) -> Result<(), ApiError> {
     if omma_common::file_attributes::is_time(name) {
         let problem = "is the time at which images were taken, so they would all be deleted: choose another name";
-        return Err(ApiError::field(field, problem));
+        return Err(ApiError::field(path, problem));
     }
     if name.is_empty() {
         Ok(())
     } else {
-        attribute_name(field, name)
+        attribute_name(path, name)
     }
 }
 
 /// Checks an attribute's name.
-pub(crate) fn attribute_name(field: &str, name: &str) -> Result<(), ApiError> {
-    map_name_error(field, "attribute name bytes", check_attribute_name(name))
+pub(crate) fn attribute_name(path: &str, name: &str) -> Result<(), ApiError> {
+    map_name_error(path, "attribute name bytes", check_attribute_name(name))
 }
 
 /// Checks the length of a token from an earlier response, before it is decoded.
-pub(crate) fn token(field: &str, token: &str) -> Result<(), ApiError> {
-    bytes_at_most(field, token.len(), "token bytes", MAX_TOKEN_BYTES)
+// RENAME: token_length
+pub(crate) fn token(path: &str, token: &str) -> Result<(), ApiError> {
+    bytes_at_most(path, token.len(), "token bytes", MAX_TOKEN_BYTES)
 }
 
 /// Checks an image ID.
-pub(crate) fn image_id(field: &str, id: &str) -> Result<(), ApiError> {
-    map_name_error(field, "id bytes", check_image_id(id))
+pub(crate) fn image_id(path: &str, id: &str) -> Result<(), ApiError> {
+    map_name_error(path, "id bytes", check_image_id(id))
 }
 
 /// Checks that `actual` does not exceed `max`. `wording` is the verb and the unit for the error message, as in "has 7
 /// entries".
 pub(crate) fn at_most(
-    field: &str,
+    path: &str,
     wording: [&str; 2],
     actual: usize,
     limit_name: &'static str,
@@ -147,21 +150,20 @@ pub(crate) fn at_most(
     }
     let [verb, unit] = wording;
     let problem = format!("{verb} {actual} {unit}; at most {max} are allowed");
-    Err(ApiError::field(field, problem).with_limit(limit_name, max))
+    Err(ApiError::field(path, problem).with_limit(limit_name, max))
 }
 
 /// Checks that a field is at most `max` bytes long.
-pub(crate) fn bytes_at_most(field: &str, bytes: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
-    at_most(field, ["is", "bytes long"], bytes, limit_name, max)
+pub(crate) fn bytes_at_most(path: &str, bytes: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
+    at_most(path, ["is", "bytes long"], bytes, limit_name, max)
 }
 
 /// Checks that a list has between 1 and `max` entries.
-pub(crate) fn count(field: &str, count: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
+// RENAME: list_length
+pub(crate) fn count(path: &str, count: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
     match count {
-        0 => Err(ApiError::field(field, "must not be empty")),
-        count => {
-            at_most(field, ["has", "entries"], count, limit_name, max).map_err(|error| error.with("actual", count))
-        }
+        0 => Err(ApiError::field(path, "must not be empty")),
+        count => at_most(path, ["has", "entries"], count, limit_name, max).map_err(|error| error.with("actual", count)),
     }
 }
 
@@ -250,13 +252,14 @@ pub(crate) mod tests {
         }
     }
 
+    // RENAME: image_with_embedding
     pub(crate) fn with_embedding(id: &str, values: &[f32]) -> NewImage {
-        let content = Some(Data::Embedding(Embedding {
+        let data = Some(Data::Embedding(Embedding {
             values: values.to_vec(),
         }));
         NewImage {
             id: id.into(),
-            data: content,
+            data,
             ..Default::default()
         }
     }

@@ -1,4 +1,7 @@
-//! Validates new projection fields, and the weights of all fields that have some.
+//! Validates new projection fields, and the learned weights of projection, tags and map fields.
+//!
+//! A projection field stores a linear transform of another field's embeddings. Its weights are a center vector, which
+//! is subtracted first, followed by the rows of a matrix.
 //!
 //! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
@@ -16,6 +19,7 @@ const MAX_WEIGHTS_BYTES: usize = MAX_PROJECTED_DIMENSION * (MAX_PROJECTED_DIMENS
 const MAX_WEIGHT_MAGNITUDE: f32 = 1e9;
 
 /// Validates a projection field, and derives its vector space from the weights and the input's space.
+// RENAME: define_field
 pub(super) fn complete(path: &str, requested: Field, schema: Schema) -> Result<Field, ApiError> {
     let Some(mut settings) = requested.projection else {
         return Err(ApiError::field(format!("{path}projection"), "must be set"));
@@ -74,7 +78,7 @@ fn output_dimension(weights_path: &str, weights: &Weights, input_dimension: usiz
     Ok(rows)
 }
 
-/// Checks the size of all weights in a new field of any source.
+/// Checks the sizes of all weights in a new field, whatever the field's source is.
 pub(super) fn check_weight_sizes(path: &str, requested: &Field) -> Result<(), ApiError> {
     let check = |name: &str, weights: Option<&Weights>| {
         let Some(weights) = weights else { return Ok(()) };

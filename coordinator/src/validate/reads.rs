@@ -1,4 +1,4 @@
-//! Validates the options of searches and gets.
+//! Validates the options of searches and other reads. `path` is the location of a value in the request.
 
 use omma_common::error::ApiError;
 use omma_common::limits::DEFAULT_K;
@@ -19,59 +19,59 @@ pub(crate) fn query_count(queries: usize, limits: &Limits) -> Result<(), ApiErro
 }
 
 /// Validates the number of hits. Zero selects the default of 10, or `--max-k` if that is lower.
-pub(crate) fn k(field: &str, k: u32, limits: &Limits) -> Result<usize, ApiError> {
+pub(crate) fn k(path: &str, k: u32, limits: &Limits) -> Result<usize, ApiError> {
     let max_k = limits.max_k;
     match k as usize {
         0 => Ok(max_k.min(DEFAULT_K as usize)),
         k if k > max_k => {
             let problem = format!("is {k}; at most {max_k} hits are allowed");
-            Err(ApiError::field(field, problem).with_limit("max-k", max_k))
+            Err(ApiError::field(path, problem).with_limit("max-k", max_k))
         }
         k => Ok(k),
     }
 }
 
 /// Checks that a minimum score is between -1 and 1.
-pub(crate) fn min_score(field: &str, score: Option<f32>) -> Result<Option<f32>, ApiError> {
+pub(crate) fn min_score(path: &str, score: Option<f32>) -> Result<Option<f32>, ApiError> {
     match score {
         Some(value) if !(-1.0..=1.0).contains(&value) => {
-            Err(ApiError::field(field, format!("is {value}; -1 to 1 are allowed")))
+            Err(ApiError::field(path, format!("is {value}; -1 to 1 are allowed")))
         }
         _ => Ok(score),
     }
 }
 
 /// Checks that a minimum relevance is between 0 and 1.
-pub(crate) fn min_relevance(field: &str, relevance: Option<f32>) -> Result<Option<f32>, ApiError> {
+pub(crate) fn min_relevance(path: &str, relevance: Option<f32>) -> Result<Option<f32>, ApiError> {
     match relevance {
         Some(value) if !(0.0..=1.0).contains(&value) => {
-            Err(ApiError::field(field, format!("is {value}; 0 to 1 are allowed")))
+            Err(ApiError::field(path, format!("is {value}; 0 to 1 are allowed")))
         }
         _ => Ok(relevance),
     }
 }
 
 /// Checks that the diversity is between 0 and 1. The default is 0.
-pub(crate) fn diversity(field: &str, diversity: Option<f32>) -> Result<f32, ApiError> {
-    min_relevance(field, diversity).map(Option::unwrap_or_default)
+pub(crate) fn diversity(path: &str, diversity: Option<f32>) -> Result<f32, ApiError> {
+    min_relevance(path, diversity).map(Option::unwrap_or_default)
 }
 
 /// Checks that the weight of keyword matches is between 0 and 100. The default is 1.
-pub(crate) fn text_weight(field: &str, weight: Option<f32>) -> Result<f32, ApiError> {
+pub(crate) fn text_weight(path: &str, weight: Option<f32>) -> Result<f32, ApiError> {
     match weight.unwrap_or(1.0) {
         weight @ 0.0..=100.0 => Ok(weight),
         weight => Err(ApiError::field(
-            field,
+            path,
             format!("is {weight}; 0 to 100 are allowed, and the default is 1"),
         )),
     }
 }
 
 /// Checks that the accuracy factor is between 0.1 and 100.
-pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
+pub(crate) fn accuracy(path: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {
         Some(value) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&value) => Err(ApiError::field(
-            field,
+            path,
             format!("is {value}; 0.1 to 100 are allowed, and the default is 1"),
         )),
         _ => Ok(accuracy),
@@ -79,12 +79,12 @@ pub(crate) fn accuracy(field: &str, accuracy: Option<f32>) -> Result<Option<f32>
 }
 
 /// Validates a grouping. `max_hits` defaults to 1.
-pub(crate) fn group_by(field: &str, grouping: Option<GroupBy>, limits: &Limits) -> Result<Option<GroupBy>, ApiError> {
+pub(crate) fn group_by(path: &str, grouping: Option<GroupBy>, limits: &Limits) -> Result<Option<GroupBy>, ApiError> {
     let Some(GroupBy { attribute, max_hits }) = grouping else {
         return Ok(None);
     };
-    attribute_name(&format!("{field}.attribute"), &attribute)?;
-    let max_hits = k(&format!("{field}.max_hits"), max_hits.max(1), limits)? as u32;
+    attribute_name(&format!("{path}.attribute"), &attribute)?;
+    let max_hits = k(&format!("{path}.max_hits"), max_hits.max(1), limits)? as u32;
     Ok(Some(GroupBy { attribute, max_hits }))
 }
 

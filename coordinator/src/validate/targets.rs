@@ -1,4 +1,5 @@
-//! Validates the targets of queries.
+//! Validates the targets of queries. A target is something to search for: an image file, text, an embedding, or the ID
+//! of a stored image. A query can combine several targets with weights.
 
 use omma_common::boxes;
 use omma_common::error::ApiError;

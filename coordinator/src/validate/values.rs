@@ -1,4 +1,5 @@
-//! Validates field values in their storage format, which clients send back in backups and rename tokens.
+//! Validates field values that clients send in the storage format. Such values come from a backup, or from a rename
+//! token, which carries the stored values of an image over to its new ID.
 
 use bytes::Bytes;
 use omma_common::boxes;
@@ -21,18 +22,18 @@ use crate::config::Limits;
 
 /// The maximum size of any value. Thumbnails have at most 256 × 1024 pixels, which fit even without compression.
 const MAX_VALUE_BYTES: usize = 1 << 20;
-/// The maximum size of the payload of an attributes value.
+/// The maximum size of `AttributesValue.payload`, the binary data that a field can store along with its attributes.
 const MAX_PAYLOAD_BYTES: usize = 256 << 10;
 /// The maximum size of a number or keyword list. Replicas reindex these whenever the image is updated.
 const MAX_SCALAR_BYTES: usize = 1 << 10;
 /// The maximum size of OCR text, including its boxes.
 const MAX_TEXT_VALUE_BYTES: usize = 32 << 10;
-/// The maximum size of `NewImage.rename_token`, which holds embeddings and two attributes values.
+/// The maximum size of `NewImage.rename_token`, which holds embeddings and two `AttributesValue` messages.
 const MAX_RENAME_TOKEN_BYTES: usize = 2 << 20;
 /// The end of the year 9999, and of the range of a `Timestamp`.
 const MAX_TIMESTAMP_SECONDS: i64 = 253_402_300_799;
-/// Tolerated deviation of a stored embedding's length from 1.
-const LENGTH_TOLERANCE: f32 = 1e-3;
+/// The tolerated deviation of a stored embedding's norm from 1.
+const NORM_TOLERANCE: f32 = 1e-3;
 
 /// Validates an image from a backup, and converts it to a record with bit-identical values.
 pub(crate) fn backup_image(
@@ -43,11 +44,11 @@ pub(crate) fn backup_image(
 ) -> Result<UpsertRecord, ApiError> {
     image_id(&format!("{path}.id"), &image.id)?;
     let digest_len = image.content_digest.len();
-    let field = format!("{path}.content_digest");
-    bytes_at_most(&field, digest_len, "digest bytes", blake3::OUT_LEN)?;
+    let digest_path = format!("{path}.content_digest");
+    bytes_at_most(&digest_path, digest_len, "digest bytes", blake3::OUT_LEN)?;
     if (1..blake3::OUT_LEN).contains(&digest_len) {
         return Err(ApiError::field(
-            field,
+            digest_path,
             format!("has {digest_len} bytes; a digest has {}", blake3::OUT_LEN),
         ));
     }
@@ -125,7 +126,8 @@ pub(super) fn check_rename_token(
     Ok(())
 }
 
-/// Decodes a message unless it has too many fields. Admission control does not count fields inside a `bytes` value.
+/// Decodes a message, unless it has too many protobuf fields. The limit on decoded fields per request does not cover
+/// this message, because it arrives inside a `bytes` value.
 fn decode_bounded<M: Message + Default>(encoded: &[u8]) -> Option<M> {
     let mut rest = encoded;
     for _ in 0..4 * MAX_ATTRIBUTES {
@@ -190,15 +192,17 @@ fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limi
 
 fn check_embeddings(path: &str, field: FieldView, value: &Bytes) -> Result<(), ApiError> {
     let is_valid = |(bounds, embedding): (Option<_>, &[f32])| {
-        let length = embedding.iter().map(|x| x * x).sum::<f32>().sqrt();
-        (length - 1.0).abs() <= LENGTH_TOLERANCE && bounds.is_none_or(|bounds| boxes::check(bounds).is_ok())
+        let norm = embedding.iter().map(|x| x * x).sum::<f32>().sqrt();
+        (norm - 1.0).abs() <= NORM_TOLERANCE && bounds.is_none_or(|bounds| boxes::check(bounds).is_ok())
     };
-    let fits = |embeddings: Embeddings| {
-        embeddings.whole.is_empty() != field.is_vector()
+    let matches_field = |embeddings: Embeddings| {
+        // A vector field must have a whole-image embedding, and a multi-vector field must not.
+        let has_whole_image_embedding = !embeddings.whole.is_empty();
+        has_whole_image_embedding == field.is_vector()
             && (embeddings.parts.is_empty() || field.has_parts())
             && embeddings.iter().all(is_valid)
     };
-    if Embeddings::has_dimension(value, field.dimension()) && Embeddings::from_value(value).is_ok_and(fits) {
+    if Embeddings::has_dimension(value, field.dimension()) && Embeddings::from_value(value).is_ok_and(matches_field) {
         return Ok(());
     }
 
@@ -215,7 +219,7 @@ fn check_attributes_value(
     value: &AttributesValue,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    // Ignore limits that were lowered by flags, because the image may have been stored before that.
+    // Use the built-in limits instead of the flags. The image may have been stored before a flag lowered its limit.
     let limits = &Limits {
         max_attributes: MAX_ATTRIBUTES,
         max_attribute_bytes: MAX_ATTRIBUTE_BYTES,
@@ -367,7 +371,7 @@ mod tests {
         ] {
             assert!(validate(&invalid_image).is_err(), "{invalid_image:?}");
         }
-        // It may be older than the limit of strings.
+        // `--max-list-strings` does not apply, because the backup may predate that limit.
         validate(&with_attribute("omma.attributes", "tags", strings(vec!["x"; 1_000]))).unwrap();
     }
 }

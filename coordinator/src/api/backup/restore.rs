@@ -18,11 +18,13 @@ use crate::api::rpc::request_id::{WriteId, request_identity};
 use crate::api::subscriptions::manage;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::router::moves::{by_group, retry_if_moved};
+use crate::router::moves::{ANY_EPOCH, by_group, retry_if_moved};
 use crate::validate;
 
 /// The maximum number of images in one `RestoreImages` request.
 const MAX_IMAGES: usize = 256;
+/// Extra space for the IDs of restored subscriptions, which were not counted when the subscriptions were created.
+const SUBSCRIPTION_ID_ALLOWANCE_BYTES: usize = 64 << 10;
 
 pub(crate) async fn collection(
     context: Context,
@@ -70,12 +72,11 @@ pub(crate) async fn collection(
         .iter()
         .map(|subscription| subscription.definition.len())
         .sum();
-    // Allow extra space for IDs, which were not counted when the subscriptions were created.
     validate::bytes_at_most(
         "metadata.subscriptions",
         bytes,
         "subscription bytes",
-        MAX_SUBSCRIPTION_BYTES + (64 << 10),
+        MAX_SUBSCRIPTION_BYTES + SUBSCRIPTION_ID_ALLOWANCE_BYTES,
     )?;
     let collection_copy = definition.clone();
     let validate_subscription = move |(i, subscription): (usize, &pb::BackupSubscription)| {
@@ -112,7 +113,8 @@ pub(crate) async fn collection(
     })
 }
 
-/// Checks the fields that only a backed-up collection has. They must be bounded, because they enter the metadata log.
+/// Checks the properties that a collection from a backup has in addition to a newly defined collection. Their sizes
+/// must be bounded, because they are written to the metadata group's Raft log.
 fn check_backup_collection(backup: &pb::Collection) -> Result<(), ApiError> {
     let field_path = |name: &str| format!("metadata.collection.{name}");
     let names = [
@@ -120,8 +122,8 @@ fn check_backup_collection(backup: &pb::Collection) -> Result<(), ApiError> {
         ("default_field", &backup.default_field),
         ("embedding_field", &backup.embedding_field),
     ];
-    for (part, name) in names.into_iter().filter(|(_, name)| !name.is_empty()) {
-        validate::collection_name(&field_path(part), name)?;
+    for (property, name) in names.into_iter().filter(|(_, name)| !name.is_empty()) {
+        validate::collection_name(&field_path(property), name)?;
     }
     if let Some(space) = &backup.vector_space {
         validate::vector_space(&field_path("vector_space"), space)?;
@@ -160,6 +162,7 @@ fn restore_error(rejection: MetadataRejection, map: &ClusterMap, definition: &Co
             let message = format!("collection {name:?} {problem}: delete that, or restore under another name");
             ApiError::new(Reason::SubscriptionExists, message).with("collection", name)
         }
+        // This error does not mention a subscription, so the name is left empty.
         (MetadataRejection::TooManySubscriptions, _) => manage::subscription_error(rejection, definition, ""),
         _ => creation_error(rejection, name),
     }
@@ -213,7 +216,7 @@ pub(crate) async fn images(
             result => Ok(result),
         }
     };
-    retry_if_moved(&context, 0, send).await??;
+    retry_if_moved(&context, ANY_EPOCH, send).await??;
     Ok(pb::RestoreImagesResponse {
         restored_count: request.images.len() as u32,
     })

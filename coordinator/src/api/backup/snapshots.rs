@@ -82,17 +82,16 @@ async fn try_begin(
         ));
     }
 
-    // Read the metadata before taking the snapshots, so that every field that it lists as ready is complete in them.
-    // The metadata can be large, so each client reads one copy at a time.
+    // Read the metadata before taking the snapshots. A field that the metadata lists as ready is then guaranteed to be
+    // complete in all snapshots. The metadata can be large, so each client reads one copy at a time.
     let permit = context
         .coordinator
         .limiters
-        .transfers
-        .acquire(context.client.0, 1)
+        .acquire_transfer_permit(context.client)
         .await;
     let metadata = context
         .cluster()
-        .read_metadata(uid, context.deadline)
+        .read_metadata(Some(uid), context.deadline)
         .await?
         .metadata
         .unwrap_or_default();
@@ -112,6 +111,7 @@ async fn try_begin(
     if map_before.last_move_id != map_after.last_move_id {
         return Err(resharding_error());
     }
+    // Only the header's field list is compared, so its group ID does not matter.
     if !map_after
         .collection_by_uid(uid)
         .ok_or_else(not_found)?
@@ -141,7 +141,8 @@ async fn try_begin(
     })
 }
 
-/// Returns the current map, or fails if slots are moving. Their images could end up in two snapshots, or in none.
+/// Returns the current cluster map. Fails while resharding is moving hash slots between groups, because the images in
+/// these slots could end up in two snapshots, or in none.
 async fn map_without_moves(context: &Context) -> Result<Arc<ClusterMap>, ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
     if map.slot_moves.is_empty() {
@@ -186,6 +187,7 @@ async fn begin_group_backup(
 }
 
 /// Returns the scope of a `ReadBackup` request: the collection of its snapshot, even if an alias has been switched.
+// RENAME: scope_of_read_request
 pub(crate) fn read_scope(request: &pb::ReadBackupRequest) -> Scope<'_> {
     Scope::new(
         &request.collection,

@@ -179,8 +179,8 @@ fn too_many_models() -> ApiError {
     ApiError::new(Reason::QuotaExceeded, message).with_limit("models", MAX_MODELS)
 }
 
-/// Counts the nodes that have loaded a model. Also returns its vector space once all reachable nodes have loaded it and
-/// form a majority.
+/// Counts the nodes that have loaded a model. Also returns the model's vector space if loading is complete, which
+/// requires that all reachable nodes have loaded the model, and that they are a majority of all nodes.
 fn summarize_progress(
     responses: Vec<Result<node::PrepareModelResponse, NodeRequestError>>,
 ) -> Result<(pb::LoadModelResponse, Option<pb::VectorSpace>), ApiError> {

@@ -1,4 +1,5 @@
-//! Computes the progress of replica moves and slot moves from the cluster map and the status of the nodes.
+//! Computes the progress of moves from the cluster map and the status of the nodes. A replica move transfers a shard
+//! group's replica to another node. A slot move transfers hash slots, with their images, to another shard group.
 
 use std::time::SystemTime;
 
@@ -22,7 +23,12 @@ pub(crate) fn replica_moves(map: &ClusterMap, responses: &NodeStatuses, now: Sys
         .collect()
 }
 
-fn replica_move_progress(responses: &NodeStatuses, group: &Group, current: &ReplicaMove, now: SystemTime) -> pb::Move {
+fn replica_move_progress(
+    responses: &NodeStatuses,
+    group: &Group,
+    active_move: &ReplicaMove,
+    now: SystemTime,
+) -> pb::Move {
     let status = |node: &NodeId| {
         let state = responses
             .get(node)?
@@ -31,7 +37,7 @@ fn replica_move_progress(responses: &NodeStatuses, group: &Group, current: &Repl
             .find(|replica| replica.group_id == group.group_id)?;
         state.status.as_ref()
     };
-    let new_replica = status(&current.to_node_id);
+    let new_replica = status(&active_move.to_node_id);
     let old_replicas = || group.replicas.iter().filter_map(status);
     let total = old_replicas().map(|status| status.image_count).max().unwrap_or(0);
     let committed_index = old_replicas().map(|status| status.committed_index).max().unwrap_or(0);
@@ -49,12 +55,12 @@ fn replica_move_progress(responses: &NodeStatuses, group: &Group, current: &Repl
         }
         Some(_) => pb::MovePhase::Switching,
     };
-    let [elapsed, remaining] = estimate_times(current.begin_time, now, done, total);
+    let [elapsed, remaining] = estimate_times(active_move.begin_time, now, done, total);
     pb::Move {
         group_id: group.group_id,
-        from_node_id: current.from_node_id,
-        to_node_id: current.to_node_id,
-        reason: current.reason,
+        from_node_id: active_move.from_node_id,
+        to_node_id: active_move.to_node_id,
+        reason: active_move.reason,
         phase: phase.into(),
         done,
         total,
@@ -92,8 +98,9 @@ fn slot_move_progress(
     let source = latest_state(active_move.from_group_id);
     let target = latest_state(active_move.to_group_id);
 
-    // Images are spread evenly over slots. Once the source has released the slots, the target has all their images.
-    let images = states(active_move.from_group_id)
+    // Estimate the number of images to move from the share of the source's slots, because images are spread evenly over
+    // slots. Once the copy is complete, the exact count replaces this estimate.
+    let source_image_count = states(active_move.from_group_id)
         .filter_map(|replica| replica.status.as_ref())
         .map(|status| status.image_count)
         .max();
@@ -103,7 +110,8 @@ fn slot_move_progress(
         .map_or(0, |group| slot_count(&group.slots));
     let slots = slot_count(&active_move.slots);
     let copied = target.map_or(0, |state| state.copied);
-    let estimated_total = images.unwrap_or(0) * u64::from(slots) / u64::from(source_slots.max(slots).max(1));
+    let estimated_total =
+        source_image_count.unwrap_or(0) * u64::from(slots) / u64::from(source_slots.max(slots).max(1));
 
     let phase = match (active_move.switched, source.map(StoredSlotMove::state)) {
         (_, Some(SlotState::Frozen)) => pb::SlotMovePhase::Switching,
@@ -259,14 +267,14 @@ mod tests {
         };
         let status_with = |group_id, state: SlotState, copied| {
             let mut node_status = response(400, 0, 9, true);
-            let current = StoredSlotMove {
+            let stored_move = StoredSlotMove {
                 move_id: 4,
                 state: state.into(),
                 copied,
                 ..Default::default()
             };
             node_status.replicas[0].group_id = group_id;
-            node_status.replicas[0].slot_move = Some(current);
+            node_status.replicas[0].slot_move = Some(stored_move);
             node_status
         };
         let progress_with = |map: &ClusterMap, responses| {

@@ -1,4 +1,5 @@
-//! Handlers that drain and remove nodes, change the number of shard groups, and list, pause and resume moves.
+//! Handlers that drain and remove nodes, and change the number of shard groups. Both cause moves of replicas or hash
+//! slots, which further handlers list, pause and resume.
 
 use std::time::SystemTime;
 
@@ -39,20 +40,22 @@ fn check_node(node: &str) -> Result<(), ApiError> {
 /// Resolves `node` to its ID, proposes the command that `build_command` returns for it, and returns the ID.
 async fn change_node(
     context: &Context,
-    request: RequestIdentity,
+    identity: RequestIdentity,
     node: &str,
     build_command: impl Fn(NodeId) -> Command,
 ) -> Result<NodeId, ApiError> {
     check_node(node)?;
     // The node may have joined a moment ago.
     let map = context.cluster().fresh_map(context.deadline).await?;
-    // For an unknown node, propose the command with the invalid ID 0: this may be a retry of the node's removal.
+    // If the node is unknown, this may be a retry of its removal. Propose the command anyway, with the invalid ID 0, so
+    // that the metadata group can recognize the retry.
     let node_id = map.find_node(node).unwrap_or(0);
 
-    let outcome = propose(context, Some(&request), build_command(node_id)).await?;
+    let outcome = propose(context, Some(&identity), build_command(node_id)).await?;
     let outcome = outcome.map_err(|rejection| node_error(rejection, &map, node_id, node))?;
     refresh_map(context).await;
 
+    // For a retry, return the node ID that the first attempt used.
     Ok(match outcome.first_command {
         Some(Command::SetNodeState(SetNodeState { node_id, .. }) | Command::RemoveNode(RemoveNode { node_id })) => {
             node_id
@@ -128,14 +131,15 @@ pub(crate) async fn remove(
 }
 
 /// Changes a setting of the cluster.
-async fn change_setting(context: &Context, request: RequestIdentity, command: Command) -> Result<(), ApiError> {
-    propose(context, Some(&request), command)
+async fn change_setting(context: &Context, identity: RequestIdentity, command: Command) -> Result<(), ApiError> {
+    propose(context, Some(&identity), command)
         .await?
         .map_err(other_rejection)?;
     refresh_map(context).await;
     Ok(())
 }
 
+// RENAME: pause_moves
 pub(crate) async fn pause(
     context: Context,
     request: pb::PauseMovesRequest,
@@ -150,6 +154,7 @@ pub(crate) async fn pause(
     Ok(pb::PauseMovesResponse {})
 }
 
+// RENAME: resume_moves
 pub(crate) async fn resume(
     context: Context,
     request: pb::ResumeMovesRequest,

@@ -1,4 +1,4 @@
-//! Collects the status of all nodes, and derives the status of the cluster and the statistics of a collection from it.
+//! Collects status reports from all nodes. The cluster status and the statistics of a collection are derived from them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -121,14 +121,15 @@ pub(crate) fn sync_state(replicas: &[ReplicaStatus]) -> SyncState {
     }
 }
 
-/// Adds image counts, sizes, recall and a digest to `collection`, summed over all shard groups. They come from each
-/// group's leader. If a leader is unreachable, a follower's counts are used, and the digest is omitted because it may
-/// lag.
+/// Adds image counts, sizes, recall and a digest to `collection`, aggregated over all shard groups.
+///
+/// The values come from each group's leader. If a leader is unreachable, a follower's counts are used instead. The
+/// digest is then omitted, because the follower may lag behind.
 pub(crate) fn with_statistics(
     collection: Collection,
     map: &ClusterMap,
     responses: &NodeStatuses,
-    leader: impl Fn(GroupId) -> Option<NodeId>,
+    cached_leader: impl Fn(GroupId) -> Option<NodeId>,
 ) -> Result<Collection, ApiError> {
     let mut image_count = 0;
     let mut thumbnail_bytes = 0;
@@ -138,7 +139,7 @@ pub(crate) fn with_statistics(
     // For each field, the sum of the groups' recalls weighted by image count. `None` if a group has not measured it.
     let mut recalls = vec![Some(0.0); fields.len()];
 
-    // Groups without slots are skipped, because their images are also in other groups.
+    // Skip groups that own no hash slots. They are being added or removed, and other groups also have their images.
     for (&group, _) in map.groups.iter().filter(|(_, group)| !group.slots.is_empty()) {
         // Prefer the node that claims to be the leader, then the cached leader, and then the most up-to-date replica.
         let candidates = map.replicas(group).iter().filter_map(|id| {
@@ -150,7 +151,7 @@ pub(crate) fn with_statistics(
             let applied_index = state.status.as_ref().map_or(0, |state| state.applied_index);
             Some((
                 state.leader_node_id == *id,
-                leader(group) == Some(*id),
+                cached_leader(group) == Some(*id),
                 applied_index,
                 id,
             ))
@@ -163,24 +164,30 @@ pub(crate) fn with_statistics(
             .get(node)
             .into_iter()
             .flat_map(|response| &response.collections);
-        let count = counts.find(|count| count.group_id == group && count.collection_uid == collection.uid);
-        let count = count.cloned().unwrap_or_default();
+        let group_stats = counts.find(|stats| stats.group_id == group && stats.collection_uid == collection.uid);
+        let group_stats = group_stats.cloned().unwrap_or_default();
 
-        image_count += count.image_count;
-        thumbnail_bytes += count.thumbnail_bytes;
-        memory_bytes += count.memory_bytes;
+        image_count += group_stats.image_count;
+        thumbnail_bytes += group_stats.thumbnail_bytes;
+        memory_bytes += group_stats.memory_bytes;
         for (field, sum) in fields.iter_mut().zip(&mut recalls) {
-            let images = *count.field_counts.get(&field.id).unwrap_or(&0);
-            *field.image_count.get_or_insert(0) += images;
-            let recall = count.recalls.get(&field.id).copied().or((images == 0).then_some(0.0));
+            let field_image_count = *group_stats.field_counts.get(&field.id).unwrap_or(&0);
+            *field.image_count.get_or_insert(0) += field_image_count;
+            let recall = group_stats
+                .recalls
+                .get(&field.id)
+                .copied()
+                .or((field_image_count == 0).then_some(0.0));
             *sum = sum
                 .zip(recall)
-                .map(|(sum, recall)| sum + f64::from(recall) * images as f64);
+                .map(|(sum, recall)| sum + f64::from(recall) * field_image_count as f64);
         }
 
-        let group_digest = match count.image_count {
+        let group_digest = match group_stats.image_count {
             0 => Some(0),
-            _ => <[u8; 16]>::try_from(&count.digest[..]).ok().map(u128::from_le_bytes),
+            _ => <[u8; 16]>::try_from(&group_stats.digest[..])
+                .ok()
+                .map(u128::from_le_bytes),
         };
         digest = digest
             .zip(group_digest.filter(|_| is_leader))
@@ -189,8 +196,12 @@ pub(crate) fn with_statistics(
 
     let digest = digest.map(|sum| sum.to_le_bytes().to_vec()).unwrap_or_default();
     let mean_recall = |(field, sum): (&omma_proto::v1::Field, Option<f64>)| {
-        let images = field.image_count.filter(|images| *images > 0)?;
-        Some((field.name.clone(), (sum? / images as f64 * 1e4).round() / 1e4))
+        let field_image_count = field.image_count.filter(|count| *count > 0)?;
+        // Round to four decimal places.
+        Some((
+            field.name.clone(),
+            (sum? / field_image_count as f64 * 1e4).round() / 1e4,
+        ))
     };
     Ok(Collection {
         recalls: fields.iter().zip(recalls).filter_map(mean_recall).collect(),

@@ -114,6 +114,7 @@ pub(crate) async fn delete(
                 refresh_map(&context).await;
                 return Ok(pb::DeleteAliasResponse {});
             }
+            // The alias was changed concurrently, so access must be checked again.
             Err(MetadataRejection::StaleEpoch) => {}
             Err(MetadataRejection::AliasNotFound) => return Err(not_found(name)),
             Err(rejection) => return Err(collection_error(rejection, &name)),

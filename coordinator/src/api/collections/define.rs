@@ -1,4 +1,5 @@
-//! Validates the definitions of new collections and fields, and resolves them against the cluster's models and sources.
+//! Validates the definitions of new collections and fields, and resolves them against the cluster's models and field
+//! sources. A field's source says what produces its values, such as a model, OCR or the client.
 
 use std::sync::Arc;
 
@@ -20,7 +21,8 @@ pub(crate) struct FieldResolver {
 }
 
 impl FieldResolver {
-    /// Reads the state from the metadata leader. The source registry is only fetched if one of the `fields` needs it.
+    /// Reads the state from the metadata leader. The list of sources is only fetched if one of the `fields` needs it.
+    // RENAME: fetch
     pub(crate) async fn read(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
         let map = context.cluster().fresh_map(context.deadline).await?;
         let mut sources = Vec::new();
@@ -31,10 +33,9 @@ impl FieldResolver {
             let _permit = context
                 .coordinator
                 .limiters
-                .transfers
-                .acquire(context.client.0, 1)
+                .acquire_transfer_permit(context.client)
                 .await;
-            sources = context.cluster().read_metadata(0, context.deadline).await?.sources;
+            sources = context.cluster().read_metadata(None, context.deadline).await?.sources;
         }
         Ok(Self { map, sources })
     }
@@ -64,7 +65,7 @@ fn uses_ocr_model(map: &ClusterMap, field: &pb::Field) -> bool {
         .any(|model| model.name == field.model && omma_common::models::is_ocr_model(model))
 }
 
-/// Checks that the caller may assign a collection to `tenant`, who is then charged for it.
+/// Checks that the caller may assign a collection to `tenant`. The collection then counts against that tenant's quotas.
 pub(super) fn check_tenant(context: &Context, path: &str, tenant: &str) -> Result<(), ApiError> {
     validate::collection_name(path, tenant)?;
     if !context.caller.has_all_collections() {
@@ -78,6 +79,7 @@ pub(super) fn check_tenant(context: &Context, path: &str, tenant: &str) -> Resul
 
 /// Validates and completes a new collection. If it has no vector field, one is added for its `vector_space`, or else
 /// for the cluster's default model. `path` is the prefix for field paths in errors.
+// RENAME: resolve_collection
 pub(crate) async fn collection(
     context: &Context,
     path: &str,
@@ -104,7 +106,7 @@ pub(crate) async fn collection(
     }
 
     let resolver = FieldResolver::read(context, &definition.fields).await?;
-    let mut requested: Vec<_> = std::mem::take(&mut definition.fields)
+    let mut requested_fields: Vec<_> = std::mem::take(&mut definition.fields)
         .into_iter()
         .enumerate()
         .map(|(index, field)| (format!("{path}fields[{index}]."), field))
@@ -112,7 +114,7 @@ pub(crate) async fn collection(
     let is_vector = |field: &pb::Field| {
         ["", source::MODEL, source::SUPPLIED].contains(&field.source.as_str()) && !uses_ocr_model(&resolver.map, field)
     };
-    if !requested.iter().any(|(_, field)| is_vector(field)) {
+    if !requested_fields.iter().any(|(_, field)| is_vector(field)) {
         let no_model = || {
             ApiError::new(
                 Reason::NoEncoder,
@@ -128,10 +130,10 @@ pub(crate) async fn collection(
             vector_space: Some(space),
             ..Default::default()
         };
-        requested.insert(0, (path.to_owned(), field));
+        requested_fields.insert(0, (path.to_owned(), field));
     }
 
-    for (path, field) in requested {
+    for (path, field) in requested_fields {
         let field = resolver.resolve(&path, field, &definition)?;
         if Schema::from(&definition)
             .user_fields()

@@ -1,4 +1,5 @@
-//! Checks that an attribute can become the expiry attribute of an existing collection.
+//! Checks that an attribute can become the expiry attribute of an existing collection. An image is deleted once the
+//! time in that attribute has passed.
 
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, at_least, exists, not};
@@ -6,7 +7,7 @@ use omma_proto::attributes::timestamp;
 use prost_types::Timestamp;
 
 use crate::context::Context;
-use crate::reads::count::count;
+use crate::reads::count::count_images;
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 
@@ -19,11 +20,11 @@ const EARLIEST_TIME: Timestamp = Timestamp {
 /// Checks `attribute` as the new expiry attribute of the collection `name`.
 ///
 /// # Errors
-/// Fails if a computed field has that name, if a stored image has a value in it that is not a time and so would never
-/// expire, or if the images cannot be counted.
+/// Fails if a computed field has that name, or if the images cannot be counted. Also fails if a stored image has a
+/// value for the attribute that is not a timestamp, because that image would never expire.
 pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute: &str) -> Result<(), ApiError> {
     let map = context.cluster().fresh_map(context.deadline).await?;
-    // The metadata leader reports an unknown collection, or an alias.
+    // If `name` is unknown or is an alias, skip the check. The metadata leader then rejects the update.
     let Some(collection) = map.collection(name).filter(|collection| collection.entry.name == name) else {
         return Ok(());
     };
@@ -41,7 +42,7 @@ pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute
         freshness: &Freshness::linearizable(),
     };
     let is_not_a_time = all_of([exists(attribute), not(at_least(attribute, timestamp(EARLIEST_TIME)))]);
-    let image_count = count(reader, Some(&is_not_a_time), &[], 0).await?.image_count;
+    let image_count = count_images(reader, Some(&is_not_a_time)).await?.image_count;
     if image_count == 0 {
         return Ok(());
     }

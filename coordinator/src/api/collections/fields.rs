@@ -20,7 +20,7 @@ use crate::api::subscriptions::manage::announce;
 use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
-use crate::reads::count::count;
+use crate::reads::count::count_images;
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
 use crate::validate::{self, filter};
@@ -31,6 +31,7 @@ pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Resul
 }
 
 /// Adds a field. A retry with the same request `identity` has no further effect.
+// RENAME: add_with_identity
 pub(super) async fn add_once(
     context: &Context,
     identity: &node::RequestIdentity,
@@ -72,15 +73,15 @@ async fn check_attributes(context: &Context, collection: &Collection, field: &pb
         collection,
         freshness: &Freshness::linearizable(),
     };
-    let count_images = async |filter| Ok::<_, ApiError>(count(reader, Some(&filter), &[], 0).await?.image_count);
-    if !field.label_attribute().is_empty() && count_images(exists(field.label_attribute())).await? == 0 {
+    let count_matching = async |filter| Ok::<_, ApiError>(count_images(reader, Some(&filter)).await?.image_count);
+    if !field.label_attribute().is_empty() && count_matching(exists(field.label_attribute())).await? == 0 {
         return Err(ApiError::field(
             "field.mislabeled.label_attribute",
             format!("is {:?}, which no image has", field.label_attribute()),
         ));
     }
 
-    match count_images(any_of(names.into_iter().map(exists))).await? {
+    match count_matching(any_of(names.into_iter().map(exists))).await? {
         0 => Ok(()),
         images => Err(ApiError::field(
             "field.name",
@@ -107,20 +108,21 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
         return Err(collection_error(node::MetadataRejection::FieldNeeded, &name));
     }
 
-    let dropped = existing.map(|field| field.settings().clone());
-    let drop = node::DropField {
+    let dropped_field = existing.map(|field| field.settings().clone());
+    let command = node::DropField {
         collection: name.clone(),
         field,
         time: Some(SystemTime::now().into()),
     };
-    let outcome = change_collection(&context, &identity, &name, Command::DropField(drop)).await?;
-    models::delete_unused(&context, dropped.as_slice()).await;
+    let outcome = change_collection(&context, &identity, &name, Command::DropField(command)).await?;
+    models::delete_unused(&context, dropped_field.as_slice()).await;
 
-    // Filters and etags include the field until the shard groups learn of the new schema. This is best effort, because
-    // an unreachable group catches up from the metadata.
+    // Notify the shard groups of the new schema. Until they know it, filters and etags still include the dropped field.
+    // Errors are ignored, because an unreachable group later catches up from the metadata.
     if let Some(collection) = context.cluster().map().await?.collection_by_uid(outcome.collection.uid) {
-        let announce_context = context.with_deadline(context.deadline.within(context.deadline.remaining() / 2));
-        let _ = announce(&announce_context, collection, 0).await;
+        let notify_context = context.with_deadline(context.deadline.within(context.deadline.remaining() / 2));
+        let no_subscription_id = 0;
+        let _ = announce(&notify_context, collection, no_subscription_id).await;
     }
     Ok(pb::DropFieldResponse {
         collection: Some(outcome.collection),

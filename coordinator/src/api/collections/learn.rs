@@ -1,4 +1,5 @@
-//! Learns a projection from labels, and adds it as a field if it retrieves better than its input field.
+//! Learns a projection from labeled images. A projection is a linear transform of the embeddings in an input field. It
+//! is added to the collection as a new field if it improves retrieval quality.
 
 mod labels;
 
@@ -80,7 +81,7 @@ pub(crate) async fn learn(
     ));
 
     if let Some(model) = outcome.selected.filter(|_| !request.dry_run) {
-        let projection = projection(&model);
+        let projection = projection_settings(&model);
         let name = if request.name.is_empty() {
             choose_field_name(collection, &model.weights)
         } else {
@@ -99,7 +100,8 @@ pub(crate) async fn learn(
         };
         let add_response = Box::pin(fields::add_once(&context, &identity, add_request)).await?;
 
-        // A retry gets the collection as the first attempt left it, and that attempt may have chosen another name.
+        // If this is a retry, the response shows the collection after the first attempt, which may have chosen another
+        // name. In that case, the field that the first attempt added is the last one.
         let mut names: Vec<_> = add_response
             .collection
             .into_iter()
@@ -142,7 +144,8 @@ fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<Fie
     Ok(input)
 }
 
-fn projection(model: &SelectedModel) -> pb::ProjectionSettings {
+/// Returns the weights of a learned projection, with a score calibration that is derived from its evaluation.
+fn projection_settings(model: &SelectedModel) -> pb::ProjectionSettings {
     let quality = model
         .evaluation
         .known_classes

@@ -67,7 +67,8 @@ pub(crate) async fn create(
         target_recall,
         ..Default::default()
     };
-    let collection = Some(Box::pin(define::collection(&context, "", definition)).await?);
+    let path_prefix = "";
+    let collection = Some(Box::pin(define::collection(&context, path_prefix, definition)).await?);
 
     let command = Command::CreateCollection(node::CreateCollection { collection });
     let outcome = propose(&context, Some(&identity), command).await?;
@@ -94,8 +95,8 @@ pub(crate) async fn get(
         .authorize_collection(&collection.entry.name, &request.collection)?;
 
     let nodes = status::fetch_node_statuses(context.cluster(), &map, Some(collection.entry.uid)).await;
-    let leader = |group| context.cluster().leaders.borrow().get(group).node_id;
-    let collection = status::with_statistics(collection.entry.clone(), &map, &nodes, leader)?;
+    let cached_leader = |group| context.cluster().leaders.borrow().get(group).node_id;
+    let collection = status::with_statistics(collection.entry.clone(), &map, &nodes, cached_leader)?;
     Ok(pb::GetCollectionResponse {
         collection: Some(collection),
     })

@@ -6,5 +6,5 @@ mod expiry;
 pub(super) mod fields;
 pub(super) mod learn;
 pub(super) mod manage;
-pub(super) mod projections;
+pub(super) mod stored_weights;
 mod weights;

@@ -1,4 +1,7 @@
 //! Computes the weights of a new tags or map field, unless the request provides them.
+//!
+//! A tags field classifies images, and its weights are the text embeddings of the tag names. A map field places images
+//! on a 2D map, and its weights describe the map's layout.
 
 mod map;
 
@@ -7,7 +10,7 @@ use omma_common::schema::{FieldView, source};
 use omma_common::vector::to_bytes;
 use omma_proto::v1 as pb;
 
-use super::projections;
+use super::stored_weights;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::router::GroupReader;
@@ -15,6 +18,7 @@ use crate::scatter::freshness::Freshness;
 use crate::{search, validate};
 
 /// Fills in the weights of a tags or map field. Other fields are returned unchanged.
+// RENAME: compute_if_missing
 pub(super) async fn complete(
     context: &Context,
     collection: &Collection,
@@ -26,7 +30,8 @@ pub(super) async fn complete(
     }
     let input = validate::weights_input("field.", &field, collection.schema())?;
 
-    // Recomputed weights would differ slightly, so adding the same field again would be a conflict.
+    // If the field already exists, reuse its weights. Recomputed weights would differ slightly, and repeating the
+    // request would then fail with a conflict.
     let name = if field.name.is_empty() {
         &field.source
     } else {
@@ -38,7 +43,7 @@ pub(super) async fn complete(
         field.tags.clone_from(&existing.tags);
         field.map.clone_from(&existing.map);
         if let Some(weights) = field.weights_mut() {
-            *weights = projections::read(context, existing).await?;
+            *weights = stored_weights::read(context, existing).await?;
         }
         if field.input.is_empty() {
             field.input.clone_from(&existing.input);
@@ -73,7 +78,8 @@ fn matches_existing(requested: &pb::Field, existing: &pb::Field) -> bool {
     requested.source == existing.source && names_match && !sets_min_score
 }
 
-/// Returns the value of `TagSettings.embeddings`: a zero center, followed by the embedding of each name.
+/// Returns the value of `TagSettings.embeddings`. It has the layout of a projection: a center vector, which is zero
+/// here, followed by one row with the embedding of each name.
 async fn embed_tags(reader: GroupReader<'_>, input: FieldView<'_>, names: &[String]) -> Result<pb::Weights, ApiError> {
     if names.is_empty() {
         return Err(ApiError::field(
@@ -96,8 +102,8 @@ async fn embed_tags(reader: GroupReader<'_>, input: FieldView<'_>, names: &[Stri
     Ok(pb::Weights::new(to_bytes(&matrix)))
 }
 
-/// Returns the lowest score at which a name is assigned. It is below the match threshold of a search, because the name
-/// must also outscore all other candidates.
+/// Returns the lowest score at which a tag or cluster name is assigned. It is below the match threshold of a search,
+/// because the name must also outscore all other candidates.
 fn default_min_score(reader: GroupReader<'_>, input: FieldView) -> f32 {
     let text_scale = reader.context.cluster().calibration(input).texts;
     text_scale.map_or(-1.0, |scale| scale.unrelated.midpoint(scale.match_threshold))

@@ -18,7 +18,7 @@ use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::get;
-use crate::router::moves::{by_group, retry_if_moved};
+use crate::router::moves::{ANY_EPOCH, by_group, retry_if_moved};
 use crate::router::{GroupReader, outcome_unknown};
 use crate::scatter::freshness::Freshness;
 use crate::validate;
@@ -71,12 +71,14 @@ pub(crate) async fn decide(
             .map_err(no_kept_copy)?;
     }
 
-    // Implied changes to other images get a separate request ID. A retry finds them already applied, so it would
-    // otherwise send different changes under the same ID.
+    // Hiding an image can imply changes to other images, which then need a different kept copy to be shown in their
+    // place. These changes get a newly generated request ID. A retry finds them already applied and omits them, so
+    // under the client's ID it would look like a different request.
     let (requested_changes, implied_changes): (Vec<_>, Vec<_>) = all_changes
         .into_values()
         .partition(|change| changes.contains_key(&change.id));
-    let implied_write_id = WriteId::new(context, &request.collection, "")?;
+    let no_request_id = "";
+    let implied_write_id = WriteId::new(context, &request.collection, no_request_id)?;
     let mut log_indexes = store(reader, &implied_write_id, &implied_changes).await?;
     log_indexes.extend(store(reader, write_id, &requested_changes).await?);
 
@@ -89,15 +91,16 @@ pub(crate) async fn decide(
     })
 }
 
-/// Writes `changes` to their shard groups. Returns the log index of each group, and the map's epoch for the metadata
-/// group.
+/// Writes `changes` to their shard groups. Returns the entries for the session token: the applied log index of each
+/// shard group, and the cluster map's epoch under the ID of the metadata group.
 async fn store(
-    GroupReader {
-        context, collection, ..
-    }: GroupReader<'_>,
+    reader: GroupReader<'_>,
     write_id: &WriteId,
     changes: &[DuplicateChange],
 ) -> Result<Vec<(GroupId, u64)>, ApiError> {
+    let GroupReader {
+        context, collection, ..
+    } = reader;
     let send = |map: Arc<ClusterMap>| async move {
         let writes =
             by_group(&map, changes.to_vec(), |change| &change.id)
@@ -118,7 +121,7 @@ async fn store(
         Ok(log_indexes)
     };
     // If one group fails, others may still have applied their changes.
-    retry_if_moved(context, 0, send).await.map_err(outcome_unknown)
+    retry_if_moved(context, ANY_EPOCH, send).await.map_err(outcome_unknown)
 }
 
 fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
@@ -189,8 +192,8 @@ fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiEr
     Ok(changes)
 }
 
-/// Returns the key that marks `ids` as distinct images. It depends only on the IDs, so repeating a decision has no
-/// effect.
+/// Returns the key of a separation, which is a user's decision that the images `ids` are not duplicates of each other.
+/// The key is stored on each of these images. It depends only on the IDs, so repeating a decision has no effect.
 fn separation_key(ids: &[String]) -> String {
     let mut sorted_ids: Vec<_> = ids.iter().map(String::as_str).collect();
     sorted_ids.sort_unstable();

@@ -1,4 +1,5 @@
-//! Lists duplicate groups: reads a page of representatives, and then the members of their groups.
+//! Lists duplicate groups. Each group has one representative image, so a page of groups is read by listing a page of
+//! representatives, and then reading the other members of their groups.
 
 use std::sync::Arc;
 
@@ -22,6 +23,10 @@ use crate::reads::list::{self, Page};
 use crate::reads::pages;
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
+
+/// The number of groups on a page.
+const DEFAULT_PAGE_SIZE: i32 = 100;
+const MAX_PAGE_SIZE: i32 = 200;
 
 const ALL_KINDS: [DuplicateKind; 4] = [
     DuplicateKind::Identical,
@@ -51,6 +56,7 @@ pub(crate) async fn list(
         ));
     }
 
+    // Only representatives have the attribute `KINDS`, which lists the kinds of duplicates in their group.
     let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
         filter: Some(is_in(
@@ -60,7 +66,7 @@ pub(crate) async fn list(
                 .filter(|kind| is_requested(*kind))
                 .map(|kind| string(kind_name(kind))),
         )),
-        page_size: page_size(request.page_size, 100, 200)?,
+        page_size: page_size(request.page_size, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE)?,
         page_token: request.page_token.clone(),
         ..Default::default()
     };
@@ -100,8 +106,8 @@ pub(crate) async fn list(
 
         let expiry_attribute = collection.entry.expiry_attribute.clone();
         let build = move |members: &[Member]| build_group(members, &expiry_attribute);
-        // Check the group again, because members may have been deleted or removed since the job ran. A group also has
-        // two representatives while one is being renamed, but must only be listed once.
+        // Check the group again, because members may have left it since the detection job ran. Also, a representative
+        // that is being renamed exists under two IDs. Comparing the IDs ensures that its group is only listed once.
         if let Some(group) = member::with_members(&context, images.clone(), build).await?
             && group.group_id == representative.id
             && should_list(&group)

@@ -1,4 +1,7 @@
-//! Chooses the kept copy that is shown in place of each hidden duplicate.
+//! Chooses the kept copy of each hidden duplicate: the visible image that is shown in its place.
+//!
+//! A hidden image refers to its kept copy by content key, which all images with the same bytes share. An orphan is an
+//! image that is marked as hidden, but has no visible kept copy. Searches treat orphans as visible.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +26,7 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
 
     let mut updated_group = group.to_vec();
     for member in &mut updated_group {
-        // Unhide orphans: they are visible already, and may be needed as kept copies.
+        // Remove the hidden mark from existing orphans. They are already visible, and may be needed as kept copies.
         if member.is_orphan(group) {
             changes
                 .entry(member.id.clone())
@@ -40,7 +43,8 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
             .any(|member| member.state.decision() == Decision::Hidden && member.content_key() == Some(content_key))
     };
     for member in &updated_group {
-        // If its kept copy has left the group instead of being hidden, an image simply becomes visible again.
+        // An orphan needs a kept copy if it has just been hidden and has none yet (0), or if its kept copy has just
+        // been hidden. If its kept copy has left the group instead, the image simply becomes visible again.
         let needs_kept_copy =
             member.is_orphan(&updated_group) && (member.state.kept_copy == 0 || is_hidden(member.state.kept_copy));
         if !needs_kept_copy {
@@ -61,8 +65,12 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
     Ok(())
 }
 
-/// Returns a sort key that is lowest for the best kept copy of `hidden_image`. In order of priority, that copy has an
-/// existing file, has the same bytes, was chosen by the user, and is the representative or most similar to it.
+/// Returns a sort key that is lowest for the best kept copy of `hidden_image`. The criteria are, in order:
+///
+/// 1. The candidate's file still exists.
+/// 2. It has the same bytes as the hidden image.
+/// 3. The user chose to keep it.
+/// 4. It is the group's representative, or is most similar to the representative.
 fn rank(candidate: &Member, hidden_image: &Member) -> impl Ord + use<> {
     let kind = candidate
         .state
@@ -96,7 +104,7 @@ mod tests {
             let membership = Some(Membership {
                 group_id: "1".into(),
                 relation,
-                content_key: content_key,
+                content_key,
                 ..Default::default()
             });
             let decision = if kept_copy == 0 {

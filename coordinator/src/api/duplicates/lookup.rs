@@ -1,4 +1,5 @@
-//! Finds the duplicates of one image, and compares the images of one collection with another collection.
+//! Finds the duplicates of one image, or finds the images of one collection that have duplicates in another collection,
+//! which is called the reference.
 
 use std::sync::Arc;
 
@@ -16,9 +17,13 @@ use crate::context::Context;
 use crate::reads::get;
 use crate::reads::list::{self, Page};
 use crate::router::GroupReader;
-use crate::router::moves::retry_if_moved;
+use crate::router::moves::{ANY_EPOCH, retry_if_moved};
 use crate::scatter::freshness::Freshness;
 use crate::validate;
+
+/// The number of images that one page of a comparison checks.
+const DEFAULT_PAGE_SIZE: i32 = 32;
+const MAX_PAGE_SIZE: i32 = 64;
 
 pub(crate) async fn search_duplicates(
     context: Context,
@@ -77,13 +82,14 @@ pub(crate) async fn compare_collections(
     let (reference_uid, page_token) = decode_token(&request)?;
     let scope = Scope::new(&request.reference, reference_uid);
     context.authorize(&scope)?;
-    // Refresh the map, because the automatic retry for a stale collection does not cover the reference.
+    // Refresh the map, so that the reference is up to date. The automatic retry after a stale cache entry only applies
+    // to the request's main collection.
     context.cluster().fresh_map(context.deadline).await?;
     let reference = context.collection(scope).await?;
 
     let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
-        page_size: page_size(request.page_size, 32, 64)?,
+        page_size: page_size(request.page_size, DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE)?,
         page_token,
         ..Default::default()
     };
@@ -117,7 +123,7 @@ pub(crate) async fn compare_collections(
     })
 }
 
-/// Encodes a page token from the reference's name, its UID, and `list_token`, which identifies the other collection.
+/// Encodes a page token from the reference's name, its UID, and `list_token`, the position in the main collection.
 fn encode_token(request: &pb::CompareCollectionsRequest, reference: &Collection, list_token: &str) -> String {
     if list_token.is_empty() {
         String::new()
@@ -163,7 +169,7 @@ fn remap_fields(target: Schema, mut image: GroupImage, source: Schema) -> GroupI
         let source_id = if [THUMBNAIL, FILE].contains(&target_field.id) {
             Some(target_field.id)
         } else {
-            // Prefer the field with the same name, because several supplied fields may share a vector space.
+            // Prefer the field with the same name, because several fields may share a vector space.
             source
                 .field_by_name(&target_field.name)
                 .into_iter()
@@ -194,5 +200,5 @@ async fn match_images(
         };
         send_to_leader(context.cluster(), group, context.deadline, request)
     };
-    Ok(retry_if_moved(context, 0, send).await?.results)
+    Ok(retry_if_moved(context, ANY_EPOCH, send).await?.results)
 }

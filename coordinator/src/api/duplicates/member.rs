@@ -1,4 +1,5 @@
-//! Reads the members of duplicate groups.
+//! Reads the members of duplicate groups. A member can be hidden, in which case it refers to its kept copy: the visible
+//! member that is shown in its place.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
@@ -27,9 +28,11 @@ use crate::router::GroupReader;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Member {
     pub(super) id: String,
+    // RENAME: content_digest
     pub(super) digest: Bytes,
     pub(super) state: DuplicateState,
-    /// Values may be large, so all except timestamps are replaced by their digests.
+    /// The user's attributes. They are only compared for equality and may be large, so each value is replaced by its
+    /// digest. Timestamps are the exception, because expiry times must be ordered.
     pub(super) attributes: Attributes,
     /// The file metadata, including the internal `evidence.*` measurements.
     pub(super) file_attributes: Attributes,
@@ -39,7 +42,7 @@ impl Member {
     pub(super) fn from_image(image: GroupImage) -> Self {
         let GroupImage {
             id,
-            content_digest: digest,
+            content_digest,
             values,
             ..
         } = image;
@@ -60,7 +63,7 @@ impl Member {
 
         Self {
             id,
-            digest,
+            digest: content_digest,
             state,
             attributes,
             file_attributes,
@@ -81,8 +84,8 @@ impl Member {
         self.content_key().filter(|_| self.state.decision() != Decision::Hidden)
     }
 
-    /// Returns whether the image is marked as hidden but its kept copy is not visible in `group`. Searches then return
-    /// it.
+    /// Returns whether the image is marked as hidden, but has no visible kept copy in `group`. Searches treat such an
+    /// image as visible.
     pub(super) fn is_orphan(&self, group: &[Self]) -> bool {
         self.state.decision() == Decision::Hidden
             && group
@@ -91,8 +94,8 @@ impl Member {
     }
 }
 
-/// Reads the images of the duplicate groups `ids`, in ID order, with the additional `fields`. They stay encoded,
-/// because decoding multiplies their size. [`with_members`] decodes one group at a time.
+/// Reads the images of the duplicate groups `ids`, in ID order, with the additional `fields`. The images stay encoded,
+/// because decoding multiplies their size. [`with_decoded_members`] decodes one group at a time.
 pub(super) async fn read_groups(
     reader: GroupReader<'_>,
     ids: &BTreeSet<String>,
@@ -109,7 +112,7 @@ pub(super) async fn read_groups(
             let group = groups
                 .entry(File(&attributes).text(GROUP).unwrap_or_default().to_owned())
                 .or_default();
-            // While a folder is being renamed, each image exists under both names.
+            // Allow twice the maximum group size. While a folder is being renamed, each image exists under two IDs.
             if group.len() < 2 * MAX_GROUP_IMAGES {
                 group.push(image);
             }
@@ -130,6 +133,7 @@ pub(super) async fn read_groups(
 }
 
 /// Decodes the members of one group and runs `work` on them, on a blocking thread because groups can be large.
+// RENAME: with_decoded_members
 pub(super) async fn with_members<T: Send + 'static>(
     context: &Context,
     group: Vec<GroupImage>,

@@ -1,4 +1,7 @@
-//! Builds the public form of a duplicate group, with a verdict for each image.
+//! Builds the public form of a duplicate group, with a verdict (keep, redundant or review) for each image.
+//!
+//! Each group has one representative, and every other member has a relation to it. Images with the same bytes share a
+//! content key. A hidden image refers to its kept copy, the visible image that is shown in its place, by that key.
 
 use std::collections::HashMap;
 
@@ -82,8 +85,8 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
     Some(DuplicateGroup { group_id, images })
 }
 
-/// Marks `image` as identical to `first_id`, the best image with the same bytes. Only that one keeps its relation to
-/// the representative.
+/// Marks `image` as identical to `first_id`, the best image with the same bytes. Of several identical images, only the
+/// best one thus reports its relation to the representative.
 fn link_identical(image: &mut DuplicateImage, first_id: &String) {
     if let Some(relation) = &mut image.relation
         && relation.kind() != DuplicateKind::Identical
@@ -98,8 +101,8 @@ fn link_identical(image: &mut DuplicateImage, first_id: &String) {
     }
 }
 
-/// Returns whether a group consists of later frames or pages of identical files. The group of their first page already
-/// reports these files.
+/// Returns whether a group consists of a page or frame, other than the first, of identical documents or videos. Such a
+/// group adds no information, because the first pages of the same files also form a group.
 pub(super) fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
     let is_identical = |image: &DuplicateImage| {
         image

@@ -1,7 +1,10 @@
 //! Decides for each image in a duplicate group whether it is kept, is redundant, or needs a review.
 //!
-//! Users delete redundant images, so the rules are conservative. Images are visited from best to worst, and one is only
-//! redundant if an earlier image is kept, was compared with it directly, and has all of its content and metadata.
+//! Users delete redundant images, so the rules are conservative. Images are visited from best to worst. An image is
+//! only redundant if a better image is kept, was compared with it directly, and has all of its content and metadata.
+//!
+//! Each group has one representative. Every other member stores its relation to the representative, such as being a
+//! crop of it. An unaltered copy differs from an image only in size and compression.
 
 mod file_name;
 mod pair;
@@ -28,23 +31,24 @@ const MAX_COMPARISONS: usize = 8;
 pub(super) struct Candidate<'a> {
     pub(super) member: &'a Member,
     pub(super) membership: &'a Membership,
-    /// The user's decision. A hidden image whose kept copy is gone counts as undecided.
+    /// The user's decision. A hidden image counts as undecided if the copy that was kept in its place no longer exists.
     pub(super) decision: Decision,
     quality: FileQuality,
     name: FileName,
     /// The name of the collection's expiry attribute, or an empty string.
     expiry_attribute: &'a str,
-    /// Another image refers to the same file on disk, so removing this one frees nothing, or breaks a link.
+    /// Whether another image refers to the same file on disk. Deleting this image would then free no space, or would
+    /// break a link.
     shares_file: bool,
 }
 
 impl<'a> Candidate<'a> {
     /// Returns a candidate for each of the `members` that is still in the group.
     pub(super) fn from_members(members: &'a [Member], expiry_attribute: &'a str) -> Vec<Self> {
-        let visible_contents: HashSet<i64> = members.iter().filter_map(Member::visible_content_key).collect();
-        let mut references = HashMap::<_, usize>::new();
+        let visible_content_keys: HashSet<i64> = members.iter().filter_map(Member::visible_content_key).collect();
+        let mut file_reference_counts = HashMap::<_, usize>::new();
         for key in members.iter().filter_map(file_key) {
-            *references.entry(key).or_default() += 1;
+            *file_reference_counts.entry(key).or_default() += 1;
         }
 
         let mut candidates = Vec::new();
@@ -53,7 +57,7 @@ impl<'a> Candidate<'a> {
                 continue;
             };
             let decision = match member.state.decision() {
-                Decision::Hidden if !visible_contents.contains(&member.state.kept_copy) => Decision::Unspecified,
+                Decision::Hidden if !visible_content_keys.contains(&member.state.kept_copy) => Decision::Unspecified,
                 decision => decision,
             };
             candidates.push(Self {
@@ -63,7 +67,7 @@ impl<'a> Candidate<'a> {
                 quality: FileQuality::new(&member.id, &member.file_attributes),
                 name: FileName::from_id(&member.id),
                 expiry_attribute,
-                shares_file: file_key(member).is_some_and(|key| references[&key] > 1),
+                shares_file: file_key(member).is_some_and(|key| file_reference_counts[&key] > 1),
             });
         }
         candidates
@@ -73,7 +77,8 @@ impl<'a> Candidate<'a> {
         File(&self.member.file_attributes)
     }
 
-    /// Identifies the content of the image. Images with the same bytes have the same content ID.
+    /// Returns the key that all images with the same bytes share.
+    // RENAME: content_key
     fn content_id(&self) -> i64 {
         self.membership.content_key
     }
@@ -120,7 +125,7 @@ impl<'a> Candidate<'a> {
         } else {
             kind
         };
-        let value = (
+        let merits = (
             self.quality.pixels,
             self.shares_file,
             self.expiry_seconds(),
@@ -133,7 +138,7 @@ impl<'a> Candidate<'a> {
             self.name.is_marked_as_copy,
         );
 
-        (drawbacks, alteration, Reverse(value), naming, kind, id.len(), id)
+        (drawbacks, alteration, Reverse(merits), naming, kind, id.len(), id)
     }
 }
 
@@ -146,7 +151,7 @@ fn file_key(member: &Member) -> Option<impl Eq + std::hash::Hash> {
     Some((file.integer(IDENTITY)?, file.integer("page"), &member.digest))
 }
 
-/// For each content ID, the other ones that were verified to differ from it only in size and compression.
+/// Maps each content key to the keys of images that were verified to differ from it only in size and compression.
 struct UnalteredCopies(HashMap<i64, BTreeSet<i64>>);
 
 impl UnalteredCopies {
@@ -155,22 +160,22 @@ impl UnalteredCopies {
 
         let mut copies = HashMap::<i64, BTreeSet<i64>>::new();
         for candidate in group {
-            let content_id = candidate.content_id();
+            let content_key = candidate.content_id();
             let mut others = candidate.membership.unedited_copies.clone();
             if candidate.membership.relation.as_ref().is_some_and(is_plain_copy) {
                 others.extend(representative.map(Candidate::content_id));
             }
 
-            for other in others.into_iter().filter(|other| *other != content_id) {
-                copies.entry(content_id).or_default().insert(other);
-                copies.entry(other).or_default().insert(content_id);
+            for other in others.into_iter().filter(|other| *other != content_key) {
+                copies.entry(content_key).or_default().insert(other);
+                copies.entry(other).or_default().insert(content_key);
             }
         }
         Self(copies)
     }
 
-    fn get(&self, content_id: i64) -> impl Iterator<Item = &i64> {
-        self.0.get(&content_id).into_iter().flatten()
+    fn get(&self, content_key: i64) -> impl Iterator<Item = &i64> {
+        self.0.get(&content_key).into_iter().flatten()
     }
 }
 
@@ -179,7 +184,7 @@ impl UnalteredCopies {
 struct RankedCandidate<'g, 'a> {
     candidate: &'g Candidate<'a>,
     rank: usize,
-    /// An unaltered copy is clearly better, for example because this one is upscaled.
+    /// Whether an unaltered copy is clearly better than this image, for example because this image is upscaled.
     is_inferior: bool,
 }
 
@@ -213,6 +218,7 @@ fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<Ran
 }
 
 /// Returns the candidates from the best to the worst, each with a [`DuplicateImage`] that has its ID and its verdict.
+// RENAME: assign_verdicts
 pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate<'a>, DuplicateImage)> {
     let copies = UnalteredCopies::new(group);
     let mut kept_by_content = HashMap::<i64, Vec<RankedCandidate<'g, 'a>>>::new();
@@ -221,17 +227,17 @@ pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate
 
     for entry in rank(group, &copies) {
         let candidate = entry.candidate;
-        let kept_with_content = |content_id: i64| {
+        let kept_with_content = |content_key: i64| {
             kept_by_content
-                .get(&content_id)
+                .get(&content_key)
                 .into_iter()
                 .flatten()
                 .take(MAX_COMPARISONS)
         };
-        // An inferior image replaces only its identical copies, unless the user chose it.
+        // An inferior image can only make its byte-identical copies redundant, unless the user chose to keep it.
         let unaltered_copies = copies
             .get(candidate.content_id())
-            .flat_map(|content_id| kept_with_content(*content_id))
+            .flat_map(|content_key| kept_with_content(*content_key))
             .filter(|kept| !kept.is_inferior || kept.candidate.decision == Decision::Kept);
         let mut replacements: Vec<RankedCandidate<'g, 'a>> = kept_with_content(candidate.content_id())
             .chain(unaltered_copies)
@@ -284,7 +290,7 @@ fn verdict(
     }
     match best_kept {
         Some(kept) => DuplicateImage {
-            reason: alteration(candidate).into(),
+            reason: reason_to_prefer_representative(candidate).into(),
             ..pair::review(kept, ReviewReason::Edited)
         },
         None => DuplicateImage {
@@ -296,7 +302,7 @@ fn verdict(
 }
 
 /// Returns why the representative is preferred to an altered copy.
-fn alteration(candidate: &Candidate<'_>) -> KeepReason {
+fn reason_to_prefer_representative(candidate: &Candidate<'_>) -> KeepReason {
     if candidate.file().has_trait("damage") {
         return KeepReason::NotDamaged;
     }

@@ -14,7 +14,7 @@ use crate::access::may_have_taken_effect;
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::router::moves::{Round, by_group, follow_moves};
+use crate::router::moves::{ANY_EPOCH, Round, by_group, follow_moves};
 use crate::router::{outcome_unknown, slots_moved};
 use crate::validate;
 
@@ -61,7 +61,7 @@ pub(crate) async fn delete_images(
     let mut session = Session::default();
     let mut maybe_applied = false;
     let mut collection_uid = collection.entry.uid;
-    follow_moves(context, 0, pending, send, |round| {
+    follow_moves(context, ANY_EPOCH, pending, send, |round| {
         let Round {
             results,
             epoch,
@@ -70,16 +70,18 @@ pub(crate) async fn delete_images(
         session.require(METADATA_GROUP, epoch);
         // If one group fails, others may have deleted their images, or may still do so.
         let is_ambiguous = |error: &ApiError| may_have_taken_effect(error.reason);
-        maybe_applied |= results
-            .iter()
-            .any(|(_, response)| response.as_ref().err().is_none_or(is_ambiguous));
+        maybe_applied |= results.iter().any(|(_, response)| match response {
+            Ok(_) => true,
+            Err(error) => is_ambiguous(error),
+        });
 
         let mut pending = Vec::new();
         for ((group, ids), response) in results {
             match response {
                 Ok(response) => {
                     deleted_count += response.deleted_count;
-                    // This is a retry, and the alias has been switched. Report the collection of the first attempt.
+                    // The UIDs differ if this is a retry and the alias has been switched since the first attempt. In
+                    // that case, report the collection of the first attempt.
                     if response.collection_uid != collection.entry.uid {
                         collection_uid = response.collection_uid;
                     }

@@ -58,10 +58,12 @@ struct Ingest {
     inbound: Streaming<pb::IngestImagesRequest>,
     /// Set once no more messages are read, because the client has finished or failed, or the server is shutting down.
     /// An error is only sent after the responses for all accepted images.
+    // RENAME: end_result
     end: Option<Result<(), ApiError>>,
     /// The current collection; empty before the first message.
     destination: Arc<Destination>,
     /// The name of the current collection in the audit log.
+    // RENAME: collection_name
     collection: Arc<str>,
     /// The collections for which a successful write has been logged. Only existing collections are added, which bounds
     /// the set.
@@ -105,8 +107,8 @@ struct PendingImage {
 /// Resolves when the previous write of the same ID has ended and dropped the sender.
 type PreviousWrite = oneshot::Receiver<()>;
 
-/// Starts serving a stream in a separate task. tonic does not poll the response stream while the client reads nothing,
-/// but the idle timeout must still fire.
+/// Starts serving a stream. It runs in a separate task, so that its idle timeout fires even if the client reads
+/// nothing, in which case tonic would never poll the response stream.
 pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest>>) -> RpcResult<IngestStream> {
     let now = Instant::now();
     let ingest = Ingest {
@@ -297,7 +299,8 @@ impl Ingest {
         Ok(())
     }
 
-    /// Returns whether the collection exists, so that clients cannot flood the audit log with arbitrary names.
+    /// Returns whether the collection exists. Unknown outcomes are only logged for existing collections, so that
+    /// clients cannot flood the audit log with arbitrary names.
     fn collection_exists(&self, collection: &str) -> bool {
         self.context
             .cluster()

@@ -1,5 +1,5 @@
-//! Deletes or updates images by filter. Each request starts a job and waits briefly, which is long enough for most
-//! jobs.
+//! Deletes or updates images by filter. Each request starts a background job, and waits briefly for it to finish. Most
+//! jobs finish within that time.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -22,7 +22,7 @@ use crate::api::rpc::rejections::collection_error;
 use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::reads::count::{count, missing_counts};
+use crate::reads::count::{count_images, missing_counts};
 use crate::reads::unknown_attributes;
 use crate::router::{GroupReader, outcome_unknown};
 use crate::scatter::freshness::Freshness;
@@ -38,7 +38,7 @@ pub(crate) async fn delete_matching_images(
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
     let missing_filter = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
     let job_filter = &filter::validate_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter)?;
-    check_safe(collection.schema(), job_filter)?;
+    reject_unsafe_filter(collection.schema(), job_filter)?;
     let identity = request_identity(&context, &*request, &request.request_id)?;
 
     let freshness = Freshness::linearizable();
@@ -48,7 +48,8 @@ pub(crate) async fn delete_matching_images(
         freshness: &freshness,
     };
     if !request.allow_unknown_attributes {
-        check_negated(reader, job_filter, |_| false).await?;
+        let is_set_by_job = |_: &str| false;
+        check_negated_conditions(reader, job_filter, is_set_by_job).await?;
     }
     let missing_counts = missing_counts(reader, Some(job_filter)).await?;
 
@@ -100,9 +101,9 @@ pub(crate) async fn update_matching_images(
         freshness: &Freshness::linearizable(),
     };
     if let Some(job_filter) = &job_filter {
-        check_safe(collection.schema(), job_filter)?;
+        reject_unsafe_filter(collection.schema(), job_filter)?;
         if !request.allow_unknown_attributes {
-            check_negated(reader, job_filter, |name| request.set.contains_key(name)).await?;
+            check_negated_conditions(reader, job_filter, |name| request.set.contains_key(name)).await?;
         }
     }
     let missing_counts = missing_counts(reader, job_filter.as_ref()).await?;
@@ -147,8 +148,9 @@ async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiErro
 }
 
 /// Rejects a filter that may match other images than its author expects.
-fn check_safe(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
-    // Deleting or changing a kept copy makes its duplicates visible, so such a job would change its own matches.
+fn reject_unsafe_filter(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
+    // A duplicate is only hidden while the copy that was kept in its place exists. Deleting or changing that copy makes
+    // the duplicate visible, so a job on the visible images would change its own set of matches.
     if negates_hidden(job_filter) {
         let problem = format!(
             "has {HIDDEN} inside a negation, and the job itself could change which images are hidden: \
@@ -163,10 +165,11 @@ fn check_safe(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
         return Err(ApiError::field("filter", problem));
     }
 
-    // Omma may not have computed the value yet, and the field may be dropped while the job runs.
+    // A negated condition matches images that lack the value. For a computed field, that is true of any image whose
+    // value has not been computed yet, and of all images if the field is dropped while the job runs.
     let may_lack_value =
         |name: &String| schema.field_by_attribute(name).is_some() && !requires_attribute(job_filter, name);
-    if let Some(name) = filter::attributes(job_filter, true).into_iter().find(may_lack_value) {
+    if let Some(name) = filter::negated_attributes(job_filter).into_iter().find(may_lack_value) {
         let problem = format!(
             "negates a condition on the field {name}, so it matches images that lack a value: add `and exists({name})`"
         );
@@ -175,7 +178,7 @@ fn check_safe(schema: Schema, job_filter: &pb::Filter) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Whether the filter is, or has at its top level, the condition `exists(name)`.
+/// Returns whether the filter requires `exists(name)`, either by itself or as part of an `all_of`.
 fn requires_attribute(job_filter: &pb::Filter, name: &str) -> bool {
     match &job_filter.condition {
         Some(Condition::AllOf(list)) => list.filters.iter().any(|part| requires_attribute(part, name)),
@@ -184,19 +187,19 @@ fn requires_attribute(job_filter: &pb::Filter, name: &str) -> bool {
 }
 
 /// Rejects a negated condition that matches only because an attribute name is probably misspelled, or a value has the
-/// wrong type. An attribute that the job `is_setting` need not exist yet.
-async fn check_negated(
+/// wrong type. Attributes for which `is_set_by_job` returns `true` need not exist yet.
+async fn check_negated_conditions(
     reader: GroupReader<'_>,
     job_filter: &pb::Filter,
-    is_setting: impl Fn(&str) -> bool,
+    is_set_by_job: impl Fn(&str) -> bool,
 ) -> Result<(), ApiError> {
     let count =
-        async |job_filter: &pb::Filter| Ok::<_, ApiError>(count(reader, Some(job_filter), &[], 0).await?.image_count);
+        async |job_filter: &pb::Filter| Ok::<_, ApiError>(count_images(reader, Some(job_filter)).await?.image_count);
 
-    let negates_ids = filter::leaves(job_filter)
-        .iter()
-        .any(|leaf| matches!(leaf, (Condition::Ids(_), true)));
-    if negates_ids && !is_setting("id") && count(&exists("id")).await? > 0 {
+    let negates_ids = filter::leaf_conditions(job_filter)
+        .into_iter()
+        .any(|(condition, is_negated)| is_negated && matches!(condition, Condition::Ids(_)));
+    if negates_ids && !is_set_by_job("id") && count(&exists("id")).await? > 0 {
         let problem = "negates a condition on image IDs, but some images have an attribute named id: \
                        write `id` in backticks for the attribute, or set allow_unknown_attributes";
         return Err(ApiError::field("filter", problem));
@@ -212,8 +215,8 @@ async fn check_negated(
         }
     }
 
-    for attribute in &filter::attributes(job_filter, true) {
-        if is_setting(attribute) || count(&exists(attribute)).await? > 0 || count(job_filter).await? == 0 {
+    for attribute in &filter::negated_attributes(job_filter) {
+        if is_set_by_job(attribute) || count(&exists(attribute)).await? > 0 || count(job_filter).await? == 0 {
             continue;
         }
         let problem = format!(

@@ -30,7 +30,7 @@ pub(crate) async fn get_image(
     validate::image_id("id", &request.id)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
 
-    let parts = ImageSelection {
+    let selection = ImageSelection {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
         rename_token: false,
@@ -40,9 +40,9 @@ pub(crate) async fn get_image(
         collection: &collection,
         freshness: &freshness,
     };
-    let image = get::image(reader, &request.id, &parts.field_ids(collection.schema())).await?;
+    let image = get::image(reader, &request.id, &selection.field_ids(collection.schema())).await?;
     Ok(pb::GetImageResponse {
-        image: Some(parts.build_image(&collection.entry, image)),
+        image: Some(selection.build_image(&collection.entry, image)),
     })
 }
 
@@ -54,7 +54,7 @@ pub(crate) async fn batch_get_images(
     validate::image_ids(&request.ids)?;
     let freshness = validate::freshness(request.consistency, &request.session_tokens)?;
 
-    let parts = ImageSelection {
+    let selection = ImageSelection {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
         rename_token: request.include_rename_token,
@@ -64,13 +64,13 @@ pub(crate) async fn batch_get_images(
         collection: &collection,
         freshness: &freshness,
     };
-    let is_large = parts.embeddings || parts.thumbnail || parts.rename_token;
-    let batch_size = if is_large {
+    let includes_blobs = selection.embeddings || selection.thumbnail || selection.rename_token;
+    let batch_size = if includes_blobs {
         get::LARGE_IMAGE_BATCH_SIZE
     } else {
         get::SMALL_IMAGE_BATCH_SIZE
     };
-    let field_ids = parts.field_ids(collection.schema());
+    let field_ids = selection.field_ids(collection.schema());
 
     let mut images = Vec::new();
     let mut bytes = 0;
@@ -80,7 +80,7 @@ pub(crate) async fn batch_get_images(
             let Some(image) = stored_images.next_if(|image| image.id == *id) else {
                 continue;
             };
-            let (overhead, image) = decode_image(&context, &collection, parts, image)?;
+            let (overhead, image) = decode_image(&context, &collection, selection, image)?;
             bytes += overhead + pages::encoded_size(&image);
             if bytes > MAX_PAGE_BYTES && !images.is_empty() {
                 return Ok(pb::BatchGetImagesResponse {
@@ -97,15 +97,16 @@ pub(crate) async fn batch_get_images(
     })
 }
 
-/// Converts a stored image to its public form, and reserves memory for that. Also returns its [`pages::overhead`].
+/// Converts a stored image to its public form, and reserves memory for the decoded values. Also returns the image's
+/// [`pages::decoding_overhead`].
 fn decode_image(
     context: &Context,
     collection: &Collection,
-    parts: ImageSelection,
+    selection: ImageSelection,
     image: GroupImage,
 ) -> Result<(usize, pb::Image), ApiError> {
     let overhead = pages::reserve_overhead(context, &image.values)?;
-    Ok((overhead, parts.build_image(&collection.entry, image)))
+    Ok((overhead, selection.build_image(&collection.entry, image)))
 }
 
 pub(crate) async fn list_images(
@@ -113,7 +114,7 @@ pub(crate) async fn list_images(
     collection: Arc<Collection>,
     request: Arc<pb::ListImagesRequest>,
 ) -> Result<pb::ListImagesResponse, ApiError> {
-    let parts = ImageSelection {
+    let selection = ImageSelection {
         embeddings: request.include_embeddings,
         thumbnail: request.include_thumbnail,
         rename_token: false,
@@ -124,11 +125,11 @@ pub(crate) async fn list_images(
         next_page_token,
         hints,
         missing_counts,
-    } = list::read_page(&context, collection, &request, |schema| parts.field_ids(schema)).await?;
+    } = list::read_page(&context, collection, &request, |schema| selection.field_ids(schema)).await?;
 
     let images = images
         .into_iter()
-        .map(|image| Ok(decode_image(&context, &collection, parts, image)?.1))
+        .map(|image| Ok(decode_image(&context, &collection, selection, image)?.1))
         .collect::<Result<_, ApiError>>()?;
     Ok(pb::ListImagesResponse {
         images,

@@ -21,7 +21,7 @@ use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::error::with_field_path;
-use crate::router::moves::{Round, follow_moves};
+use crate::router::moves::{ANY_EPOCH, Round, follow_moves};
 use crate::router::{outcome_unknown, slots_moved};
 use crate::validate;
 
@@ -91,6 +91,7 @@ impl ImageWrite for NewImage {
 }
 
 /// Sends each write to its shard group. `build_request` creates the request for one batch, without its header.
+// RENAME: scatter_writes
 pub(super) async fn scatter<W: ImageWrite>(
     context: &Context,
     collection: &Collection,
@@ -127,7 +128,7 @@ pub(super) async fn scatter<W: ImageWrite>(
 
     let mut outcomes = Vec::new();
     let mut maybe_applied = false;
-    let epoch = follow_moves(context, 0, (0..images.len()).collect(), send, |round| {
+    let epoch = follow_moves(context, ANY_EPOCH, (0..images.len()).collect(), send, |round| {
         let Round {
             results,
             epoch,
@@ -160,27 +161,31 @@ pub(super) async fn scatter<W: ImageWrite>(
 #[derive(Debug, PartialEq, Eq)]
 struct GroupBatch {
     group: GroupId,
+    /// The index of the request part that the images belong to. See [`split_into_batches`].
     part: usize,
     positions: Vec<usize>,
 }
 
-/// Splits a request into consecutive parts within the size limits, and then splits the `pending` images of each part by
-/// group. An image's part does not depend on the map, so its request ID stays the same while slots move.
+/// Splits a request into batches in two steps. First, all images are cut into consecutive parts that fit the size
+/// limits. Then the `pending` images of each part are partitioned by shard group.
+///
+/// The first step does not depend on the cluster map. An image therefore keeps its part, and with it its request ID,
+/// if resharding moves the image to another group between two attempts.
 fn split_into_batches(map: &ClusterMap, images: &[impl ImageWrite], pending: &[usize]) -> Vec<GroupBatch> {
     let mut batches: BTreeMap<(usize, GroupId), Vec<usize>> = BTreeMap::new();
     let mut part = 0;
-    let mut count = 0;
-    let mut size = 0;
+    let mut part_images = 0;
+    let mut part_bytes = 0;
     let mut pending = pending.iter().peekable();
     for (position, image) in images.iter().enumerate() {
         let bytes = image.encoded_len();
-        if count > 0 && (count == MAX_BATCH_IMAGES || size + bytes > MAX_BATCH_BYTES) {
+        if part_images > 0 && (part_images == MAX_BATCH_IMAGES || part_bytes + bytes > MAX_BATCH_BYTES) {
             part += 1;
-            count = 0;
-            size = 0;
+            part_images = 0;
+            part_bytes = 0;
         }
-        count += 1;
-        size += bytes;
+        part_images += 1;
+        part_bytes += bytes;
 
         if pending.next_if(|next| **next == position).is_some() {
             batches
@@ -198,6 +203,7 @@ fn split_into_batches(map: &ClusterMap, images: &[impl ImageWrite], pending: &[u
 
 /// Derives the request ID of one part of a write. Each part is a separate command, so it needs a distinct ID that is
 /// the same in every retry.
+// RENAME: request_id_for_part
 fn part_id(request_id: &str, part: usize) -> String {
     if part == 0 {
         return request_id.to_owned();
@@ -209,7 +215,8 @@ fn part_id(request_id: &str, part: usize) -> String {
     id
 }
 
-/// Merges the results of all batches into request order. `epoch` is that of the last cluster map that was used.
+/// Merges the results of all batches into request order. `epoch` is the epoch of the last cluster map that was used.
+// RENAME: merge_batch_results
 fn merge_upsert(
     images: &[impl ImageWrite],
     responses: Vec<(GroupBatch, Result<node::UpsertImagesResponse, ApiError>)>,

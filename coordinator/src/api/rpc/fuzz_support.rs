@@ -41,8 +41,8 @@ where
     })
 }
 
-/// Runs `handler`, and returns its validation error, if any. A missing cluster is expected, and so are undecodable
-/// bytes, which tonic would reject.
+/// Runs `handler`, and returns its validation error, if any. Two failures are expected and ignored: that there is no
+/// cluster, and that `bytes` cannot be decoded, in which case tonic would never call the handler.
 fn handle<M, T, F>(bytes: &[u8], handler: impl FnOnce(Context, M) -> F) -> ValidationResult
 where
     M: Message + Default,

@@ -1,7 +1,8 @@
 //! Makes metadata changes idempotent: a retry with the same request ID gets the response of the first attempt.
 //!
-//! The metadata group saves these responses, whereas shard groups save those of image writes. The lookup comes before
-//! any validation, because the first attempt may have made the request invalid.
+//! The metadata group saves these responses. (Responses to image writes are saved by the shard groups instead.) The
+//! saved response is looked up before any validation, because the first attempt may have made the request invalid, for
+//! example by deleting its collection.
 //!
 //! If an attempt fails after it has been applied but before its response is saved, the retry runs the handler again.
 //! The metadata group then recognizes the command, and does not apply it twice.
@@ -87,20 +88,23 @@ async fn load_response(context: &Context, identity: &RequestIdentity) -> Result<
 
 /// Saves and returns `response`, or returns the response that a concurrent attempt saved first. Errors are ignored,
 /// because the request has already been applied.
-async fn save_response(context: &Context, request: &RequestIdentity, response: Bytes) -> Bytes {
+async fn save_response(context: &Context, identity: &RequestIdentity, response: Bytes) -> Bytes {
     let context = &context.with_deadline(
         context
             .deadline
             .within(SAVE_TIMEOUT.min(context.deadline.remaining() / 2)),
     );
     let saved_response = SavedResponse {
-        request: Some(request.clone()),
+        request: Some(identity.clone()),
         response: response.clone(),
     };
     match propose(context, None, Command::SaveResponse(saved_response)).await {
-        Ok(Err(MetadataRejection::StaleEpoch)) => {
-            load_response(context, request).await.ok().flatten().unwrap_or(response)
-        }
+        // This rejection means that another attempt has already saved a response.
+        Ok(Err(MetadataRejection::StaleEpoch)) => load_response(context, identity)
+            .await
+            .ok()
+            .flatten()
+            .unwrap_or(response),
         _ => response,
     }
 }

@@ -1,4 +1,5 @@
-//! Uploads model files and field weights to the shard nodes. The cluster metadata only has their digests.
+//! Uploads model files, and the learned weights of projection, tags and map fields, to the shard nodes. The cluster
+//! metadata only stores their digests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,11 +20,14 @@ use crate::node_client::NodeRequest;
 const NODE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Returns the sorted, distinct addresses of the shard nodes. A replaced node shares its address with its successor.
+// RENAME: node_addresses
 pub(crate) fn addresses(map: &ClusterMap) -> Vec<&str> {
-    let all: BTreeSet<&str> = map.nodes.values().map(|node| node.address.as_str()).collect();
-    all.into_iter().collect()
+    let distinct_addresses: BTreeSet<&str> = map.nodes.values().map(|node| node.address.as_str()).collect();
+    distinct_addresses.into_iter().collect()
 }
 
+/// Sends `request` once to the node at `address`, with a timeout of [`NODE_TIMEOUT`].
+// RENAME: send_to_node
 pub(crate) async fn call<R: NodeRequest>(
     context: &Context,
     address: &str,
@@ -59,12 +63,13 @@ pub(super) fn take_weights(command: &mut Command) -> Vec<pb::Weights> {
 }
 
 /// Uploads weights to all shard nodes. Fails unless a majority of them store the weights.
+// RENAME: upload_weights
 pub(super) async fn store(context: &Context, weights: &pb::Weights) -> Result<(), ApiError> {
     let map = context.cluster().map().await?;
     let addresses = addresses(&map);
     let uploads: Vec<_> = addresses
         .iter()
-        .map(|address| upload(context, address, weights))
+        .map(|address| upload_to_node(context, address, weights))
         .collect();
 
     let errors: Vec<ApiError> = join_all(uploads).await.into_iter().filter_map(Result::err).collect();
@@ -74,7 +79,7 @@ pub(super) async fn store(context: &Context, weights: &pb::Weights) -> Result<()
     }
 }
 
-async fn upload(context: &Context, address: &str, weights: &pb::Weights) -> Result<(), ApiError> {
+async fn upload_to_node(context: &Context, address: &str, weights: &pb::Weights) -> Result<(), ApiError> {
     for (index, chunk) in weights.data.chunks(MAX_MODEL_PART_BYTES).enumerate() {
         let part = pb::UploadModelFileRequest {
             digest: weights.digest.clone(),

@@ -1,4 +1,4 @@
-//! Proposes commands to the metadata group.
+//! Proposes commands to the metadata group, the Raft group that stores the cluster metadata.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
@@ -18,35 +18,42 @@ pub(crate) struct AppliedCommand {
     /// The collection that the command changed, if any.
     pub(crate) collection: pb::Collection,
     /// The command of the earlier attempt, if this was a retry.
+    // RENAME: original_command
     pub(crate) first_command: Option<Command>,
     /// The ID of the job that the command started or found running, or 0.
     pub(crate) job_id: u64,
 }
 
-/// Proposes a command to the metadata group, and returns its result or its rejection. If `request` is set, the command
+/// Whether the metadata leader applies a command, or only checks that it would succeed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Apply,
+    DryRun,
+}
+
+/// Proposes a command to the metadata group, and returns its result or its rejection. If `identity` is set, the command
 /// is applied at most once.
 ///
 /// # Errors
 /// Fails if the metadata leader is unavailable, or with `QUOTA_EXCEEDED` if the command would exceed a quota.
 pub(crate) async fn propose(
     context: &Context,
-    request: Option<&RequestIdentity>,
+    identity: Option<&RequestIdentity>,
     mut command: Command,
 ) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
     let all_weights = model_files::take_weights(&mut command);
     if all_weights.is_empty() {
-        return send(context, request, command, false).await;
+        return send(context, identity, command, Mode::Apply).await;
     }
 
-    // Weights are only uploaded after a dry run has succeeded. The permit keeps other requests of this client from
-    // using up the quota in the meantime.
+    // The command adds fields with learned weights, which are uploaded separately. A dry run first checks the quota for
+    // weights. The permit keeps other requests of this client from using up that quota in the meantime.
     let _permit = context
         .coordinator
         .limiters
-        .transfers
-        .acquire(context.client.0, 1)
+        .acquire_transfer_permit(context.client)
         .await;
-    match send(context, request, command.clone(), true).await? {
+    match send(context, identity, command.clone(), Mode::DryRun).await? {
         Ok(AppliedCommand {
             first_command: None, ..
         }) => {}
@@ -56,14 +63,14 @@ pub(crate) async fn propose(
     for weights in &all_weights {
         Box::pin(model_files::store(context, weights)).await?;
     }
-    send(context, request, command, false).await
+    send(context, identity, command, Mode::Apply).await
 }
 
 async fn send(
     context: &Context,
-    request: Option<&RequestIdentity>,
+    identity: Option<&RequestIdentity>,
     command: Command,
-    dry_run: bool,
+    mode: Mode,
 ) -> Result<Result<AppliedCommand, MetadataRejection>, ApiError> {
     let quotas = node::Quotas {
         ignore_tenant_limits: context.caller.is_cluster_admin(),
@@ -72,13 +79,13 @@ async fn send(
     };
     let command = Some(MetadataCommand {
         command: Some(command),
-        request: request.cloned(),
+        request: identity.cloned(),
     });
     let request = node::ProposeMetadataRequest {
         command,
         quotas: Some(quotas),
         client: context.client.0,
-        dry_run,
+        dry_run: mode == Mode::DryRun,
     };
     let response = send_to_leader(context.cluster(), METADATA_GROUP, context.deadline, request).await?;
 
@@ -112,10 +119,10 @@ async fn send(
 /// first attempt.
 pub(crate) async fn remember_request(
     context: &Context,
-    request: &RequestIdentity,
+    identity: &RequestIdentity,
     record: RememberRequest,
 ) -> Result<Option<RememberRequest>, ApiError> {
-    let outcome = propose(context, Some(request), Command::RememberRequest(record)).await?;
+    let outcome = propose(context, Some(identity), Command::RememberRequest(record)).await?;
     match outcome.map(|applied_command| applied_command.first_command) {
         Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
         Ok(_) => Ok(None),

@@ -73,6 +73,7 @@ fn field_error(rejection: MetadataRejection, collection: &str) -> ApiError {
 }
 
 /// Returns the error for a rejection that the handler has no specific message for.
+// RENAME: generic_rejection_error
 pub(crate) fn other_rejection(rejection: MetadataRejection) -> ApiError {
     if rejection == MetadataRejection::NoCluster {
         return ApiError::new(Reason::ClusterForming, "the cluster is not formed yet");

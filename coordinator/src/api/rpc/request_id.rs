@@ -12,6 +12,9 @@ use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::validate;
 
+/// Digests of requests and images are truncated to this length.
+const DIGEST_BYTES: usize = 16;
+
 /// Returns the client's request ID, or generates one, so that the coordinator's internal retries are idempotent too.
 pub(crate) fn request_id_or_new(request_id: &str) -> String {
     if request_id.is_empty() {
@@ -25,10 +28,11 @@ pub(crate) fn request_id_or_new(request_id: &str) -> String {
 #[derive(Debug)]
 pub(crate) struct WriteId {
     pub(crate) request_id: String,
-    /// A hash of the caller and the collection name in the request. It does not use the UID, because an alias may point
-    /// to another collection by the time of a retry.
+    /// The namespace of the request ID: a hash of the caller and of the collection name in the request. The
+    /// collection's UID would not work, because an alias may point to another collection by the time of a retry.
     scope: u64,
     /// A digest of each image as the client sent it, independent of the schema. Only set for upserts with a request ID.
+    // RENAME: image_digests
     pub(crate) intents: Vec<Bytes>,
 }
 
@@ -36,7 +40,8 @@ impl WriteId {
     /// Validates `request_id`, and identifies a write to the collection or alias `name`.
     pub(crate) fn new(context: &Context, name: &str, request_id: &str) -> Result<Self, ApiError> {
         validate::request_id(request_id)?;
-        // Collection UIDs are used as scopes too. They never have the top bit set, so the two cannot collide.
+        // A collection UID can also serve as a scope. UIDs never have the top bit set, so setting it avoids
+        // collisions.
         let scope = context.caller.stable_hash(name) | 1 << 63;
         Ok(Self {
             request_id: request_id_or_new(request_id),
@@ -61,7 +66,7 @@ impl WriteId {
         }
 
         let total_bytes: usize = images.iter().map(Message::encoded_len).sum();
-        let intents = if total_bytes <= MAX_INLINE_HASH_BYTES {
+        let image_digests = if total_bytes <= MAX_INLINE_HASH_BYTES {
             images.iter().map(image_digest).collect()
         } else {
             let images = images.to_vec();
@@ -69,10 +74,14 @@ impl WriteId {
                 .compute(move || images.iter().map(image_digest).collect())
                 .await?
         };
-        Ok(Self { intents, ..write_id })
+        Ok(Self {
+            intents: image_digests,
+            ..write_id
+        })
     }
 
     /// Returns the header for this write's request to `group`.
+    // RENAME: request_header
     pub(crate) fn header(&self, collection: &Collection, group: GroupId) -> GroupRequestHeader {
         GroupRequestHeader {
             request_scope: self.scope,
@@ -93,7 +102,7 @@ fn image_digest(image: &NewImage) -> Bytes {
         .update(&image.encode_length_delimited_to_vec())
         .update(&content)
         .finalize();
-    Bytes::copy_from_slice(&hash.as_bytes()[..16])
+    Bytes::copy_from_slice(&hash.as_bytes()[..DIGEST_BYTES])
 }
 
 /// Validates `request_id`, and returns the identity by which the metadata group recognizes retries of `request`.
@@ -108,8 +117,9 @@ pub(crate) fn request_identity<R: Name>(
         .update(&request.encode_to_vec())
         .finalize();
     Ok(RequestIdentity {
+        // These request IDs are scoped to the caller alone, so no collection name is hashed.
         caller: context.caller.stable_hash(""),
         request_id: request_id_or_new(request_id),
-        fingerprint: hash.as_bytes()[..16].to_vec().into(),
+        fingerprint: hash.as_bytes()[..DIGEST_BYTES].to_vec().into(),
     })
 }

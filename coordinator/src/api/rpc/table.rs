@@ -46,8 +46,9 @@ pub(crate) struct RpcTable {
 pub(crate) struct RpcEntry {
     /// The gRPC path, such as `/omma.v1.SearchService/Search`.
     pub(crate) path: &'static str,
-    /// The roles that each grant access. Error messages mention the first one.
+    /// The caller needs any one of these roles. Error messages mention the first role.
     pub(crate) roles: Vec<Role>,
+    // RENAME: info
     pub(crate) rpc: Rpc,
     serve: Box<ServeFn>,
     #[cfg(any(test, fuzzing))]
@@ -70,6 +71,7 @@ impl RpcEntry {
 pub(crate) struct RpcEntryBuilder<'a, Req, Res> {
     table: &'a mut RpcTable,
     /// The gRPC path and the documentation of the RPC.
+    // RENAME: path_and_docs
     rpc: (&'static str, &'static str),
     messages: PhantomData<(Req, Res)>,
 }
@@ -114,6 +116,7 @@ impl RpcTable {
     }
 
     /// Adds a unary RPC whose handler receives the resolved collection. See [`unary::in_collection`].
+    // RENAME: unary_in_collection
     pub(crate) fn in_collection<Req: ApiMessage, Res: ApiMessage, Fut>(
         &mut self,
         role: Role,
@@ -154,7 +157,7 @@ impl RpcTable {
         )
     }
 
-    /// Combines [`Self::idempotent`] and [`Self::in_collection`].
+    /// Combines [`Self::idempotent`] and [`Self::unary_in_collection`].
     pub(crate) fn idempotent_in_collection<Req: ApiMessage + IdempotentRequest, Res: ApiMessage, Fut>(
         &mut self,
         role: Role,
@@ -267,6 +270,7 @@ where
 }
 
 /// Returns a gRPC server codec that enforces the message limits.
+// RENAME: grpc_server
 pub(crate) fn grpc<Req: ApiMessage, Res: ApiMessage>(api: &Api) -> Grpc<CheckedCodec<Res, Req>> {
     let grpc = Grpc::new(CheckedCodec::default()).max_encoding_message_size(MAX_MESSAGE_BYTES);
     grpc.max_decoding_message_size(api.0.limits.max_message_bytes)

@@ -1,5 +1,5 @@
-//! Replaces the errors with which tonic rejects oversized or undecodable messages, before any handler runs, with Omma's
-//! structured errors.
+//! tonic rejects oversized and undecodable messages before any handler runs. This module replaces tonic's errors with
+//! Omma's structured errors.
 
 use omma_common::error::{ApiError, Reason};
 use omma_proto::codec::MAX_FIELDS;

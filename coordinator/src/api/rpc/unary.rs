@@ -19,11 +19,12 @@ use crate::context::Context;
 use crate::metrics::count_request;
 use crate::validate;
 
-/// Extracts the scope from a request message.
+/// Extracts the scope from a request message: the collection, or other resource, that the request accesses.
 pub(crate) type ScopeFn<Req> = fn(&Req) -> Scope<'_>;
 
 /// The properties of an RPC that logging and scheduling need.
 #[derive(Debug, Clone, Copy)]
+// RENAME: RpcInfo
 pub(crate) struct Rpc {
     pub(crate) name: &'static str,
     pub(crate) is_read: bool,
@@ -62,7 +63,7 @@ where
 
     let response = match context.authorize(&scope) {
         Ok(()) => {
-            let work = if is_read { Work::Read } else { Work::Write };
+            let work = if is_read { WorkKind::Read } else { WorkKind::Write };
             let scheduler = &api.0.limiters.scheduler;
             let task = scheduler.run(context.client.0, work, || handler(context.clone(), message));
             context.deadline.run(rpc, task).await.flatten()

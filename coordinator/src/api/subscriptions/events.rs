@@ -1,4 +1,5 @@
-//! Reads the events of a subscription from all shard groups, by long polling or as a stream.
+//! Reads the events of a subscription from all shard groups, by long polling or as a stream. An event records that an
+//! upserted image has matched the subscription's stored query.
 
 mod attributes;
 mod page;
@@ -36,7 +37,7 @@ const MAX_WAIT: Duration = Duration::from_secs(20);
 /// A stream sends a message at least this often, so that proxies do not close it.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 
-const SCOPE: ScopeFn<pb::ListEventsRequest> = |request| Scope::CollectionOrAlias(&request.collection);
+const REQUEST_SCOPE: ScopeFn<pb::ListEventsRequest> = |request| Scope::CollectionOrAlias(&request.collection);
 
 pub(crate) async fn list(
     context: Context,
@@ -50,6 +51,7 @@ pub(crate) async fn list(
     });
     let wait =
         wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
+    // Leave a quarter of the remaining time for building the response.
     let wait_deadline = Deadline::after(wait.min(context.deadline.remaining() * 3 / 4));
     let start = match client_cursor {
         Some(cursor) => page::Start::After(cursor),
@@ -72,7 +74,7 @@ pub(crate) async fn list(
     let (mut response, mut next_cursor) = read_page(&context, &collection, &request, &map, start).await?;
     while response.events.is_empty() && !response.missed && !wait_deadline.has_passed() {
         let next_page = async {
-            // The sender lives as long as it has readers.
+            // This cannot fail, because the sender is kept for as long as it has receivers.
             let _ = notifications.changed().await;
             let map = context.cluster().map().await?;
             read_page(&context, &collection, &request, &map, page::Start::After(next_cursor)).await
@@ -155,28 +157,20 @@ async fn follow(
 ) -> RpcResult<BoxStream<'static, Result<pb::FollowEventsResponse, Status>>> {
     let context = Context::new(&api.0, &request)?;
     let headers = request.metadata().clone().into_headers();
-    let request = request.map(
-        |pb::FollowEventsRequest {
-             collection,
-             subscription,
-             cursor,
-             only_new,
-             include_attributes,
-         }| {
-            pb::ListEventsRequest {
-                collection,
-                subscription,
-                cursor,
-                only_new,
-                include_attributes,
-                ..Default::default()
-            }
-        },
-    );
+    let request = request.map(|message| pb::ListEventsRequest {
+        collection: message.collection,
+        subscription: message.subscription,
+        cursor: message.cursor,
+        only_new: message.only_new,
+        include_attributes: message.include_attributes,
+        ..Default::default()
+    });
 
     let list_request = request.get_ref().clone();
-    let handler = |context, message| unary::in_collection(context, message, SCOPE, list);
-    let first_page = unary::serve(api, rpc, request, SCOPE, handler).await?.into_inner();
+    let handler = |context, message| unary::in_collection(context, message, REQUEST_SCOPE, list);
+    let first_page = unary::serve(api, rpc, request, REQUEST_SCOPE, handler)
+        .await?
+        .into_inner();
 
     let EventCursor {
         collection_uid,
@@ -241,16 +235,19 @@ impl EventStream {
                 _ = self.notifications.changed() => true,
             };
             let context = self.next_page_context()?;
-            if !is_notified && context.collection(SCOPE(&self.request)).await?.entry.uid == self.collection_uid {
+            // Send a heartbeat. If the name now refers to another collection, read a page instead, which reports the
+            // error.
+            if !is_notified && context.collection(REQUEST_SCOPE(&self.request)).await?.entry.uid == self.collection_uid
+            {
                 return Ok(pb::ListEventsResponse {
                     cursor: self.request.cursor.clone(),
                     ..Default::default()
                 });
             }
 
-            let read_page = || unary::in_collection(context, self.request.clone(), SCOPE, list);
+            let read_page = || unary::in_collection(context, self.request.clone(), REQUEST_SCOPE, list);
             let scheduler = &self.context.coordinator.limiters.scheduler;
-            let page = match scheduler.run(self.context.client.0, Work::Read, read_page).await {
+            let page = match scheduler.run(self.context.client.0, WorkKind::Read, read_page).await {
                 // One event wakes all streams of its subscription, which can briefly overload the nodes.
                 Err(error) if error.reason == Reason::Overloaded && backoff.sleep(retry_deadline).await => {
                     self.notifications.mark_changed();

@@ -1,5 +1,5 @@
-//! Handlers that create, list and delete subscriptions. The metadata group stores them, and the shard groups match each
-//! upserted image against them.
+//! Handlers that create, list and delete subscriptions. A subscription is a stored query. The metadata group stores it,
+//! and the shard groups record an event for each upserted image that matches it.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::context::Context;
 use crate::node_client::NodeRequest;
 use crate::reads::pages;
 use crate::router::GroupReader;
-use crate::router::moves::retry_if_moved;
+use crate::router::moves::{ANY_EPOCH, retry_if_moved};
 use crate::scatter::freshness::Freshness;
 use crate::search::{self, Threshold};
 use crate::validate::{self, filter};
@@ -55,24 +55,26 @@ pub(crate) async fn create(
     let mut subscription = to_public(&entry);
 
     let outcome = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
-    let first = outcome
+    let original_command = outcome
         .map_err(|rejection| subscription_error(rejection, &collection, &request.subscription))?
         .first_command;
     if let Some(Command::CreateSubscription(SubscriptionEntry {
-        subscription: Some(first),
+        subscription: Some(original),
         ..
-    })) = first
+    })) = original_command
     {
-        // This is a retry. The saved command omits the fields that the request itself contains.
+        // This is a retry, so return the subscription that the first attempt created. Its saved command lacks the text,
+        // the image ID and the filter, which are therefore taken from this request.
         subscription = pb::Subscription {
             text: subscription.text,
             image_id: subscription.image_id,
             filter: subscription.filter,
-            ..first
+            ..original
         };
     }
 
-    // The subscription may already have been deleted. Groups that are added later get it from the metadata.
+    // Notify the shard groups, unless the subscription has already been deleted again. Groups that are added later read
+    // it from the metadata.
     let map = context.cluster().fresh_map(context.deadline).await?;
     if let Ok(SubscriptionEntry { id, .. }) = find(&map, &collection, &request.subscription) {
         announce(&context, &collection, *id).await?;
@@ -192,6 +194,7 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
 
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
     let min_score = threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0);
+    // In a search, colors in the text only boost matching images. In a subscription, they become part of the filter.
     let filter = plan
         .query
         .filter
@@ -357,6 +360,7 @@ pub(crate) async fn delete(
     Ok(pb::DeleteSubscriptionResponse {})
 }
 
+// RENAME: find_subscription
 pub(crate) fn find<'a>(
     map: &'a ClusterMap,
     collection: &Collection,
@@ -396,7 +400,8 @@ pub(crate) fn subscription_error(rejection: MetadataRejection, collection: &Coll
     ApiError::new(reason, format!("collection {collection:?} {problem}")).with("subscription", name)
 }
 
-/// Sends a request to the leader of every group, including groups without slots, which may still hold events.
+/// Sends a request to the leader of every shard group. This includes groups that no longer own any images after
+/// resharding, because they may still hold events.
 pub(crate) async fn send_to_all_groups<R: NodeRequest>(
     context: &Context,
     request: impl Fn(GroupId) -> R,
@@ -405,7 +410,7 @@ pub(crate) async fn send_to_all_groups<R: NodeRequest>(
         let response = send_to_leader(context.cluster(), group, context.deadline, request(group));
         async move { Ok((group, response.await?)) }
     };
-    retry_if_moved(context, 0, |map: Arc<ClusterMap>| {
+    retry_if_moved(context, ANY_EPOCH, |map: Arc<ClusterMap>| {
         try_join_all(map.groups.keys().copied().map(send).collect::<Vec<_>>())
     })
     .await
@@ -413,6 +418,7 @@ pub(crate) async fn send_to_all_groups<R: NodeRequest>(
 
 /// Notifies all groups of the current schema and of all subscriptions up to `subscription_id`. Every later upsert is
 /// matched against them.
+// RENAME: notify_shard_groups
 pub(crate) async fn announce(context: &Context, collection: &Collection, subscription_id: u64) -> Result<(), ApiError> {
     let request = |group| node::AnnounceRequest {
         header: Some(collection.header(group)),
@@ -446,6 +452,7 @@ pub(crate) fn validate_restored_entry(
     filter::validate(path, client_filter.as_ref())?;
     validate::collection_name(path, &subscription.name)?;
     let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| invalid_definition())?;
+    // Only a subscription that consists of nothing but a filter has no embedding.
     if !embedding.is_empty() || !subscription.field.is_empty() || parsed_filter.is_none() {
         validate::embedding(
             path,

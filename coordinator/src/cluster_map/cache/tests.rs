@@ -91,7 +91,7 @@ async fn a_new_cluster_replaces_an_unreachable_one() {
         "a cluster that has not formed yet must not replace the cached one"
     );
     assert!(cache.apply_metadata(response(2, "b")));
-    assert_eq!(cache.metadata_request(false).known_cluster_id, "b");
+    assert_eq!(cache.metadata_request().known_cluster_id, "b");
     assert_eq!(cache.leaders.borrow().get(1).term, 0, "terms restart");
 }
 

@@ -20,9 +20,10 @@ const MONTHS: [&str; 12] = [
     "december",
 ];
 /// Prepositions that can precede a date without changing its meaning.
+// RENAME: NEUTRAL_PREPOSITIONS
 pub(super) const RANGE_PREPOSITIONS: [&str; 6] = ["in", "on", "of", "from", "during", "between"];
 /// Only numbers in this range are treated as years.
-const YEARS: RangeInclusive<u32> = 1900..=2099;
+const YEAR_RANGE: RangeInclusive<u32> = 1900..=2099;
 
 /// A date or date range in a query.
 #[derive(Debug, PartialEq, Eq)]
@@ -44,7 +45,7 @@ impl Period {
             (from..words.len())
                 .find_map(|index| parse_date(&words[index..]).map(|(length, days)| (index..index + length, days)))
         };
-        let (mut word_range, [first, mut last]) = find_date(0)?;
+        let (mut word_range, [first_day, mut last_day]) = find_date(0)?;
         let word_before = |word_range: &Range<usize>| {
             word_range
                 .start
@@ -52,26 +53,29 @@ impl Period {
                 .map_or("", |index| words[index].as_str())
         };
 
-        if let Some((next_range, [_, end])) = find_date(word_range.end) {
+        if let Some((next_range, [_, range_end])) = find_date(word_range.end) {
             let connector = word_before(&next_range);
             let is_range = ["to", "-", "–", "until"].contains(&connector)
                 || (connector == "and" && word_before(&word_range) == "between");
-            if !is_range || next_range.start != word_range.end + 1 || end < first || find_date(next_range.end).is_some()
+            if !is_range
+                || next_range.start != word_range.end + 1
+                || range_end < first_day
+                || find_date(next_range.end).is_some()
             {
                 return None;
             }
             word_range.end = next_range.end;
-            last = end;
+            last_day = range_end;
         }
 
         let (filter, has_preposition) = match word_before(&word_range) {
-            "before" => (format!("{TAKEN} < {first}"), true),
-            "until" => (format!("{TAKEN} <= {last}"), true),
-            "since" => (format!("{TAKEN} >= {first}"), true),
-            "after" => (format!("{TAKEN} > {last}"), true),
+            "before" => (format!("{TAKEN} < {first_day}"), true),
+            "until" => (format!("{TAKEN} <= {last_day}"), true),
+            "since" => (format!("{TAKEN} >= {first_day}"), true),
+            "after" => (format!("{TAKEN} > {last_day}"), true),
             "not" | "except" | "without" => return None,
             word => (
-                format!("{TAKEN} >= {first} and {TAKEN} <= {last}"),
+                format!("{TAKEN} >= {first_day} and {TAKEN} <= {last_day}"),
                 RANGE_PREPOSITIONS.contains(&word),
             ),
         };
@@ -122,7 +126,9 @@ fn parse_numeric_date(word: &str) -> Option<DayRange> {
 }
 
 fn parse_year(word: &str) -> Option<u32> {
-    word.parse().ok().filter(|year| YEARS.contains(year) && word.len() == 4)
+    word.parse()
+        .ok()
+        .filter(|year| YEAR_RANGE.contains(year) && word.len() == 4)
 }
 
 /// Parses the name of a month, or its first three or four letters.

@@ -16,7 +16,7 @@ pub(in crate::search) struct Diversify {
     /// The name of the field by which hits are compared.
     field: String,
     k: usize,
-    /// See `Query.diversity`.
+    /// The trade-off between score and diversity, from 0 (score only) to 1. See `Query.diversity`.
     diversity: f32,
 }
 
@@ -53,6 +53,7 @@ impl Stage for Diversify {
                     .unwrap_or_else(|| vec![0.0; field.dimension()])
             })
             .collect();
+        // A geometrically verified hit contains the query image, so it counts as a perfect match.
         let effective_score = |hit: &GroupHit| {
             if ranking.verified.contains(&hit.id) {
                 1.0

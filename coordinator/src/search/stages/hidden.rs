@@ -1,8 +1,11 @@
 //! Drops the hits that are hidden duplicates.
 //!
-//! A hit that is marked as hidden is dropped only if the same search can find its kept copy. That copy must pass the
-//! filter, have an embedding to compare, and match every query word that a marked copy matches. See
-//! [`omma_common::duplicates::hidden`].
+//! When duplicates are hidden, one image (the kept copy) stays visible. Each other copy is marked as hidden, and refers
+//! to the kept copy by its content key, a hash of its content. See [`omma_common::duplicates::hidden`].
+//!
+//! A marked hit is only dropped if the same search can find its kept copy. The kept copy must pass the filter, have an
+//! embedding to compare, and match every keyword that a marked copy matches. Otherwise, the marked hit is an orphan,
+//! and stays in the results.
 //!
 //! The stage needs up to three retrievals:
 //!
@@ -25,7 +28,7 @@ use omma_proto::v1::{Decision, Filter};
 use crate::search::plan::{Ranking, Retrieval, Stage, StageContext, StageOutcome};
 
 /// The retrieval in which the shard groups exclude all hidden images themselves.
-const EXACT_ATTEMPT: usize = 3;
+const FINAL_ATTEMPT: usize = 3;
 /// The second retrieval fetches this many extra hits for each dropped one, plus [`MIN_EXTRA_HITS`]. That usually
 /// suffices if up to half of a collection is hidden.
 const EXTRA_HITS_PER_DROPPED: usize = 2;
@@ -36,8 +39,8 @@ const MIN_EXTRA_HITS: usize = 8;
 pub(in crate::search) struct DropHidden;
 
 impl DropHidden {
-    /// Returns `None` if the query includes hidden images, or if its filter mentions them: see
-    /// [`crate::reads::hidden::resolve`].
+    /// Returns `None` if the query includes hidden images, or if its filter has an explicit condition on them. Such a
+    /// condition is handled by [`crate::reads::hidden::rewrite_filter`].
     pub(in crate::search) fn new(include_hidden: bool, filter: Option<&Filter>) -> Option<Self> {
         (!include_hidden && !filter.is_some_and(mentions_hidden)).then_some(Self)
     }
@@ -50,30 +53,30 @@ impl Stage for DropHidden {
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
-        let mut references = take_references(ranking);
-        if references.is_empty() || context.attempt == EXACT_ATTEMPT {
+        let mut kept_copy_keys = take_kept_copy_keys(ranking);
+        if kept_copy_keys.is_empty() || context.attempt == FINAL_ATTEMPT {
             return Ok(StageOutcome::Done);
         }
 
-        let orphans = find_orphans(context, Some(references.values().copied().collect())).await?;
-        references.retain(|_, key| !orphans.contains(*key));
+        let orphans = find_orphans(context, Some(kept_copy_keys.values().copied().collect())).await?;
+        kept_copy_keys.retain(|_, key| !orphans.contains(*key));
 
         let depth = context.plan.depth();
         let is_grouped = context.plan.query.collapse.is_some();
         let is_hidden: Vec<bool> = ranking
             .hits
             .iter()
-            .map(|hit| references.contains_key(&hit.id))
+            .map(|hit| kept_copy_keys.contains_key(&hit.id))
             .collect();
         if !needs_more_hits(&is_hidden, depth, ranking.reached_limit, is_grouped) {
-            ranking.hits.retain(|hit| !references.contains_key(&hit.id));
-            ranking.reserves.retain(|hit| !references.contains_key(&hit.id));
+            ranking.hits.retain(|hit| !kept_copy_keys.contains_key(&hit.id));
+            ranking.reserves.retain(|hit| !kept_copy_keys.contains_key(&hit.id));
             return Ok(StageOutcome::Done);
         }
 
-        let retrieval = if context.attempt + 1 < EXACT_ATTEMPT {
+        let retrieval = if context.attempt + 1 < FINAL_ATTEMPT {
             let dropped_count = is_hidden.iter().filter(|is_hidden| **is_hidden).count();
-            let keys: BTreeSet<i64> = references.into_values().collect();
+            let keys: BTreeSet<i64> = kept_copy_keys.into_values().collect();
             Retrieval {
                 limit: depth + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
                 excluded: Some(has_key(KEPT_COPY, &keys)),
@@ -90,20 +93,22 @@ impl Stage for DropHidden {
     }
 }
 
-/// Removes the duplicate state from all hits. Returns the content key that each marked hit refers to, by its ID.
-fn take_references(ranking: &mut Ranking) -> HashMap<String, i64> {
-    let mut references = HashMap::new();
+/// Removes the duplicate state from all hits. Returns a map from the ID of each marked hit to the content key of its
+/// kept copy.
+fn take_kept_copy_keys(ranking: &mut Ranking) -> HashMap<String, i64> {
+    let mut kept_copy_keys = HashMap::new();
     for hit in ranking.hits.iter_mut().chain(&mut ranking.reserves) {
         let duplicate_state = state::read(&hit.values);
         if duplicate_state.decision() == Decision::Hidden {
-            references.insert(hit.id.clone(), duplicate_state.kept_copy);
+            kept_copy_keys.insert(hit.id.clone(), duplicate_state.kept_copy);
         }
         hit.values.remove(&DUPLICATES);
     }
-    references
+    kept_copy_keys
 }
 
-/// Finds the content keys whose kept copy this search cannot return, among `keys` or else in the whole collection.
+/// Finds the content keys whose kept copy this search cannot return. Checks only `keys` if they are given, and the
+/// whole collection otherwise.
 async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>>) -> Result<Orphans, ApiError> {
     let plan = context.plan;
     let mut conditions: Vec<Filter> = plan.query.filter.iter().cloned().collect();
@@ -123,7 +128,8 @@ async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>
             .compute(move || Orphans::from_responses(&responses))
             .await;
     };
-    // The hits refer to these keys even if their own group has failed or changed since the retrieval.
+    // Record that the hits refer to these keys. The responses may omit a reference if the hit's shard group has failed
+    // or changed since the retrieval.
     responses.push(GetKeptCopiesResponse {
         selections: vec![ContentKeys {
             referenced: keys.into_iter().collect(),
@@ -141,8 +147,8 @@ fn has_key(attribute: &str, keys: &BTreeSet<i64>) -> Filter {
 /// hit, in rank order.
 fn needs_more_hits(is_hidden: &[bool], depth: usize, reached_limit: bool, is_grouped: bool) -> bool {
     if is_grouped {
-        // A hidden hit occupies a place in its group, and may have displaced a visible image, such as its own kept
-        // copy.
+        // A hidden hit counts against the maximum number of hits for its `group_by` value. It may therefore have
+        // displaced a visible image, such as its own kept copy.
         return is_hidden.iter().take(depth).any(|is_hidden| *is_hidden);
     }
     let visible_count = is_hidden.iter().filter(|is_hidden| !**is_hidden).count();

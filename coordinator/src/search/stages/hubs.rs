@@ -13,6 +13,7 @@ pub(in crate::search) struct DemoteHubs {
 
 impl DemoteHubs {
     /// The number of top hits that are compared with each other.
+    // RENAME: NEIGHBORHOOD_SIZE
     pub(in crate::search) const NEIGHBORHOOD: usize = 40;
 }
 

@@ -10,7 +10,8 @@ use crate::search::relevance::score_for_relevance;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Threshold {
     min_score: f32,
-    /// The stricter of `min_score` and `min_relevance`. Verified hits are exempt, because their relevance is always 1.
+    /// The stricter of `min_score` and the score that corresponds to `min_relevance`. It does not apply to
+    /// geometrically verified hits, because their relevance is always 1.
     min_unverified_score: f32,
 }
 
@@ -29,6 +30,7 @@ impl Threshold {
     }
 
     /// Returns the minimum score of a hit that has not been verified geometrically.
+    // RENAME: min_unverified_score
     pub(crate) fn lowest_score(self) -> f32 {
         self.min_unverified_score
     }
@@ -37,9 +39,13 @@ impl Threshold {
 #[tonic::async_trait]
 impl Stage for Threshold {
     async fn run(&self, _: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
-        let Ranking { hits, verified, .. } = ranking;
+        let Ranking {
+            hits,
+            verified: verified_ids,
+            ..
+        } = ranking;
         hits.retain(|hit| {
-            let min_score = if verified.contains(&hit.id) {
+            let min_score = if verified_ids.contains(&hit.id) {
                 self.min_score
             } else {
                 self.min_unverified_score

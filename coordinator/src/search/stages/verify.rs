@@ -1,7 +1,8 @@
 //! Geometric verification: locates the query image in the thumbnails of the top hits.
 //!
-//! A small object has little effect even on the embedding of its region, so an image that contains it often ranks high,
-//! but not first. Comparing pixels confirms the match, and yields its exact position.
+//! An image has one embedding as a whole, and may have more for its regions. A small object has little effect on any of
+//! these embeddings, so an image that contains the object often ranks high, but not first. Comparing pixels confirms
+//! the match, and yields its exact position.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
@@ -22,8 +23,8 @@ use crate::search::retrievers::add_knn;
 
 /// The maximum number of images to verify.
 const MAX_CANDIDATES: usize = 24;
-/// The maximum number of candidates that are selected by region score. The fusion discounts regions, so these may rank
-/// low among the hits.
+/// The maximum number of candidates that are selected by region score. Score fusion discounts region scores, so these
+/// candidates may rank low among the hits.
 const MAX_REGION_CANDIDATES: usize = 20;
 /// An image is a candidate if its best region scores within this margin of the top hit. Queries that match whole images
 /// therefore mostly skip verification.
@@ -40,19 +41,22 @@ pub(in crate::search) struct Verify {
     /// The whole-image and region scores by which candidates are selected. `None` if no field has regions.
     signal: Option<Signal>,
     /// Whether the query is a crop of an image.
+    // RENAME: is_crop
     has_box: bool,
-    /// Whether reserve candidates may become hits. In a grouped search, that could exceed a group's limit.
+    /// Whether extra candidates may become hits. This is disabled in a grouped search, where a promoted candidate could
+    /// exceed the maximum number of hits per value.
+    // RENAME: can_promote_candidates
     can_promote_reserves: bool,
 }
 
 impl Verify {
     /// Creates the stage, and adds the retrievers that it needs to `query`. Returns `None` unless the query is a single
-    /// image that has a box or is compared with regions.
+    /// image that is cropped or is compared with regions.
     pub(in crate::search) fn new(
         query: &mut GroupQuery,
         encodings: &[EncodedQuery],
         with_regions: bool,
-        has_box: bool,
+        is_crop: bool,
     ) -> Option<Self> {
         let images = || {
             encodings
@@ -64,12 +68,12 @@ impl Verify {
         let signal = images().filter(|_| with_regions).find_map(|(encoding, image)| {
             let base = encoding.field.base();
             let regions_field = base.regions_field()?;
-            let whole = add_knn(query, base, &image.embedding);
-            let regions = add_knn(query, regions_field, &image.embedding);
-            query.retrievers[regions].extra_hits = MAX_REGION_CANDIDATES as u32;
+            let whole_image_retriever = add_knn(query, base, &image.embedding);
+            let region_retriever = add_knn(query, regions_field, &image.embedding);
+            query.retrievers[region_retriever].extra_hits = MAX_REGION_CANDIDATES as u32;
             // The top hits of a projection may differ from those of its input field.
             if base.id != encoding.field.id {
-                query.retrievers[whole].extra_hits = (MAX_CANDIDATES - MAX_REGION_CANDIDATES) as u32;
+                query.retrievers[whole_image_retriever].extra_hits = (MAX_CANDIDATES - MAX_REGION_CANDIDATES) as u32;
             }
             let baseline = encoding
                 .scale
@@ -78,21 +82,25 @@ impl Verify {
             Some(Signal {
                 weight: 1.0,
                 baseline,
-                inputs: vec![fusion::whole_image_input(whole), fusion::region_input(regions)],
+                inputs: vec![
+                    fusion::whole_image_input(whole_image_retriever),
+                    fusion::region_input(region_retriever),
+                ],
             })
         });
 
         Some(Self {
             thumbnail: first_image.thumbnail.clone(),
             signal,
-            has_box,
+            has_box: is_crop,
             can_promote_reserves: query.collapse.is_none(),
         })
     }
 
     /// Returns the IDs of the images to verify.
-    fn candidates(&self, Ranking { hits, reserves, .. }: &Ranking) -> Vec<String> {
-        let all_hits = || hits.iter().chain(reserves);
+    fn candidates(&self, ranking: &Ranking) -> Vec<String> {
+        let hits = &ranking.hits;
+        let all_hits = || hits.iter().chain(&ranking.reserves);
         let mut region_matches = Vec::new();
         if let Some(signal @ Signal { inputs, .. }) = &self.signal {
             let score = |hit: &GroupHit, input: &SignalInput| hit.scores.get(&input.retriever).copied();
@@ -102,6 +110,7 @@ impl Verify {
                     .filter_map(|input| Some(fusion::to_signal_score(signal, input, score(hit, input)?)))
                     .reduce(f32::max)
             };
+            // For a crop, the top score stays at the minimum, so that every region is within the margin.
             let top_score = all_hits()
                 .filter_map(fused_score)
                 .filter(|score| *score < SELF_MATCH_SCORE && !self.has_box)
@@ -120,7 +129,8 @@ impl Verify {
             region_matches.sort_by(|(score_a, hit_a), (score_b, hit_b)| rank(*score_a, &hit_a.id, *score_b, &hit_b.id));
         }
 
-        // For a crop, the top hits are verified too, and fill any remaining places.
+        // For a crop, the top hits are verified too. A few of them come before the region matches, and more are added
+        // afterwards, up to `MAX_CANDIDATES`.
         let top_hits = if self.has_box { &hits[..] } else { &[] };
         let mut seen_ids = HashSet::new();
         let region_matches = region_matches
@@ -182,12 +192,14 @@ impl Stage for Verify {
 
         let Ranking {
             hits,
-            reserves,
-            verified,
+            reserves: extra_candidates,
+            verified: verified_ids,
             rerank_time,
             ..
         } = ranking;
-        hits.extend(reserves.extract_if(.., |hit| self.can_promote_reserves && locations.contains_key(&hit.id)));
+        hits.extend(
+            extra_candidates.extract_if(.., |hit| self.can_promote_reserves && locations.contains_key(&hit.id)),
+        );
         for hit in hits.iter_mut() {
             if let Some(location) = locations.get(&hit.id) {
                 hit.r#box = Some(*location).filter(|bounds| bounds.width * bounds.height < WHOLE_IMAGE_AREA);
@@ -199,7 +211,7 @@ impl Stage for Verify {
                 .cmp(&locations.contains_key(&a.id))
                 .then_with(|| by_rank(a, b))
         });
-        *verified = locations.into_keys().collect();
+        *verified_ids = locations.into_keys().collect();
         *rerank_time = Some(started.elapsed());
         Ok(StageOutcome::Done)
     }
@@ -229,11 +241,11 @@ mod tests {
                 inputs: vec![fusion::whole_image_input(0), fusion::region_input(1)],
             })
         };
-        let candidate_ids = |signal, has_box, can_promote_reserves| {
+        let candidate_ids = |signal, is_crop, can_promote_candidates| {
             Verify {
                 signal,
-                has_box,
-                can_promote_reserves,
+                has_box: is_crop,
+                can_promote_reserves: can_promote_candidates,
                 ..Verify::default()
             }
             .candidates(&ranking)

@@ -121,7 +121,7 @@ fn expressions_and_parameters_cannot_inject_conditions() {
     assert_eq!(actual, parse(&expected).unwrap());
     assert_eq!(
         (
-            attributes(&actual, false).into_iter().collect::<Vec<_>>().join(" "),
+            required_attributes(&actual).into_iter().collect::<Vec<_>>().join(" "),
             list_value_count(&actual)
         ),
         ("a id n shop".to_owned(), 3)

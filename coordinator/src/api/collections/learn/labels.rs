@@ -1,4 +1,4 @@
-//! Collects the embeddings of labeled images, by class.
+//! Collects the training data for a learned projection: the embeddings of labeled images, grouped by class.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -18,9 +18,9 @@ use crate::validate;
 
 /// The maximum number of training images.
 const MAX_IMAGES: usize = 20_000;
-/// The maximum number of training images times their dimension.
-const MAX_TOTAL_DIMENSIONS: usize = 16 << 20;
-/// The minimum sample size of a class, even if that leaves no room for some other classes.
+/// The maximum number of floats in all training embeddings together.
+const MAX_TOTAL_FLOATS: usize = 16 << 20;
+/// The minimum number of images to sample from a class. With very many classes, some are left out to maintain it.
 const MIN_IMAGES_PER_CLASS: usize = 8;
 /// The maximum number of unknown IDs that the response lists.
 const MAX_REPORTED_IDS: usize = 10;
@@ -57,11 +57,11 @@ pub(super) async fn read_classes(
     input: FieldView<'_>,
     request: &pb::LearnProjectionRequest,
 ) -> Result<(Vec<Vec<Vec<f32>>>, pb::LearnProjectionResponse), ApiError> {
-    let (field, labels) = match request.label_attribute.as_str() {
+    let (path, labels) = match request.label_attribute.as_str() {
         "" => ("labels", &request.labels),
         attribute => ("label_attribute", &read_labels(reader, attribute).await?),
     };
-    let ids = sample(labels, MAX_IMAGES.min(MAX_TOTAL_DIMENSIONS / input.dimension()));
+    let ids = sample(labels, MAX_IMAGES.min(MAX_TOTAL_FLOATS / input.dimension()));
     let mut embeddings = get::embeddings(reader, input, &ids.concat()).await?;
 
     let unknown_ids: Vec<&String> = ids
@@ -86,7 +86,7 @@ pub(super) async fn read_classes(
         ..Default::default()
     };
     if let Some(problem) = describe_shortage(&response) {
-        return Err(ApiError::field(field, problem));
+        return Err(ApiError::field(path, problem));
     }
     Ok((classes, response))
 }
@@ -171,8 +171,8 @@ fn sample(labels: &Labels, max_images: usize) -> Vec<Vec<String>> {
     for ids in &mut classes {
         ids.sort_by_cached_key(hash);
     }
-    // Shuffle the classes by the hash of their greatest ID. Their smallest hash would favor large classes. Classes with
-    // a single image come last, so that they do not displace useful ones.
+    // Shuffle the classes by hashing one ID from each. The first ID would not do: it now has the smallest hash of its
+    // class, which would favor large classes. Classes with a single image are useless for training, so they come last.
     classes.sort_by_cached_key(|ids| (ids.len() == 1, ids.iter().max().map(hash)));
 
     let mut remaining = max_images;

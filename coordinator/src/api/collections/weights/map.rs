@@ -1,4 +1,4 @@
-//! Lays out a random sample of a collection, and names its clusters.
+//! Builds the 2D map of a collection: lays out a random sample of its images, and names the resulting clusters.
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAP_ROWS, MAX_CLASS_NAME_BYTES};
@@ -138,8 +138,9 @@ async fn sample_embeddings(reader: GroupReader<'_>, input: FieldView<'_>) -> Res
     Ok(sample)
 }
 
-/// Chooses the most distinctive word for each cluster: among the words that reach `min_score`, the one that most exceeds
-/// its own mean score over all clusters. Without subtracting the mean, a few generic words would win everywhere.
+/// Chooses the most distinctive word for each cluster. Among the words that reach `min_score`, this is the word whose
+/// score exceeds its mean score over all clusters by the largest margin. Without subtracting the mean, a few generic
+/// words would win everywhere.
 fn best_words<'a>(clusters: &[Cluster], words: &'a [(String, Vec<f32>)], min_score: f32) -> Vec<Option<&'a str>> {
     let score = |cluster: &Cluster, word: &[f32]| cluster.mean.iter().zip(word).map(|(a, b)| a * b).sum::<f32>();
     // Shape: [words, clusters].
@@ -147,7 +148,8 @@ fn best_words<'a>(clusters: &[Cluster], words: &'a [(String, Vec<f32>)], min_sco
         .iter()
         .map(|(_, word)| clusters.iter().map(|cluster| score(cluster, word)).collect())
         .collect();
-    // The mean includes one virtual cluster with the score 0, so a word that matches all clusters keeps a positive margin.
+    // Add one imaginary cluster with a score of 0 to the mean. A word that matches all clusters equally well then still
+    // has a positive margin.
     let means: Vec<f32> = scores
         .iter()
         .map(|row| row.iter().sum::<f32>() / (row.len() + 1) as f32)
@@ -185,7 +187,8 @@ fn name_clusters(clusters: &[Cluster], words: &[Option<&str>]) -> (Vec<String>, 
     (names, name_indexes)
 }
 
-/// Returns the first name that is not in `used_names`: "dog", "dog 2", …, or without a word "cluster 1", "cluster 2", …
+/// Returns the first name that is not in `used_names`. The sequence is "dog", "dog 2", … for the word "dog", and
+/// "cluster 1", "cluster 2", … if there is no word.
 fn unused_name(word: Option<&str>, used_names: &[String]) -> String {
     const MAX_SUFFIX_BYTES: usize = " 256".len();
     let stem = word.map_or(FALLBACK_NAME, |word| {
@@ -224,9 +227,9 @@ mod tests {
             mean: mean.to_vec(),
             position: [x, 0.0],
         });
-        let (names, positions) = name_clusters(&clusters, &best_words(&clusters, &words, 0.3));
+        let (names, name_indexes) = name_clusters(&clusters, &best_words(&clusters, &words, 0.3));
         assert_eq!(
-            (names.join(", ").as_str(), positions),
+            (names.join(", ").as_str(), name_indexes),
             ("dog, cluster 1, cat, dog 2", vec![0, 1, 0, 2, 3])
         );
     }

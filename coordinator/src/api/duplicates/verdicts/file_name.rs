@@ -1,7 +1,8 @@
 //! Extracts the meaningful words from a file name, to decide whether deleting a copy would lose information.
 //!
-//! Only words that cameras and programs are known to generate are ignored. Any other word counts as chosen by a person,
-//! so a gap in these lists sends a copy to review instead of losing its name.
+//! Only words that cameras and programs are known to generate are ignored. Any other word is assumed to have been
+//! chosen by a person. If the word lists are incomplete, a copy is therefore flagged for manual review rather than
+//! deleted.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +15,13 @@ const GENERATED_WORDS: &str = "am at bild capture cimg dji dsc dscf dscn fb file
     mvimg photo pic pict picture pm pxl scan screen screenshot shot signal untitled vid wa whatsapp изображение фото";
 /// The words that mark a copy.
 const COPY_WORDS: &str = "again backup copia copie copy dup duplicate kopia kopie kopya копия";
-/// The words that only name a version of a file, and the prepositions of "Copy of".
+/// The words that only describe a version of a file, and the "of" in "Copy of" in several languages.
 const VERSION_WORDS: &str = "de di downscaled half identical jpeg jpg large medium of orig original png preview px \
     quarter resized scaled small smaller thumb thumbnail von webp";
 /// The [`VERSION_WORDS`] that are also the sizes of products.
 const SIZE_WORDS: &str = "large medium small";
-/// The minimum number of digits for a numeric name to count as an article number.
-const MIN_ARTICLE_DIGITS: usize = 4;
+/// The minimum number of digits for a numeric name to count as a product number.
+const MIN_PRODUCT_NUMBER_DIGITS: usize = 4;
 /// The marks of a copy in scripts that are written without spaces.
 const UNSPACED_COPY_MARKS: [&str; 7] = ["のコピー", "コピー", "副本", "拷贝", "拷貝", "복사본", "사본"];
 /// The words that identify folders for temporary files or backups.
@@ -32,8 +33,9 @@ const TEMPORARY_FOLDER_WORDS: &str =
 pub(super) struct FileName {
     /// The words that a person chose, and the numbers beside them. Empty for a name such as `IMG_0001 (2).jpg`.
     terms: BTreeSet<String>,
-    /// What may tell two items of a series apart: the last word of `Boot A` or `Shirt small`, or the whole name `4711`.
-    labels: BTreeSet<String>,
+    /// Short labels that may distinguish similar items, such as the `A` in `Boot A`, the `small` in `Shirt small`, or a
+    /// name that is a product number like `4711`.
+    variant_labels: BTreeSet<String>,
     /// The name contains a mark such as "copy" or "(1)".
     pub(super) is_marked_as_copy: bool,
     /// The path contains a folder such as `Downloads` or `Trash`.
@@ -41,7 +43,8 @@ pub(super) struct FileName {
 }
 
 impl FileName {
-    /// Analyzes an ID. An ID without a file extension is a key that an application chose, and has no terms.
+    /// Analyzes an image ID. An ID without a file extension is not a file name but an application's key, and has no
+    /// terms.
     pub(super) fn from_id(id: &str) -> Self {
         let path = ["#t=", "#page="]
             .iter()
@@ -65,12 +68,12 @@ impl FileName {
 
         let mut terms: BTreeSet<String> = text.chars().filter(|c| is_emoji(*c)).map(String::from).collect();
         let mut numbers = Vec::new();
-        let mut labels = BTreeSet::new();
+        let mut variant_labels = BTreeSet::new();
         for word in words::tokenize_query(&without_machine_tokens(&text)) {
             if contains(COPY_WORDS, &word) {
                 is_marked_as_copy = true;
             } else if word.len() == 1 || contains(SIZE_WORDS, &word) {
-                labels.insert(word);
+                variant_labels.insert(word);
             } else if contains(GENERATED_WORDS, &word) || contains(VERSION_WORDS, &word) {
                 // Programs add these words.
             } else if word.chars().all(char::is_numeric) {
@@ -82,19 +85,19 @@ impl FileName {
 
         // A number is information in "Invoice 4711", but not in "IMG_4711".
         if terms.is_empty() {
-            labels.clear();
+            variant_labels.clear();
         } else {
             terms.extend(numbers);
         }
         if is_marked_as_copy {
-            labels.clear();
-        } else if is_article_number(stem) {
-            labels.insert(stem.to_owned());
+            variant_labels.clear();
+        } else if is_product_number(stem) {
+            variant_labels.insert(stem.to_owned());
         }
 
         Self {
             terms,
-            labels,
+            variant_labels,
             is_marked_as_copy,
             is_in_temporary_folder: false,
         }
@@ -110,14 +113,17 @@ impl FileName {
     }
 
     /// Whether the names seem to denote different items, as `Boot A` and `Boot B` do, but `Boot` and `Boot 2` do not.
+    // RENAME: denotes_different_item
     pub(super) fn names_other_item_than(&self, other: &Self) -> bool {
-        self.terms == other.terms && !self.labels.is_subset(&other.labels) && !other.labels.is_subset(&self.labels)
+        self.terms == other.terms
+            && !self.variant_labels.is_subset(&other.variant_labels)
+            && !other.variant_labels.is_subset(&self.variant_labels)
     }
 }
 
-/// Whether `stem` is a number such as `4711`. Short numbers and those with leading zeros only count files.
-fn is_article_number(stem: &str) -> bool {
-    stem.len() >= MIN_ARTICLE_DIGITS && !stem.starts_with('0') && stem.bytes().all(|byte| byte.is_ascii_digit())
+/// Whether `stem` is a number such as `4711`. Short numbers, and numbers with leading zeros, are just file counters.
+fn is_product_number(stem: &str) -> bool {
+    stem.len() >= MIN_PRODUCT_NUMBER_DIGITS && !stem.starts_with('0') && stem.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 fn contains(word_list: &str, word: &str) -> bool {

@@ -1,4 +1,5 @@
-//! Decides whether deleting a copy would lose anything, if it differs from a kept image only in size and compression.
+//! Compares a copy with an image that is being kept, where the two differ at most in size and compression. The copy is
+//! redundant if deleting it would lose nothing. Otherwise, it needs a manual review.
 
 use omma_common::duplicates::{File, description_count, extras};
 use omma_common::file_attributes::{BOXES, FILE_DIGEST, LINK, MISSING};
@@ -10,6 +11,7 @@ use super::Candidate;
 const LOCATOR_ATTRIBUTES: [&str; 3] = ["video", "second", "archive"];
 
 /// Returns the verdict that a copy of `kept` needs a review.
+// RENAME: review_verdict
 pub(super) fn review(kept: &Candidate<'_>, reason: ReviewReason) -> DuplicateImage {
     DuplicateImage {
         verdict: Verdict::Review.into(),
@@ -57,10 +59,11 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
     image
 }
 
-/// Whether one of the two may be somebody's edit of the other.
+/// Returns whether either image may be an edited version of the other.
 ///
-/// Not all editors are known, so a copy that still has its capture time counts as edited if it names any other
-/// software.
+/// A difference in colors suggests an edit. So does a difference in the `software` metadata, provided that the copy
+/// still has its capture time. Any software that the copy names counts, because the list of known editors is
+/// incomplete.
 fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let software = copy.file().text("software");
     let has_other_software =
@@ -69,17 +72,19 @@ fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     (copy.file().has_date() && has_other_software) || copy.quality.has_different_colors(&kept.quality)
 }
 
-/// Whether differences that are too small for a thumbnail may matter.
+/// Returns whether the image may have important details, such as text, that a comparison of thumbnails cannot see.
 fn has_fine_detail(file: File<'_>) -> bool {
     file.has_trait("text") || file.text("format") == Some("DICOM")
 }
 
-/// Whether both images are the same part of files with the same bytes.
+/// Returns whether both images come from byte-identical files, and from the same page or frame of them.
 fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
     let is_equal = |name: &str| copy.member.file_attributes.get(name) == kept.member.file_attributes.get(name);
-    let is_part = |candidate: &Candidate<'_>| candidate.file().is_later_page() || candidate.member.id.contains("#t=");
+    let is_page_or_frame =
+        |candidate: &Candidate<'_>| candidate.file().is_later_page() || candidate.member.id.contains("#t=");
     // The digest of a frame or a page does not cover the rest of its file.
-    let is_whole_file_covered = copy.file().text(FILE_DIGEST).is_some() || !(is_part(copy) || is_part(kept));
+    let is_whole_file_covered =
+        copy.file().text(FILE_DIGEST).is_some() || !(is_page_or_frame(copy) || is_page_or_frame(kept));
 
     copy.content_id() == kept.content_id()
         && copy.member.digest == kept.member.digest
@@ -106,23 +111,25 @@ fn preference_among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepRe
 fn losses(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec<String> {
     let mut losses = extras(copy.file(), kept.file(), is_identical);
 
-    // Resizing tools add such labels as `_s` and `_l`, so they only count between identical files.
-    let names_other_item = is_identical && copy.name.names_other_item_than(&kept.name);
+    // Names such as `Boot A` and `Boot B` suggest different items. This only counts if the files are identical, because
+    // resizing tools add similar suffixes, such as `_s` and `_l`.
+    let denotes_different_item = is_identical && copy.name.names_other_item_than(&kept.name);
     let boxes = copy.file().texts(BOXES);
 
     let checks = [
         (BOXES, !boxes.is_empty() && boxes != kept.file().texts(BOXES)),
-        // This holds even for a copy that seems to be upscaled: that estimate is not reliable enough to remove a file.
+        // Extra pixels count even if the copy seems to be upscaled. That estimate is too unreliable to delete a file.
         ("pixels", !is_identical && copy.quality.pixels > kept.quality.pixels),
         ("pages", !is_identical && !copy.quality.is_whole_file),
         (
             "sensor_data",
             !is_identical && copy.file().text("format") == Some("RAW"),
         ),
-        // The name of a missing file is usually the old name of a renamed one.
+        // Ignore the name if the copy's file is missing from disk. It has usually been renamed, so the name is
+        // obsolete.
         (
             "name",
-            !copy.file().flag(MISSING) && (names_other_item || copy.name.has_terms_missing_from(&kept.name)),
+            !copy.file().flag(MISSING) && (denotes_different_item || copy.name.has_terms_missing_from(&kept.name)),
         ),
         ("lifetime", copy.expiry_seconds() > kept.expiry_seconds()),
     ];

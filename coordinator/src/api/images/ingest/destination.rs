@@ -1,7 +1,8 @@
 //! Pins an ingest stream to one collection, even if its alias is switched or its name is reused.
 //!
-//! This also holds if the client retries a stream through an alias. A shard group only remembers the images that it
-//! received, so the metadata group records the collection under the request ID of the stream's first image.
+//! The pin also survives if the client retries the stream through an alias. Shard groups cannot ensure this, because
+//! each group only remembers the requests that it has received. The metadata group therefore records the collection
+//! under the request ID of the stream's first image.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,12 +18,15 @@ use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 
+/// The value of [`Destination::uid`] until the name has been resolved.
+const UNRESOLVED_UID: u64 = 0;
+
 /// The collection of a stream, shared by all of its writes.
 #[derive(Debug, Default)]
 pub(crate) struct Destination {
     /// The collection name or alias in the request.
     pub(super) name: String,
-    /// The collection's UID, or 0 until the first write has resolved the name.
+    /// The collection's UID, or [`UNRESOLVED_UID`] until the first write has resolved the name.
     uid: AtomicU64,
     /// Whether the UID is final, because the client specified it or a shard group has responded to a write.
     is_confirmed: AtomicBool,
@@ -34,6 +38,7 @@ pub(crate) struct Destination {
 
 impl Destination {
     /// Returns the destination of `message` if it differs from this one.
+    // RENAME: new_if_changed
     pub(super) fn changed_by(&self, message: &pb::IngestImagesRequest) -> Option<Self> {
         let name = if message.collection.is_empty() {
             &self.name
@@ -64,7 +69,7 @@ impl Destination {
                 .await?;
         }
         let collection = context.collection(self.scope()).await?;
-        self.swap_uid(context, 0, collection).await
+        self.swap_uid(context, UNRESOLVED_UID, collection).await
     }
 
     /// If the name is an alias, pins the collection that the first attempt of this stream used.
@@ -73,13 +78,13 @@ impl Destination {
             return Ok(());
         }
 
-        // The record is permanent, so it must not refer to a collection that has just been deleted.
+        // Refresh the map first. A recorded UID cannot be changed, so it must not belong to a deleted collection.
         context.cluster().fresh_map(context.deadline).await?;
         let collection_uid = context.collection(self.scope()).await?.entry.uid;
         // Request IDs of images are only unique per collection name.
         let stream_id = blake3::hash(format!("{}/{request_id}", self.name).as_bytes()).to_hex();
-        let stream = request_identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
-        let first_attempt = remember_request(context, &stream, RememberRequest { collection_uid }).await?;
+        let identity = request_identity(context, &pb::IngestImagesRequest::default(), &stream_id[..32])?;
+        let first_attempt = remember_request(context, &identity, RememberRequest { collection_uid }).await?;
 
         self.uid.store(
             first_attempt.map_or(collection_uid, |first_attempt| first_attempt.collection_uid),
@@ -115,12 +120,17 @@ impl Destination {
         self.is_confirmed.store(true, Ordering::SeqCst);
     }
 
-    /// Changes the UID from `old` to that of `new`, unless another write changed it first. Returns the resulting
-    /// collection.
-    async fn swap_uid(&self, context: &Context, old: u64, new: Arc<Collection>) -> Result<Arc<Collection>, ApiError> {
+    /// Changes the UID from `old_uid` to the UID of `new`, unless another write changed it first. Returns the
+    /// collection that the stream is then pinned to.
+    async fn swap_uid(
+        &self,
+        context: &Context,
+        old_uid: u64,
+        new: Arc<Collection>,
+    ) -> Result<Arc<Collection>, ApiError> {
         match self
             .uid
-            .compare_exchange(old, new.entry.uid, Ordering::SeqCst, Ordering::SeqCst)
+            .compare_exchange(old_uid, new.entry.uid, Ordering::SeqCst, Ordering::SeqCst)
         {
             Err(uid) if uid != new.entry.uid => context.collection(self.scope()).await,
             _ => Ok(new),

@@ -22,6 +22,7 @@ use crate::error::with_field_path;
 use crate::validate;
 
 /// Returns the error that ends the stream if an image was rejected because its collection does not exist.
+// RENAME: missing_collection_error
 pub(super) fn missing_collection(error: &RpcStatus, collection: &str) -> Option<ApiError> {
     (reason(error) == Some(Reason::CollectionNotFound)).then(|| unknown_collection(collection))
 }
@@ -50,8 +51,8 @@ pub(super) fn detach_content(message: &mut pb::IngestImagesRequest) {
 /// The response to the write of one image, and the UID of its collection.
 pub(super) type WriteOutput = (pb::UpsertImagesResponse, u64);
 
-/// Writes an image once the previous write of the same ID has ended. The next such write waits until
-/// `_completion_sender` is dropped.
+/// Writes an image, after `previous_write` to the same image ID has ended. `_completion_sender` is dropped on return,
+/// which allows the next write to that ID to start.
 pub(super) async fn write_image(
     context: Context,
     destination: Arc<Destination>,
@@ -77,10 +78,11 @@ pub(super) async fn write_image(
             .image
             .as_ref()
             .ok_or_else(|| ApiError::field("image", "must be set"))?;
+        let is_read = false;
         let _permit = context
             .coordinator
             .limiters
-            .admit_fields(context.client, false, write_cost(image))
+            .admit_fields(context.client, is_read, write_cost(image))
             .await;
 
         let mut collection = destination.collection(context).await?;
@@ -100,8 +102,8 @@ pub(super) async fn write_image(
     context.deadline.run("the write of an image", task).await.flatten()
 }
 
-/// Returns the cost of writing one image, in field permits. The base cost limits a client to 256 concurrent writes
-/// across all of its streams.
+/// Returns the cost of writing one image, which counts against the client's limit on decoded protobuf fields. The base
+/// cost limits a client to 256 concurrent writes across all of its streams.
 fn write_cost(image: &pb::NewImage) -> usize {
     const BASE_COST: usize = 512;
     const COST_PER_ENTRY: usize = 8;

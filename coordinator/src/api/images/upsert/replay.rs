@@ -1,5 +1,7 @@
-//! Handles an upsert that fails validation but may be a retry. Its first attempt may have succeeded before a field was
-//! dropped or an alias was switched.
+//! Handles an upsert that fails validation but may be a retry.
+//!
+//! A request can become invalid after its first attempt has succeeded, for example if a field is dropped. The retry
+//! must then get the results of the first attempt, which the shard groups have saved, instead of a validation error.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +16,11 @@ use super::{GroupBatch, merge_upsert, part_id, split_into_batches};
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::router::moves::retry_if_moved;
+use crate::router::moves::{ANY_EPOCH, retry_if_moved};
 use crate::validate;
 
-/// How long to wait for the shard groups. This allows for an election, but most such requests are simply invalid.
+/// How long to wait for the shard groups. It is long enough for a leader election, but no longer, because most of these
+/// requests are not retries but simply invalid.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the saved results of the `images` that an earlier attempt wrote, and `rejection` for the others. Fails with
@@ -29,8 +32,9 @@ pub(crate) async fn replay_or_reject(
     write_id: &WriteId,
     rejection: ApiError,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
-    if write_id.intents.len() != images.len() || images.iter().any(|image| validate::image_id("id", &image.id).is_err())
-    {
+    // There can be no saved results if the request has no request ID, or if an image ID is invalid.
+    let has_digests = write_id.intents.len() == images.len();
+    if !has_digests || images.iter().any(|image| validate::image_id("id", &image.id).is_err()) {
         return Err(rejection);
     }
 
@@ -62,7 +66,7 @@ pub(crate) async fn replay_or_reject(
             .collect();
         Ok((map.epoch, try_join_all(pending).await?))
     };
-    let (epoch, responses) = Box::pin(retry_if_moved(context, 0, replay_all))
+    let (epoch, responses) = Box::pin(retry_if_moved(context, ANY_EPOCH, replay_all))
         .await
         .unwrap_or_default();
     if responses.iter().all(|(_, response)| response.results.is_empty()) {

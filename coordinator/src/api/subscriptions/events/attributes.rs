@@ -21,6 +21,7 @@ const BATCH_SIZE: usize = 100;
 const MAX_PAGE_BYTES: usize = 3 << 20;
 
 /// Adds attributes to the events of `page`. If the page gets too large, truncates it and moves its cursor back.
+// RENAME: add_to_events
 pub(super) async fn add(
     context: &Context,
     collection: &Collection,

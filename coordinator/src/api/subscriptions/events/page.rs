@@ -1,7 +1,8 @@
 //! Merges the events of all shard groups into one page, and advances the cursor.
 //!
-//! An event's origin is the group that created it, and a cursor holds one position for each origin. While one group
-//! takes over the events of another, both may return the same events.
+//! An event's origin is the shard group that created it. The events of one origin are ordered by a numeric key, and a
+//! cursor holds the last key that was read from each origin. During resharding, one group can take over the events of
+//! another, and both may then return the same events.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -76,7 +77,8 @@ pub(super) fn merge(
     }
 
     if let Start::Now = start {
-        // Origins that did not respond themselves have been removed, and will never have new events.
+        // Skip all existing events. An origin that did not respond itself is a removed group, which will never have
+        // new events, so its position moves to the maximum.
         for key in cursor.keys.values_mut() {
             *key = u64::MAX;
         }
@@ -133,7 +135,7 @@ mod tests {
     /// Builds a group's response. Each log has an origin, its last expired key, and the keys of its events, which also
     /// serve as their timestamps.
     fn response(group: GroupId, logs: &[(GroupId, u64, &[u64])]) -> (GroupId, ListGroupEventsResponse) {
-        let event = |origin, key: u64, forgotten_key| StoredEvent {
+        let event = |origin, key: u64, last_removed_key| StoredEvent {
             position: Some(EventPosition {
                 subscription_id: 1,
                 origin,
@@ -141,7 +143,7 @@ mod tests {
             }),
             image_id: format!("{origin}.{key}"),
             write_micros: key as i64,
-            last_removed_key: forgotten_key,
+            last_removed_key,
             ..Default::default()
         };
         let log = |&(origin, expired_key, keys): &(GroupId, u64, &[u64])| {

@@ -1,4 +1,5 @@
-//! Reads a field's weights from the shard nodes. The cluster metadata only has their digest.
+//! Reads the stored weights of a projection, tags or map field from the shard nodes. The cluster metadata only has
+//! their digest.
 
 use std::sync::Arc;
 
