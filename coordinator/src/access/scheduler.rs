@@ -9,7 +9,8 @@ use omma_common::fair::ClientSemaphores;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-/// A request releases its permit after this time, because it is probably waiting for the encoder or an election.
+/// A request that is still running after this time releases its permit. It is probably not using the CPU, but waiting
+/// for the image encoder or for a leader election.
 const TIME_SLICE: Duration = Duration::from_millis(25);
 /// If the time slice's timer fires at least this late, the workers are saturated, and the request keeps its permit.
 const SATURATION_LAG: Duration = Duration::from_millis(5);
@@ -60,12 +61,12 @@ impl FairScheduler {
     }
 
     /// Runs `task` as soon as `client` has a free permit. The caller must apply a timeout.
-    pub(crate) async fn run<F: Future>(&self, client: u64, work: WorkKind, task: impl FnOnce() -> F) -> F::Output {
+    pub(crate) async fn run<F: Future>(&self, client: u64, kind: WorkKind, task: impl FnOnce() -> F) -> F::Output {
         if self.is_sole_client(client) {
             return task().await;
         }
 
-        let permit = self.semaphores[work as usize].acquire(client, 1).await;
+        let permit = self.semaphores[kind as usize].acquire(client, 1).await;
         // Yield while holding the permit. Otherwise, tasks that never await anything would never contend for permits.
         tokio::task::yield_now().await;
         let mut task = std::pin::pin!(task());
