@@ -30,8 +30,8 @@ pub fn string_digest(text: &str) -> StringDigest {
     digest
 }
 
-/// Orders equally frequent values when a response cannot hold them all. The smallest are kept. Shard groups and
-/// coordinators must use the same order.
+/// The sort key that breaks ties between facet values with equal counts. If a response cannot hold all of them, the
+/// values with the smallest keys are kept. Shard groups and coordinators must use the same order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TieBreak {
     /// A bool.
@@ -44,7 +44,7 @@ pub enum TieBreak {
     Time(i64, i32),
     /// A string's digest. Comparing the strings themselves would force a shard group to read records.
     String(StringDigest),
-    /// A list, whose strings are counted one by one, or no value.
+    /// An absent value, or a list. A list is never a facet value, because each of its strings is counted separately.
     Other,
 }
 

@@ -3,6 +3,7 @@
 use omma_proto::v1::BoundingBox;
 
 /// The box that covers the whole image.
+// RENAME: WHOLE_IMAGE
 pub const WHOLE: BoundingBox = BoundingBox {
     left: 0.0,
     top: 0.0,
@@ -58,11 +59,13 @@ pub fn to_text(bounds: BoundingBox) -> String {
 /// # Errors
 /// Fails if the text is malformed, or if [`check`] fails.
 pub fn parse(text: &str) -> Result<BoundingBox, String> {
+    const FORMAT_ERROR: &str = "must be LEFT,TOP,WIDTH,HEIGHT in fractions of the image, such as 0.1,0.2,0.5,0.4";
+
     let numbers: Option<Vec<f32>> = text.splitn(5, ',').map(|number| number.trim().parse().ok()).collect();
-    let numbers = numbers.and_then(|numbers| numbers.try_into().ok());
-    check(from_array(numbers.ok_or(
-        "must be LEFT,TOP,WIDTH,HEIGHT in fractions of the image, such as 0.1,0.2,0.5,0.4",
-    )?))
+    let coordinates: [f32; 4] = numbers
+        .and_then(|numbers| numbers.try_into().ok())
+        .ok_or(FORMAT_ERROR)?;
+    check(from_array(coordinates))
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ impl Deadline {
 
     /// Returns an earlier deadline for the items of a batch. It reserves a fifth of the remaining time, at most 3 s,
     /// for storing the finished items and sending the response.
+    // RENAME: for_batch_items
     pub fn for_parts(self) -> Self {
         Self(self.0 - (self.remaining() / 5).min(Duration::from_secs(3)))
     }
@@ -48,6 +49,7 @@ impl Deadline {
     }
 
     /// Returns this deadline, or `timeout` from now if that is sooner.
+    // RENAME: capped_at
     pub fn within(self, timeout: Duration) -> Self {
         self.min(Self::after(timeout))
     }
@@ -58,6 +60,7 @@ impl Deadline {
     }
 
     /// Wraps `message` in a request that carries the remaining time as `grpc-timeout`, and the trace context.
+    // RENAME: wrap_request
     pub fn request<T>(self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
         request.set_timeout(self.remaining());
@@ -71,21 +74,20 @@ impl Deadline {
     /// The future is boxed. Otherwise nested calls would produce large futures that are copied many times.
     ///
     /// # Errors
-    /// Returns [`Reason::DeadlineExceeded`] if `work` does not finish in time. The message describes the work as
-    /// `what`.
-    pub fn run<T, F>(self, what: &str, work: F) -> impl Future<Output = Result<T, ApiError>> + use<'_, T, F>
+    /// Returns [`Reason::DeadlineExceeded`] if `work` does not finish in time. The message begins with `description`.
+    pub fn run<T, F>(self, description: &str, work: F) -> impl Future<Output = Result<T, ApiError>> + use<'_, T, F>
     where
         F: Future<Output = T>,
     {
-        let timed = tokio::time::timeout_at(self.0, Box::pin(work));
+        let with_timeout = tokio::time::timeout_at(self.0, Box::pin(work));
         async move {
             let timeout_error = |_| {
                 ApiError::new(
                     Reason::DeadlineExceeded,
-                    format!("{what} was not done before the deadline"),
+                    format!("{description} was not done before the deadline"),
                 )
             };
-            timed.await.map_err(timeout_error)
+            with_timeout.await.map_err(timeout_error)
         }
     }
 }
@@ -129,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn within_never_extends_a_deadline() {
+    fn capping_never_extends_a_deadline() {
         let deadline = Deadline::after(Duration::from_secs(1));
         assert_eq!(deadline.within(Duration::from_secs(9)), deadline);
         assert!(deadline.within(Duration::from_millis(1)) < deadline);

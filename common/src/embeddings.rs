@@ -15,8 +15,9 @@ const QUANTIZATION_SCALE: f32 = i16::MAX as f32;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Embeddings {
     /// The embedding of the whole image, or empty if there are only parts.
+    // RENAME: whole_image
     pub whole: Vec<f32>,
-    /// The embeddings of regions, or of the views along an elongated image.
+    /// The embeddings of parts of the image: either regions, or crops along a very wide or tall image.
     pub parts: Vec<(BoundingBox, Vec<f32>)>,
 }
 
@@ -32,7 +33,7 @@ impl From<Vec<f32>> for Embeddings {
 impl Embeddings {
     /// Iterates over the embeddings and their boxes. The whole image comes first, and has no box.
     pub fn iter(&self) -> impl Iterator<Item = (Option<BoundingBox>, &[f32])> {
-        let whole = Some((None, &self.whole[..])).filter(|_| !self.whole.is_empty());
+        let whole = (!self.whole.is_empty()).then_some((None, &self.whole[..]));
         whole
             .into_iter()
             .chain(self.parts.iter().map(|(bounds, values)| (Some(*bounds), &values[..])))
@@ -53,9 +54,10 @@ impl Embeddings {
     /// Converts the embeddings to a message, with 16-bit integers if `is_quantized` is set.
     pub fn to_message(&self, is_quantized: bool) -> EmbeddingsValue {
         let quantize = |value: &f32| {
-            ((value * QUANTIZATION_SCALE + 0.5f32.copysign(*value)).clamp(-QUANTIZATION_SCALE, QUANTIZATION_SCALE)
-                as i16)
-                .to_le_bytes()
+            // The cast truncates, so adding 0.5 away from zero rounds to the nearest integer.
+            let scaled = value * QUANTIZATION_SCALE + 0.5f32.copysign(*value);
+            let quantized = scaled.clamp(-QUANTIZATION_SCALE, QUANTIZATION_SCALE) as i16;
+            quantized.to_le_bytes()
         };
         let pack = |values: &[f32]| {
             if is_quantized {
@@ -115,14 +117,14 @@ impl Embeddings {
             return false;
         };
 
-        let bytes = dimension
-            * if is_quantized {
-                size_of::<i16>()
-            } else {
-                size_of::<f32>()
-            };
-        let is_whole_valid = whole.len() == bytes || (whole.is_empty() && !parts.is_empty());
-        is_whole_valid && parts.len() <= MAX_REGIONS && parts.iter().all(|part| part.values.len() == bytes)
+        let component_bytes = if is_quantized {
+            size_of::<i16>()
+        } else {
+            size_of::<f32>()
+        };
+        let embedding_bytes = dimension * component_bytes;
+        let is_whole_valid = whole.len() == embedding_bytes || (whole.is_empty() && !parts.is_empty());
+        is_whole_valid && parts.len() <= MAX_REGIONS && parts.iter().all(|part| part.values.len() == embedding_bytes)
     }
 }
 

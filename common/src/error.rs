@@ -17,8 +17,8 @@ pub const DOMAIN: &str = "omma";
 /// The trailer that tells the retry policy of any gRPC library how long to wait, in milliseconds.
 const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
-/// The maximum length of an error message. Errors are sent in headers, which many clients limit to 8 KiB, and which
-/// count toward no memory limit while they wait for a slow client. Only messages that quote the request get this long.
+/// The maximum length of an error message. Errors are sent in headers, which many clients limit to 8 KiB. Also, the
+/// server's memory limits do not cover headers that are buffered for a slow client.
 const MAX_MESSAGE_BYTES: usize = 1 << 10;
 /// The maximum length of a field path, a violation's description, or a metadata value.
 const MAX_DETAIL_BYTES: usize = 256;
@@ -53,7 +53,7 @@ macro_rules! reasons {
 reasons! {
     /// A field of the request is invalid. The `BadRequest` detail says which.
     InvalidArgument = "INVALID_ARGUMENT", InvalidArgument, None;
-    /// An embedding has the wrong dimension, is not finite, or has a length of zero.
+    /// An embedding has the wrong dimension, contains NaN or infinity, or has a norm of zero.
     InvalidEmbedding = "INVALID_EMBEDDING", InvalidArgument, None;
     /// The file is not an image in a known format, or it is corrupt.
     InvalidImage = "INVALID_IMAGE", InvalidArgument, None;
@@ -79,7 +79,7 @@ reasons! {
     ImageChanged = "IMAGE_CHANGED", FailedPrecondition, None;
     /// The stored image does not satisfy the update's `condition`.
     ConditionNotMet = "CONDITION_NOT_MET", FailedPrecondition, None;
-    /// Embeddings would replace an image that was stored from a file, and the upsert does not set `drop_content`.
+    /// An embeddings-only upsert would overwrite an image that was uploaded as a file. Set `drop_content` to allow this.
     ImageHasContent = "IMAGE_HAS_CONTENT", FailedPrecondition, None;
     /// The collection has no field with this name.
     FieldNotFound = "FIELD_NOT_FOUND", NotFound, None;
@@ -117,7 +117,7 @@ reasons! {
     NotLeader = "NOT_LEADER", Unavailable, Some(20);
     /// The node has no replica of the group.
     UnknownGroup = "UNKNOWN_GROUP", Unavailable, Some(50);
-    /// The group does not own the slots of the request, or has paused writes to them while they move.
+    /// The request's hash slots belong to another shard group, or writes to them are paused during resharding.
     SlotsMoved = "SLOTS_MOVED", Unavailable, Some(20);
     /// A group has no leader, or its leader has no majority.
     GroupUnavailable = "GROUP_UNAVAILABLE", Unavailable, Some(100);
@@ -146,7 +146,7 @@ reasons! {
     MemoryFull = "MEMORY_FULL", ResourceExhausted, Some(5_000);
     /// The message is larger than allowed.
     MessageTooLarge = "MESSAGE_TOO_LARGE", InvalidArgument, None;
-    /// The snapshot of a group that a backup reads has expired. The backup of the group must start again.
+    /// The backup's snapshot has expired. Restart the backup of this shard group.
     BackupExpired = "BACKUP_EXPIRED", FailedPrecondition, None;
     /// The write may or may not have taken effect; retry with the same request ID.
     OutcomeUnknown = "OUTCOME_UNKNOWN", Unavailable, Some(100);
@@ -164,7 +164,7 @@ reasons! {
     NodeRemoved = "NODE_REMOVED", FailedPrecondition, None;
     /// Another node is using the address.
     AddressInUse = "ADDRESS_IN_USE", FailedPrecondition, None;
-    /// The membership of a group has changed since the operation was planned, or does not permit the operation.
+    /// A step of a replica move or a slot move is outdated, or the group's current membership does not permit it.
     MembersChanged = "MEMBERS_CHANGED", Aborted, Some(200);
     /// Stored data is damaged.
     DataLoss = "DATA_LOSS", DataLoss, None;
@@ -198,11 +198,13 @@ impl ApiError {
     }
 
     /// Creates an `INVALID_ARGUMENT` error for one field. The message is `field` followed by `problem`.
+    // RENAME: invalid_field
     pub fn field(field: impl Into<String>, problem: impl std::fmt::Display) -> Self {
         Self::bad_field(Reason::InvalidArgument, field, problem)
     }
 
-    /// Like [`ApiError::field`], with a more specific reason.
+    /// Like [`ApiError::invalid_field`], with a more specific reason.
+    // RENAME: invalid_field_with_reason
     pub fn bad_field(reason: Reason, field: impl Into<String>, problem: impl std::fmt::Display) -> Self {
         let field = field.into();
         let problem = problem.to_string();
@@ -220,12 +222,14 @@ impl ApiError {
         Self::new(Reason::Overloaded, format!("{}: {advice}", self.message))
     }
 
-    /// Adds the name and value of the exceeded limit to `ErrorInfo.metadata`. A limit with a flag is named after it.
+    /// Adds the name and value of the exceeded limit to `ErrorInfo.metadata`. For a configurable limit, `name` is the
+    /// name of its command-line flag.
     pub fn with_limit(self, name: &'static str, limit: impl ToString) -> Self {
         self.with("limit_name", name).with("limit", limit)
     }
 
     /// Adds an entry to `ErrorInfo.metadata`.
+    // RENAME: with_metadata
     pub fn with(mut self, key: &'static str, value: impl ToString) -> Self {
         self.metadata.push((key, value.to_string()));
         self
@@ -297,6 +301,7 @@ pub fn reason_of(status: &Status) -> Option<Reason> {
 }
 
 /// Returns an entry of a status's `ErrorInfo.metadata`.
+// RENAME: error_metadata
 pub fn metadata_of(status: &Status, key: &str) -> Option<String> {
     status.get_details_error_info()?.metadata.get(key).cloned()
 }

@@ -53,7 +53,8 @@ impl FairQuota {
         self.used.lock().sum
     }
 
-    /// Creates an empty reservation, which [`QuotaGuard::grow`] can extend.
+    /// Creates an empty reservation, which [`QuotaGuard::try_grow`] can extend.
+    // RENAME: empty_reservation
     pub fn guard(self: &Arc<Self>, client: u64) -> QuotaGuard {
         QuotaGuard {
             quota: self.clone(),
@@ -63,12 +64,13 @@ impl FairQuota {
     }
 
     /// Reserves `size`. Returns `None` if that much is not free or the client is over its fair share.
+    // RENAME: try_reserve
     pub fn take(self: &Arc<Self>, client: u64, size: usize) -> Option<QuotaGuard> {
         let mut guard = self.guard(client);
         guard.grow(size).then_some(guard)
     }
 
-    /// Returns whether [`FairQuota::take`] would currently succeed.
+    /// Returns whether [`FairQuota::try_reserve`] would currently succeed.
     pub fn has_room(&self, client: u64, size: usize) -> bool {
         self.allows(&self.used.lock(), client, size)
     }
@@ -82,6 +84,7 @@ impl FairQuota {
 impl QuotaGuard {
     /// Extends the reservation by `size`. Returns `false` and changes nothing if that much is not free or the client is
     /// over its fair share.
+    // RENAME: try_grow
     pub fn grow(&mut self, size: usize) -> bool {
         let mut used = self.quota.used.lock();
         let allowed = self.quota.allows(&used, self.client, size);
@@ -186,6 +189,7 @@ impl FairSemaphore {
     }
 
     /// Returns the number of waiting tasks and the queue limit.
+    // RENAME: queue_length_and_limit
     pub fn waiting(&self) -> (usize, usize) {
         (self.queue.used(), self.queue.total())
     }

@@ -25,6 +25,7 @@ const MAX_PACKAGE_BYTES: u64 = 512 << 20;
 
 /// A pinned package: exactly one file in a registry.
 #[derive(Debug, Clone, Copy)]
+// RENAME: PinnedPackage
 pub struct Pin {
     /// Name in the registry.
     pub name: &'static str,
@@ -85,12 +86,13 @@ pub fn npm_package(pin: &Pin) -> Result<PathBuf, FetchError> {
 
 /// Unpacks an `archive` from [`pypi_wheel`] or [`npm_package`] into the cache folder, and returns the resulting folder.
 ///
-/// Only files whose path `wanted` accepts are extracted. The result is cached per archive, so always pass the same
+/// Only files whose path passes `should_extract` are extracted. The result is cached per archive, so always pass the same
 /// filter for the same archive.
 ///
 /// # Errors
 /// Fails if the cache folder is not writable, or if the archive is corrupt, too large or contains an unsafe path.
-pub fn unpacked(archive: &Path, wanted: impl Fn(&str) -> bool) -> Result<PathBuf, FetchError> {
+// RENAME: unpack_cached
+pub fn unpacked(archive: &Path, should_extract: impl Fn(&str) -> bool) -> Result<PathBuf, FetchError> {
     let cache = cache::folder().ok_or_else(FetchError::no_cache_folder)?;
     let target = cache.join("unpacked").join(archive.file_stem().unwrap_or_default());
     if target.is_dir() {
@@ -99,9 +101,9 @@ pub fn unpacked(archive: &Path, wanted: impl Fn(&str) -> bool) -> Result<PathBuf
 
     let scratch = create_scratch_dir(&cache)?;
     if archive.extension().is_some_and(|extension| extension == "tgz") {
-        unpack_tgz(archive, scratch.path(), wanted)?;
+        unpack_tgz(archive, scratch.path(), should_extract)?;
     } else {
-        unpack_zip(archive, scratch.path(), wanted)?;
+        unpack_zip(archive, scratch.path(), should_extract)?;
     }
     publish(&scratch, &target)?;
     Ok(target)
@@ -135,16 +137,16 @@ pub fn onnxruntime() -> Result<PathBuf, FetchError> {
     let cache = cache::folder().ok_or_else(FetchError::no_cache_folder)?;
 
     // Move the files out of the wheel's subfolders into one flat folder.
-    let unpacking = create_scratch_dir(&cache)?;
-    let flat = create_scratch_dir(&cache)?;
-    let files = unpack_zip(&wheel, unpacking.path(), |name| {
+    let unpack_dir = create_scratch_dir(&cache)?;
+    let flat_dir = create_scratch_dir(&cache)?;
+    let files = unpack_zip(&wheel, unpack_dir.path(), |name| {
         name == library || notices.contains(&name)
     })?;
     for file in &files {
-        let destination = flat.path().join(file.file_name().unwrap_or_default());
+        let destination = flat_dir.path().join(file.file_name().unwrap_or_default());
         fs::rename(file, &destination).map_err(FetchError::io(&destination))?;
     }
-    publish(&flat, folder)?;
+    publish(&flat_dir, folder)?;
 
     if !target.is_file() {
         return Err(FetchError::archive(&wheel, format!("it holds no {library}")));
@@ -210,7 +212,7 @@ fn fetch_package(
         .next()
         .ok_or_else(|| {
             FetchError(format!(
-                "the registry's client left no file of {}, but reported no error",
+                "the package manager reported success, but downloaded no file for {}",
                 client::spec(pin)
             ))
         })?;

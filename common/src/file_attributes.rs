@@ -23,30 +23,38 @@ pub type Attributes = BTreeMap<String, AttributeValue>;
 /// An upper bound on the total size of file attributes that pass [`check`].
 pub const MAX_BYTES: usize = 32 << 10;
 /// The capture time.
+// RENAME: TAKEN_ATTRIBUTE
 pub const TAKEN: &str = "taken";
 /// The text layer of a PDF page or an SVG.
+// RENAME: PAGE_TEXT
 pub const TEXT: &str = "page_text";
 const YEAR: &str = "year";
 /// The bounding boxes of objects in the image, which define its regions.
 pub const BOXES: &str = "boxes";
-const PLACE: &str = "place.";
+/// The prefix of the attributes that hold the GPS coordinates.
+const LOCATION_PREFIX: &str = "place.";
 /// The prefix of internal attributes that only serve to tell an original from its copies. They are hidden from
 /// responses and filters.
-const EVIDENCE: &str = "evidence.";
-/// Identifies the underlying file. Two paths of the same file have the same value.
+const EVIDENCE_PREFIX: &str = "evidence.";
+/// Identifies the file within its file system. Two links to the same file have the same value.
+// RENAME: FILE_SYSTEM_ID
 pub const IDENTITY: &str = "evidence.identity";
 /// The digests of the metadata that is embedded in the file. Each item has the form `NAME=DIGEST`.
+// RENAME: METADATA_DIGESTS
 pub const NOTES: &str = "evidence.notes";
-/// The digests of the metadata in the file's sidecars, in the same form as [`NOTES`].
+/// The digests of the metadata in the file's sidecars, in the same form as [`METADATA_DIGESTS`].
+// RENAME: SIDECAR_DIGESTS
 pub const SIDECAR_NOTES: &str = "evidence.sidecar_notes";
-/// Marks the file attributes of a write as read from the file system and sidecars by `omma index`, which reads them
-/// again when it renames or re-encodes the image. The marker itself is not stored.
+/// A marker that `omma index` adds to a write. It says that the attributes come from the file system and from sidecar
+/// files, so the server need not preserve them when the image is renamed or re-encoded. The marker is not stored.
 pub const FROM_INDEXER: &str = "evidence.from_indexer";
 /// The BLAKE3 digest of the original file in hex, if the uploaded content is a downscaled copy or a part of it.
 pub const FILE_DIGEST: &str = "file_digest";
 /// The file was not there when its folder was last indexed.
+// RENAME: MISSING_FLAG
 pub const MISSING: &str = "missing";
 /// The file is a symbolic link.
+// RENAME: SYMLINK_FLAG
 pub const LINK: &str = "link";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,12 +80,16 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("caption", Type::LongString),
     (FROM_INDEXER, Type::Flag),
     (IDENTITY, Type::Integer),
+    // 1 if the image has the dimensions that its camera recorded.
     ("evidence.native", Type::Integer),
     (NOTES, Type::StringList),
+    // A hash of the pixels.
     ("evidence.pixels", Type::Integer),
     (SIDECAR_NOTES, Type::StringList),
     ("evidence.spectrum", Type::String),
+    // The mean color.
     ("evidence.tint", Type::Integer),
+    // Present if the file has an orientation tag.
     ("evidence.upright", Type::Integer),
     ("exposure", Type::String),
     (FILE_DIGEST, Type::String),
@@ -105,11 +117,11 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("width", Type::Integer),
     (YEAR, Type::Integer),
 ];
-const MAX_TEXT_BYTES: usize = 256;
-const MAX_LONG_TEXT_BYTES: usize = 1024;
+const MAX_STRING_BYTES: usize = 256;
+const MAX_LONG_STRING_BYTES: usize = 1024;
 const MAX_BOX_BYTES: usize = 64;
-const MAX_KEYWORDS: usize = 64;
-const MAX_KEYWORD_BYTES: usize = 2048;
+const MAX_LIST_ITEMS: usize = 64;
+const MAX_LIST_BYTES: usize = 2048;
 /// The Unix timestamps of the years 1 to 9999.
 const VALID_SECONDS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 
@@ -126,8 +138,9 @@ pub fn is_known(name: &str) -> bool {
 }
 
 /// Whether an attribute is only used internally, for duplicate detection.
+// RENAME: is_internal_attribute
 pub fn is_evidence(name: &str) -> bool {
-    name.starts_with(EVIDENCE)
+    name.starts_with(EVIDENCE_PREFIX)
 }
 
 /// Validates a file attribute.
@@ -147,11 +160,11 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
 
     let (is_valid, expected) = match (type_of(name).ok_or_else(unknown)?, &value.kind) {
         (Type::String, kind) => (
-            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_TEXT_BYTES),
+            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_STRING_BYTES),
             "a string of at most 256 bytes",
         ),
         (Type::LongString, kind) => (
-            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_LONG_TEXT_BYTES),
+            matches!(kind, Some(Kind::StringValue(text)) if text.len() <= MAX_LONG_STRING_BYTES),
             "a string of at most 1,024 bytes",
         ),
         (Type::PageText, kind) => (
@@ -161,7 +174,7 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
         (Type::Flag, kind) => (matches!(kind, Some(Kind::BoolValue(_))), "true or false"),
         (Type::StringList, kind) => (
             matches!(kind, Some(Kind::StringListValue(list))
-                if list.values.len() <= MAX_KEYWORDS && list.encoded_len() <= MAX_KEYWORD_BYTES),
+                if list.values.len() <= MAX_LIST_ITEMS && list.encoded_len() <= MAX_LIST_BYTES),
             "a list of at most 64 strings and 2 KiB",
         ),
         (Type::Integer, kind) => (matches!(kind, Some(Kind::IntegerValue(_))), "an integer"),
@@ -195,7 +208,7 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
         Type::String | Type::PageText => value.as_str().map(string),
         Type::LongString => value
             .as_str()
-            .map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_TEXT_BYTES)])),
+            .map(|text| string(&text[..text.floor_char_boundary(MAX_LONG_STRING_BYTES)])),
         Type::Integer => value.as_i64().map(integer),
         Type::Float => value.as_f64().map(float),
         Type::Time if value.is_string() => parse_timestamp(value.as_str()?).map(timestamp),
@@ -204,12 +217,12 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
             nanos: 0,
         })),
         Type::StringList | Type::Boxes => {
-            let texts = value.as_array()?.iter().filter_map(Value::as_str).take(MAX_KEYWORDS);
+            let texts = value.as_array()?.iter().filter_map(Value::as_str).take(MAX_LIST_ITEMS);
             let mut bytes = 0;
             Some(strings(texts.take_while(|text| {
                 // Include the protobuf tag and length prefix.
                 bytes += text.len() + 3;
-                bytes <= MAX_KEYWORD_BYTES
+                bytes <= MAX_LIST_BYTES
             })))
         }
     };
@@ -224,10 +237,11 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
     file
 }
 
-/// Merges the `incoming` attributes of a client into those of a `file`. The more reliable capture time is kept, and
-/// flags that are false are removed.
+/// Merges the `incoming` attributes from a client into `file`. Incoming values take precedence, except that the more
+/// reliable of the two capture times is kept. Flags that are false are removed.
 pub fn merge(file: &mut Attributes, mut incoming: Attributes) {
-    // The client converted the image from another file, so the compression evidence of the upload is meaningless.
+    // A client sends `format` if it converted the original file before uploading it. The quality and the evidence
+    // attributes that the server extracted then describe the converted file, and not the original.
     if incoming.contains_key("format") {
         file.retain(|name, _| !is_evidence(name) && name != "quality");
     }
@@ -261,7 +275,7 @@ pub fn apply_gps_setting(file: &mut Attributes, keep_gps: bool) {
     if keep_gps {
         return;
     }
-    file.retain(|name, _| !name.starts_with(PLACE));
+    file.retain(|name, _| !name.starts_with(LOCATION_PREFIX));
 
     // A location could be recovered from its digest by brute force.
     for name in [NOTES, SIDECAR_NOTES] {
@@ -285,6 +299,7 @@ pub fn boxes_attribute(regions: &[BoundingBox]) -> Option<(String, AttributeValu
 }
 
 /// Whether `name` is a timestamp attribute of files. Such an attribute cannot be used as an expiration time.
+// RENAME: is_timestamp_attribute
 pub fn is_time(name: &str) -> bool {
     type_of(name) == Some(Type::Time)
 }

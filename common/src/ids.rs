@@ -59,7 +59,7 @@ fn check_characters(
     }
 }
 
-/// Checks an image ID: 1 to 256 bytes of UTF-8 without control characters. Ids are compared byte by byte, without
+/// Checks an image ID: 1 to 256 bytes of UTF-8 without control characters. IDs are compared byte by byte, without
 /// Unicode normalization.
 ///
 /// # Errors

@@ -14,11 +14,11 @@
 //! # Example
 //!
 //! ```
-//! use omma_common::{IDs, slot};
+//! use omma_common::{ids, slot};
 //!
-//! let ID = "photos/2024/beach.jpg";
-//! assert!(IDs::check_image_id(ID).is_ok());
-//! assert!(slot::slot_of(ID) < slot::SLOTS);
+//! let id = "photos/2024/beach.jpg";
+//! assert!(ids::check_image_id(id).is_ok());
+//! assert!(slot::slot_of(id) < slot::SLOT_COUNT);
 //! ```
 
 #![forbid(unsafe_code)]

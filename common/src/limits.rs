@@ -16,14 +16,15 @@ pub const MAX_VECTOR_FIELDS: usize = 8;
 pub const MAX_PROJECTED_DIMENSION: usize = 2048;
 /// Maximum size of the weights of all projections in a cluster, in bytes. Each shard node keeps them in memory.
 pub const MAX_PROJECTION_BYTES: u64 = 128 << 20;
-/// The maximum size of the weights of one collection. Together with its subscriptions, they must fit into the message
-/// that restores the collection.
+/// The maximum size of the projection matrices of one collection. A restore sends them in one message, together with
+/// the collection's subscriptions.
 pub const MAX_PROJECTION_BYTES_OF_COLLECTION: u64 = 24 << 20;
-/// The maximum number of tags in a field, or of clusters in a map. Every request to a shard group includes their names.
+/// The maximum number of tags in a field, or of clusters in a 2D embedding map. It is low because every request to a
+/// shard group includes their names.
 pub const MAX_CLASS_NAMES: usize = 256;
 /// The maximum length of the name of a tag or a map cluster, in bytes.
 pub const MAX_CLASS_NAME_BYTES: usize = 64;
-/// The number of rows in the projection matrix of an embedding map.
+/// The number of principal components to which a 2D embedding map reduces the embeddings.
 pub const MAP_ROWS: usize = 64;
 /// The maximum number of labels per request.
 pub const MAX_LABELS: usize = 50_000;
@@ -33,7 +34,7 @@ pub const MAX_SUBSCRIPTIONS: usize = 1000;
 pub const MAX_SUBSCRIPTION_BYTES: usize = 6 << 20;
 /// The maximum number of bounding boxes that a client may send with an image.
 pub const MAX_BOXES: usize = 16;
-/// The maximum number of regions or views per image and field.
+/// The maximum number of regions or crops that are embedded per image and field.
 pub const MAX_REGIONS: usize = 24;
 /// The maximum number of models in a cluster.
 pub const MAX_MODELS: usize = 32;

@@ -1,4 +1,4 @@
-//! Rate limits for log lines that clients can trigger, and with which they could otherwise fill the disk.
+//! Rate limits for log lines that clients can trigger. Without a limit, a client could fill the disk with logs.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;

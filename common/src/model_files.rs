@@ -12,7 +12,8 @@ pub type Digest = [u8; 32];
 /// Converts `bytes` to a digest. `field` is the request field to name in the error.
 ///
 /// # Errors
-/// Fails if it does not have 32 bytes.
+/// Fails unless `bytes` has a length of 32.
+// RENAME: parse_digest
 pub fn digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
     let problem = || format!("has {} bytes; a BLAKE3-256 has 32", bytes.len());
     bytes
@@ -24,14 +25,15 @@ pub fn digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
 ///
 /// # Errors
 /// Fails if a field exceeds its limit, or the chunk extends past the end of the file.
-pub fn check_part(part: &UploadModelFileRequest) -> Result<Digest, ApiError> {
-    let length = part.data.len() as u64;
+// RENAME: check_upload_chunk
+pub fn check_part(chunk: &UploadModelFileRequest) -> Result<Digest, ApiError> {
+    let length = chunk.data.len() as u64;
     check_limit("data", length, "model part bytes", MAX_MODEL_PART_BYTES as u64)?;
-    check_limit("size_bytes", part.size_bytes, "model file bytes", MAX_MODEL_FILE_BYTES)?;
-    if part.offset.saturating_add(length) > part.size_bytes {
+    check_limit("size_bytes", chunk.size_bytes, "model file bytes", MAX_MODEL_FILE_BYTES)?;
+    if chunk.offset.saturating_add(length) > chunk.size_bytes {
         return Err(ApiError::field("offset", "and the data reach beyond size_bytes"));
     }
-    digest("digest", &part.digest)
+    digest("digest", &chunk.digest)
 }
 
 /// Validates the file list of a model. On success, all files can be created in an empty folder without escaping it.
@@ -137,14 +139,14 @@ mod tests {
     }
 
     #[test]
-    fn a_part_is_within_its_file() {
-        let part = |offset| UploadModelFileRequest {
+    fn a_chunk_must_lie_within_its_file() {
+        let chunk = |offset| UploadModelFileRequest {
             digest: vec![7; 32],
             size_bytes: 5,
             offset,
             data: vec![0; 2],
         };
-        assert_eq!(check_part(&part(3)).unwrap(), [7; 32]);
-        assert!(check_part(&part(4)).is_err() && check_part(&part(u64::MAX)).is_err());
+        assert_eq!(check_part(&chunk(3)).unwrap(), [7; 32]);
+        assert!(check_part(&chunk(4)).is_err() && check_part(&chunk(u64::MAX)).is_err());
     }
 }

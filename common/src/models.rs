@@ -2,6 +2,9 @@
 //!
 //! `omma model get` and `--model` accept the name of a recommended model, or the `OWNER/NAME` of a repository on the
 //! Hugging Face Hub.
+//!
+//! A vector space identifies a model together with its preprocessing. Each embedding model has two: the *base* space
+//! uses the model's default preprocessing, which may center-crop images, and the *uncropped* space never crops them.
 
 use std::path::PathBuf;
 
@@ -11,6 +14,7 @@ use crate::cache;
 use crate::limits::MAX_COLLECTION_NAME_BYTES;
 
 /// The hint that is shown if the built-in model does not know the words of a query. It has no final period.
+// RENAME: ADD_TEXT_MODEL_HINT
 pub const SENTENCES_ADVICE: &str =
     "`omma collection add-model COLLECTION siglip2` adds a model that understands whole sentences, in many languages";
 
@@ -29,9 +33,11 @@ pub struct RecommendedModel {
     pub purpose: &'static str,
     /// Approximate size of all files.
     pub megabytes: u32,
-    /// Whether Omma's results with these weights have been measured.
+    /// Whether Omma's search quality has been benchmarked with this model.
+    // RENAME: is_benchmarked
     pub is_measured: bool,
     /// Overrides the model's input resolution, in pixels per side. This results in a separate vector space.
+    // RENAME: input_size
     pub side: Option<u32>,
 }
 
@@ -138,25 +144,28 @@ pub fn is_safe_segment(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_allowed)
 }
 
-/// The suffix that turns the ID of a model's base vector space into the ID of its [`whole_space`].
-const WHOLE_SUFFIX: &str = "-whole";
+/// The suffix that turns the ID of a model's base vector space into the ID of its [`uncropped_space`].
+const UNCROPPED_SUFFIX: &str = "-whole";
 
-/// Returns the vector space in which a model embeds whole images. In its `base` space, images may be center-cropped.
+/// Returns the uncropped vector space of the model with this `base` space.
+// RENAME: uncropped_space
 pub fn whole_space(base: &VectorSpace) -> VectorSpace {
     VectorSpace {
-        id: format!("{}{WHOLE_SUFFIX}", base.id),
+        id: format!("{}{UNCROPPED_SUFFIX}", base.id),
         dimension: base.dimension,
     }
 }
 
-/// Returns the ID of a model's base vector space, given either that ID or the ID of its [`whole_space`].
+/// Returns the ID of a model's base vector space, given either that ID or the ID of its [`uncropped_space`].
 pub fn base_space_id(id: &str) -> &str {
-    id.strip_suffix(WHOLE_SUFFIX).unwrap_or(id)
+    id.strip_suffix(UNCROPPED_SUFFIX).unwrap_or(id)
 }
 
-/// Whether `id` identifies a [`whole_space`], in which elongated images get additional views.
+/// Whether `id` identifies an [`uncropped_space`]. In such a space, a very wide or tall image also gets embeddings of
+/// several crops.
+// RENAME: is_uncropped_space
 pub fn has_views(id: &str) -> bool {
-    id.starts_with("omma-enc-") && id.ends_with(WHOLE_SUFFIX)
+    id.starts_with("omma-enc-") && id.ends_with(UNCROPPED_SUFFIX)
 }
 
 /// The ID prefix of the placeholder vector spaces of OCR models.
@@ -179,6 +188,7 @@ pub fn is_ocr_model(model: &Model) -> bool {
 }
 
 /// Whether `model` computes the embeddings of `space`.
+// RENAME: supports_vector_space
 pub fn computes(model: &Model, space: &VectorSpace) -> bool {
     model
         .vector_space

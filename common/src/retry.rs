@@ -23,11 +23,13 @@ impl Backoff {
     }
 
     /// Creates the backoff for requests within a cluster: 10 ms to 100 ms, well below the duration of a Raft election.
+    // RENAME: for_internal_rpcs
     pub fn in_cluster() -> Self {
         Self::new(Duration::from_millis(10), Duration::from_millis(100))
     }
 
     /// Returns the next delay, and doubles the ceiling.
+    // RENAME: next_delay
     pub fn next_wait(&mut self) -> Duration {
         let wait = self.ceiling.mul_f64(rand::rng().random_range(0.25..=1.0));
         self.ceiling = (self.ceiling * 2).min(self.max_delay);

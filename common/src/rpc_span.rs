@@ -79,7 +79,8 @@ impl RpcSpan {
             set_attribute(&span, "network.peer.address", peer.ip().to_string());
             set_attribute(&span, "network.peer.port", i64::from(peer.port()));
         }
-        Self::new(span, method, true)
+        let is_server = true;
+        Self::new(span, method, is_server)
     }
 
     /// Creates the client span for the public method `rpc`, such as `Search`. It covers all retries. `address` is
@@ -90,17 +91,18 @@ impl RpcSpan {
         Self::outgoing(span, method, address)
     }
 
-    /// Creates the client span for sending `R` to the shard node at `address` (`host:port`). Background work gets no
-    /// span, because each one would start a new trace.
+    /// Creates the client span for sending `R` to the shard node at `address` (`host:port`). If there is no current span,
+    /// the result is a no-op, so that background RPCs do not each start a new trace.
+    // RENAME: internal_client
     pub fn to_node<R: prost::Name>(address: &str) -> Self {
-        Self::within_request(R::full_name, address)
+        Self::child_of_current_span(R::full_name, address)
     }
 
-    fn within_request(request: fn() -> String, address: &str) -> Self {
+    fn child_of_current_span(request_type_name: fn() -> String, address: &str) -> Self {
         if Span::current().is_none() {
             return Self::none();
         }
-        let method = || method_for_request(&request());
+        let method = || method_for_request(&request_type_name());
         let span = tracing::debug_span!(
             "call",
             otel.name = method(),
@@ -124,7 +126,8 @@ impl RpcSpan {
                 set_attribute(&span, "server.port", i64::from(port));
             }
         }
-        Self::new(span, method(), false)
+        let is_server = false;
+        Self::new(span, method(), is_server)
     }
 
     fn new(span: Span, method: &str, is_server: bool) -> Self {
@@ -167,6 +170,7 @@ impl Drop for RpcSpan {
 }
 
 /// Records the request's collection on the current span, unless `name` is empty. The name need not be validated.
+// RENAME: record_collection_name
 pub fn note_collection(name: &str) {
     if !name.is_empty() {
         set_attribute(

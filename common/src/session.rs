@@ -18,14 +18,15 @@ const ENTRY_BYTES: usize = 12;
 /// Maximum number of entries in all tokens of one read, which is enough for thousands of writes.
 const MAX_ENTRIES: usize = 1 << 16;
 
-/// Why tokens cannot be used.
+/// Why the session tokens of a read are invalid. Each message is meant to follow the name of the request field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidToken {
     /// This version cannot read the token.
     #[error("is not a session token that a write returned")]
+    // RENAME: Malformed
     Unknown,
     /// The tokens together have too many entries.
-    #[error("name more than {MAX_ENTRIES} groups together: leave out those of the oldest writes")]
+    #[error("have more than {MAX_ENTRIES} entries in total: omit the tokens of the oldest writes")]
     TooMany,
 }
 
@@ -41,6 +42,7 @@ impl Session {
     }
 
     /// Returns the index that a replica of `group` must have applied, or 0 if there is no requirement.
+    // RENAME: min_applied_index
     pub fn required(&self, group: GroupId) -> u64 {
         self.0.get(&group).copied().unwrap_or(0)
     }

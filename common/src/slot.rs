@@ -1,10 +1,12 @@
-//! Slots: the unit of placement. Each image ID hashes to a slot, and each slot belongs to a shard group.
+//! Hash slots, the unit of placement. As in Redis Cluster, each image ID hashes to a slot, and each slot belongs to
+//! one shard group.
 
 use std::ops::RangeInclusive;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Number of slots. It can never change: the placement of stored data depends on it.
+// RENAME: SLOT_COUNT
 pub const SLOTS: u16 = 4096;
 
 /// Returns the slot of an image ID: the top 12 bits of XXH3-64 (seed 0) over its UTF-8 bytes.
@@ -38,6 +40,7 @@ impl SlotSet {
     }
 
     /// Adds all slots of a range, word by word.
+    // RENAME: insert_range
     pub fn insert_all(&mut self, range: RangeInclusive<u16>) {
         let first = *range.start();
         let last = (*range.end()).min(SLOTS - 1);

@@ -2,8 +2,8 @@
 
 use omma_proto::internal::v1::CollectionEntry;
 
-/// Returns the tenant that work on a collection is queued under. A collection without a tenant is queued under its own
-/// name.
+/// Returns the tenant that is charged for work on a collection. A collection without a tenant counts as a separate
+/// tenant, named after the collection.
 pub fn for_collection(entry: &CollectionEntry) -> &str {
     let Some(collection) = &entry.collection else { return "" };
     if collection.tenant.is_empty() {

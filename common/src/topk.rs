@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// Compares two candidates by rank: higher scores first, NaN last, and ties broken by ascending ID.
+// RENAME: compare_by_rank
 pub fn rank<I: Ord + ?Sized>(a_score: f32, a_id: &I, b_score: f32, b_id: &I) -> Ordering {
     match (a_score.is_nan(), b_score.is_nan()) {
         (false, true) => Ordering::Less,
@@ -15,9 +16,9 @@ pub fn rank<I: Ord + ?Sized>(a_score: f32, a_id: &I, b_score: f32, b_id: &I) -> 
     }
 }
 
-/// A candidate with a score and an id.
+/// A candidate with a score and an ID.
 pub trait Ranked {
-    /// Type of the id, which breaks ties.
+    /// Type of the ID, which breaks ties.
     type Id: Ord + ?Sized;
     /// Higher is better.
     fn score(&self) -> f32;
@@ -92,6 +93,7 @@ impl<T: Ranked> TopK<T> {
     }
 
     /// Returns the k-th best score, which a new candidate must reach, or `None` while there are fewer than `k`.
+    // RENAME: score_threshold
     pub fn floor(&self) -> Option<f32> {
         if self.heap.len() != self.k {
             return None;
@@ -149,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_is_the_lowest_kept_score() {
+    fn the_threshold_is_the_lowest_kept_score() {
         let mut top = TopK::new(2);
         top.push((1u32, 0.5));
         assert_eq!(top.floor(), None);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// Why a vector is not a valid embedding. Its message has no subject: put the name of the vector before it.
+/// Why a vector is not a valid embedding. The message is meant to follow the vector's name, as in "embedding has NaN".
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidVector(pub(crate) String);
@@ -27,15 +27,13 @@ pub fn normalize(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVect
     }
 
     // Computed in f64, so that neither large nor tiny components lose precision.
-    let length = vector.iter().map(|&x| f64::from(x) * f64::from(x)).sum::<f64>().sqrt();
-    if length < f64::from(f32::MIN_POSITIVE) {
-        return Err(InvalidVector(format!(
-            "has length {length}; a vector without a direction has no neighbors"
-        )));
+    let norm = vector.iter().map(|&x| f64::from(x) * f64::from(x)).sum::<f64>().sqrt();
+    if norm < f64::from(f32::MIN_POSITIVE) {
+        return Err(InvalidVector(format!("has a norm of {norm}, and cannot be normalized")));
     }
 
     for x in vector.iter_mut() {
-        *x = (f64::from(*x) / length) as f32;
+        *x = (f64::from(*x) / norm) as f32;
     }
     Ok(())
 }
@@ -74,8 +72,8 @@ mod tests {
             prop_assume!(vector.iter().any(|x| x.abs() > 1e-30));
             let dimension = vector.len();
             normalize(&mut vector, dimension).unwrap();
-            let length: f64 = vector.iter().map(|&x| f64::from(x).powi(2)).sum::<f64>().sqrt();
-            prop_assert!((length - 1.0).abs() < 1e-5);
+            let norm: f64 = vector.iter().map(|&x| f64::from(x).powi(2)).sum::<f64>().sqrt();
+            prop_assert!((norm - 1.0).abs() < 1e-5);
         }
 
         #[test]
@@ -88,7 +86,7 @@ mod tests {
     #[test]
     fn invalid_vectors_are_rejected() {
         for (vector, problem) in [
-            (&mut [0.0, 0.0][..], "has length 0; a vector without a direction"),
+            (&mut [0.0, 0.0][..], "has a norm of 0, and cannot be normalized"),
             (&mut [1.0, f32::NAN][..], "has NaN at position 1"),
             (&mut [f32::INFINITY, 0.0][..], "has inf at position 0"),
             (&mut [1.0][..], "has 1 numbers; the field's dimension is 2"),

@@ -42,23 +42,23 @@ struct OpenConnection {
 /// sent a request, or else the oldest of all, so that idle connections cannot block probes.
 pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
     let probes = Arc::new(probes);
-    let mut open = VecDeque::<OpenConnection>::new();
+    let mut connections = VecDeque::<OpenConnection>::new();
     loop {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                tracing::warn!(%error, "the admin port cannot take a connection");
+                tracing::warn!(%error, "the admin port cannot accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
             }
         };
 
-        open.retain(|connection| !connection.task.is_finished());
-        if open.len() >= MAX_CONNECTIONS {
-            let oldest_idle = open
+        connections.retain(|connection| !connection.task.is_finished());
+        if connections.len() >= MAX_CONNECTIONS {
+            let oldest_idle = connections
                 .iter()
                 .position(|connection| !connection.has_request.load(Ordering::Relaxed));
-            if let Some(evicted) = open.remove(oldest_idle.unwrap_or(0)) {
+            if let Some(evicted) = connections.remove(oldest_idle.unwrap_or(0)) {
                 evicted.task.abort();
             }
         }
@@ -69,7 +69,7 @@ pub(super) async fn serve(listener: TcpListener, probes: Vec<Probes>) {
             // A client that is too slow loses its connection.
             let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection).await;
         });
-        open.push_back(OpenConnection {
+        connections.push_back(OpenConnection {
             task: task.abort_handle(),
             has_request,
         });

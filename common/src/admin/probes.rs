@@ -40,17 +40,20 @@ impl std::fmt::Debug for Probes {
 }
 
 impl Probes {
-    /// Sets the startup step to report until [`Probes::watch`] is called.
+    /// Sets the startup step to report until [`Probes::set_health_source`] is called.
+    // RENAME: set_startup_step
     pub fn step(&self, step: impl Into<String>) {
         *self.0.step.write() = step.into();
     }
 
     /// Delegates health reporting to `source`. Only a weak reference is kept.
+    // RENAME: set_health_source
     pub fn watch(&self, source: &Arc<dyn HealthSource>) {
         *self.0.source.write() = Some(Arc::downgrade(source));
     }
 
     /// Marks the server as shutting down, which fails the readiness probe.
+    // RENAME: mark_stopping
     pub fn stopping(&self) {
         self.0.stopping.store(true, Ordering::Release);
     }

@@ -1,11 +1,12 @@
-//! Finds the metadata and content that a copy has, and the kept file lacks.
+//! Finds the data that would be lost by deleting a duplicate file. Throughout this module, `copy` is the file that may
+//! be deleted, and `kept` is the file that stays.
 
 use super::File;
 use crate::file_attributes::{Attributes, NOTES, SIDECAR_NOTES, SOURCE, UTC, differ_by_zone};
 
-/// String attributes that must be equal in the kept file.
+/// String attributes that count as lost unless the kept file has the same value.
 const STRING_ATTRIBUTES: [&str; 4] = ["title", "caption", "camera", "exposure"];
-/// Traits of files that contain more than the pixels that were compared.
+/// Values of the attribute `traits` that indicate content beyond the pixels that duplicate detection compares.
 const UNCOMPARED_CONTENT: [&str; 6] = [
     "animation",
     "document",
@@ -21,6 +22,7 @@ const COORDINATE_TOLERANCE: f64 = 1e-4;
 /// repetitions.
 ///
 /// `is_identical` says that both files have the same bytes. Their sidecar files may still differ.
+// RENAME: find_extra_data
 pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a str> {
     let kept_keywords = kept.texts("keywords");
     let loses_keyword = copy
@@ -33,7 +35,7 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
         ("place", loses_location(copy, kept)),
         ("keywords", loses_keyword),
         ("rating", rating.is_some() && rating != kept.integer("rating")),
-        // A document that shows a photo does not replace the photo.
+        // A document, such as a PDF, that contains a photo is no substitute for the photo's own file.
         ("format", kept.has_trait("document") && !copy.has_trait("document")),
         ("pages", !is_identical && copy.integer("page").is_some()),
     ];
@@ -48,7 +50,8 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
         }
     }
 
-    // This content was never compared, so it is not enough that the kept file has the same trait.
+    // Two animations, for example, may share only their first frame. Such content therefore counts as lost even if the
+    // kept file has the same trait.
     if !is_identical {
         lost.extend(UNCOMPARED_CONTENT.into_iter().filter(|name| copy.has_trait(name)));
     }
@@ -65,8 +68,11 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
 }
 
 /// Counts the items of metadata in `file` that another copy could lack.
+// RENAME: metadata_item_count
 pub fn description_count(file: File<'_>) -> usize {
-    extras(file, File(&Attributes::new()), false).len() + file.texts("keywords").len()
+    let empty = Attributes::new();
+    let is_identical = false;
+    extras(file, File(&empty), is_identical).len() + file.texts("keywords").len()
 }
 
 /// Returns the digests of the metadata in the file and in its sidecars. Each has the form `NAME=DIGEST`.
@@ -94,13 +100,16 @@ fn loses_capture_time(copy: File<'_>, kept: File<'_>) -> bool {
         return true;
     };
 
+    // A UTC time adds nothing if the kept file has the same moment in any time zone.
     if copy.text(SOURCE) == Some(UTC) {
         return !differ_by_zone(copy_time.seconds, kept_time.seconds);
     }
-    // A later time that is not a capture time only says when the copy was made or sent.
+    // The other sources are a file's creation time and a date in its name. Unless such a time is earlier than the kept
+    // file's time, it only says when the copy was made.
     if copy.text(SOURCE).is_some() && copy_time.seconds >= kept_time.seconds {
         return false;
     }
+    // A date from the file name only matters if the kept file has no recorded date either.
     if !copy.has_date() {
         return !kept.has_date() && copy_time.seconds != kept_time.seconds;
     }

@@ -5,7 +5,8 @@ use prost_types::Timestamp;
 
 use crate::file_attributes::{Attributes, GUESSED, SOURCE, TAKEN};
 
-/// Parts of the names of image editors. Cameras record their firmware in the same `software` attribute.
+/// Substrings that identify an image editor in the attribute `software`. The presence of that attribute alone proves
+/// nothing, because cameras store their firmware version in it.
 const EDITORS: [&str; 16] = [
     "photoshop",
     "lightroom",
@@ -27,6 +28,7 @@ const EDITORS: [&str; 16] = [
 
 /// The attributes of a file. The getters treat an attribute of an unexpected type as absent.
 #[derive(Debug, Clone, Copy)]
+// RENAME: FileAttributesView
 pub struct File<'a>(pub &'a Attributes);
 
 impl<'a> File<'a> {
@@ -51,6 +53,7 @@ impl<'a> File<'a> {
     }
 
     /// Returns the string attribute `name`.
+    // RENAME: string
     pub fn text(self, name: &str) -> Option<&'a str> {
         match self.kind(name)? {
             Kind::StringValue(text) => Some(text),
@@ -59,6 +62,7 @@ impl<'a> File<'a> {
     }
 
     /// Returns the string list attribute `name`, or an empty list if it is absent.
+    // RENAME: string_list
     pub fn texts(self, name: &str) -> &'a [String] {
         match self.kind(name) {
             Some(Kind::StringListValue(list)) => &list.values,
@@ -72,6 +76,7 @@ impl<'a> File<'a> {
     }
 
     /// Returns the capture time.
+    // RENAME: capture_time
     pub fn taken(self) -> Option<Timestamp> {
         match self.kind(TAKEN)? {
             Kind::TimestampValue(time) => Some(*time),
@@ -79,17 +84,19 @@ impl<'a> File<'a> {
         }
     }
 
-    /// Whether the attribute `traits` contains `name`.
+    /// Whether the attribute `traits`, which lists properties such as `animation` or `transparency`, contains `name`.
     pub fn has_trait(self, name: &str) -> bool {
         self.texts("traits").iter().any(|item| item == name)
     }
 
     /// Whether the file has a capture time that was not guessed from its name.
+    // RENAME: has_recorded_date
     pub fn has_date(self) -> bool {
         self.taken().is_some() && self.text(SOURCE) != Some(GUESSED)
     }
 
     /// Whether the attribute `software` names a known image editor.
+    // RENAME: was_saved_by_editor
     pub fn names_editor(self) -> bool {
         let software = self.text("software").unwrap_or_default().to_lowercase();
         EDITORS.iter().any(|editor| software.contains(editor))

@@ -1,8 +1,11 @@
 //! Decides whether an image that is marked as hidden is actually hidden.
 //!
-//! A marked image stores the content key of its *kept copy*, the duplicate that is shown in its place. It is hidden
-//! from a read only if that read can return the kept copy. The two images are usually in different shard groups, so the
-//! reader collects the referenced keys and the kept keys of all groups, and computes the difference: the [`Orphans`].
+//! A user can mark a duplicate as hidden, so that another image, its *kept copy*, is shown in its place. The marked
+//! image refers to the kept copy by *content key*, a 64-bit hash of the kept copy's file.
+//!
+//! A read only omits a marked image if the same read can return the kept copy. The two images are usually in different
+//! shard groups, so each group reports the keys that its marked images refer to, and the keys of its visible images.
+//! Keys that are referred to, but belong to no visible image, are [`OrphanedKeys`].
 
 use std::collections::BTreeSet;
 
@@ -14,14 +17,18 @@ use omma_proto::v1::{AttributeValue, EqualsCondition, ExistsCondition, Filter, I
 use super::state::{HIDDEN, KEPT_COPY};
 use crate::filter::{all_of, exists, is_in, not};
 
-/// The content keys that marked images refer to, and for which a read finds no kept copy. Images that refer to one of
-/// these keys are not hidden from that read.
+/// The content keys of the kept copies that a read cannot return, because they are deleted or filtered out. A marked
+/// image that refers to one of these keys stays visible in that read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+// RENAME: OrphanedKeys
 pub struct Orphans(BTreeSet<i64>);
 
 impl Orphans {
-    /// Joins the responses of the shard groups to one request. A key is an orphan if, in any selection, some group
-    /// refers to it and no group has a kept copy with it. A group without a response therefore hides nothing.
+    /// Combines the responses of all shard groups to one request.
+    ///
+    /// A response covers several *selections* of images: one for the filter, and one for each keyword of the query. A
+    /// key is orphaned if an image in a selection refers to it, but no group has its kept copy in the same selection.
+    /// If a group did not respond, its kept copies count as missing.
     pub fn from_responses(responses: &[GetKeptCopiesResponse]) -> Self {
         let is_kept = |selection: usize, key: i64| {
             responses
@@ -44,10 +51,11 @@ impl Orphans {
         self.0.contains(&key)
     }
 
-    /// The memory, in bytes, that [`Orphans::restrict`] adds to a filter, including its copies on the way to a shard
-    /// group.
+    /// Estimates the memory, in bytes, that [`OrphanedKeys::exclude_orphans_from`] adds to a request.
     pub fn filter_bytes(&self) -> usize {
-        4 * size_of::<AttributeValue>() * self.0.len()
+        // The filter is cloned several times on its way to a shard group.
+        const FILTER_CLONES: usize = 4;
+        FILTER_CLONES * size_of::<AttributeValue>() * self.0.len()
     }
 
     /// Returns a filter for the images that are actually hidden.
@@ -58,6 +66,7 @@ impl Orphans {
     }
 
     /// Restricts a condition on the hidden mark to the images that have a kept copy.
+    // RENAME: exclude_orphans_from
     pub fn restrict(&self, condition: &mut Filter) {
         if self.0.is_empty() {
             return;
@@ -70,19 +79,21 @@ impl Orphans {
 /// A condition on the hidden mark within a filter.
 #[derive(Debug)]
 pub struct HiddenCondition<'a> {
-    /// The condition itself, without any enclosing `not`. Pass it to [`Orphans::restrict`].
+    /// The condition itself, without any enclosing `not`. Pass it to [`OrphanedKeys::exclude_orphans_from`].
     pub condition: &'a mut Filter,
     /// Whether the condition is inside an odd number of negations, so that it excludes hidden images.
     pub is_negated: bool,
-    /// For `not hidden and x and y`, the filter `x and y`: a list that leaves out hidden images must contain their kept
-    /// copies. `None` if any kept copy counts.
+    /// The filter that a kept copy must satisfy, or `None` if there is no such requirement. For `not hidden and x and y`
+    /// it is `x and y`, because a duplicate may only be left out of results that include its kept copy.
+    // RENAME: kept_copy_filter
     pub scope: Option<Filter>,
 }
 
 /// Returns all conditions on the hidden mark in a parsed filter.
 pub fn hidden_conditions(filter: &mut Filter) -> Vec<HiddenCondition<'_>> {
     let mut conditions = Vec::new();
-    collect_conditions(filter, false, None, &mut conditions);
+    let is_negated = false;
+    collect_conditions(filter, is_negated, None, &mut conditions);
     conditions
 }
 
@@ -215,7 +226,7 @@ mod tests {
             Orphans([2, 4].into()).restrict(hidden.condition);
         }
 
-        let expected = "a = 1 or not (HIDDEN and not (omma.duplicates.stand_in in (2, 4)))";
+        let expected = "a = 1 or not (HIDDEN and not (omma.duplicates.kept_copy in (2, 4)))";
         assert_eq!(restricted, filter(expected));
     }
 

@@ -1,8 +1,9 @@
 //! Decides whether one file makes the pixels of another one redundant.
 //!
-//! That is the case only if both have the same pixels, or if the other file is clearly a downscaled copy. Of two different
-//! encodings of the same size, neither is redundant. Quality settings, file sizes and formats do not reveal which one is the
-//! original, because a copy can be re-saved at any quality, and the original may itself have been compressed twice.
+//! A file is only redundant if it has the same pixels as the other file, or is clearly a downscaled copy of it. If two
+//! files have the same dimensions but different encodings, neither is redundant. Quality settings, file sizes and
+//! formats do not reveal which one is the original: a copy can be re-saved at any quality, and the original may itself
+//! have been compressed twice.
 
 mod detail;
 #[cfg(test)]
@@ -16,11 +17,15 @@ use crate::file_attributes::{Attributes, MISSING};
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
 const ASSUMED_QUALITY: u8 = 60;
+/// Compression shifts a mean color by up to this value divided by the JPEG quality, plus one level for rounding.
+const COMPRESSION_COLOR_SHIFT: f32 = 75.0;
+/// The additional tolerance for the mean saturation, as a fraction of its value.
+const RELATIVE_SATURATION_TOLERANCE: f32 = 0.06;
 
 /// The properties of a file that decide which of several copies to keep.
 ///
 /// The derived order is only a preference for sorting: greater is better, and earlier fields count first. It never makes a file
-/// redundant; see [`FileQuality::replaces`].
+/// redundant; see [`FileQuality::makes_redundant`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileQuality {
     /// The file is neither missing nor damaged.
@@ -28,10 +33,11 @@ pub struct FileQuality {
     /// The image is not a page of a document or a frame of a video.
     pub is_whole_file: bool,
     /// Width times height, or 0 if unknown.
+    // RENAME: pixel_count
     pub pixels: u64,
     /// The file records a capture time or a camera.
     pub has_camera_data: bool,
-    /// The file does not name an image editor.
+    /// The file's `software` attribute is not a known image editor.
     pub is_unedited: bool,
     /// The file has an orientation tag. Programs that rotate the pixels remove it.
     pub has_orientation: bool,
@@ -40,7 +46,7 @@ pub struct FileQuality {
     /// A hash of the format and the pixels.
     pixel_hash: Option<i64>,
     detail: Detail,
-    /// The four means of `omma_forensics::mean_color`, 16 bits each.
+    /// The mean red, green, blue and saturation, packed into 16 bits each. See `omma_forensics::mean_color`.
     mean_color: Option<i64>,
 }
 
@@ -66,6 +72,7 @@ impl FileQuality {
     }
 
     /// Whether this file makes the pixels of `copy` redundant. The caller must have verified that both show the same image.
+    // RENAME: makes_redundant
     pub fn replaces(&self, copy: &Self) -> bool {
         self.has_same_pixels(copy) || self.advantage_over(copy) == Some(KeepReason::MorePixels)
     }
@@ -115,15 +122,15 @@ impl FileQuality {
         let [right_rgb @ .., right_saturation] = unpack_means(right);
 
         let quality = |file: &Self| file.jpeg_quality.unwrap_or(ASSUMED_QUALITY).max(1);
-        let tolerance = 1.0 + 75.0 / f32::from(quality(self).min(quality(other)));
-        let saturation_tolerance = tolerance + 0.06 * left_saturation.max(right_saturation);
+        let tolerance = 1.0 + COMPRESSION_COLOR_SHIFT / f32::from(quality(self).min(quality(other)));
+        let saturation_tolerance = tolerance + RELATIVE_SATURATION_TOLERANCE * left_saturation.max(right_saturation);
 
         let channel_differs = (0..3).any(|channel| (left_rgb[channel] - right_rgb[channel]).abs() > tolerance);
         channel_differs || (left_saturation - right_saturation).abs() > saturation_tolerance
     }
 }
 
-/// Unpacks the means of red, green, blue and saturation into levels from 0 to 255.
+/// Unpacks the means of red, green, blue and saturation into levels from 0 to 255. They are stored in 1/64 of a level.
 fn unpack_means(packed: i64) -> [f32; 4] {
     [48, 32, 16, 0].map(|shift| f32::from((packed >> shift) as u16) / 64.0)
 }

@@ -40,16 +40,23 @@ pub fn is_plain_copy(relation: &Relation) -> bool {
 /// Whether two images may be in the same duplicate group. Similar shots must show about the same view, as in a burst.
 /// This excludes, for example, two products that only share a logo.
 pub fn can_share_group(relation: &Relation) -> bool {
+    const AREA_RATIOS: std::ops::RangeInclusive<f32> = 0.5..=2.0;
+    // As a fraction of the image size.
+    const MAX_CENTER_SHIFT: f32 = 0.25;
+
+    // The transform maps (x, y) to (ax + cy + e, bx + dy + f). The image's center is (0.5, 0.5).
     let &[a, b, c, d, e, f] = &relation.transform[..] else {
         return false;
     };
     let center_shift = ((a + c) / 2.0 + e - 0.5).hypot((b + d) / 2.0 + f - 0.5);
-    let is_same_view = (0.5..=2.0).contains(&(a * d - b * c)) && center_shift < 0.25;
+    let area_ratio = a * d - b * c;
+    let is_same_view = AREA_RATIOS.contains(&area_ratio) && center_shift < MAX_CENTER_SHIFT;
     is_copy(relation.kind()) || (relation.kind() == DuplicateKind::SimilarShot && is_same_view)
 }
 
 /// Returns the relation with the two images swapped.
 pub fn reversed(relation: &Relation) -> Relation {
+    // For a crop, `is_whole` says whether the first image is the uncropped one.
     let is_whole = relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
     let transform = relation.transform[..]
         .try_into()
@@ -69,8 +76,10 @@ pub fn reversed(relation: &Relation) -> Relation {
 }
 
 /// Inverts a [`Relation::transform`]. Returns `None` if it is singular.
+// RENAME: invert_transform
 pub fn inverse([a, b, c, d, e, f]: [f32; 6]) -> Option<[f32; 6]> {
-    let inverse = [d, -b, -c, a, c * f - d * e, b * e - a * f].map(|x| x / (a * d - b * c));
+    let determinant = a * d - b * c;
+    let inverse = [d, -b, -c, a, c * f - d * e, b * e - a * f].map(|x| x / determinant);
     inverse.iter().all(|x| x.is_finite()).then_some(inverse)
 }
 

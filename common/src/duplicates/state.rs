@@ -1,5 +1,8 @@
 //! The duplicate state of an image, which is stored in the built-in fields `omma.duplicates` and `omma.matches`, and
 //! the attributes that expose it to filters.
+//!
+//! A duplicate group consists of a *representative* image and its duplicates. A user can hide a member, so that another
+//! member, its *kept copy*, is shown in its place. A *separation* is a user's decision that images are not duplicates.
 
 use bytes::Bytes;
 use omma_proto::attributes::{boolean, integer, string, strings};
@@ -13,23 +16,31 @@ use crate::schema::built_in::{DUPLICATES, MATCHES};
 use crate::schema::values::{self, Values};
 
 /// The ID of the image's duplicate group.
+// RENAME: GROUP_ATTRIBUTE
 pub const GROUP: &str = "omma.duplicates.group";
 /// How the image relates to its group's representative. See [`kind_name`].
+// RENAME: KIND_ATTRIBUTE
 pub const KIND: &str = "omma.duplicates.kind";
-/// Set on a representative: the kinds of the other images in its group.
+/// Set on a representative: the kinds of duplicates in its group.
+// RENAME: MEMBER_KINDS_ATTRIBUTE
 pub const KINDS: &str = "omma.duplicates.kinds";
-/// The image is marked as hidden. [`super::hidden`] decides whether it actually is.
+/// The image is marked as hidden. [`super::hidden`] decides whether a particular read omits it.
+// RENAME: HIDDEN_ATTRIBUTE
 pub const HIDDEN: &str = "omma.duplicates.hidden";
-/// Set on a hidden image: the [`CONTENT_KEY`] of its kept copy.
-pub const KEPT_COPY: &str = "omma.duplicates.stand_in";
-/// Set on a visible group member: the key by which hidden images refer to its content.
-pub const CONTENT_KEY: &str = "omma.duplicates.picture";
+/// Set on a hidden image: the [`CONTENT_KEY_ATTRIBUTE`] of its kept copy.
+// RENAME: KEPT_COPY_ATTRIBUTE
+pub const KEPT_COPY: &str = "omma.duplicates.kept_copy";
+/// Set on a visible group member: a hash of its content, by which hidden images refer to it.
+// RENAME: CONTENT_KEY_ATTRIBUTE
+pub const CONTENT_KEY: &str = "omma.duplicates.content_key";
 /// A job has found copies of the image.
+// RENAME: HAS_MATCHES_ATTRIBUTE
 pub const MATCHED: &str = "omma.duplicates.matched";
 /// The numeric [`SkipReason`] for which a job skipped the image. The next job processes it again.
+// RENAME: SKIP_REASON_ATTRIBUTE
 pub const SKIPPED: &str = "omma.duplicates.skipped";
 
-/// The maximum length of `Membership.plain_copies`.
+/// The maximum length of `Membership.unedited_copies`.
 pub const MAX_PLAIN_COPIES: usize = 8;
 
 /// Whether an attribute holds a result of the last duplicates job. Such results may refer to deleted images.
@@ -48,6 +59,7 @@ pub fn read(values: &Values) -> DuplicateState {
 }
 
 /// Encodes the state as a field value, together with its filterable attributes.
+// RENAME: encode_state
 pub fn to_value(state: &DuplicateState) -> Bytes {
     let mut attributes = Attributes::new();
     let mut add = |name: &str, value| {
@@ -80,6 +92,7 @@ pub fn read_matches(values: &Values) -> Matches {
 }
 
 /// Encodes the matches as a field value, together with their filterable attributes.
+// RENAME: encode_matches
 pub fn matches_value(matches: &Matches) -> Bytes {
     let mut attributes = Attributes::new();
     if !matches.matches.is_empty() {
@@ -111,6 +124,7 @@ pub fn apply_change(mut state: DuplicateState, change: &DuplicateChange) -> Dupl
     }
 
     if !change.separation.is_empty() {
+        // The image leaves its group, unless it is the representative, which has no relation.
         state.membership.take_if(|membership| membership.relation.is_some());
         if state.membership.is_none() || state.decision() == Decision::Hidden {
             state.set_decision(Decision::Unspecified);
@@ -171,8 +185,8 @@ mod tests {
     #[test]
     fn only_group_members_can_be_hidden_and_hidden_images_are_not_kept_copies() {
         assert!(attributes(&[hide()]).is_empty());
-        assert_eq!(attributes(&[member()]), [GROUP, KIND, CONTENT_KEY]);
-        assert_eq!(attributes(&[member(), hide()]), [GROUP, HIDDEN, KIND, KEPT_COPY]);
+        assert_eq!(attributes(&[member()]), [CONTENT_KEY, GROUP, KIND]);
+        assert_eq!(attributes(&[member(), hide()]), [GROUP, HIDDEN, KEPT_COPY, KIND]);
         let leave = DuplicateChange {
             membership: Some(Membership::default()),
             ..Default::default()
@@ -193,7 +207,7 @@ mod tests {
                     ..Default::default()
                 }
             ]),
-            [GROUP, KIND, CONTENT_KEY]
+            [CONTENT_KEY, GROUP, KIND]
         );
     }
 

@@ -58,7 +58,8 @@ pub(super) fn npm_pack(pin: &Pin, folder: &Path, log: &Path) -> Result<(), Fetch
     run_first_installed(pin, &["npm"], &arguments, folder, log)
 }
 
-/// Runs the first installed client of `clients`. A Python without pip counts as not installed.
+/// Tries each of the package manager commands in `clients`, and runs the first one that is installed. A Python without
+/// pip counts as not installed.
 fn run_first_installed(
     pin: &Pin,
     clients: &[&str],
@@ -77,7 +78,7 @@ fn run_first_installed(
                 let package = spec(pin);
                 let arguments = arguments.join(" ");
                 return Err(FetchError(format!(
-                    "`{client} {arguments}` did not deliver {package}: {output}"
+                    "`{client} {arguments}` failed to download {package}: {output}"
                 )));
             }
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {}

@@ -11,7 +11,7 @@ const MAX_BYTES: u64 = 1 << 30;
 /// Maximum number of entries in one archive.
 const MAX_FILES: usize = 50_000;
 
-/// Extracts the files that `wanted` accepts from a zip archive, such as a wheel, into `folder`, and returns their
+/// Extracts the files that pass `should_extract` from a zip archive, such as a wheel, into `folder`, and returns their
 /// paths. Never creates links.
 ///
 /// # Errors
@@ -19,7 +19,7 @@ const MAX_FILES: usize = 50_000;
 pub(super) fn unpack_zip(
     archive: &Path,
     folder: &Path,
-    wanted: impl Fn(&str) -> bool,
+    should_extract: impl Fn(&str) -> bool,
 ) -> Result<Vec<PathBuf>, FetchError> {
     let archive_error = |problem: String| FetchError::archive(archive, problem);
     let file = fs::File::open(archive).map_err(FetchError::io(archive))?;
@@ -40,7 +40,7 @@ pub(super) fn unpack_zip(
     for index in 0..zip.len() {
         let mut entry = zip.by_index(index).map_err(|e| archive_error(e.to_string()))?;
         let name = entry.name().map_err(|e| archive_error(e.to_string()))?.into_owned();
-        if entry.is_file() && wanted(&name) {
+        if entry.is_file() && should_extract(&name) {
             extractor.write(&name, &mut entry)?;
         }
     }
@@ -51,7 +51,7 @@ pub(super) fn unpack_zip(
 pub(super) fn unpack_tgz(
     archive: &Path,
     folder: &Path,
-    wanted: impl Fn(&str) -> bool,
+    should_extract: impl Fn(&str) -> bool,
 ) -> Result<Vec<PathBuf>, FetchError> {
     let archive_error = |problem: String| FetchError::archive(archive, problem);
     let file = fs::File::open(archive).map_err(FetchError::io(archive))?;
@@ -72,7 +72,7 @@ pub(super) fn unpack_tgz(
             return Err(archive_error(format!("it holds more than {MAX_FILES} files")));
         }
         let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-        if entry.header().entry_type().is_file() && wanted(&name) {
+        if entry.header().entry_type().is_file() && should_extract(&name) {
             extractor.write(&name, &mut entry)?;
         }
     }

@@ -4,14 +4,18 @@ use omma_proto::v1::attribute_value::Kind;
 
 use super::{Attributes, TAKEN};
 
-/// The attribute that says where `taken` comes from: [`UTC`], [`CREATED`] or [`GUESSED`]. It is absent if `taken` is
+/// The attribute that says where `taken` comes from: [`SOURCE_UTC`], [`SOURCE_CREATION_TIME`] or [`SOURCE_FILE_NAME`]. It is absent if `taken` is
 /// the capture time on the camera's local clock.
+// RENAME: TAKEN_SOURCE
 pub const SOURCE: &str = "taken_source";
 /// The capture time in UTC, as recorded in videos and by Google Takeout.
+// RENAME: SOURCE_UTC
 pub const UTC: &str = "utc";
 /// The time at which the file was created, or the photo was scanned.
+// RENAME: SOURCE_CREATION_TIME
 pub const CREATED: &str = "created";
 /// A date in the file's name.
+// RENAME: SOURCE_FILE_NAME
 pub const GUESSED: &str = "guessed";
 
 /// Time zone offsets are multiples of 15 minutes.
@@ -20,8 +24,9 @@ const MAX_ZONE_OFFSET_SECONDS: u64 = 14 * 3600;
 /// How much the timestamps that one device records for the same image may differ.
 const TOLERANCE_SECONDS: u64 = 3;
 
-/// Whether the `incoming` capture time should replace the `existing` one. It does if both are equally reliable, because
-/// sidecar files contain corrections.
+/// Whether the `incoming` capture time should replace the `existing` one. The more reliable time wins. If both are
+/// equally reliable, the incoming time wins, because it may be a correction from a sidecar file.
+// RENAME: prefers_incoming_time
 pub(super) fn replaces(incoming: &Attributes, existing: &Attributes) -> bool {
     let Some((new, new_source)) = capture_time(incoming) else {
         return false;
@@ -32,7 +37,7 @@ pub(super) fn replaces(incoming: &Attributes, existing: &Attributes) -> bool {
 
     let new_is_utc = new_source == UTC;
     let old_is_utc = old_source == UTC;
-    // If both are the same moment, prefer the local time, which has the photographer's date.
+    // If both are the same moment, prefer the local time, because the UTC time may fall on a different calendar day.
     if new_is_utc != old_is_utc && differ_by_zone(new, old) {
         return old_is_utc;
     }
@@ -43,6 +48,7 @@ pub(super) fn replaces(incoming: &Attributes, existing: &Attributes) -> bool {
 }
 
 /// Whether two timestamps, in seconds, could be the same moment in different time zones.
+// RENAME: differ_only_by_time_zone
 pub(crate) fn differ_by_zone(first: i64, second: i64) -> bool {
     let difference = first.abs_diff(second);
     difference <= MAX_ZONE_OFFSET_SECONDS + TOLERANCE_SECONDS

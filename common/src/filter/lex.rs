@@ -37,8 +37,8 @@ const MAX_TOKENS: usize = 3 * MAX_FILTER_VALUES;
 /// is taken from the parameters of `bindings`.
 pub(super) fn tokenize(text: &str, bindings: &Filter) -> Result<Vec<(usize, Token)>, SyntaxError> {
     let mut tokens = Vec::new();
-    let mut list_values = 0;
-    let mut bytes = 0;
+    let mut list_value_count = 0;
+    let mut value_bytes = 0;
     let mut offset = 0;
     while let Some(first) = text[offset..].chars().next() {
         let rest = &text[offset..];
@@ -67,15 +67,15 @@ pub(super) fn tokenize(text: &str, bindings: &Filter) -> Result<Vec<(usize, Toke
         };
 
         match &token {
-            Token::Value(value) => bytes += value.encoded_len(),
+            Token::Value(value) => value_bytes += value.encoded_len(),
             Token::List(values) => {
-                list_values += values.len();
-                bytes += values.iter().map(Message::encoded_len).sum::<usize>();
+                list_value_count += values.len();
+                value_bytes += values.iter().map(Message::encoded_len).sum::<usize>();
             }
             _ => {}
         }
         // Check the expanded size, because a short text can refer to a large parameter thousands of times.
-        if tokens.len() + list_values > MAX_TOKENS || bytes > MAX_FILTER_BYTES {
+        if tokens.len() + list_value_count > MAX_TOKENS || value_bytes > MAX_FILTER_BYTES {
             let limits = format!("{MAX_FILTER_VALUES} values and {MAX_FILTER_BYTES} bytes are allowed");
             return Err(SyntaxError::new(
                 offset,
@@ -134,10 +134,7 @@ fn read_quoted(rest: &str, quote: char, offset: usize) -> Result<(String, usize)
             c => text.push(c),
         }
     }
-    Err(SyntaxError::new(
-        offset,
-        format!("the {quote} that begins here never ends"),
-    ))
+    Err(SyntaxError::new(offset, format!("missing closing {quote}")))
 }
 
 /// Reads the number or timestamp at the start of `rest`. Returns the token and its length. `offset` is for errors.
@@ -156,13 +153,13 @@ pub(super) fn read_number_or_time(rest: &str, offset: usize) -> Result<(Token, u
         }
         attributes::timestamp(timestamp)
     } else {
-        return Err(not_ordered_error(word, offset));
+        return Err(not_a_number_or_time_error(word, offset));
     };
     Ok((Token::Value(value), len))
 }
 
 /// Returns the error for a value that should be a number or a timestamp.
-pub(super) fn not_ordered_error(word: &str, offset: usize) -> SyntaxError {
+pub(super) fn not_a_number_or_time_error(word: &str, offset: usize) -> SyntaxError {
     let hint = "write 3, -2.5, 1e9, 2024-05-01 or 2024-05-01T12:00:00Z";
     SyntaxError::new(offset, format!("{word:?} is neither a number nor a time: {hint}"))
 }

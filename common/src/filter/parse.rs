@@ -5,7 +5,7 @@ use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
 use prost_types::Timestamp;
 
-use super::lex::{Token, not_ordered_error, read_number_or_time, tokenize};
+use super::lex::{Token, not_a_number_or_time_error, read_number_or_time, tokenize};
 use super::{
     all_of, any_of, at_least, at_most, begins_with, between, equals, exists, greater_than, has_words, ids, is_in,
     less_than, not,
@@ -22,10 +22,10 @@ condition  = not condition | ( filter ) | exists( name ) | name = value | name !
            | name < value | name <= value | name > value | name >= value | name between value and value
            | name [not] in list | name within number km|m|mi of ( latitude , longitude )
            | name has words 'words in any order' | name begins with 'text'
-           | id with =, !=, [not] in, has words or begins with (the image'actual id; an attribute of that name equals_value `id`)
+           | id with =, !=, [not] in, has words or begins with (the image's ID; write `id` for an attribute of that name)
 list       = ( value { , value } )
 name       = letters, digits and _ - . : after a letter or _; anything else in `back-quotes`
-value      = 'Levi\\'actual' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
+value      = 'Levi\\'s' | \"text\" | 3 | -2.5 | true | false | 2024-05-01 (the whole day, UTC) | 2024-05-01T12:00:00Z";
 
 /// The error message for `contains` and similar operators, which suggest a substring match that Omma does not have.
 pub const NO_SUBSTRING_OPERATOR: &str = "filters cannot match substrings: use `has words` to match whole words in any \
@@ -76,23 +76,26 @@ pub fn parse(text: &str) -> Result<Filter, ParseError> {
 /// Fails like [`parse`], or if a parameter is missing or defined twice.
 pub fn parse_with(text: &str, bindings: &Filter) -> Result<Filter, ParseError> {
     parse_tokens(text, bindings).map_err(|problem| {
-        let skipped = text[..problem.offset].chars().count().saturating_sub(CONTEXT_CHARS);
+        let skipped_chars = text[..problem.offset].chars().count().saturating_sub(CONTEXT_CHARS);
         // Replace line breaks, so that the caret lines up.
-        let mut rest = text.chars().skip(skipped).map(|c| if c.is_control() { ' ' } else { c });
+        let mut rest = text
+            .chars()
+            .skip(skipped_chars)
+            .map(|c| if c.is_control() { ' ' } else { c });
         let mut excerpt: String = rest.by_ref().take(2 * CONTEXT_CHARS).collect();
         if rest.next().is_some() {
             excerpt.push('…');
         }
 
-        let column = text[..problem.offset].chars().count() - skipped;
-        match skipped {
+        let column = text[..problem.offset].chars().count() - skipped_chars;
+        match skipped_chars {
             0 => ParseError {
                 problem: problem.message,
                 text: excerpt,
                 column,
             },
             _ => ParseError {
-                problem: format!("at character {}: {}", skipped + column + 1, problem.message),
+                problem: format!("at character {}: {}", skipped_chars + column + 1, problem.message),
                 text: format!("…{excerpt}"),
                 column: column + 1,
             },
@@ -113,7 +116,8 @@ fn parse_tokens(text: &str, bindings: &Filter) -> Result<Filter, SyntaxError> {
     }
 }
 
-/// A literal value. A date is represented by its start and the start of the next day.
+/// A literal, as `(value, day_end)`. For a date, `value` is the start of that day, and `day_end` is the start of the
+/// next day. Other literals have no `day_end`.
 type Value = (AttributeValue, Option<AttributeValue>);
 
 /// Matches values from `start` (inclusive) to `end` (exclusive).
@@ -132,7 +136,7 @@ fn is_time(value: &AttributeValue) -> bool {
     matches!(value.kind, Some(Kind::TimestampValue(_)))
 }
 
-fn any_value(name: String, values: Vec<Value>) -> Filter {
+fn equals_any(name: String, values: Vec<Value>) -> Filter {
     if values.iter().any(|(_, day_end)| day_end.is_some()) {
         any_of(
             values
@@ -266,7 +270,7 @@ impl Parser {
         let is_id = matches!(self.peek(), Token::Word(word) if word == "id");
         let name = self.name()?;
         let filter = self.comparison(name)?;
-        let problem = "an image's id is only compared with texts, by =, !=, in, has words or begins with; for an attribute of that name, write `id`";
+        let problem = "an image's id can only be compared with strings, by =, !=, in, has words or begins with; for an attribute of that name, write `id`";
         if is_id {
             to_id_filter(filter).ok_or_else(|| SyntaxError::new(offset, problem))
         } else {
@@ -291,7 +295,7 @@ impl Parser {
             });
         }
         if self.consume_word("within") {
-            return self.circle(name);
+            return self.geo_radius(name);
         }
         if self.is_substring_operator() {
             return Err(SyntaxError::new(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
@@ -310,14 +314,14 @@ impl Parser {
             };
         }
         if self.consume_word("in") {
-            return Ok(any_value(name, self.values()?));
+            return Ok(equals_any(name, self.values()?));
         }
         if self.consume_word("not") {
             if self.is_substring_operator() {
                 return Err(SyntaxError::new(self.tokens[self.next].0, NO_SUBSTRING_OPERATOR));
             }
             return if self.consume_word("in") {
-                Ok(not(any_value(name, self.values()?)))
+                Ok(not(equals_any(name, self.values()?)))
             } else {
                 Err(self.expected("\"in\""))
             };
@@ -345,26 +349,29 @@ impl Parser {
     }
 
     /// Parses `5 km of (48.14, 11.58)`.
-    fn circle(&mut self, name: String) -> Result<Filter, SyntaxError> {
+    fn geo_radius(&mut self, name: String) -> Result<Filter, SyntaxError> {
         let distance = self.number()?;
         let unit = [("km", 1000.0), ("m", 1.0), ("mi", 1609.344)]
             .into_iter()
             .find(|(unit, _)| self.consume_word(unit));
-        let (_, meters) = unit.ok_or_else(|| self.expected("km, m or mi"))?;
+        let (_, meters_per_unit) = unit.ok_or_else(|| self.expected("km, m or mi"))?;
         if !self.consume_word("of") {
             return Err(self.expected("\"of\""));
         }
-        let latitude = self.expect_symbol("(").and_then(|()| self.number())?;
-        let longitude = self.expect_symbol(",").and_then(|()| self.number())?;
-        self.expect_symbol(")")
-            .map(|()| super::within(name, distance * meters, (latitude, longitude)))
+
+        self.expect_symbol("(")?;
+        let latitude = self.number()?;
+        self.expect_symbol(",")?;
+        let longitude = self.number()?;
+        self.expect_symbol(")")?;
+        Ok(super::within(name, distance * meters_per_unit, (latitude, longitude)))
     }
 
     fn text(&mut self) -> Result<String, SyntaxError> {
         let offset = self.tokens[self.next].0;
         match self.value()?.0.kind {
             Some(Kind::StringValue(text)) => Ok(text),
-            _ => Err(SyntaxError::new(offset, "expected a text in quotes")),
+            _ => Err(SyntaxError::new(offset, "expected a string in quotes")),
         }
     }
 
@@ -391,7 +398,7 @@ impl Parser {
         {
             self.tokens[self.next].1 = match read_number_or_time(text, offset) {
                 Ok((token, length)) if length == text.len() => token,
-                _ => return Err(not_ordered_error(text, offset)),
+                _ => return Err(not_a_number_or_time_error(text, offset)),
             };
         }
         match self.value()? {
@@ -400,7 +407,7 @@ impl Parser {
                     kind: Some(Kind::BoolValue(value)),
                 },
                 _,
-            ) => Err(not_ordered_error(&value.to_string(), offset)),
+            ) => Err(not_a_number_or_time_error(&value.to_string(), offset)),
             value => Ok(value),
         }
     }
@@ -436,19 +443,19 @@ impl Parser {
         };
         let value = match self.peek() {
             Token::Value(value) => value.clone(),
-            Token::Day(first) => {
-                let first = *first;
-                let next = Timestamp {
-                    seconds: first.seconds + SECONDS_PER_DAY,
-                    ..first
+            Token::Day(day_start) => {
+                let day_start = *day_start;
+                let day_end = Timestamp {
+                    seconds: day_start.seconds + SECONDS_PER_DAY,
+                    ..day_start
                 };
-                let next = if next.seconds > MAX_TIMESTAMP.seconds {
+                let day_end = if day_end.seconds > MAX_TIMESTAMP.seconds {
                     MAX_TIMESTAMP
                 } else {
-                    next
+                    day_end
                 };
                 self.next += 1;
-                return Ok((attributes::timestamp(first), Some(attributes::timestamp(next))));
+                return Ok((attributes::timestamp(day_start), Some(attributes::timestamp(day_end))));
             }
             Token::Word(word) if word.eq_ignore_ascii_case("true") => attributes::boolean(true),
             Token::Word(word) if word.eq_ignore_ascii_case("false") => attributes::boolean(false),
@@ -482,10 +489,7 @@ impl Parser {
 
 /// Combines filters with `join`. A single filter is returned unchanged.
 fn combine(mut parts: Vec<Filter>, join: impl Fn(Vec<Filter>) -> Filter) -> Filter {
-    match parts.pop() {
-        Some(only) if parts.is_empty() => only,
-        last => join(parts.into_iter().chain(last).collect()),
-    }
+    if parts.len() == 1 { parts.remove(0) } else { join(parts) }
 }
 
 #[cfg(test)]

@@ -18,10 +18,12 @@ pub use process::{ProcessUsage, process_usage};
 pub use scrape::Scrape;
 
 /// Buckets for durations in seconds: 0.25 ms to 10 s.
+// RENAME: DURATION_BUCKETS
 pub const SECONDS: &[f64] = &[
     0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
 /// Buckets for counts: 1 to 1024.
+// RENAME: COUNT_BUCKETS
 pub const COUNTS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0];
 
 /// All metrics of this process.
@@ -31,7 +33,7 @@ static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::new);
 fn register<M: Collector + Clone + 'static>(name: &str, created: prometheus::Result<M>) -> Option<M> {
     let registered = created.and_then(|metric| REGISTRY.register(Box::new(metric.clone())).map(|()| metric));
     registered
-        .inspect_err(|error| tracing::error!(name, %error, "a metric is not counted"))
+        .inspect_err(|error| tracing::error!(name, %error, "cannot register a metric"))
         .ok()
 }
 
@@ -153,7 +155,7 @@ impl Gauges {
 pub struct Histogram(Option<prometheus::Histogram>);
 
 impl Histogram {
-    /// Creates a histogram with these upper bounds, such as [`SECONDS`] or [`COUNTS`].
+    /// Creates a histogram with these upper bounds, such as [`DURATION_BUCKETS`] or [`COUNT_BUCKETS`].
     pub fn new(name: &'static str, help: &'static str, bounds: &[f64]) -> Self {
         let options = HistogramOpts::new(name, help).buckets(bounds.to_vec());
         Self(register(name, prometheus::Histogram::with_opts(options)))

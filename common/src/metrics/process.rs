@@ -43,7 +43,7 @@ pub(super) fn scrape(out: &mut Scrape) {
     let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
     gauge(
         "omma_process_max_open_files",
-        "Most file descriptors.",
+        "Maximum number of open file descriptors.",
         parse_field(&limits, "Max open files"),
     );
 

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
-use super::shown::{Fingerprint, fingerprint, unpack};
+use super::previous_pages::{Fingerprint, fingerprint, unpack};
 use crate::attribute_keys::value_key;
 
 /// Collapses a ranking by an attribute. Hits must be offered in rank order.
@@ -28,8 +28,9 @@ impl Collapser {
 
     /// Also counts the hits of earlier pages.
     #[must_use]
-    pub fn after(mut self, shown: Option<&PreviousPages>) -> Self {
-        for value in shown.iter().flat_map(|shown| unpack(&shown.values)) {
+    // RENAME: with_previous_pages
+    pub fn after(mut self, previous_pages: Option<&PreviousPages>) -> Self {
+        for value in previous_pages.iter().flat_map(|pages| unpack(&pages.values)) {
             *self.counts.entry(*value).or_default() += 1;
         }
         self
@@ -44,10 +45,12 @@ impl Collapser {
     /// Like [`Collapser::try_admit`], but for a shard group, which sees only some of the hits. It only rejects hits
     /// that the coordinator would certainly reject.
     ///
-    /// A hit with several values is admitted but not counted: another group may fill one of its values, in which case
-    /// the coordinator drops the hit, and its other values stay available.
+    /// A hit with several values, say A and B, is admitted but not counted. Hits from another group may use up the limit
+    /// for A. The coordinator then drops this hit, so it must not have displaced a later hit with the value B.
+    // RENAME: try_admit_in_shard
     pub fn try_admit_partial(&mut self, values: &[u8]) -> bool {
-        self.admit(unpack(values), 1)
+        let max_values = 1;
+        self.admit(unpack(values), max_values)
     }
 
     /// Returns whether all `values` are below the limit. If so, counts the hit, unless it has more than `max_values`.
@@ -66,6 +69,7 @@ impl Collapser {
     }
 
     /// Returns the values of a hit that have reached the limit.
+    // RENAME: values_at_limit
     pub fn full_among(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
         single_values(value)
             .into_iter()

@@ -1,21 +1,24 @@
 //! Fuses the scores of several retrievers into one.
 //!
-//! Each signal takes the highest score of its inputs, and the visual score is the weighted sum of the signals. It is
-//! reduced if the image does not match the boost condition, such as a color. A keyword match adds a bonus.
+//! 1. A *signal* combines the retrievers of one vector field, such as one for whole images and one for regions, by
+//!    taking their highest score. Its *baseline* is the typical score of an unrelated image.
+//! 2. The *visual score* is the weighted sum of the signals. It is reduced if the image does not satisfy the *boost*
+//!    condition, such as having the color that the query names.
+//! 3. A keyword match adds a bonus to the visual score.
 
 use omma_proto::internal::v1::{Fusion, Signal, SignalInput};
 use omma_proto::v1::BoundingBox;
 
 /// The weight of a region's score above the baseline. Regions are discounted because one of them often matches by
 /// chance, such as a patch of floor or sky. docs/guides/region-search.md has the measurement.
-const REGION_SHARE: f32 = 0.7;
+const REGION_FACTOR: f32 = 0.7;
 /// The factor for the scores of images that do not match the boost. In queries for clothes by name and color, 0.3 to
 /// 0.6 worked equally well. Higher values favor the right object in the wrong color over the wrong object in the right
 /// color.
 const UNBOOSTED_FACTOR: f32 = 0.6;
-/// For an image with a keyword match, the part of the visual score below the baseline is scaled by this factor. The
-/// image then scores hardly lower than an unrelated one, but the order is preserved.
-const SHARE_BELOW_BASELINE: f32 = 0.05;
+/// If an image matches a keyword, but its visual score is below the baseline, the shortfall is multiplied by this
+/// factor. A low visual score then cannot cancel the keyword bonus, but still breaks ties.
+const BELOW_BASELINE_FACTOR: f32 = 0.05;
 
 /// The score of an image from one retriever, or after fusion.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -38,7 +41,7 @@ pub fn whole_image_input(retriever: usize) -> SignalInput {
 pub fn region_input(retriever: usize) -> SignalInput {
     SignalInput {
         retriever: retriever as u32,
-        share: REGION_SHARE,
+        share: REGION_FACTOR,
     }
 }
 
@@ -88,17 +91,20 @@ pub fn fuse(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
 }
 
 /// Combines the `visual` score of an image with its `keyword` score. The result increases with both.
+// RENAME: add_keyword_bonus
 pub fn with_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
     let baseline: f32 = fusion
         .signals
         .iter()
         .map(|signal| signal.weight * signal.baseline)
         .sum();
-    visual.max(baseline + SHARE_BELOW_BASELINE * (visual - baseline))
-        + fusion.bonus.unwrap_or_default().weight * keyword
+    let adjusted_visual = visual.max(baseline + BELOW_BASELINE_FACTOR * (visual - baseline));
+    let bonus = fusion.bonus.unwrap_or_default().weight * keyword;
+    adjusted_visual + bonus
 }
 
 /// Returns the visual score of an image, which excludes the keyword bonus.
+// RENAME: visual_score
 pub fn without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
     let mut fused = Score {
         value: 0.0,
@@ -115,10 +121,10 @@ pub fn without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
         };
     }
 
-    if fusion
+    let fails_boost_condition = fusion
         .boost
-        .is_some_and(|boost| scores.get(boost as usize).is_none_or(Option::is_none))
-    {
+        .is_some_and(|boost| scores.get(boost as usize).is_none_or(Option::is_none));
+    if fails_boost_condition {
         fused.value -= (1.0 - UNBOOSTED_FACTOR) * fused.value.abs();
     }
     fused
@@ -144,18 +150,18 @@ mod tests {
     #[test]
     fn a_region_must_be_clearly_better_than_the_whole() {
         let signal = with_regions(1.0, 0.1);
-        let place = Some(boxes::from_array([0.0, 0.0, 0.5, 0.5]));
+        let bounds = Some(boxes::from_array([0.0, 0.0, 0.5, 0.5]));
         let fusion = Fusion {
             signals: vec![signal.clone()],
             ..Fusion::default()
         };
         let region = Some(Score {
             value: 0.6,
-            region: place,
+            region: bounds,
         });
         assert_eq!(Some(fuse(&fusion, &[whole_score(0.5), region])), whole_score(0.5));
         let fused = fuse(&fusion, &[whole_score(0.4), region]);
-        assert!((fused.value - 0.45).abs() < 1e-6 && fused.region == place, "{fused:?}");
+        assert!((fused.value - 0.45).abs() < 1e-6 && fused.region == bounds, "{fused:?}");
         assert!((to_retriever_score(&signal, &region_input(1), fused.value) - 0.6).abs() < 1e-6);
     }
 

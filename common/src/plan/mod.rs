@@ -2,7 +2,7 @@
 
 mod collapse;
 pub mod fusion;
-pub mod shown;
+pub mod previous_pages;
 
 use std::cmp::Ordering;
 
@@ -16,6 +16,7 @@ use crate::ids::FieldId;
 use crate::topk::rank;
 
 /// Returns a nearest-neighbor retriever on a field. `embedding` holds little-endian floats.
+// RENAME: knn_retriever
 pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
     Retriever {
         kind: Some(Kind::Knn(Knn { field_id, embedding })),
@@ -24,6 +25,7 @@ pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
 }
 
 /// Returns a retriever for the images that match `filter`.
+// RENAME: filter_retriever
 pub fn condition(filter: Filter) -> Retriever {
     Retriever {
         kind: Some(Kind::Condition(filter)),
@@ -32,6 +34,7 @@ pub fn condition(filter: Filter) -> Retriever {
 }
 
 /// Returns a keyword retriever.
+// RENAME: keyword_retriever
 pub fn words(words: Words) -> Retriever {
     Retriever {
         kind: Some(Kind::Words(words)),
@@ -40,6 +43,7 @@ pub fn words(words: Words) -> Retriever {
 }
 
 /// Returns the index and the keywords of a query's keyword retriever, if it has one.
+// RENAME: find_keyword_retriever
 pub fn words_of(query: &GroupQuery) -> Option<(usize, &Words)> {
     query
         .retrievers
@@ -52,11 +56,13 @@ pub fn words_of(query: &GroupQuery) -> Option<(usize, &Words)> {
 }
 
 /// Returns a query for the top `limit` hits of a single retriever.
+// RENAME: single_retriever_query
 pub fn single(retriever: Retriever, limit: usize) -> GroupQuery {
+    let retriever_index = 0;
     let signal = Signal {
         weight: 1.0,
         baseline: 0.0,
-        inputs: vec![fusion::whole_image_input(0)],
+        inputs: vec![fusion::whole_image_input(retriever_index)],
     };
     let fusion = Some(Fusion {
         signals: vec![signal],

@@ -27,8 +27,9 @@ const MAX_IN_FLIGHT: u32 = 1 << 16;
 
 /// A connection to the services at one address, for callers in the same process. Clones share the connection.
 ///
-/// Before [`InProcess::open`] and after [`InProcess::close`], calls fail as if the port were closed.
+/// Before [`InProcessChannel::open`] and after [`InProcessChannel::close`], calls fail as if the port were closed.
 #[derive(Debug, Clone)]
+// RENAME: InProcessChannel
 pub struct InProcess {
     address: Arc<str>,
     services: Arc<Mutex<Option<Services>>>,
@@ -37,6 +38,7 @@ pub struct InProcess {
 
 impl InProcess {
     /// Creates a connection that is not open yet. `address` is the `host:port` by which callers know the services.
+    // RENAME: new
     pub fn at(address: &str) -> Self {
         Self {
             address: address.into(),
@@ -81,7 +83,7 @@ impl Service<Request<Body>> for InProcess {
         let permit = self.permits.clone().try_acquire_owned();
         Box::pin(async move {
             let (Some(services), Ok(permit)) = (services, permit) else {
-                return Err(ConnectError("the shard node of this process does not serve".into()).into());
+                return Err(ConnectError("the in-process shard node is not accepting requests".into()).into());
             };
             match services.oneshot(request).await {
                 Ok(response) => Ok(hold_until_sent(response, permit)),

@@ -18,10 +18,13 @@ use crate::telemetry;
 
 /// Which requests a server traces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: TracePolicy
 pub enum Traces {
     /// Trace all requests. A request without trace context starts a new trace.
+    // RENAME: AllRequests
     Begin,
     /// Trace only requests that carry trace context.
+    // RENAME: OnlyWithParent
     Continue,
 }
 
@@ -130,8 +133,12 @@ where
 /// client could make those responses large, using memory that no limit accounts for.
 fn replace_long_encoding(headers: &mut HeaderMap) {
     const ENCODING: &str = "grpc-encoding";
-    // Registered encodings have short names.
-    if let Some(encoding) = headers.get_mut(ENCODING).filter(|encoding| encoding.len() > 64) {
+    // The names of all registered encodings are much shorter than this.
+    const MAX_ENCODING_BYTES: usize = 64;
+    if let Some(encoding) = headers
+        .get_mut(ENCODING)
+        .filter(|encoding| encoding.len() > MAX_ENCODING_BYTES)
+    {
         *encoding = HeaderValue::from_static("unknown");
     }
 }

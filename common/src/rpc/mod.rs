@@ -24,6 +24,7 @@ crate::metrics! {
 
 /// Returns the latency histogram, in seconds, of each RPC that this process has served. The label is the method name,
 /// such as `omma.v1.SearchService/Search`.
+// RENAME: latency_histograms
 pub fn durations() -> Vec<Distribution> {
     DURATION.distributions()
 }

@@ -10,6 +10,7 @@ use crate::ids::FieldId;
 /// The attributes that clients set.
 pub const ATTRIBUTES: FieldId = 1;
 /// The file metadata: see [`crate::file_attributes`].
+// RENAME: FILE_ATTRIBUTES
 pub const FILE: FieldId = 2;
 /// A small JPEG of the image.
 pub const THUMBNAIL: FieldId = 3;
@@ -18,8 +19,10 @@ pub const COLORS: FieldId = 4;
 /// The image's duplicate group, and the user's decisions: see [`crate::duplicates::state`].
 pub const DUPLICATES: FieldId = 5;
 /// The verified duplicate candidates that a job has found.
+// RENAME: DUPLICATE_MATCHES
 pub const MATCHES: FieldId = 6;
 /// The highest ID that is reserved for built-in fields.
+// RENAME: LAST_RESERVED_ID
 pub const LAST_RESERVED: FieldId = 15;
 
 /// The reserved prefix of the names of built-in fields and their attributes.
@@ -29,7 +32,8 @@ pub const ATTRIBUTES_NAME: &str = "omma.attributes";
 /// The name of [`COLORS`].
 pub const COLORS_NAME: &str = "omma.colors";
 
-/// The ID, source, kind and origin of each built-in field. Its name is [`PREFIX`] followed by the source.
+/// The ID, source name, kind and origin of each built-in field. A field's name is [`PREFIX`] followed by its source
+/// name. Its [`Origin`] says whether the values are sent by clients, computed from the image, or attached later.
 const ALL: [(FieldId, &str, FieldKind, Origin); 6] = [
     (ATTRIBUTES, "attributes", FieldKind::Attributes, Origin::Caller),
     (FILE, "file", FieldKind::Attributes, Origin::Content),

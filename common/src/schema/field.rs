@@ -1,4 +1,7 @@
 //! The capabilities of a field. Other code queries [`FieldView`] instead of interpreting a field's settings.
+//!
+//! A field is a value that a collection stores for each image. Its *kind* is the data type, and its *source* says what
+//! generates the values. A derived field is computed from the embeddings of another field, its *input*.
 
 use std::ops::Deref;
 
@@ -12,6 +15,7 @@ use crate::models::has_views;
 /// The values of `Field.source` that need special handling outside the shard node's source registry.
 pub mod source {
     /// Clients send the values.
+    // RENAME: CLIENT_SUPPLIED
     pub const SUPPLIED: &str = "supplied";
     /// A model embeds the image.
     pub const MODEL: &str = "model";
@@ -29,7 +33,7 @@ pub mod source {
 #[derive(Debug, Clone, Copy)]
 pub struct FieldView<'a> {
     pub(super) field: &'a Field,
-    pub(super) added: &'a [Field],
+    pub(super) user_fields: &'a [Field],
 }
 
 impl Deref for FieldView<'_> {
@@ -42,12 +46,13 @@ impl Deref for FieldView<'_> {
 
 impl<'a> FieldView<'a> {
     /// Returns the field's definition, with the lifetime of the schema.
+    // RENAME: definition
     pub fn settings(self) -> &'a Field {
         self.field
     }
 
     fn sibling_fields(self) -> impl Iterator<Item = Self> {
-        self.added.iter().map(move |field| Self { field, ..self })
+        self.user_fields.iter().map(move |field| Self { field, ..self })
     }
 
     /// Whether the field has one embedding of each whole image. Only such a field can be searched by name, or be the
@@ -66,8 +71,8 @@ impl<'a> FieldView<'a> {
         matches!(self.kind(), FieldKind::Number | FieldKind::Keywords | FieldKind::Text)
     }
 
-    /// Returns the attribute names under which the field's values can be filtered, counted and sorted. There are none
-    /// for the built-in fields of the kind `ATTRIBUTES`, whose names are not fixed.
+    /// Returns the attribute names under which the field's values can be filtered, counted and sorted. The result is
+    /// empty for built-in fields such as `omma.attributes`, whose attribute names vary from image to image.
     pub fn attribute_names(self) -> impl Iterator<Item = &'a String> {
         let scalar_name = self.is_scalar().then_some(&self.field.name);
         scalar_name.into_iter().chain(&self.field.attributes)
@@ -76,9 +81,11 @@ impl<'a> FieldView<'a> {
     /// Whether `float_count` matches the shape that `field.proto` specifies for this field's weights.
     pub fn is_valid_weight_count(self, float_count: usize) -> bool {
         let input_dimension = self.base().dimension();
+        // All weights begin with one row that holds the mean embedding.
         match self.source.as_str() {
             source::TAGS => float_count == input_dimension * (1 + self.class_names().len()),
             source::MAP => {
+                // The PCA matrix is followed by the sampled images (landmarks). Each has its PCA values, x, y and a cluster.
                 let landmark_floats = float_count.saturating_sub(input_dimension * (1 + MAP_ROWS));
                 landmark_floats > 0 && landmark_floats.is_multiple_of(MAP_ROWS + 3)
             }
@@ -92,6 +99,7 @@ impl<'a> FieldView<'a> {
     }
 
     /// Whether the field holds OCR text. Keyword search covers it, and it cannot be computed from a thumbnail.
+    // RENAME: is_ocr_text
     pub fn is_text(self) -> bool {
         self.kind() == FieldKind::Text
     }
@@ -116,12 +124,14 @@ impl<'a> FieldView<'a> {
         self.sibling_fields().find(|other| other.name == self.field.input)
     }
 
-    /// Returns the field from whose values this one is computed. Regions have none: they are computed from the image.
+    /// Returns the field whose embeddings this field is derived from. Returns `None` for a regions field, which uses the
+    /// model of its input field, but is computed from the image.
     pub fn computed_from(self) -> Option<Self> {
         self.input().filter(|_| !self.is_regions())
     }
 
     /// Returns the field whose model embeds queries for this one: the input of a derived field, or else this field.
+    // RENAME: base_field
     pub fn base(self) -> Self {
         self.computed_from().unwrap_or(self)
     }
@@ -131,8 +141,8 @@ impl<'a> FieldView<'a> {
         self.source == source::REGIONS
     }
 
-    /// Returns the field that holds this field's regions. A projection has none, but can use the regions of its
-    /// [`base`](Self::base) to verify hits.
+    /// Returns the field that holds the region embeddings for this field. A projection has no regions field of its own:
+    /// look it up on the projection's [`Self::base_field`] instead.
     pub fn regions_field(self) -> Option<Self> {
         self.sibling_fields()
             .find(|other| other.is_regions() && other.field.input == self.name)
@@ -145,6 +155,7 @@ impl<'a> FieldView<'a> {
     }
 
     /// Whether the field can hold embeddings of regions or crops.
+    // RENAME: has_regions_or_crops
     pub fn has_parts(self) -> bool {
         self.is_regions() || has_views(self.base().space_id())
     }

@@ -1,7 +1,8 @@
 //! The stored value of the built-in field `omma.file`: an image's file attributes, and which of them a caller supplied.
 //!
-//! Most file attributes are extracted from the image file or read from its sidecars, and can be read again. Those that a
-//! caller supplied, such as the boxes of a detector, cannot. They are tracked so that they survive re-encoding and renaming.
+//! Most file attributes are extracted from the image file or read from its sidecars, so they can be recovered at any
+//! time. Attributes that a client supplied, such as the boxes from an object detector, cannot be recovered. Their names
+//! are therefore recorded, and their values are carried over when the image is re-encoded or renamed.
 
 use std::collections::BTreeSet;
 
@@ -26,6 +27,7 @@ const FILE_SPECIFIC: [&str; 11] = [
 
 /// The decoded value of `omma.file`.
 #[derive(Debug, Clone, Default, PartialEq)]
+// RENAME: StoredFileAttributes
 pub struct FileValue {
     attributes: Attributes,
     /// Names of the attributes whose current value a caller supplied. Stored in the value's payload, one per line.
@@ -56,16 +58,17 @@ impl FileValue {
         }
     }
 
-    /// Merges the file attributes of a write, by the rules of [`file_attributes::add`].
+    /// Merges the file attributes of a write, by the rules of [`file_attributes::merge`].
     ///
-    /// Each attribute that changes counts as supplied from now on, unless `sent` has the marker [`FROM_INDEXER`].
-    pub fn merge(&mut self, mut sent: Attributes) {
-        let is_from_indexer = sent.remove(FROM_INDEXER).is_some();
+    /// Each attribute that changes counts as client-supplied from now on. The exception is a write by `omma index`, which
+    /// has the marker [`FROM_INDEXER`], because that command can read the attributes again.
+    pub fn merge(&mut self, mut incoming: Attributes) {
+        let is_from_indexer = incoming.remove(FROM_INDEXER).is_some();
         let previous = self.attributes.clone();
-        file_attributes::merge(&mut self.attributes, sent.clone());
+        file_attributes::merge(&mut self.attributes, incoming.clone());
 
         let has_changed = |name: &str| previous.get(name) != self.attributes.get(name);
-        for name in sent.into_keys() {
+        for name in incoming.into_keys() {
             // A time and its source only make sense together.
             let is_changed = if name == TAKEN || name == SOURCE {
                 has_changed(TAKEN) || has_changed(SOURCE)
@@ -82,11 +85,13 @@ impl FileValue {
     }
 
     /// Removes the location, unless the collection keeps it.
+    // RENAME: apply_gps_setting
     pub fn retain_kept(&mut self, keep_gps: bool) {
         file_attributes::apply_gps_setting(&mut self.attributes, keep_gps);
     }
 
     /// Returns the attributes that a caller supplied. The image keeps them when it is re-encoded.
+    // RENAME: client_supplied
     pub fn supplied(&self) -> Attributes {
         let mut supplied = self.attributes.clone();
         supplied.retain(|name, _| self.supplied_names.contains(name));
@@ -94,6 +99,7 @@ impl FileValue {
     }
 
     /// Returns the supplied attributes that the image keeps when it is renamed.
+    // RENAME: inherited_on_rename
     pub fn supplied_for_rename(&self) -> Attributes {
         let mut supplied = self.supplied();
         supplied.retain(|name, _| !FILE_SPECIFIC.contains(&name.as_str()) && !file_attributes::is_evidence(name));
@@ -129,8 +135,8 @@ mod tests {
         #[test]
         fn reencoding_keeps_the_result_of_any_writes(extracted in attributes(), writes in prop::collection::vec(attributes(), 0..5)) {
             let mut stored = FileValue::from_extracted(extracted.clone());
-            for sent in writes {
-                stored.merge(sent);
+            for incoming in writes {
+                stored.merge(incoming);
                 stored = store_and_load(stored);
             }
 
@@ -145,9 +151,9 @@ mod tests {
         fn what_the_indexer_changes_is_not_supplied(supplied in attributes(), indexed in attributes()) {
             let mut stored = FileValue::default();
             stored.merge(supplied.clone());
-            let mut sent = indexed.clone();
-            sent.insert(FROM_INDEXER.to_owned(), boolean(true));
-            stored.merge(sent);
+            let mut incoming = indexed.clone();
+            incoming.insert(FROM_INDEXER.to_owned(), boolean(true));
+            stored.merge(incoming);
             let stored = store_and_load(stored);
 
             let mut expected = supplied;

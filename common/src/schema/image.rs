@@ -10,7 +10,7 @@ use prost_types::Timestamp;
 
 use super::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
 use super::file_value::FileValue;
-use super::succession::{Transition, is_inherited};
+use super::inheritance::{Transition, is_inherited};
 use super::values::{self, Values};
 use super::{FieldView, Schema};
 use crate::file_attributes::Attributes;
@@ -81,7 +81,8 @@ impl ImageSelection {
     }
 }
 
-/// Encodes the values that `image` keeps when it is renamed. The token is empty if there are none.
+/// Encodes a rename token: the field values that `image` keeps when it is renamed. A client renames an image by
+/// upserting it under the new ID, together with this token. The token is empty if there are no values to keep.
 fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
     let schema = Schema::from(collection);
     let mut inherited = image.values.clone();
@@ -103,13 +104,14 @@ fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
     token.encode_to_vec()
 }
 
-/// Whether `Image.rename_token` contains the field's whole value. It omits the attributes, which every upsert sends,
-/// and contains only the client-supplied part of the file attributes.
+/// Whether the field's value is copied into `Image.rename_token` unchanged. This is false for the user's attributes,
+/// which the client sends again anyway, and for the file attributes, which are filtered first.
 pub fn is_in_rename_token(field: FieldView) -> bool {
     field.id != ATTRIBUTES && is_inherited(field.origin(), Transition::Renamed)
 }
 
 /// Returns the contents of `Image.fields`: the scalar fields, and the attributes of user-defined fields.
+// RENAME: scalar_field_values
 pub fn scalars(schema: Schema, values: &Values) -> Attributes {
     let mut scalars = Attributes::new();
     for field in schema.all().filter(|field| field.is_scalar()) {
@@ -124,6 +126,7 @@ pub fn scalars(schema: Schema, values: &Values) -> Attributes {
 }
 
 /// Converts microseconds since the Unix epoch to a timestamp.
+// RENAME: micros_to_timestamp
 pub fn timestamp(micros: i64) -> Timestamp {
     Timestamp {
         seconds: micros.div_euclid(MICROS_PER_SECOND),
@@ -131,7 +134,8 @@ pub fn timestamp(micros: i64) -> Timestamp {
     }
 }
 
-/// The inverse of [`timestamp`].
+/// The inverse of [`micros_to_timestamp`].
+// RENAME: timestamp_to_micros
 pub fn micros(time: Timestamp) -> i64 {
     time.seconds
         .saturating_mul(MICROS_PER_SECOND)
@@ -140,6 +144,7 @@ pub fn micros(time: Timestamp) -> i64 {
 
 /// Returns a record with only the fields that are needed to recognize a retry and replay its result.
 pub fn replay_record(image: &NewImage, request_fingerprint: &[u8]) -> UpsertRecord {
+    // Only the presence of a precondition matters here, and not its etag.
     let expected_etag = (image.if_absent || !image.if_match.is_empty()).then(String::new);
     UpsertRecord {
         id: image.id.clone(),

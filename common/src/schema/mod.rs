@@ -1,14 +1,14 @@
 //! The fields of a collection, and the encoding of their values. This module does no I/O.
 //!
-//! [`FieldView`] describes a field's capabilities independently of its source. Replicas only store the reduced schema
-//! in [`stored`].
+//! A field is a value that a collection stores for each image, such as an embedding or a thumbnail. [`FieldView`] tells
+//! what a field can be used for. Replicas do not need all settings of a field, and store a subset: see [`stored`].
 
 pub mod built_in;
 mod field;
 pub mod file_value;
 pub mod image;
+pub mod inheritance;
 pub mod stored;
-pub mod succession;
 pub mod update;
 pub mod values;
 
@@ -21,7 +21,7 @@ use crate::ids::FieldId;
 /// The fields of a collection.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Schema<'a> {
-    added: &'a [Field],
+    user_fields: &'a [Field],
     default_field: &'a str,
     embedding_field: &'a str,
 }
@@ -29,7 +29,7 @@ pub struct Schema<'a> {
 impl<'a> From<&'a Collection> for Schema<'a> {
     fn from(collection: &'a Collection) -> Self {
         Self {
-            added: &collection.fields,
+            user_fields: &collection.fields,
             default_field: &collection.default_field,
             embedding_field: &collection.embedding_field,
         }
@@ -39,7 +39,7 @@ impl<'a> From<&'a Collection> for Schema<'a> {
 impl<'a> From<&'a GroupRequestHeader> for Schema<'a> {
     fn from(header: &'a GroupRequestHeader) -> Self {
         Self {
-            added: &header.fields,
+            user_fields: &header.fields,
             default_field: &header.default_field,
             embedding_field: &header.embedding_field,
         }
@@ -49,14 +49,15 @@ impl<'a> From<&'a GroupRequestHeader> for Schema<'a> {
 impl<'a> Schema<'a> {
     /// Returns the user-defined fields in order of creation, so that each comes after its input.
     pub fn user_fields(self) -> impl DoubleEndedIterator<Item = FieldView<'a>> + Clone {
-        self.added.iter().map(move |field| self.view(field))
+        self.user_fields.iter().map(move |field| self.view(field))
     }
 
     /// Returns the built-in fields, followed by the user-defined ones.
+    // RENAME: all_fields
     pub fn all(self) -> impl Iterator<Item = FieldView<'a>> + Clone {
         built_in::fields()
             .iter()
-            .chain(self.added)
+            .chain(self.user_fields)
             .map(move |field| self.view(field))
     }
 
@@ -64,7 +65,7 @@ impl<'a> Schema<'a> {
     pub fn view(self, field: &'a Field) -> FieldView<'a> {
         FieldView {
             field,
-            added: self.added,
+            user_fields: self.user_fields,
         }
     }
 
@@ -89,7 +90,7 @@ impl<'a> Schema<'a> {
         self.field_by_name(self.default_field)
     }
 
-    /// Returns the field that an embedding belongs to if a request names none, unless that field was dropped.
+    /// Returns the field for client-supplied embeddings that come without a field name, or `None` if it was dropped.
     pub fn embedding_field(self) -> Option<FieldView<'a>> {
         self.field_by_name(self.embedding_field)
     }
@@ -103,7 +104,7 @@ impl<'a> Schema<'a> {
             .user_fields()
             .filter(is_complete_model_field)
             .find(|field| field.model == built_in_model);
-        // Skip a projection, because it was trained to ignore the differences within a class.
+        // If the default field is a projection, use its input: a projection ignores the differences within a class.
         let default = self.default_field().map(FieldView::base);
         built_in
             .or(default.filter(|field| field.has_model()))
@@ -114,6 +115,7 @@ impl<'a> Schema<'a> {
 
 /// Builds the collection's part of the header for requests to shard groups. `last_field_id` is the highest field ID
 /// that the collection has ever had.
+// RENAME: group_request_header
 pub fn header(collection: &Collection, last_field_id: FieldId) -> GroupRequestHeader {
     GroupRequestHeader {
         collection_uid: collection.uid,
@@ -131,6 +133,7 @@ pub fn header(collection: &Collection, last_field_id: FieldId) -> GroupRequestHe
 
 /// Lists the settings that prevent restoring a backup of `expected` into `actual`, in the form
 /// `without_thumbnails is true instead of false`.
+// RENAME: incompatible_settings
 pub fn differences(actual: &Collection, expected: &Collection) -> Vec<String> {
     describe_settings(actual)
         .into_iter()

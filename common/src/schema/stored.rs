@@ -1,4 +1,5 @@
-//! The reduced schema that replicas store. It has each field's kind and origin, but not its source.
+//! The subset of a collection's schema that replicas store. It has each field's data type ([`FieldKind`]) and where its
+//! values come from ([`Origin`]), but not the model or the settings that compute them.
 
 use omma_proto::internal::v1::{GroupRequestHeader, Origin, StoredField, StoredSchema};
 use omma_proto::v1::FieldKind;
@@ -45,6 +46,7 @@ pub fn is_filterable(field: &StoredField) -> bool {
 }
 
 /// Returns the IDs of the fields whose values are in the attribute index.
+// RENAME: filterable_field_ids
 pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clone {
     schema
         .fields
@@ -57,11 +59,13 @@ pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clon
 ///
 /// Tokens (names, list items and words) are counted without decoding the value. One starts at each change of the
 /// character class, and at each non-ASCII character, because some scripts have a word per character.
+// RENAME: indexing_cost
 pub fn cost(value: &[u8]) -> usize {
     const COST_PER_TOKEN: usize = 32;
+    const MIN_UTF8_LEAD_BYTE: u8 = 0xC0;
     let class = |byte: u8| (byte.is_ascii_alphabetic(), byte.is_ascii_digit());
     let starts_token = |previous: u8, byte: u8| {
-        byte >= 0xC0 || byte == b'\n' || (byte.is_ascii_alphanumeric() && class(previous) != class(byte))
+        byte >= MIN_UTF8_LEAD_BYTE || byte == b'\n' || (byte.is_ascii_alphanumeric() && class(previous) != class(byte))
     };
 
     let token_count = 1 + value.windows(2).filter(|pair| starts_token(pair[0], pair[1])).count();
@@ -73,8 +77,10 @@ pub fn is_computable_from_thumbnail(field: &StoredField) -> bool {
     field.kind() != FieldKind::Text
 }
 
-/// Whether a client supplied the field's value for an image with this digest. An image without content (an empty
-/// digest) has supplied embeddings even in a model's field.
+/// Whether an image's value in `field` was sent by a client, and not computed by the cluster.
+///
+/// An empty `content_digest` means that the image was upserted without a file. Its embeddings then came from the
+/// client, even in a field that a model normally computes.
 pub fn is_client_supplied(field: &StoredField, content_digest: &[u8]) -> bool {
     match field.origin() {
         Origin::Caller => true,

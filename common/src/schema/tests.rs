@@ -1,6 +1,6 @@
 //! Tests the capabilities of each type of field.
 
-mod succession;
+mod inheritance;
 
 use omma_proto::internal::v1::Origin;
 use omma_proto::v1::{FieldKind, FieldState, VectorSpace};

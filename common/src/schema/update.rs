@@ -8,7 +8,7 @@ use prost::Message;
 
 use super::built_in::{ATTRIBUTES, FILE};
 use super::file_value::FileValue;
-use super::succession::Predecessor;
+use super::inheritance::Predecessor;
 use super::values::{self, Values};
 use crate::file_attributes::Attributes;
 

@@ -28,6 +28,7 @@ pub fn encode_scalar(value: &AttributeValue) -> Bytes {
 }
 
 /// Decodes the value of an `ATTRIBUTES` field. A missing value decodes as empty.
+// RENAME: decode_attributes
 pub fn attributes_value(values: &Values, field: FieldId) -> AttributesValue {
     values
         .get(&field)
@@ -57,6 +58,7 @@ pub fn encode_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
 }
 
 /// Decodes the value of a `TEXT` field.
+// RENAME: decode_lines
 pub fn lines(values: &Values, field: FieldId) -> Vec<TextLine> {
     let value = values
         .get(&field)
@@ -70,11 +72,13 @@ pub fn lines(values: &Values, field: FieldId) -> Vec<TextLine> {
 }
 
 /// Decodes the value of a `NUMBER`, `KEYWORDS` or `TEXT` field.
+// RENAME: decode_scalar
 pub fn scalar(values: &Values, field: FieldId) -> Option<AttributeValue> {
     AttributeValue::decode(values.get(&field)?.clone()).ok()
 }
 
 /// Decodes the embedding of the whole image in a field, if it has one.
+// RENAME: whole_image_embedding
 pub fn whole_embedding(values: &Values, field: FieldId) -> Option<Vec<f32>> {
     let embedding = Embeddings::from_value(values.get(&field)?).ok()?.whole;
     (!embedding.is_empty()).then_some(embedding)
@@ -93,6 +97,7 @@ pub fn user_and_file_attributes(values: &Values) -> (Attributes, Attributes) {
 
 /// Returns all attributes by which an image can be filtered, counted and sorted. If names collide, the client's
 /// attributes take precedence.
+// RENAME: filterable_attributes
 pub fn filterable(schema: &StoredSchema, values: &Values) -> Attributes {
     let (mut user_attributes, mut all) = user_and_file_attributes(values);
     for (&id, field) in schema.fields.iter().filter(|(id, _)| ![ATTRIBUTES, FILE].contains(id)) {

@@ -25,6 +25,7 @@ pub struct ConnectInfo {
     /// Address of the client.
     pub address: SocketAddr,
     /// The role in the client's certificate, or `None` if the port does not require client certificates.
+    // RENAME: peer_role
     pub kind: Option<PeerKind>,
     /// When the connection stops accepting new requests.
     drains_at: Instant,
@@ -34,6 +35,7 @@ pub struct ConnectInfo {
 impl ConnectInfo {
     /// Completes when the connection starts draining. Long-lived streams should then end, so that they restart on
     /// another connection before this one is closed.
+    // RENAME: wait_until_draining
     pub fn retired(&self) -> impl Future<Output = ()> + Send + 'static {
         sleep_until(self.drains_at)
     }
@@ -56,7 +58,7 @@ impl Connection {
     pub(super) fn new(
         stream: MaybeTlsStream,
         address: SocketAddr,
-        kind: Option<PeerKind>,
+        peer_role: Option<PeerKind>,
         usage: Arc<Usage>,
         limits: &ConnectionLimits,
     ) -> Self {
@@ -72,7 +74,7 @@ impl Connection {
 
         let info = ConnectInfo {
             address,
-            kind,
+            kind: peer_role,
             drains_at: now + limits.age() + DRAIN_DELAY,
             usage,
         };

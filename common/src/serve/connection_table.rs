@@ -83,11 +83,11 @@ impl ConnectionTable {
             evicted: Notify::new(),
         });
 
-        let mut open = self.open.lock();
-        open.retain(|connection| connection.strong_count() > 0);
-        open.push(Arc::downgrade(&usage));
-        let count = open.len();
-        drop(open);
+        let mut open_connections = self.open.lock();
+        open_connections.retain(|connection| connection.strong_count() > 0);
+        open_connections.push(Arc::downgrade(&usage));
+        let count = open_connections.len();
+        drop(open_connections);
 
         if count > self.limit {
             self.evict_one();
@@ -97,8 +97,8 @@ impl ConnectionTable {
 
     /// Closes the least used connection of the network with the most connections, but never the newest one.
     pub(super) fn evict_one(&self) {
-        let mut open = self.open.lock();
-        let connections: Vec<_> = open.iter().filter_map(Weak::upgrade).collect();
+        let mut open_connections = self.open.lock();
+        let connections: Vec<_> = open_connections.iter().filter_map(Weak::upgrade).collect();
         let mut counts = HashMap::<_, usize>::new();
         for usage in &connections {
             *counts.entry(usage.network).or_default() += 1;
@@ -109,7 +109,7 @@ impl ConnectionTable {
         let in_largest_network = candidates.filter(|usage| Some(counts[&usage.network]) == max_count);
         if let Some(victim) = in_largest_network.min_by_key(|usage| *usage.requests.lock()) {
             victim.evicted.notify_one();
-            open.retain(|connection| !std::ptr::eq(connection.as_ptr(), Arc::as_ptr(victim)));
+            open_connections.retain(|connection| !std::ptr::eq(connection.as_ptr(), Arc::as_ptr(victim)));
         }
     }
 }

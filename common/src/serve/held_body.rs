@@ -1,4 +1,4 @@
-//! A response body that holds a guard until it is sent.
+//! A response body that keeps a guard, such as a semaphore permit, alive until the body has been sent.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -16,7 +16,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Keeps `guard` until the response was sent or dropped. A response without a body counts as sent at once.
 pub fn hold_until_sent<G: Send + Unpin + 'static>(response: Response<Body>, guard: G) -> Response<Body> {
     response.map(|inner| {
-        Body::new(HeldBody {
+        Body::new(GuardedBody {
             inner,
             remaining: Bytes::new(),
             _guard: guard,
@@ -24,14 +24,14 @@ pub fn hold_until_sent<G: Send + Unpin + 'static>(response: Response<Body>, guar
     })
 }
 
-struct HeldBody<G> {
+struct GuardedBody<G> {
     inner: Body,
     /// The part of the current frame that has not been handed to the transport yet.
     remaining: Bytes,
     _guard: G,
 }
 
-impl<G: Unpin> http_body::Body for HeldBody<G> {
+impl<G: Unpin> http_body::Body for GuardedBody<G> {
     type Data = Bytes;
     type Error = Status;
 

@@ -22,6 +22,7 @@ pub struct ConnectionLimits {
 
 impl ConnectionLimits {
     /// Returns the age at which a connection stops accepting new requests.
+    // RENAME: max_age
     pub fn age(&self) -> Duration {
         Duration::from_secs(self.max_connection_age_seconds)
     }

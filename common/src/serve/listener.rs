@@ -38,10 +38,13 @@ pub enum Security {
     /// Plain TCP.
     Plain,
     /// TLS. Any client may connect.
+    // RENAME: Tls
     Public(Reloadable<ServerConfig>),
     /// TLS for HTTP/1.1 only. Browsers would choose HTTP/2 if the handshake offered it.
+    // RENAME: Http1Tls
     Web(Reloadable<ServerConfig>),
     /// Mutual TLS. Clients need a certificate from a cluster CA that states their role.
+    // RENAME: MutualTls
     Peers(Reloadable<PeerConfigs>),
 }
 
@@ -102,7 +105,7 @@ async fn accept(
         let (tcp, address) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "cannot take a connection");
+                tracing::warn!(%error, "cannot accept a connection");
                 let is_out_of_descriptors = [Errno::MFILE, Errno::NFILE]
                     .iter()
                     .any(|errno| error.raw_os_error() == Some(errno.raw_os_error()));
@@ -126,10 +129,10 @@ async fn accept(
                 established = establish(tcp, address, config, handshake_timeout) => established,
                 () = usage.evicted.notified() => None,
             };
-            if let Some((stream, kind)) = established {
+            if let Some((stream, peer_role)) = established {
                 // Fails only if the server has stopped.
                 let _ = ready
-                    .send(Ok(Connection::new(stream, address, kind, usage, &limits)))
+                    .send(Ok(Connection::new(stream, address, peer_role, usage, &limits)))
                     .await;
             }
         });
@@ -166,8 +169,8 @@ async fn establish(
     };
 
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let kind = certificate.and_then(PeerKind::from_certificate);
-    Some((Box::new(stream), kind))
+    let peer_role = certificate.and_then(PeerKind::from_certificate);
+    Some((Box::new(stream), peer_role))
 }
 
 /// If the client sends plain HTTP instead of a handshake, responds with an HTTP error and fails. A browser could not
@@ -178,6 +181,7 @@ async fn reject_plain_http(tcp: &mut TcpStream) -> std::io::Result<()> {
 
     let mut first_byte = [0];
     tcp.peek(&mut first_byte).await?;
+    // An HTTP request begins with an uppercase method name, and a TLS handshake with the byte 0x16.
     if !first_byte[0].is_ascii_uppercase() {
         return Ok(());
     }

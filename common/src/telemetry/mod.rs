@@ -1,19 +1,19 @@
 //! Logs and traces: `tracing` writes to standard error, and via OTLP to a collector if one is configured.
 //!
-//! Trace context is propagated in the W3C `traceparent` header.
-//! [`inject`] writes it into an outgoing request, [`follow`] makes a span a
-//! child of an incoming one. [`TracePoint`] adds intervals that other threads have measured to a request's span.
+//! Trace context is propagated in the W3C `traceparent` header. [`inject`] writes it into an outgoing request, and
+//! [`set_remote_parent`] reads it from an incoming request. [`ParentSpan`] lets other threads add child spans to a
+//! request's span.
 
 #[cfg(feature = "server")]
 mod args;
 #[cfg(feature = "server")]
 mod library_log_limit;
-mod point;
+mod parent_span;
 mod propagation;
 
 #[cfg(feature = "server")]
 pub use args::{DEFAULT_FILTER, Telemetry, TelemetryArgs, TelemetryError};
-pub use point::TracePoint;
+pub use parent_span::TracePoint;
 pub use propagation::{child, follow, inject, is_traced, link, trace_id};
 
 /// Name of the instrumentation library.

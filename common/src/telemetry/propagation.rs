@@ -39,6 +39,7 @@ pub fn inject(metadata: &mut MetadataMap) {
 }
 
 /// Makes `span` a child of the context in an incoming request, if there is one.
+// RENAME: set_remote_parent
 pub fn follow(span: &Span, headers: &HeaderMap) {
     if is_traced(headers) {
         let context = TraceContextPropagator::new().extract(&HeaderExtractor(headers));
@@ -58,8 +59,9 @@ pub fn trace_id() -> Option<String> {
     context.is_valid().then(|| context.trace_id().to_string())
 }
 
-/// Calls `create_span` only within an existing span, that is, on behalf of a request. Background work gets no span,
-/// because each one would start a new trace.
+/// Calls `create_span` if there is a current span, and otherwise returns a no-op span. This keeps background work, which
+/// belongs to no request, from starting a new trace for each operation.
+// RENAME: child_span_if_traced
 pub fn child(create_span: impl FnOnce() -> Span) -> Span {
     if Span::current().is_none() {
         Span::none()

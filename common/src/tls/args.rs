@@ -70,7 +70,7 @@ const PUBLIC_FLAGS: &str = "--tls-cert and --tls-key";
 const PEER_FLAGS: &str = "--peer-tls-cert, --peer-tls-key and --peer-tls-ca";
 
 /// Checks that a port at `address` may run without TLS. The error suggests `flags` to enable TLS.
-fn plain_port(plaintext: Plaintext, address: SocketAddr, flags: &str) -> Result<Security, SecurityError> {
+fn plaintext_port_security(plaintext: Plaintext, address: SocketAddr, flags: &str) -> Result<Security, SecurityError> {
     plaintext
         .check("the listening address", &address.to_string(), flags)
         .map(|()| Security::Plain)
@@ -80,6 +80,7 @@ fn plain_port(plaintext: Plaintext, address: SocketAddr, flags: &str) -> Result<
 ///
 /// # Errors
 /// Fails if the files are invalid, or if plaintext would be open to other machines without `--insecure-plaintext`.
+// RENAME: public_port_security
 pub fn public_port(
     files: Option<&PublicTls>,
     plaintext: Plaintext,
@@ -87,7 +88,7 @@ pub fn public_port(
 ) -> Result<Security, SecurityError> {
     match files {
         Some(files) => files.watch().map(Security::Public),
-        None => plain_port(plaintext, address, PUBLIC_FLAGS),
+        None => plaintext_port_security(plaintext, address, PUBLIC_FLAGS),
     }
 }
 
@@ -95,10 +96,11 @@ pub fn public_port(
 ///
 /// # Errors
 /// Fails if plaintext would be open to other machines without `--insecure-plaintext`.
+// RENAME: http_port_security
 pub fn http_port(public: &Security, plaintext: Plaintext, address: SocketAddr) -> Result<Security, SecurityError> {
     match public {
         Security::Public(config) => Ok(Security::Web(config.clone())),
-        _ => plain_port(plaintext, address, PUBLIC_FLAGS),
+        _ => plaintext_port_security(plaintext, address, PUBLIC_FLAGS),
     }
 }
 
@@ -106,6 +108,7 @@ pub fn http_port(public: &Security, plaintext: Plaintext, address: SocketAddr) -
 ///
 /// # Errors
 /// Fails if the files are invalid, or if plaintext would be open to other machines without `--insecure-plaintext`.
+// RENAME: peer_port_security
 pub fn peer_port(
     files: Option<&PeerTls>,
     plaintext: Plaintext,
@@ -113,7 +116,7 @@ pub fn peer_port(
 ) -> Result<Security, SecurityError> {
     match files {
         Some(files) => files.watch().map(Security::Peers),
-        None => plain_port(plaintext, address, PEER_FLAGS),
+        None => plaintext_port_security(plaintext, address, PEER_FLAGS),
     }
 }
 

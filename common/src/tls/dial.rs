@@ -40,7 +40,7 @@ pub enum DialError {
         source: std::io::Error,
     },
     /// TCP connected, but the TLS handshake failed.
-    #[error("no TLS with the server: {source}")]
+    #[error("the TLS handshake with the server failed: {source}")]
     Tls {
         /// The error of the handshake.
         source: std::io::Error,

@@ -10,9 +10,9 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore, ServerConfig, version};
 
-use super::kind::PeerKind;
 use super::reload_failure::ReloadedFiles;
 use super::reloadable::Reloadable;
+use super::role::PeerKind;
 use super::verify::{PeerClientVerifier, ShardServerVerifier};
 use super::{SecurityError, alpn, provider};
 
@@ -92,8 +92,8 @@ impl PeerTls {
         let (certificates, key) = load_certificate_and_key(&self.cert, &self.key)?;
         if certificates.first().and_then(PeerKind::from_certificate).is_none() {
             return Err(SecurityError(format!(
-                "the certificate in {} does not say what its holder is: give it the URI omma://shard, \
-                 omma://coordinator or omma://encoder as a subject alternative name, one of the three",
+                "the certificate in {} has no peer role: add exactly one of these URIs as a subject alternative name: \
+                 omma://shard, omma://coordinator or omma://encoder",
                 self.cert.display()
             )));
         }
@@ -217,7 +217,7 @@ pub(super) fn load_authorities(path: &Path) -> Result<RootCertStore, SecurityErr
 fn system_roots() -> Result<RootCertStore, SecurityError> {
     let native = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();
-    // Most systems have a few authorities that are too old to parse.
+    // Most systems have a few root certificates that are too old to parse.
     roots.add_parsable_certificates(native.certs);
 
     if roots.is_empty() {

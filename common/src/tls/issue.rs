@@ -7,7 +7,7 @@ use rcgen::{
     SanType,
 };
 
-use super::kind::PeerKind;
+use super::role::PeerKind;
 
 /// How far certificates are backdated, to tolerate clock skew.
 const CLOCK_SKEW_MARGIN: Duration = Duration::from_secs(3600);
@@ -19,6 +19,7 @@ pub struct IssueError(#[from] rcgen::Error);
 
 /// A certificate and its private key, as PEM.
 #[derive(Debug, Clone)]
+// RENAME: IssuedCertificate
 pub struct Issued {
     /// The certificate.
     pub cert: String,
@@ -28,6 +29,7 @@ pub struct Issued {
 
 /// A certificate authority.
 #[derive(Debug)]
+// RENAME: CertificateAuthority
 pub struct Authority {
     cert: String,
     issuer: Issuer<'static, KeyPair>,
@@ -48,10 +50,11 @@ impl Authority {
         })
     }
 
-    /// Opens an authority that [`Authority::new`] created, from its PEM files.
+    /// Opens an authority that [`CertificateAuthority::new`] created, from its PEM files.
     ///
     /// # Errors
     /// Fails if `key` is not a private key.
+    // RENAME: from_pem
     pub fn open(cert: String, key: &str) -> Result<Self, IssueError> {
         Ok(Self {
             cert,
@@ -70,14 +73,14 @@ impl Authority {
     }
 
     /// Issues a certificate for `hosts` (DNS names or IP addresses) that expires `lifetime` after `valid_from`. For a
-    /// peer certificate, `kind` is the role to state.
+    /// peer certificate, `role` is added as a subject alternative name.
     ///
     /// # Errors
     /// Fails if a host is neither a DNS name nor an IP address.
     pub fn issue(
         &self,
         name: &str,
-        kind: Option<PeerKind>,
+        role: Option<PeerKind>,
         hosts: &[String],
         valid_from: SystemTime,
         lifetime: Duration,
@@ -85,8 +88,8 @@ impl Authority {
         let mut params = with_validity(CertificateParams::new(hosts.to_vec())?, valid_from, lifetime);
         params.distinguished_name = Default::default();
         params.distinguished_name.push(DnType::CommonName, name);
-        if let Some(kind) = kind {
-            params.subject_alt_names.push(SanType::URI(kind.uri().try_into()?));
+        if let Some(role) = role {
+            params.subject_alt_names.push(SanType::URI(role.uri().try_into()?));
         }
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

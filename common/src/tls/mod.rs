@@ -10,10 +10,10 @@ mod dial;
 mod files;
 #[cfg(feature = "certs")]
 pub mod issue;
-mod kind;
 mod plaintext;
 mod reload_failure;
 mod reloadable;
+mod role;
 mod verify;
 
 use std::sync::Arc;
@@ -22,12 +22,12 @@ use rustls::crypto::CryptoProvider;
 
 pub use dial::{DialError, Dialer, InvalidAddress, Io, MaybeTlsStream};
 pub use files::{PeerConfigs, PeerTls, PublicTls, ServerTrust, config_without_authorities};
-pub use kind::PeerKind;
 pub use plaintext::Plaintext;
 pub use reload_failure::ReloadedFiles;
 #[cfg(feature = "server")]
 pub(crate) use reload_failure::init as register_reload_metrics;
 pub use reloadable::Reloadable;
+pub use role::PeerKind;
 
 /// Why a port or a connection cannot be secured, and what to do about it.
 #[derive(Debug, thiserror::Error)]

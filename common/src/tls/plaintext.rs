@@ -6,6 +6,7 @@ use super::SecurityError;
 
 /// The policy for connections without TLS.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+// RENAME: PlaintextPolicy
 pub enum Plaintext {
     /// Plaintext is allowed only on loopback.
     #[default]
@@ -29,9 +30,8 @@ impl Plaintext {
     /// literal IP addresses count as loopback.
     ///
     /// # Errors
-    /// Fails if the policy requires TLS. The message describes the address as `what`, and suggests `flags` to enable
-    /// TLS.
-    pub fn check(self, what: &str, address: &str, flags: &str) -> Result<(), SecurityError> {
+    /// Fails if the policy requires TLS. The message begins with `description`, and suggests `flags` to enable TLS.
+    pub fn check(self, description: &str, address: &str, flags: &str) -> Result<(), SecurityError> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
         let is_local = host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| self.allows(ip));
@@ -40,7 +40,7 @@ impl Plaintext {
         }
 
         Err(SecurityError(format!(
-            "{what} {address} is not on loopback and has no TLS: set {flags} (`omma certs` makes certificates), or use \
+            "{description} {address} is not on loopback and has no TLS: set {flags} (`omma certs` makes certificates), or use \
              --insecure-plaintext, which lets everybody on the network read and change all data"
         )))
     }

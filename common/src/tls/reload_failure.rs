@@ -9,12 +9,14 @@ pub enum ReloadedFiles {
     /// API keys of clients.
     ApiKeys,
     /// Public keys that verify clients' JSON Web Tokens.
+    // RENAME: JwtKeySet
     KeySet,
     /// Certificate of the public port.
     PublicCertificate,
     /// Certificate and authorities for connections between peers.
     PeerCertificate,
     /// Certificate authorities that a client trusts.
+    // RENAME: CaCertificates
     Authorities,
 }
 
@@ -41,7 +43,7 @@ impl ReloadedFiles {
         }
     }
 
-    /// Records since when reloading has been failing. `None` clears the failure.
+    /// Records the time at which reloading began to fail. `None` clears the failure.
     #[cfg_attr(not(feature = "server"), allow(unused_variables))]
     pub(super) fn set_failed_since(self, since: Option<SystemTime>) {
         #[cfg(feature = "server")]
@@ -55,11 +57,10 @@ impl ReloadedFiles {
 
 #[cfg(feature = "server")]
 crate::metrics! {
-    /// Labeled by kind of file. There is no label for authorities, because only clients reload them and clients export
-    /// no metrics.
+    /// Labeled by kind of file. A client's CA certificates have no series, because clients export no metrics.
     RELOAD_FAILED_SINCE: Gauges = Gauges::with_label(
         "omma_config_reload_failed_since_seconds",
-        "Time since which changed files cannot be used, so that their old content stays in use; 0 if all can be used.",
+        "Unix time at which reloading the files began to fail, or 0 if the last reload succeeded.",
         "files",
         &["api_keys", "key_set", "public_certificate", "peer_certificate"],
     );

@@ -61,7 +61,7 @@ impl<T: Send + Sync + 'static> Reloadable<T> {
                         failed_since = None;
                     }
                     Err(error) => {
-                        tracing::error!(?files, %error, "{name} changed and cannot be used: the old one stays");
+                        tracing::error!(?files, %error, "{name} changed and cannot be used: keeping the previous version");
                         failed_since.get_or_insert_with(SystemTime::now);
                     }
                 }

@@ -9,8 +9,8 @@ use rustls::server::VerifierBuilderError;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 
-use super::kind::PeerKind;
 use super::provider;
+use super::role::PeerKind;
 
 /// Returns the error for a certificate that is valid but lacks the required role.
 fn wrong_role_error() -> Error {

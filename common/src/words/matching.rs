@@ -41,6 +41,7 @@ pub fn add_compounds(words: &mut [Word]) {
 }
 
 /// Whether the query word also matches words that begin with it.
+// RENAME: allows_prefix_match
 pub fn is_prefix(query: &Word) -> bool {
     !query.is_quoted && query.text.chars().count() >= MIN_PREFIX_CHARS
 }
@@ -55,6 +56,7 @@ pub fn singular(query: &Word) -> Option<&str> {
 
 /// Whether the query word tolerates one typo. Common words and numbers do not: "horse" must not match "house", nor 0417
 /// match 0471.
+// RENAME: allows_typo
 pub fn may_be_mistyped(query: &Word) -> bool {
     !query.is_quoted && !query.is_common && query.text.chars().count() >= MIN_TYPO_CHARS && is_alphabetic(&query.text)
 }
@@ -67,6 +69,7 @@ fn is_alphabetic(word: &str) -> bool {
 pub fn is_one_edit_apart(query: &str, indexed: &str) -> bool {
     let mut a = query.chars();
     let mut b = indexed.chars();
+    // Skip the common prefix.
     while a.clone().next().is_some_and(|next| b.clone().next() == Some(next)) {
         a.next();
         b.next();
@@ -77,8 +80,11 @@ pub fn is_one_edit_apart(query: &str, indexed: &str) -> bool {
     let first_chars = (a.next(), b.next());
     let rest_a = a.as_str();
     let rest_b = b.as_str();
-    let is_swap = (b.next(), a.next()) == first_chars && a.as_str() == b.as_str();
-    rest_a == rest_b || rest_a == suffix_b || suffix_a == rest_b || is_swap
+    let is_transposition = (b.next(), a.next()) == first_chars && a.as_str() == b.as_str();
+    let is_substitution = rest_a == rest_b;
+    let is_deletion = rest_a == suffix_b;
+    let is_insertion = suffix_a == rest_b;
+    is_substitution || is_deletion || is_insertion || is_transposition
 }
 
 #[cfg(test)]

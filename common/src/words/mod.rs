@@ -14,6 +14,7 @@ pub use self::matching::{add_compounds, is_one_edit_apart, is_prefix, match_word
 pub use self::split::{MAX_WORD_BYTES, is_unspaced, tokenize_document, tokenize_query};
 
 /// The pseudo attribute name that refers to the image ID.
+// RENAME: ID_ATTRIBUTE
 pub const ID: &str = "";
 /// The attribute with the folder of an image's file.
 const FOLDER: &str = "folder";
@@ -21,6 +22,7 @@ const FOLDER: &str = "folder";
 pub const DEFAULT_ATTRIBUTES: [&str; 6] = [ID, FOLDER, "title", "caption", "keywords", crate::file_attributes::TEXT];
 
 /// Returns the strings of a string or list value, and none for other types.
+// RENAME: string_values
 pub fn strings(value: &AttributeValue) -> &[String] {
     match &value.kind {
         Some(Kind::StringValue(text)) => std::slice::from_ref(text),
@@ -29,12 +31,14 @@ pub fn strings(value: &AttributeValue) -> &[String] {
     }
 }
 
-/// Returns the integer that a query word matches. Product numbers are often stored as integers.
+/// Parses a query word as an integer, so that it can match integer attributes such as product numbers.
+// RENAME: parse_integer
 pub fn integer(word: &str) -> Option<i64> {
     word.parse().ok()
 }
 
 /// Whether `texts` together contain all words of `query`. Returns `false` if `query` has no words.
+// RENAME: contains_all_words
 pub fn has_all<'a>(texts: impl Iterator<Item = &'a str>, query: &str) -> bool {
     let mut missing_words = tokenize_query(query);
     let has_words = !missing_words.is_empty();

@@ -24,11 +24,13 @@ const LONG_BYTES: usize = 256;
 const MOST_SHOWN: (usize, usize) = (8, 128);
 
 /// Whether all values of an attribute have everyday words by chance.
+// RENAME: is_path_attribute
 pub fn is_path(attribute: &str) -> bool {
     [ID, FOLDER].contains(&attribute)
 }
 
 /// Whether this value has.
+// RENAME: has_long_text
 pub fn is_long(value: &AttributeValue) -> bool {
     strings(value).iter().any(|text| text.len() > LONG_BYTES)
 }
@@ -47,6 +49,7 @@ fn weight(word: &Word) -> u32 {
 }
 
 /// What a match of one word brings. `is_casual`: it is in a path, or in a long text.
+// RENAME: match_points
 pub fn points(word: &Word, fit: TextMatchKind, is_casual: bool) -> u32 {
     let share = match (fit, word.is_common, is_casual) {
         (TextMatchKind::Exact, _, false) => FULL,
@@ -62,11 +65,13 @@ pub fn points(word: &Word, fit: TextMatchKind, is_casual: bool) -> u32 {
 }
 
 /// The points of an image that has all `words` perfectly.
+// RENAME: max_points
 pub fn most_points(words: &[Word]) -> u32 {
     FULL * words.iter().map(weight).sum::<u32>()
 }
 
 /// The score of an image with so many of the `most` points: more than 0, up to 1. `None` if they are too few.
+// RENAME: points_to_score
 pub fn of_points(points: u32, most: u32) -> Option<f32> {
     let steps = (u64::from(STEPS) * u64::from(points).pow(2)).checked_div(u64::from(most).pow(2))?;
     (steps >= u64::from(LEAST_STEPS)).then_some(steps as f32 / STEPS as f32)
@@ -107,6 +112,7 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
 }
 
 /// The score of an image, and where it matches. This defines what the index must find.
+// RENAME: score_image
 pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32, Vec<TextMatch>)> {
     let id = omma_proto::attributes::string(id);
     let mut best = vec![0; query.words.len()];

@@ -7,6 +7,13 @@ use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed}
 /// Longer words are truncated to this length.
 pub const MAX_WORD_BYTES: usize = 48;
 
+/// Whether a text is being indexed or searched for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TextKind {
+    Document,
+    Query,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Class {
     Letter,
@@ -19,6 +26,7 @@ enum Class {
 /// is included because it attaches suffixes to words. These scripts are tokenized into bigrams, which needs no
 /// dictionary.
 #[inline]
+// RENAME: is_unspaced_script
 pub fn is_unspaced(c: char) -> bool {
     matches!(u32::from(c), 0xE00..=0xEFF | 0x1000..=0x109F | 0x1780..=0x17FF | 0x2E80..=0x9FFF | 0xAC00..=0xD7AF | 0x20000..=0x3FFFF)
 }
@@ -35,14 +43,14 @@ fn class(c: char) -> Class {
 
 /// Calls `on_word` for each word under which `text` is indexed. Words may repeat.
 pub fn tokenize_document(text: &str, on_word: impl FnMut(&str)) {
-    split(text, true, on_word);
+    split(text, TextKind::Document, on_word);
 }
 
 /// Returns the distinct words of a query, in order.
 pub fn tokenize_query(text: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut seen = std::collections::HashSet::new();
-    split(text, false, |word| {
+    split(text, TextKind::Query, |word| {
         if seen.insert(word.to_owned()) {
             words.push(word.to_owned());
         }
@@ -50,15 +58,16 @@ pub fn tokenize_query(text: &str) -> Vec<String> {
     words
 }
 
-/// With `is_document`, also emits joined forms of hyphenated words, and single characters of unspaced scripts, so that
-/// a one-character query can match.
-fn split(text: &str, is_document: bool, mut on_word: impl FnMut(&str)) {
+/// Calls `on_word` for each word of `text`. A document also yields the joined forms of hyphenated words. In scripts
+/// without spaces, it yields each single character as well, so that a one-character query can match.
+fn split(text: &str, kind: TextKind, mut on_word: impl FnMut(&str)) {
+    let is_document = kind == TextKind::Document;
     let text = fold(text);
     let mut emit = |word: &str| on_word(&word[..word.floor_char_boundary(MAX_WORD_BYTES)]);
     let mut start = 0;
     // The byte ranges of the most recent runs of digits and of letters.
-    let mut number = None;
-    let mut letters = None;
+    let mut previous_digits = None;
+    let mut previous_letters = None;
     while let Some(first) = text[start..].chars().next() {
         let run_class = class(first);
         let end = text[start..]
@@ -69,9 +78,9 @@ fn split(text: &str, is_document: bool, mut on_word: impl FnMut(&str)) {
             Class::Separator => {}
             Class::Letter => {
                 emit(run);
-                // Index "T-shirt" as "tshirt" as well. U+2010 marks a hyphen at the end of a line, which may or may not
-                // belong to the word.
-                if let Some((from, to)) = letters.replace((start, end))
+                // Join a prefix of up to two bytes across a hyphen, so that "T-shirt" is also indexed as "tshirt". Always
+                // join across U+2010, which marks a word that was hyphenated at the end of a line.
+                if let Some((from, to)) = previous_letters.replace((start, end))
                     && is_document
                     && matches!((&text[to..start], to - from), ("-", ..=2) | ("\u{2010}", _))
                 {
@@ -81,7 +90,7 @@ fn split(text: &str, is_document: bool, mut on_word: impl FnMut(&str)) {
             Class::Digit => {
                 emit(run);
                 // Also emit a price such as 23.45 as a single word.
-                if let Some((from, to)) = number.replace((start, end))
+                if let Some((from, to)) = previous_digits.replace((start, end))
                     && run.len() == 2
                     && matches!(&text[to..start], "." | ",")
                 {
@@ -105,6 +114,7 @@ fn split(text: &str, is_document: bool, mut on_word: impl FnMut(&str)) {
     }
 }
 
+/// Lowercases `text`, and removes its accents.
 #[inline]
 fn fold(text: &str) -> Cow<'_, str> {
     if !text.is_ascii() {

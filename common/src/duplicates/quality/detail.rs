@@ -5,11 +5,11 @@ use super::File;
 /// The smallest ratio of the widths at which a copy can count as downscaled. Below it, the spectra of downscaled and upscaled
 /// copies overlap.
 const MIN_SCALE: f32 = 1.2;
-/// From this score on, in decibels, the larger image counts as the source of the smaller one.
+/// The larger image counts as the source of the smaller one if [`Detail::score`] is at least this many decibels.
 const MIN_SOURCE_SCORE: f32 = 0.0;
-/// Up to this score, in decibels, the larger image counts as upscaled.
+/// The larger image counts as upscaled if [`Detail::score`] is at most this many decibels.
 const MAX_UPSCALED_SCORE: f32 = -1.6;
-/// The weight in the score of the frequencies that only the larger image can show.
+/// The weight of the extra band in the score. That band has the frequencies that only the larger image can represent.
 const EXTRA_BAND_WEIGHT: f32 = 0.25;
 
 /// The power at 1 to 16 cycles per 32 pixels, in units of 0.5 dB. See `omma_forensics::spectrum`.
@@ -61,14 +61,17 @@ impl Detail {
         let large = self.spectrum?;
         let small = smaller.spectrum?;
         // The same detail has `scale` times fewer cycles per pixel in the larger image.
-        let in_large = |cycles: [f32; 3]| mean_power(&large, cycles.map(|cycles| cycles / scale));
+        let power_in_large = |cycles: [f32; 3]| mean_power(&large, cycles.map(|cycles| cycles / scale));
 
         // Resampling weakens the finest detail that both sizes can show, so the derived image has less of it.
         let finest_shared = [12.0, 14.0, 16.0];
-        let shared_band = in_large(finest_shared) + 10.0 * scale.log10() - mean_power(&small, finest_shared);
+        let shared_band = power_in_large(finest_shared) + 10.0 * scale.log10() - mean_power(&small, finest_shared);
 
-        // Just above those frequencies, an upscaled image has no more than the compression noise in its own finest band.
-        let extra_band = in_large([17.6, 19.2, 20.8]) - mean_power(&large, [13.0, 14.5, 16.0]);
+        // An upscaled image has only compression noise above the smaller image's Nyquist frequency (16 cycles). Compare
+        // that band with the larger image's own highest frequencies, which serve as an estimate of the noise floor.
+        let above_nyquist = [17.6, 19.2, 20.8];
+        let noise_frequencies = [13.0, 14.5, 16.0];
+        let extra_band = power_in_large(above_nyquist) - mean_power(&large, noise_frequencies);
 
         Some(shared_band + EXTRA_BAND_WEIGHT * extra_band)
     }

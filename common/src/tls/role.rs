@@ -2,7 +2,7 @@
 
 use rustls::pki_types::CertificateDer;
 
-/// The role of a process that may use the peer port.
+/// The role of a process in the cluster. It determines which internal RPCs the process may call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum PeerKind {
     /// A shard node. It may use all internal RPCs, including Raft's.
@@ -27,12 +27,12 @@ impl PeerKind {
     /// one role.
     pub fn from_certificate(certificate: &CertificateDer<'_>) -> Option<Self> {
         let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
-        let has_uri = |kind: &Self| parsed.valid_uri_names().any(|uri| uri == kind.uri());
-        let mut kinds = [Self::Shard, Self::Coordinator, Self::Encoder]
+        let has_uri = |role: &Self| parsed.valid_uri_names().any(|uri| uri == role.uri());
+        let mut roles = [Self::Shard, Self::Coordinator, Self::Encoder]
             .into_iter()
             .filter(has_uri);
 
-        let first = kinds.next()?;
-        kinds.next().is_none().then_some(first)
+        let first = roles.next()?;
+        roles.next().is_none().then_some(first)
     }
 }

@@ -1,7 +1,8 @@
 //! Decides which field values an image keeps when it is overwritten or renamed.
 //!
-//! The state machine, subscription matching and rename tokens all follow [`is_inherited`]. File attributes are partly
-//! extracted and partly supplied, and have their own rules in [`super::file_value`].
+//! The rule, [`is_inherited`], depends on the kind of write ([`Transition`]) and on where a field's values come from
+//! ([`Origin`]). File attributes come partly from the file and partly from the client, so they have their own rules in
+//! [`super::file_value`].
 
 use omma_proto::internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, UpsertRecord};
 use omma_proto::v1::WriteEffect;
@@ -14,7 +15,7 @@ use crate::ids::FieldId;
 /// How a write changes an existing image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transition {
-    /// The image is updated, or upserted with the same file. If it has no file, its embeddings are unchanged.
+    /// The image's file stays the same. For an image without a file, its embeddings stay the same.
     SameContent,
     /// The same file is embedded again, with a different result.
     Reencoded,
@@ -28,8 +29,8 @@ pub enum Transition {
     Replaced,
 }
 
-/// Whether an image keeps its value of a field with this `origin`, if the write does not set one. A value that is
-/// derived from another field is kept if its input is.
+/// Whether an image keeps its old value in a field with this `origin`, if the write has no value for that field.
+/// Derived fields follow a separate rule: their values are kept as long as the input field's value is unchanged.
 pub fn is_inherited(origin: Origin, transition: Transition) -> bool {
     match transition {
         Transition::SameContent => true,
@@ -40,8 +41,9 @@ pub fn is_inherited(origin: Origin, transition: Transition) -> bool {
     }
 }
 
-/// A stored image that has not expired.
+/// The stored image that a write applies to. An expired image counts as absent.
 #[derive(Debug, Clone, Copy)]
+// RENAME: ImageBeforeWrite
 pub struct Predecessor<'a> {
     /// The image's ID, digest and creation time.
     pub record: &'a StoredRecord,
@@ -51,8 +53,9 @@ pub struct Predecessor<'a> {
 
 /// The image after a write.
 #[derive(Debug, Clone, PartialEq)]
+// RENAME: ImageAfterWrite
 pub struct Successor {
-    /// The values of all its fields. None is empty.
+    /// The values of all its fields. Fields without a value have no entry.
     pub values: Values,
     /// Whether the image keeps its document ID.
     pub is_same_document: bool,
@@ -61,6 +64,7 @@ pub struct Successor {
 }
 
 /// Returns the image that results from applying `write` to `old`, or `None` for an update of a missing image.
+// RENAME: image_after_write
 pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &UpsertRecord) -> Option<Successor> {
     let written_value = |id: &FieldId| write.values.get(id).filter(|value| !value.is_empty());
     let written_values = || {
@@ -82,7 +86,7 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
 
     if write.mode() == UpsertMode::Restore {
         let values = written_values();
-        let has_same_time = [0, old.record.create_micros].contains(&write.create_micros);
+        let has_same_time = write.create_micros == 0 || write.create_micros == old.record.create_micros;
         let is_same = has_same_time && write.content_digest == old.record.content_digest && values == *old.values;
         return Some(Successor {
             values,
@@ -97,6 +101,7 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
     for (id, field) in &schema.fields {
         let stored = old.values.get(id);
         let value = match (field.origin(), values.get(&field.input_id)) {
+            // A derived value needs an input, and is only kept if that input is unchanged.
             (Origin::Input, None) => None,
             (Origin::Input, input) => stored
                 .filter(|_| input == old.values.get(&field.input_id))
@@ -116,7 +121,8 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
     })
 }
 
-/// Returns the fields that a write removes implicitly, and that no job can recompute from the `new` values.
+/// Returns the fields whose values are lost as a side effect of `write`: the write does not mention them, and no job
+/// can recompute them from the `new` values.
 pub fn dropped_fields(schema: &StoredSchema, old: &Values, write: &UpsertRecord, new: &Values) -> Vec<FieldId> {
     let is_lost = |origin| origin == Origin::Caller || (origin == Origin::Content && !new.contains_key(&THUMBNAIL));
     let removed = old
@@ -140,17 +146,18 @@ fn classify_write(schema: &StoredSchema, old: Predecessor, write: &UpsertRecord)
     let had_content = !old.record.content_digest.is_empty();
     let has_content = !write.content_digest.is_empty();
     let is_update = write.mode() == UpsertMode::Update;
-    let changes = |id: &FieldId| {
+    let changes_field = |id: &FieldId| {
         old.values
             .get(id)
             .is_some_and(|stored| write.values.get(id).is_some_and(|new| new != stored))
     };
-    let drops = |id: &FieldId| !is_update && old.values.contains_key(id) && !write.values.contains_key(id);
+    let drops_field = |id: &FieldId| !is_update && old.values.contains_key(id) && !write.values.contains_key(id);
     let fields = || schema.fields.iter();
 
     if !had_content && !has_content {
-        let mut supplied = fields().filter(|(_, field)| has_embeddings(field) && is_client_supplied(field, &[]));
-        let embeddings_change = supplied.any(|(id, _)| changes(id) || drops(id));
+        let mut client_supplied_fields =
+            fields().filter(|(_, field)| has_embeddings(field) && is_client_supplied(field, &write.content_digest));
+        let embeddings_change = client_supplied_fields.any(|(id, _)| changes_field(id) || drops_field(id));
         return if !embeddings_change {
             Transition::SameContent
         } else if is_update {
@@ -160,12 +167,12 @@ fn classify_write(schema: &StoredSchema, old: Predecessor, write: &UpsertRecord)
         };
     }
 
-    let mut computed = fields().filter(|(_, field)| field.origin() == Origin::Content);
+    let mut computed_fields = fields().filter(|(_, field)| field.origin() == Origin::Content);
     match write.mode() {
         UpsertMode::Update => Transition::SameContent,
         _ if !had_content => Transition::ContentAdded,
         _ if write.content_digest != old.record.content_digest => Transition::Replaced,
-        UpsertMode::Reencode if computed.any(|(id, _)| changes(id)) => Transition::Reencoded,
+        UpsertMode::Reencode if computed_fields.any(|(id, _)| changes_field(id)) => Transition::Reencoded,
         _ => Transition::SameContent,
     }
 }

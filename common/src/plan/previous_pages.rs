@@ -14,6 +14,7 @@ pub fn fingerprint(bytes: impl AsRef<[u8]>) -> Fingerprint {
 }
 
 /// Splits concatenated fingerprints.
+// RENAME: split_fingerprints
 pub fn unpack(packed: &[u8]) -> &[Fingerprint] {
     packed.as_chunks().0
 }
@@ -23,9 +24,10 @@ pub fn unpack(packed: &[u8]) -> &[Fingerprint] {
 pub struct ShownIds(HashSet<Fingerprint>);
 
 impl ShownIds {
-    /// Creates the set. `shown` is `None` for the first page.
-    pub fn new(shown: Option<&PreviousPages>) -> Self {
-        Self(shown.iter().flat_map(|shown| unpack(&shown.ids)).copied().collect())
+    /// Creates the set. `previous_pages` is `None` for the first page.
+    pub fn new(previous_pages: Option<&PreviousPages>) -> Self {
+        let fingerprints = previous_pages.iter().flat_map(|pages| unpack(&pages.ids));
+        Self(fingerprints.copied().collect())
     }
 
     /// Returns the number of images in the set.

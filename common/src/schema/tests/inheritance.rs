@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::collection;
 use crate::ids::FieldId;
 use crate::schema::built_in::LAST_RESERVED;
-use crate::schema::succession::{Predecessor, Successor, Transition, is_inherited, successor};
+use crate::schema::inheritance::{Predecessor, Successor, Transition, is_inherited, successor};
 use crate::schema::values::Values;
 use crate::schema::{header, stored};
 

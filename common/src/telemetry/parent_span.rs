@@ -16,6 +16,7 @@ pub struct TracePoint(Option<Context>);
 
 impl TracePoint {
     /// Captures the current span.
+    // RENAME: current
     pub fn here() -> Self {
         let context = Span::current().context();
         let sampled = context.span().span_context().is_sampled();
@@ -23,11 +24,13 @@ impl TracePoint {
     }
 
     /// Returns whether the request is sampled.
+    // RENAME: is_sampled
     pub fn is_recorded(&self) -> bool {
         self.0.is_some()
     }
 
     /// Records the interval from `start` to `end` as a child span named `name`.
+    // RENAME: record_child
     pub fn interval(&self, name: &'static str, start: Instant, end: Instant, attributes: &[(&'static str, i64)]) {
         let Some(context) = &self.0 else { return };
 
