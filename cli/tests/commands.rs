@@ -339,7 +339,7 @@ async fn attributes_come_from_a_file_and_searches_filter_by_them() {
     let bad = run(&endpoint, &["search", "--id", "a.jpg", "--where", "color = red and"]).await;
     assert_eq!(bad.status.code(), Some(2));
     assert!(
-        text(&bad.stderr).contains("write a text in quotes: 'red'"),
+        text(&bad.stderr).contains("put strings in quotes: 'red'"),
         "{}",
         text(&bad.stderr)
     );

@@ -57,7 +57,7 @@ pub const RECOMMENDED: [RecommendedModel; 4] = [
     SIGLIP2,
     RecommendedModel {
         name: "siglip2-160",
-        purpose: "the same, twice as fast, less exact",
+        purpose: "like siglip2, twice as fast, less accurate",
         side: Some(160),
         ..SIGLIP2
     },
@@ -77,7 +77,7 @@ pub const RECOMMENDED: [RecommendedModel; 4] = [
         repository: "facebook/dinov2-small",
         commit: "ed25f3a31f01632728cabb09d1542f84ab7b0056",
         license: "Apache-2.0",
-        purpose: "images only, no words",
+        purpose: "search by image only",
         megabytes: 88,
         is_measured: true,
         side: None,

@@ -15,13 +15,13 @@ pub fn normalize(vector: &mut [f32], dimension: usize) -> Result<(), InvalidVect
     if vector.len() != dimension {
         let actual = vector.len();
         return Err(InvalidVector(format!(
-            "has {actual} numbers; the field's dimension is {dimension}"
+            "has {actual} components; the field's dimension is {dimension}"
         )));
     }
 
     if let Some(position) = vector.iter().position(|x| !x.is_finite()) {
         return Err(InvalidVector(format!(
-            "has {} at position {position}; every number must be finite",
+            "has {} at position {position}; every component must be finite",
             vector[position]
         )));
     }
@@ -89,7 +89,7 @@ mod tests {
             (&mut [0.0, 0.0][..], "has a norm of 0, and cannot be normalized"),
             (&mut [1.0, f32::NAN][..], "has NaN at position 1"),
             (&mut [f32::INFINITY, 0.0][..], "has inf at position 0"),
-            (&mut [1.0][..], "has 1 numbers; the field's dimension is 2"),
+            (&mut [1.0][..], "has 1 components; the field's dimension is 2"),
         ] {
             let error = normalize(vector, 2).unwrap_err().to_string();
             assert!(error.starts_with(problem), "{error}");

@@ -42,14 +42,15 @@ pub fn strings<S: Into<String>>(texts: impl IntoIterator<Item = S>) -> Attribute
 
 /// Parses an RFC 3339 timestamp with a UTC offset, or a plain date, which means midnight UTC.
 pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
-    let complete = if text.len() == 10 {
+    let date_time = if text.len() == "2024-05-01".len() {
         format!("{text}T00:00:00Z")
     } else {
         text.to_owned()
     };
-    let has_offset = complete.ends_with(['Z', 'z']) || complete.get(19..).is_some_and(|rest| rest.contains(['+', '-']));
+    let after_seconds = date_time.get("2024-05-01T12:00:00".len()..).unwrap_or_default();
+    let has_offset = date_time.ends_with(['Z', 'z']) || after_seconds.contains(['+', '-']);
     let has_date = matches!(
-        complete.as_bytes(),
+        date_time.as_bytes(),
         [
             b'0'..=b'9',
             b'0'..=b'9',
@@ -65,7 +66,7 @@ pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
             ..
         ]
     );
-    complete.parse().ok().filter(|_| has_offset && has_date)
+    date_time.parse().ok().filter(|_| has_offset && has_date)
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ where
     }
 }
 
-/// Decodes `U`.
+/// A decoder that checks the number of fields in a public request before decoding it.
 #[derive(Debug, Clone)]
 pub struct CheckedDecoder<U>(ProstDecoder<U>);
 
@@ -63,7 +63,7 @@ impl<U: Message + Name + Default> Decoder for CheckedDecoder<U> {
     type Error = Status;
 
     fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
-        // Other messages come from this cluster's own processes.
+        // Only public requests are untrusted. All other messages come from this cluster's own processes.
         if U::PACKAGE == "omma.v1" && U::NAME.ends_with("Request") {
             check(U::NAME, bytes::Buf::chunk(message))?;
         }
@@ -83,8 +83,8 @@ pub fn field_count(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
     Ok(measure(name, request)?.fields)
 }
 
-/// Estimates the cost of processing a request on the async workers, in units of fields. Its size adds to the cost,
-/// except for image files, which are only forwarded.
+/// Estimates the CPU cost of processing a request: one unit for each field, plus one unit for every 64 bytes. The bytes
+/// of image files are not counted, because the coordinator only forwards them.
 ///
 /// # Errors
 /// Fails if the request is not valid protobuf.
@@ -178,36 +178,43 @@ fn collect_messages<'a>(scope: &str, messages: &'a [DescriptorProto], into: &mut
 }
 
 impl Schema {
-    /// Adds the size of an encoded message to `sum`. Stops when there are too many fields.
-    fn count(&self, message: usize, mut bytes: &[u8], depth: usize, sum: &mut Size) -> Result<(), DecodeError> {
-        let before = sum.fields;
-        let size = bytes.len();
+    /// Adds the size of an encoded message to `total`. Stops when there are too many fields.
+    fn count(
+        &self,
+        message: usize,
+        mut bytes: &[u8],
+        remaining_depth: usize,
+        total: &mut Size,
+    ) -> Result<(), DecodeError> {
+        let fields_before = total.fields;
+        let message_bytes = bytes.len();
         let mut expression_fields = 0;
-        let mut copies = 1;
-        while !bytes.is_empty() && sum.fields <= MAX_FIELDS {
-            sum.fields += 1;
+        let mut parameter_uses = 1;
+        while !bytes.is_empty() && total.fields <= MAX_FIELDS {
+            total.fields += 1;
             let (number, wire_type) = decode_key(&mut bytes)?;
             let kind = self.messages[message]
                 .get(&number)
                 .filter(|_| wire_type == WireType::LengthDelimited);
-            let Some(kind) = kind.filter(|_| depth > 0) else {
+            let Some(kind) = kind.filter(|_| remaining_depth > 0) else {
                 skip_field(wire_type, number, &mut bytes, DecodeContext::default())?;
                 continue;
             };
             let length = usize::try_from(decode_varint(&mut bytes)?).unwrap_or(usize::MAX);
-            // Left to the decoder, which reports what is wrong.
+            // The message is truncated. The decoder will report that.
             let Some((inner, rest)) = bytes.split_at_checked(length) else {
                 return Ok(());
             };
             match kind {
-                FieldKind::Message(message) => self.count(*message, inner, depth - 1, sum)?,
-                FieldKind::Varints => sum.fields += inner.len(),
-                FieldKind::ImageFile => sum.image_bytes += inner.len(),
+                FieldKind::Message(message) => self.count(*message, inner, remaining_depth - 1, total)?,
+                FieldKind::Varints => total.fields += inner.len(),
+                FieldKind::ImageFile => total.image_bytes += inner.len(),
                 FieldKind::FilterText => {
-                    // Each value and each condition contains one of these characters, and becomes about two fields.
-                    expression_fields += 2 * inner.iter().filter(|byte| b",=<>($".contains(byte)).count()
-                        + inner.len() / BYTES_PER_FIELD;
-                    copies = if expression_fields > MAX_FIELDS {
+                    // Each value or condition comes with one of these characters, and is parsed into about two fields.
+                    let item_count = inner.iter().filter(|byte| b",=<>($".contains(byte)).count();
+                    expression_fields += 2 * item_count + inner.len() / BYTES_PER_FIELD;
+                    // Do not scan an expression that will be rejected anyway.
+                    parameter_uses = if expression_fields > MAX_FIELDS {
                         1
                     } else {
                         max_parameter_uses(inner)
@@ -217,8 +224,11 @@ impl Schema {
             bytes = rest;
         }
 
-        let copied_bytes = ((copies - 1) * size).min(MAX_COPIED_BYTES);
-        sum.fields = before + (sum.fields - before) * copies + expression_fields + copied_bytes / BYTES_PER_FIELD;
+        // The filter parser copies a parameter for each use. As an upper bound, count the whole message that often.
+        let copied_bytes = ((parameter_uses - 1) * message_bytes).min(MAX_COPIED_BYTES);
+        let message_fields = total.fields - fields_before;
+        total.fields =
+            fields_before + message_fields * parameter_uses + expression_fields + copied_bytes / BYTES_PER_FIELD;
         Ok(())
     }
 }

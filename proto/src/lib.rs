@@ -46,31 +46,31 @@ mod tests {
     use std::path::{Path, PathBuf};
 
     /// All .proto files below `folder`, sorted.
-    fn protos(folder: &Path) -> Vec<PathBuf> {
-        let mut found = Vec::new();
+    fn find_proto_files(folder: &Path) -> Vec<PathBuf> {
+        let mut files = Vec::new();
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
             match path.extension() {
-                _ if path.is_dir() => found.extend(protos(&path)),
-                Some(extension) if extension == "proto" => found.push(path),
+                _ if path.is_dir() => files.extend(find_proto_files(&path)),
+                Some(extension) if extension == "proto" => files.push(path),
                 _ => {}
             }
         }
-        found.sort();
-        found
+        files.sort();
+        files
     }
 
     #[test]
     fn the_code_was_generated_from_these_protos() {
         let mut digest = blake3::Hasher::new();
-        for file in protos(Path::new(env!("CARGO_MANIFEST_DIR"))) {
+        for file in find_proto_files(Path::new(env!("CARGO_MANIFEST_DIR"))) {
             digest.update(&std::fs::read(file).unwrap());
         }
-        let stale = "the protocol has changed: run scripts/generate-protos";
+        let hint = "the protocol has changed: run scripts/generate-protos";
         assert_eq!(
             digest.finalize().to_hex().as_str(),
             include_str!("generated/digest"),
-            "{stale}"
+            "{hint}"
         );
     }
 }

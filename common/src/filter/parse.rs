@@ -460,7 +460,7 @@ impl Parser {
             Token::Word(word) if word.eq_ignore_ascii_case("true") => attributes::boolean(true),
             Token::Word(word) if word.eq_ignore_ascii_case("false") => attributes::boolean(false),
             Token::Word(word) => {
-                let message = format!("expected a value, found {word:?}; write a text in quotes: '{word}'");
+                let message = format!("expected a value, found {word:?}; put strings in quotes: '{word}'");
                 return Err(SyntaxError::new(self.tokens[self.next].0, message));
             }
             _ => return Err(self.expected("a value")),

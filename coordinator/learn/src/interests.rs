@@ -48,9 +48,9 @@ pub fn nearest_neighbor<'a>(candidates: impl IntoIterator<Item = &'a [f32]>, que
 
 /// Clusters the embeddings of liked images agglomeratively, with Ward linkage.
 ///
-/// Clusters are merged until at most `max_interests` remain, and there is always at least one. Beyond that, two
-/// clusters are only merged if their mean cosine similarity reaches `merge_threshold`: splitting an interest does
-/// little harm, while mixing two does.
+/// Clusters are merged until at most `max_interests` remain, but never fewer than one. After that, two clusters are
+/// only merged if their mean cosine similarity reaches `merge_threshold`. This errs on the side of too many clusters,
+/// because mixing two interests harms recommendations more than splitting one.
 ///
 /// The interests are returned from largest to smallest. Among interests of about equal size, the one that is least
 /// similar to its predecessors comes first.

@@ -12,8 +12,8 @@ use crate::linalg::{Matrix, min_max, pairwise_dot_products, stack_columns};
 /// A position `[x, y]` on the map.
 type Point = [f32; 2];
 
-/// The number of subspace iterations for the PCA. The trailing components are still approximate after so few, which is
-/// acceptable because they only preselect candidates for the nearest neighbors.
+/// The number of subspace iterations for the PCA. So few iterations leave the trailing components inexact. That is
+/// acceptable, because the PCA only preselects candidates for the nearest neighbors.
 const PCA_ITERATIONS: usize = 4;
 /// The maximum width of an empty horizontal or vertical band in the layout, in UMAP's output units.
 const MAX_GAP: f32 = 1.0;

@@ -109,7 +109,7 @@ impl Improvement {
         let known_gain = gain(candidate.known_classes, baseline.known_classes);
         let new_gain = gain(candidate.new_classes, baseline.new_classes);
 
-        // For a closed set, the split with new classes only matters if it is the only one.
+        // A closed set is judged on the known classes alone, unless that split has too little data.
         let relevant_gains: Vec<f32> = match known_gain {
             Some(known_gain) if is_closed_set => vec![known_gain],
             _ => known_gain.into_iter().chain(new_gain).collect(),

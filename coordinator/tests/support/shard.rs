@@ -214,7 +214,10 @@ impl ShardService for FakeNode {
         Err(Status::unimplemented("tested with real shard nodes"))
     }
 
-    async fn announce(&self, _: Request<node::AnnounceRequest>) -> Result<Response<node::AnnounceResponse>, Status> {
+    async fn announce_schema(
+        &self,
+        _: Request<node::AnnounceRequest>,
+    ) -> Result<Response<node::AnnounceResponse>, Status> {
         Err(Status::unimplemented("tested with real shard nodes"))
     }
 

@@ -11,6 +11,7 @@ const MANUALLY_IMPLEMENTED: [&str; 5] = ["AttributeValue", "Embedding", "Filter"
 /// Messages that the REST API reads from files, forms or several parameters.
 const PARSED_BY_REST: [&str; 3] = ["ImageOrder", "NewImage", "Query"];
 
+/// Configures prost to derive `Deserialize` for the messages in requests, and `Serialize` for the messages in responses.
 pub fn derive(config: &mut Config, files: &FileDescriptorSet) {
     let files: Vec<_> = files.file.iter().filter(|file| file.package() == "omma.v1").collect();
     for enumeration in files.iter().flat_map(|file| &file.enum_type) {
@@ -69,38 +70,40 @@ fn reachable<'a>(messages: &BTreeMap<&'a str, &'a DescriptorProto>, suffix: &str
 /// Returns the Rust attributes for one field of `message`.
 fn attributes(message: &str, field: &FieldDescriptorProto, is_in_request: bool) -> Vec<String> {
     let name = field.name();
-    let kind = type_name(field);
+    let field_type = type_name(field);
     let is_list = field.label() == Label::Repeated;
     let serde = |attribute: &str| format!("#[serde({attribute})]");
-    let with = |adapter: &str| serde(&format!("with = \"crate::json::{adapter}\""));
-    let omitted_if = |test: &str| serde(&format!("default, skip_serializing_if = \"{test}\""));
+    let with_adapter = |adapter: &str| serde(&format!("with = \"crate::json::{adapter}\""));
+    let omitted_if = |predicate: &str| serde(&format!("default, skip_serializing_if = \"{predicate}\""));
     match (message, name) {
-        _ if PARSED_BY_REST.contains(&kind) => return vec![serde("skip")],
+        _ if PARSED_BY_REST.contains(&field_type) => return vec![serde("skip")],
         ("BatchSearchResult", "response") => return vec![serde("flatten")],
+        // A nested resource is flattened into its parent, except in these messages.
         ("BackupMetadata" | "DeleteMatchingImagesResponse" | "UpdateMatchingImagesResponse", _) => {}
-        _ if !is_list && ["Alias", "Collection", "Image", "Job", "Subscription"].contains(&kind) => {
+        _ if !is_list && ["Alias", "Collection", "Image", "Job", "Subscription"].contains(&field_type) => {
             return vec![serde("flatten"), "#[schemars(required)]".into()];
         }
         _ => {}
     }
 
-    let adapter = match (field.r#type(), kind) {
-        (Type::Enum, _) if is_list => Some(with(&format!("EnumNames::<{kind}>"))),
-        (Type::Enum, _) => Some(with(&format!("EnumName::<{kind}>"))),
-        (Type::Bytes, _) => Some(with(if name.ends_with("digest") { "Hex" } else { "Base64" })),
+    let adapter = match (field.r#type(), field_type) {
+        (Type::Enum, _) if is_list => Some(with_adapter(&format!("EnumNames::<{field_type}>"))),
+        (Type::Enum, _) => Some(with_adapter(&format!("EnumName::<{field_type}>"))),
+        (Type::Bytes, _) => Some(with_adapter(if name.ends_with("digest") { "Hex" } else { "Base64" })),
         // Job IDs are sequential, so they fit into a JSON number.
-        (Type::Uint64, _) if name.ends_with("_id") && name != "job_id" => Some(with("Decimal")),
-        (_, "Timestamp") => Some(with("Time")),
-        (_, "Duration") => Some(with("Seconds")),
-        (_, "Status") => Some(with("Failure")),
-        (_, "AttributeCounts") => Some(with("CountsByName")),
+        (Type::Uint64, _) if name.ends_with("_id") && name != "job_id" => Some(with_adapter("Decimal")),
+        (_, "Timestamp") => Some(with_adapter("Time")),
+        (_, "Duration") => Some(with_adapter("Seconds")),
+        (_, "Status") => Some(with_adapter("Failure")),
+        (_, "AttributeCounts") => Some(with_adapter("CountsByName")),
         (_, "LabelsEntry") => Some(serde("deserialize_with = \"crate::json::labels\"")),
         (_, "AttributesEntry") if is_in_request => Some(serde("deserialize_with = \"crate::json::attributes\"")),
-        _ if is_in_request && kind.ends_with("Entry") => Some(serde("deserialize_with = \"crate::json::map\"")),
+        _ if is_in_request && field_type.ends_with("Entry") => Some(serde("deserialize_with = \"crate::json::map\"")),
         _ if is_in_request && is_list => Some(serde("deserialize_with = \"crate::json::list\"")),
         _ => None,
     };
 
+    // Responses omit absent fields. They also omit the fields listed here, if those have their default value.
     let skip_condition = match name {
         _ if message.ends_with("Request") => None,
         _ if field.proto3_optional() || (field.r#type() == Type::Message && !is_list) => Some("Option::is_none"),
@@ -113,7 +116,7 @@ fn attributes(message: &str, field: &FieldDescriptorProto, is_in_request: bool) 
         }
         "incomplete" if message.contains("Duplicates") => Some("crate::json::is_default"),
         "lines" | "matches" | "mistyped_attributes" | "recalls" | "text_attributes" => Some("crate::json::is_default"),
-        "fields" if kind == "FieldsEntry" => Some("crate::json::is_default"),
+        "fields" if field_type == "FieldsEntry" => Some("crate::json::is_default"),
         "effect" | "embeddings" | "needs_content" | "thumbnail" | "unknown_attributes" => {
             Some("crate::json::is_default")
         }

@@ -8,20 +8,20 @@ use std::path::{Path, PathBuf};
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 fn main() -> Result<()> {
-    let proto = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    std::env::set_current_dir(&proto)?;
+    let proto_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    std::env::set_current_dir(&proto_dir)?;
     let out = Path::new("src/generated");
     fs::create_dir_all(out)?;
 
     let mut compiler = protox::Compiler::new(["details", "."])?;
     compiler.include_imports(true).include_source_info(true);
     for folder in ["internal", "omma", "details"] {
-        compiler.open_files(protos(folder)?)?;
+        compiler.open_files(find_proto_files(folder)?)?;
     }
     fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
 
     let mut prost = tonic_prost_build::Config::new();
-    // Image files and embeddings are not copied out of the received frame.
+    // Use `Bytes` for image files and embeddings, so that they are not copied out of the received frame.
     prost.bytes([
         ".omma.v1.AttributesValue",
         ".omma.v1.BackupValue",
@@ -40,7 +40,7 @@ fn main() -> Result<()> {
     for settings in ["projection", "tags", "map"] {
         prost.boxed(format!(".omma.v1.Field.{settings}"));
     }
-    // Attribute maps are replicated and digested, so their encoding needs a fixed order.
+    // Replicas compare digests of encoded attribute maps, so the encoding must have a deterministic order.
     prost.btree_map(["."]);
     // The codec looks messages up by name.
     prost.enable_type_names();
@@ -55,7 +55,7 @@ fn main() -> Result<()> {
 
     // A test of omma-proto compares this digest, to detect outdated code.
     let mut digest = blake3::Hasher::new();
-    for file in protos(".")? {
+    for file in find_proto_files(".")? {
         digest.update(&fs::read(file)?);
     }
     fs::write(out.join("digest"), digest.finalize().to_hex().as_str())?;
@@ -63,12 +63,12 @@ fn main() -> Result<()> {
 }
 
 /// All .proto files below `folder`, sorted.
-fn protos(folder: impl AsRef<Path>) -> Result<Vec<PathBuf>> {
+fn find_proto_files(folder: impl AsRef<Path>) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if path.is_dir() {
-            files.extend(protos(&path)?);
+            files.extend(find_proto_files(&path)?);
         } else if path.extension().is_some_and(|extension| extension == "proto") {
             files.push(path);
         }

@@ -15,7 +15,8 @@ use crate::attributes::{boolean, float, integer, parse_timestamp, string, string
 use crate::v1::AttributeValue;
 use crate::v1::attribute_value::Kind;
 
-/// A parsing limit above the API's limit on attributes, so that validation can report the exact one.
+/// Bounds the memory for parsing. It is higher than the API's limit on attributes, so that a request that is only
+/// slightly too large reaches validation, which gives a better error message.
 const MAX_ATTRIBUTES: usize = 128;
 
 /// Deserializes the attributes of an image, for serde's `deserialize_with`.

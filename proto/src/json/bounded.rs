@@ -7,7 +7,8 @@ use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-/// A parsing limit above the API's limits on lists and maps, so that validation can report the exact ones.
+/// The default limit. It is higher than the API's limits on lists and maps, so that a request that is only slightly too
+/// large reaches validation, which gives a better error message.
 const MAX_ENTRIES: usize = 1024;
 
 /// Deserializes a list with the default limit.

@@ -28,6 +28,8 @@ pub struct FieldFailure {
 impl From<&Status> for Failure {
     fn from(status: &Status) -> Self {
         let details = status.get_error_details();
+
+        // Convert `NotFound` to `NOT_FOUND`.
         let mut code = String::new();
         for letter in format!("{:?}", Code::from(status.code)).chars() {
             if letter.is_uppercase() && !code.is_empty() {
@@ -35,6 +37,7 @@ impl From<&Status> for Failure {
             }
             code.push(letter.to_ascii_uppercase());
         }
+
         let fields = details.bad_request().into_iter().flat_map(|bad| &bad.field_violations);
         let fields = fields.map(|violation| FieldFailure {
             field: violation.field.clone(),

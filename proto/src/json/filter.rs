@@ -14,7 +14,8 @@ use super::attribute::AttributeVisitor;
 use crate::v1::filter::Condition;
 use crate::v1::{AttributeValue, Filter, FilterList, IdCondition, ValueList};
 
-/// A parsing limit on conditions and values. It is above the API's limits, so that validation can report those.
+/// The maximum number of conditions and values to parse. It is higher than the API's limits, so that a filter that is
+/// only slightly too large reaches validation, which gives a better error message.
 const MAX_PARTS: usize = 1 << 14;
 const EXPECTED_SYNTAX: &str =
     "a filter: a string, or an object with one of text (and parameters), ids, all_of, any_of and not";
@@ -67,12 +68,11 @@ impl Serialize for Filter {
                     .list_parameters
                     .iter()
                     .map(|(name, list)| (name, Parameter::List(list.values.clone())));
+                let parameters: std::collections::BTreeMap<_, _> = single.chain(lists).collect();
+
                 let mut object = serializer.serialize_map(Some(2))?;
                 object.serialize_entry("text", text)?;
-                object.serialize_entry(
-                    "parameters",
-                    &std::collections::BTreeMap::from_iter(single.chain(lists)),
-                )?;
+                object.serialize_entry("parameters", &parameters)?;
                 object.end()
             }
             Some(Condition::Ids(list)) => serializer.collect_map([("ids", &list.ids)]),
@@ -95,9 +95,9 @@ type PartCounter<'a> = &'a Cell<usize>;
 
 /// Wraps a visitor, and counts its value toward [`MAX_PARTS`].
 #[derive(Clone, Copy)]
-struct Counted<'a, V>(PartCounter<'a>, V);
+struct CountingSeed<'a, V>(PartCounter<'a>, V);
 
-impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Counted<'_, V> {
+impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for CountingSeed<'_, V> {
     type Value = V::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
@@ -145,16 +145,16 @@ impl<'de> Visitor<'de> for FilterVisitor<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Filter, A::Error> {
         let mut filter = Filter::default();
-        let part = Counted(self.0, self);
+        let part = CountingSeed(self.0, self);
         let list = |object: &mut A| {
             object
-                .next_value_seed(Counted(self.0, ListVisitor(part)))
+                .next_value_seed(CountingSeed(self.0, ListVisitor(part)))
                 .map(|filters| FilterList { filters })
         };
         while let Some(name) = object.next_key::<String>()? {
             filter.condition = Some(match (name.as_str(), &filter.condition) {
                 ("parameters", _) => {
-                    object.next_value_seed(Counted(self.0, ParametersVisitor(self.0, &mut filter)))?;
+                    object.next_value_seed(CountingSeed(self.0, ParametersVisitor(self.0, &mut filter)))?;
                     continue;
                 }
                 ("text", None) => Condition::Text(object.next_value()?),
@@ -187,7 +187,7 @@ impl<'de> Visitor<'de> for ParametersVisitor<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<(), A::Error> {
         while let Some(name) = object.next_key()? {
-            match object.next_value_seed(Counted(self.0, ParameterVisitor(self.0)))? {
+            match object.next_value_seed(CountingSeed(self.0, ParameterVisitor(self.0)))? {
                 Parameter::One(value) => {
                     self.1.parameters.insert(name, value);
                 }
@@ -230,7 +230,7 @@ impl<'de> Visitor<'de> for ParameterVisitor<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Parameter, A::Error> {
-        ListVisitor(Counted(self.0, AttributeVisitor))
+        ListVisitor(CountingSeed(self.0, AttributeVisitor))
             .visit_seq(list)
             .map(Parameter::List)
     }
@@ -248,11 +248,11 @@ mod tests {
             json!({ "text": "a", "parameters": { "n": 1, "l": [1.5, "x"], "t": { "time": "2024-05-01T12:00:00Z" } } });
         let original = json!({ "all_of": [text, { "not": { "ids": ["a"] } }, { "any_of": ["b = 1"] }] });
         assert_eq!(json!(Filter::deserialize(&original).unwrap()), original);
-        let half = json!({ "text": "a", "parameters": { "l": vec![1; MAX_PARTS / 2] } });
+        let half_of_limit = json!({ "text": "a", "parameters": { "l": vec![1; MAX_PARTS / 2] } });
         for bad in [
             json!({ "text": "a", "ids": [] }),
             json!({ "allOf": [] }),
-            json!({ "any_of": [half, half] }),
+            json!({ "any_of": [half_of_limit, half_of_limit] }),
         ] {
             assert!(Filter::deserialize(&bad).is_err());
         }

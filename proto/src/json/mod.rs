@@ -1,8 +1,8 @@
 //! The JSON representation of the public API, which the REST API and `omma --json` share.
 //!
-//! The generated messages derive it with serde. Fields keep their protobuf names, and absent fields are omitted. A
+//! The generated messages derive serde's traits. Fields keep their protobuf names, and absent fields are omitted. A
 //! response that wraps one collection, alias or image is flattened. The types in this module are adapters for
-//! individual fields, for serde's `with` attribute.
+//! individual fields, to be used with serde's `with` attribute.
 
 mod attribute;
 mod bounded;

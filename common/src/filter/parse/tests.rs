@@ -88,11 +88,11 @@ fn everything_in_the_grammar_is_understood() {
 fn errors_point_at_their_position() {
     for (text, column, expected) in [
         ("", 0, "expected the name of an attribute, found the end"),
-        ("color = red", 8, "write a text in quotes: 'red'"),
+        ("color = red", 8, "put strings in quotes: 'red'"),
         ("a = ", 4, "expected a value, found the end"),
         ("a 1", 2, "expected a comparison of \"a\""),
         ("a = 1 b = 2", 6, "expected \"and\", \"or\" or the end, found \"b\""),
-        ("größe = 'x", 8, "never ends"),
+        ("größe = 'x", 8, "missing closing"),
         ("(a = 1", 6, "expected \")\""),
         ("a in (1, )", 9, "expected a value"),
         ("a in (1 2)", 8, "expected \",\" or \")\""),

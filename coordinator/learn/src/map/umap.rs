@@ -27,6 +27,8 @@ const INITIAL_JITTER: f32 = 1e-3;
 const GRADIENT_CLIP: f32 = 4.0;
 /// The number of bisection steps that determine the kernel bandwidth of a point.
 const BANDWIDTH_SEARCH_STEPS: usize = 20;
+/// Added to squared distances in the repulsive gradient, to avoid a division by zero.
+const REPULSION_EPSILON: f32 = 0.001;
 
 /// A directed edge of the fuzzy neighbor graph.
 struct Edge {
@@ -78,7 +80,8 @@ fn attractive_gradient(point: Point, neighbor: Point) -> Point {
 /// Returns the step that moves `point` away from `other`.
 fn repulsive_gradient(point: Point, other: Point) -> Point {
     let distance_squared = squared_distance(point, other);
-    let coefficient = 2.0 * CURVE_B / (0.001 + distance_squared) / (1.0 + CURVE_A * distance_squared.powf(CURVE_B));
+    let coefficient =
+        2.0 * CURVE_B / (REPULSION_EPSILON + distance_squared) / (1.0 + CURVE_A * distance_squared.powf(CURVE_B));
     clipped_gradient(point, other, coefficient)
 }
 
