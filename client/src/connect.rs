@@ -227,7 +227,7 @@ mod tests {
             .err()
             .unwrap()
             .to_string();
-        assert!(text.contains("no TLS") && text.contains("--ca"), "{text}");
+        assert!(text.contains("TLS handshake") && text.contains("--ca"), "{text}");
         server.abort();
     }
 

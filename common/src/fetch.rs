@@ -110,7 +110,7 @@ pub fn unpacked(archive: &Path, should_extract: impl Fn(&str) -> bool) -> Result
 }
 
 /// Fetches the ONNX Runtime library from the PyPI package `onnxruntime` into the cache folder, to the path of
-/// [`cache::onnxruntime`].
+/// [`cache::onnxruntime_path`].
 ///
 /// # Errors
 /// Fails if no library is pinned for this platform, or if the package cannot be downloaded or unpacked.

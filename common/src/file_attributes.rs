@@ -89,7 +89,7 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("evidence.spectrum", Type::String),
     // The mean color.
     ("evidence.tint", Type::Integer),
-    // Present if the file has an orientation tag.
+    // Present if an orientation tag rotates the image.
     ("evidence.upright", Type::Integer),
     ("exposure", Type::String),
     (FILE_DIGEST, Type::String),

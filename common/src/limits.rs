@@ -76,7 +76,7 @@ pub const MAX_IDS: usize = 1000;
 pub const MAX_COPIES: usize = 16;
 /// The maximum size of a duplicate group. Additional images form another group.
 pub const MAX_GROUP_IMAGES: usize = 1000;
-/// The maximum number of "not a duplicate" decisions per image.
+/// The maximum number of separations per image. A separation is a user's decision that images are not duplicates.
 pub const MAX_SEPARATIONS: usize = 256;
 /// The maximum number of queries per batch.
 pub const MAX_QUERIES: usize = 64;

@@ -2,7 +2,7 @@
 //! the attributes that expose it to filters.
 //!
 //! A duplicate group consists of a *representative* image and its duplicates. A user can hide a member, so that another
-//! member, its *kept copy*, is shown in its place.
+//! member, its *kept copy*, is shown in its place. A *separation* is a user's decision that images are not duplicates.
 
 use bytes::Bytes;
 use omma_proto::attributes::{boolean, integer, string, strings};

@@ -1,5 +1,5 @@
 //! A tower layer that records metrics and traces for each RPC ([`RpcLayer`]), and a transport for clients in the same
-//! process ([`InProcess`]).
+//! process ([`InProcessChannel`]).
 
 mod call;
 mod in_process;

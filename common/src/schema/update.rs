@@ -12,7 +12,7 @@ use super::inheritance::Predecessor;
 use super::values::{self, Values};
 use crate::file_attributes::Attributes;
 
-/// Returns the size of the attributes, as counted for `AttributeLimits.bytes`.
+/// Returns the size of the attributes, as counted for `AttributeLimits.max_bytes`.
 pub fn byte_count(attributes: &Attributes) -> usize {
     attributes
         .iter()

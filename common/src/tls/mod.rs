@@ -2,7 +2,7 @@
 //!
 //! The public port uses a server certificate ([`PublicTls`]). Connections between coordinators and shard nodes use
 //! mutual TLS ([`PeerTls`]), and each certificate states the role of its process ([`PeerKind`]). Without certificates,
-//! connections are restricted to loopback unless the deployment explicitly allows plaintext ([`Plaintext`]).
+//! connections are restricted to loopback unless the deployment explicitly allows plaintext ([`PlaintextPolicy`]).
 
 #[cfg(feature = "server")]
 pub mod args;
