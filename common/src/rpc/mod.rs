@@ -1,5 +1,5 @@
 //! A tower layer that records metrics and traces for each RPC ([`RpcLayer`]), and a transport for clients in the same
-//! process ([`InProcess`]).
+//! process ([`InProcessChannel`]).
 
 mod call;
 mod in_process;
@@ -24,6 +24,7 @@ crate::metrics! {
 
 /// Returns the latency histogram, in seconds, of each RPC that this process has served. The label is the method name,
 /// such as `omma.v1.SearchService/Search`.
+// RENAME: latency_histograms
 pub fn durations() -> Vec<Distribution> {
     DURATION.distributions()
 }

@@ -8,11 +8,11 @@ use prost::Message;
 
 use super::built_in::{ATTRIBUTES, FILE};
 use super::file_value::FileValue;
-use super::succession::Predecessor;
+use super::inheritance::Predecessor;
 use super::values::{self, Values};
 use crate::file_attributes::Attributes;
 
-/// Returns the size of the attributes, as counted for `AttributeLimits.bytes`.
+/// Returns the size of the attributes, as counted for `AttributeLimits.max_bytes`.
 pub fn byte_count(attributes: &Attributes) -> usize {
     attributes
         .iter()
