@@ -18,7 +18,7 @@ impl Omma {
             collection: collection.to_owned(),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.collections().set_alias(request).await };
+        let send = |request| async move { self.collection_service().set_alias(request).await };
         self.call("SetAlias", request, send).await
     }
 
@@ -27,7 +27,7 @@ impl Omma {
     /// # Errors
     /// Fails with `AliasNotFound` if the alias does not exist.
     pub async fn get_alias(&self, name: &str) -> Result<Alias, ClientError> {
-        let send = |request| async move { self.collections().get_alias(request).await };
+        let send = |request| async move { self.collection_service().get_alias(request).await };
         Ok(self
             .call("GetAlias", GetAliasRequest { alias: name.to_owned() }, send)
             .await?
@@ -40,7 +40,7 @@ impl Omma {
     /// # Errors
     /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn list_aliases(&self) -> Result<Vec<Alias>, ClientError> {
-        let send = |request| async move { self.collections().list_aliases(request).await };
+        let send = |request| async move { self.collection_service().list_aliases(request).await };
         Ok(self.call("ListAliases", ListAliasesRequest {}, send).await?.aliases)
     }
 
@@ -53,7 +53,7 @@ impl Omma {
             alias: name.to_owned(),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.collections().delete_alias(request).await };
+        let send = |request| async move { self.collection_service().delete_alias(request).await };
         self.call("DeleteAlias", request, send).await.map(drop)
     }
 }

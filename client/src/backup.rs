@@ -18,7 +18,7 @@ impl Omma {
             collection: collection.to_owned(),
             group_ids: groups.to_vec(),
         };
-        let send = |request| async move { self.backups().begin_backup(request).await };
+        let send = |request| async move { self.backup_service().begin_backup(request).await };
         self.call("BeginBackup", request, send).await
     }
 
@@ -39,12 +39,14 @@ impl Omma {
             backup_token,
             page_token: page_token.to_owned(),
         };
-        let send = |request| async move { self.backups().read_backup(request).await };
+        let send = |request| async move { self.backup_service().read_backup(request).await };
         self.call("ReadBackup", request, send).await
     }
 
-    /// Creates a collection with the settings, fields and subscriptions of a backup, or completes a matching collection
-    /// from an interrupted restore. The fields must include their weights (see [`Omma::get_field_weights`]).
+    /// Creates a collection with the settings, fields and subscriptions of a backup. If an interrupted restore has
+    /// already created the collection, adds whatever it still lacks.
+    ///
+    /// Fields that have a weight matrix must include it (see [`Omma::get_field_weights`]).
     ///
     /// # Errors
     /// Fails if a collection with this name has different settings, or if the cluster lacks a field's model.
@@ -54,11 +56,11 @@ impl Omma {
             metadata: Some(metadata),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.backups().restore_collection(request).await };
+        let send = |request| async move { self.backup_service().restore_collection(request).await };
         self.call("RestoreCollection", request, send)
             .await?
             .collection
-            .ok_or_else(|| ClientError::malformed("collection"))
+            .ok_or_else(|| ClientError::missing_in_response("collection"))
     }
 
     /// Restores up to 256 images exactly as they were, overwriting images with the same IDs. Returns their number.
@@ -74,7 +76,7 @@ impl Omma {
             images,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.backups().restore_images(request).await };
+        let send = |request| async move { self.backup_service().restore_images(request).await };
         Ok(self.call("RestoreImages", request, send).await?.restored_count)
     }
 }

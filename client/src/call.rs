@@ -27,7 +27,7 @@ use uuid::Uuid;
 
 use crate::connect::Builder;
 use crate::error::{ClientError, Origin};
-use crate::retry::{first_retryable, next_retry_delay};
+use crate::retry::{first_retryable_error, next_retry_delay};
 use crate::session::Session;
 
 #[derive(Debug, Clone)]
@@ -98,7 +98,8 @@ impl Omma {
         }
     }
 
-    /// Returns a handle whose reads with `Consistency::Session` see the writes of all handles with the same session.
+    /// Returns a handle that belongs to `session`. Its reads with `Consistency::Session` see all writes made in that
+    /// session.
     pub fn with_session(&self, session: Session) -> Self {
         Self {
             session: Some(session),
@@ -141,51 +142,51 @@ impl Omma {
         self.session.as_ref().map(Session::tokens).unwrap_or_default()
     }
 
-    pub(crate) fn backups(&self) -> BackupServiceClient<AuthenticatedChannel> {
+    pub(crate) fn backup_service(&self) -> BackupServiceClient<AuthenticatedChannel> {
         let max_bytes = self.settings.max_message_bytes;
         BackupServiceClient::new(self.channel.clone())
             .max_decoding_message_size(max_bytes)
             .max_encoding_message_size(max_bytes)
     }
 
-    pub(crate) fn cluster(&self) -> ClusterServiceClient<AuthenticatedChannel> {
+    pub(crate) fn cluster_service(&self) -> ClusterServiceClient<AuthenticatedChannel> {
         ClusterServiceClient::new(self.channel.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
-    pub(crate) fn collections(&self) -> CollectionServiceClient<AuthenticatedChannel> {
+    pub(crate) fn collection_service(&self) -> CollectionServiceClient<AuthenticatedChannel> {
         CollectionServiceClient::new(self.channel.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
-    pub(crate) fn duplicates(&self) -> DuplicateServiceClient<AuthenticatedChannel> {
+    pub(crate) fn duplicate_service(&self) -> DuplicateServiceClient<AuthenticatedChannel> {
         let max_bytes = self.settings.max_message_bytes;
         DuplicateServiceClient::new(self.channel.clone())
             .max_decoding_message_size(max_bytes)
             .max_encoding_message_size(max_bytes)
     }
 
-    pub(crate) fn images(&self) -> ImageServiceClient<AuthenticatedChannel> {
+    pub(crate) fn image_service(&self) -> ImageServiceClient<AuthenticatedChannel> {
         let max_bytes = self.settings.max_message_bytes;
         ImageServiceClient::new(self.channel.clone())
             .max_decoding_message_size(max_bytes)
             .max_encoding_message_size(max_bytes)
     }
 
-    pub(crate) fn jobs(&self) -> JobServiceClient<AuthenticatedChannel> {
+    pub(crate) fn job_service(&self) -> JobServiceClient<AuthenticatedChannel> {
         JobServiceClient::new(self.channel.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
-    pub(crate) fn models(&self) -> ModelServiceClient<AuthenticatedChannel> {
+    pub(crate) fn model_service(&self) -> ModelServiceClient<AuthenticatedChannel> {
         ModelServiceClient::new(self.channel.clone()).max_decoding_message_size(self.settings.max_message_bytes)
     }
 
-    pub(crate) fn searches(&self) -> SearchServiceClient<AuthenticatedChannel> {
+    pub(crate) fn search_service(&self) -> SearchServiceClient<AuthenticatedChannel> {
         let max_bytes = self.settings.max_message_bytes;
         SearchServiceClient::new(self.channel.clone())
             .max_decoding_message_size(max_bytes)
             .max_encoding_message_size(max_bytes)
     }
 
-    pub(crate) fn subscriptions(&self) -> SubscriptionServiceClient<AuthenticatedChannel> {
+    pub(crate) fn subscription_service(&self) -> SubscriptionServiceClient<AuthenticatedChannel> {
         let max_bytes = self.settings.max_message_bytes;
         SubscriptionServiceClient::new(self.channel.clone())
             .max_decoding_message_size(max_bytes)
@@ -209,9 +210,8 @@ impl Omma {
 
     /// Like [`Omma::call`], but also retries if one of the per-image `results` in the response has a transient error.
     ///
-    /// The whole message is resent, because its request ID is what prevents an image with an unknown outcome from being
-    /// written twice. If the retries fail, the last response is returned, so that the caller knows which images were
-    /// stored.
+    /// A retry resends the whole message with the same request ID, so the server does not write any image twice. If all
+    /// retries fail, the last response is returned, so that the caller knows which images were stored.
     pub(crate) async fn call_batch<M, T, F, R>(
         &self,
         rpc: &'static str,
@@ -245,7 +245,7 @@ impl Omma {
                     Ok(Ok(response)) => {
                         self.has_succeeded.store(true, Ordering::Relaxed);
                         let response = response.into_inner();
-                        let Some(error) = first_retryable(results(&response)) else {
+                        let Some(error) = first_retryable_error(results(&response)) else {
                             return Ok(response);
                         };
                         partial_response = Some(response);
@@ -254,6 +254,7 @@ impl Omma {
                     Ok(Err(status)) => Some(ClientError::from(status)).filter(|error| !error.is_timeout()),
                     Err(_) => None,
                 };
+                // `None` means that the deadline has passed.
                 let Some(error) = error else {
                     return partial_response.ok_or_else(|| {
                         ClientError::deadline_exceeded(format!("no response within {timeout:?}"), last_error)

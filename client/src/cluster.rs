@@ -1,4 +1,7 @@
 //! Cluster administration: status, node membership and rebalancing.
+//!
+//! Images are hashed into slots, and each slot belongs to one shard group. Rebalancing moves replicas between nodes,
+//! and resharding moves slots between groups.
 
 use omma_proto::v1::{
     DrainNodeRequest, GetClusterStatusRequest, GetClusterStatusResponse, ListMovesRequest, Move, PauseMovesRequest,
@@ -14,7 +17,7 @@ impl Omma {
     /// # Errors
     /// Fails with `PermissionDenied` if the credentials are limited to some collections.
     pub async fn status(&self) -> Result<GetClusterStatusResponse, ClientError> {
-        let send = |request| async move { self.cluster().get_cluster_status(request).await };
+        let send = |request| async move { self.cluster_service().get_cluster_status(request).await };
         self.call("GetClusterStatus", GetClusterStatusRequest {}, send).await
     }
 
@@ -28,7 +31,7 @@ impl Omma {
             node: node.to_owned(),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.cluster().drain_node(request).await };
+        let send = |request| async move { self.cluster_service().drain_node(request).await };
         Ok(self.call("DrainNode", request, send).await?.node_id)
     }
 
@@ -41,7 +44,7 @@ impl Omma {
             node: node.to_owned(),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.cluster().undrain_node(request).await };
+        let send = |request| async move { self.cluster_service().undrain_node(request).await };
         Ok(self.call("UndrainNode", request, send).await?.node_id)
     }
 
@@ -54,7 +57,7 @@ impl Omma {
             node: node.to_owned(),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.cluster().remove_node(request).await };
+        let send = |request| async move { self.cluster_service().remove_node(request).await };
         Ok(self.call("RemoveNode", request, send).await?.node_id)
     }
 
@@ -66,7 +69,7 @@ impl Omma {
         let request = PauseMovesRequest {
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.cluster().pause_moves(request).await };
+        let send = |request| async move { self.cluster_service().pause_moves(request).await };
         self.call("PauseMoves", request, send).await.map(drop)
     }
 
@@ -78,12 +81,12 @@ impl Omma {
         let request = ResumeMovesRequest {
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.cluster().resume_moves(request).await };
+        let send = |request| async move { self.cluster_service().resume_moves(request).await };
         self.call("ResumeMoves", request, send).await.map(drop)
     }
 
     /// Sets the number of shard groups. The cluster then adds or empties groups and moves slots in the background;
-    /// [`Omma::status`] and [`Omma::slot_moves`] show the progress.
+    /// [`Omma::status`] and [`Omma::list_slot_moves`] show the progress.
     ///
     /// # Errors
     /// Fails with `InvalidArgument` unless `groups` is between 1 and 4096.
@@ -92,7 +95,7 @@ impl Omma {
             group_count: groups,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.cluster().set_group_count(request).await };
+        let send = |request| async move { self.cluster_service().set_group_count(request).await };
         self.call("SetGroupCount", request, send).await.map(drop)
     }
 
@@ -100,8 +103,9 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
+    // RENAME: list_slot_moves
     pub async fn slot_moves(&self) -> Result<Vec<SlotMove>, ClientError> {
-        let send = |request| async move { self.cluster().list_moves(request).await };
+        let send = |request| async move { self.cluster_service().list_moves(request).await };
         Ok(self
             .call("ListMoves", ListMovesRequest::default(), send)
             .await?
@@ -112,11 +116,12 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
+    // RENAME: list_replica_moves
     pub async fn moves(&self) -> Result<(Vec<Move>, bool), ClientError> {
         let mut moves = Vec::new();
         let mut request = ListMovesRequest::default();
         loop {
-            let send = |request| async move { self.cluster().list_moves(request).await };
+            let send = |request| async move { self.cluster_service().list_moves(request).await };
             let page = self.call("ListMoves", request.clone(), send).await?;
             moves.extend(page.moves);
             if page.next_page_token.is_empty() {

@@ -13,10 +13,10 @@ const PAGE_SIZE: i32 = 1000;
 /// Settings of a new collection.
 #[derive(Debug, Clone, Default)]
 pub struct CollectionOptions {
-    /// A shorthand for a single entry in `fields` with this vector space.
+    /// Creates the collection with one vector field in this vector space. A shorthand for setting `fields`.
     pub vector_space: Option<VectorSpace>,
-    /// Up to 16 fields. The first vector field becomes the default. If there is none and `vector_space` is unset, the
-    /// collection gets a field for the cluster's default model.
+    /// Up to 16 fields. The first vector field becomes the default for searches. If no vector field is given here or
+    /// through `vector_space`, the collection gets one for the cluster's default model.
     pub fields: Vec<Field>,
     /// The precision of the vectors in HNSW graphs. `Unspecified` uses the shard nodes' setting.
     pub quantization: Quantization,
@@ -28,7 +28,8 @@ pub struct CollectionOptions {
     pub image_url: String,
     /// The attribute that holds each image's expiration time. If empty, images never expire.
     pub expiry_attribute: String,
-    /// The tenant to charge the collection to. If empty, the default of `CreateCollectionRequest.tenant` applies.
+    /// The tenant whose quotas the collection counts against. If empty, the server chooses: see
+    /// `CreateCollectionRequest.tenant`.
     pub tenant: String,
     /// Up to 8 additional attributes to include in keyword search.
     pub text_attributes: Vec<String>,
@@ -98,9 +99,11 @@ impl Omma {
             text_attributes: options.text_attributes,
             target_recall: options.target_recall,
         };
-        let send = |request| async move { self.collections().create_collection(request).await };
+        let send = |request| async move { self.collection_service().create_collection(request).await };
         let response = self.call("CreateCollection", request, send).await?;
-        response.collection.ok_or_else(|| ClientError::malformed("collection"))
+        response
+            .collection
+            .ok_or_else(|| ClientError::missing_in_response("collection"))
     }
 
     /// Returns a collection, including its image count.
@@ -111,9 +114,11 @@ impl Omma {
         let request = GetCollectionRequest {
             collection: name.to_owned(),
         };
-        let send = |request| async move { self.collections().get_collection(request).await };
+        let send = |request| async move { self.collection_service().get_collection(request).await };
         let response = self.call("GetCollection", request, send).await?;
-        response.collection.ok_or_else(|| ClientError::malformed("collection"))
+        response
+            .collection
+            .ok_or_else(|| ClientError::missing_in_response("collection"))
     }
 
     /// Returns all collections, sorted by name and without image counts.
@@ -128,7 +133,7 @@ impl Omma {
                 page_size: PAGE_SIZE,
                 page_token,
             };
-            let send = |request| async move { self.collections().list_collections(request).await };
+            let send = |request| async move { self.collection_service().list_collections(request).await };
             let response = self.call("ListCollections", request, send).await?;
             collections.extend(response.collections);
             if response.next_page_token.is_empty() {
@@ -164,9 +169,11 @@ impl Omma {
             target_recall,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.collections().update_collection(request).await };
+        let send = |request| async move { self.collection_service().update_collection(request).await };
         let response = self.call("UpdateCollection", request, send).await?;
-        response.collection.ok_or_else(|| ClientError::malformed("collection"))
+        response
+            .collection
+            .ok_or_else(|| ClientError::missing_in_response("collection"))
     }
 
     /// Deletes a collection and all its images.
@@ -178,7 +185,7 @@ impl Omma {
             collection: name.to_owned(),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.collections().delete_collection(request).await };
+        let send = |request| async move { self.collection_service().delete_collection(request).await };
         self.call("DeleteCollection", request, send).await.map(drop)
     }
 }

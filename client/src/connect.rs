@@ -18,6 +18,8 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// The HTTP/2 flow control window. With the default of 64 KiB, each image file would take several round trips.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+/// The first attempt and seven retries.
+const DEFAULT_MAX_ATTEMPTS: u32 = 8;
 
 /// Configures a connection. Created by [`Omma::builder`].
 #[derive(Clone)]
@@ -44,7 +46,7 @@ impl Builder {
     pub(crate) fn new(endpoint: impl Into<String>) -> Self {
         let settings = Settings {
             timeout: Duration::from_secs(DEFAULT_DEADLINE_SECONDS),
-            max_attempts: 8,
+            max_attempts: DEFAULT_MAX_ATTEMPTS,
             waits_for_restart: true,
             max_message_bytes: MAX_MESSAGE_BYTES,
         };
@@ -78,9 +80,11 @@ impl Builder {
 
     /// Sets the maximum number of retries per request. Defaults to 7, and 0 disables retries.
     ///
-    /// Requests to an overloaded server are retried until the timeout, unless retries are disabled. By default, the
-    /// same applies when a previously reachable server goes down, because it may be restarting. Calling this method
-    /// turns the latter off.
+    /// There are two exceptions, in which a request is retried until its timeout:
+    ///
+    /// - The server is overloaded. This applies unless `retries` is 0.
+    /// - A previously reachable server is down, and may be restarting. This only applies if this method is never
+    ///   called.
     pub fn retries(mut self, retries: u32) -> Self {
         self.settings.max_attempts = retries.saturating_add(1);
         self.settings.waits_for_restart = false;
@@ -125,7 +129,7 @@ impl Builder {
         let Some(key) = &self.api_key else {
             return Ok(Credentials::default());
         };
-        let invalid = |_| ClientError::invalid("the API key has characters that are not allowed");
+        let invalid = |_| ClientError::invalid_argument("the API key has characters that are not allowed");
         let mut header: MetadataValue<Ascii> = format!("Bearer {key}").parse().map_err(invalid)?;
         header.set_sensitive(true);
         Ok(Credentials(Some(header)))
@@ -134,7 +138,7 @@ impl Builder {
     fn endpoint(&self) -> Result<(Endpoint, Dialer), ClientError> {
         let invalid = |problem: &dyn std::fmt::Display| {
             let example = "an endpoint such as http://127.0.0.1:7700 or https://omma.example:7700";
-            ClientError::invalid(format!("{:?} is not {example}: {problem}", self.endpoint))
+            ClientError::invalid_argument(format!("{:?} is not {example}: {problem}", self.endpoint))
         };
         let uri: http::Uri = with_scheme(&self.endpoint)
             .parse()
@@ -145,7 +149,9 @@ impl Builder {
             .ok_or_else(|| invalid(&"it names no host"))?;
 
         let dialer = match uri.scheme_str() {
-            Some("https") => Dialer::client(&self.trust).map_err(|error| ClientError::invalid(error.to_string()))?,
+            Some("https") => {
+                Dialer::client(&self.trust).map_err(|error| ClientError::invalid_argument(error.to_string()))?
+            }
             Some("http") => Dialer::plain(Plaintext::Anywhere),
             _ => return Err(invalid(&"the scheme is neither http nor https")),
         };
@@ -237,7 +243,7 @@ mod tests {
             .timeout(Duration::from_secs(600))
             .connect_lazily()
             .unwrap();
-        let call = async |failures: u32| {
+        let call_with_failures = async |failures: u32| {
             let attempts = std::cell::Cell::new(0);
             let connection_reset = || tonic::Status::from_error(Box::new(std::io::Error::other("reset")));
             let send = |_| {
@@ -250,9 +256,15 @@ mod tests {
             };
             omma.call("Test", (), send).await
         };
-        assert!(call(8).await.unwrap_err().to_string().contains("https://"));
-        call(0).await.unwrap();
-        call(8).await.unwrap();
+        assert!(
+            call_with_failures(8)
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("https://")
+        );
+        call_with_failures(0).await.unwrap();
+        call_with_failures(8).await.unwrap();
     }
 
     #[tokio::test]

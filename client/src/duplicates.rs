@@ -21,12 +21,12 @@ impl Omma {
             collection: collection.to_owned(),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.duplicates().find_duplicates(request).await };
-        self.take_job(self.call("FindDuplicates", request, send).await?.job)
+        let send = |request| async move { self.duplicate_service().find_duplicates(request).await };
+        self.job_from_response(self.call("FindDuplicates", request, send).await?.job)
     }
 
-    /// Returns one page of the groups that contain an image of this `kind`. `Unspecified` matches all kinds of copies.
-    /// `page_token` is empty for the first page.
+    /// Returns one page of duplicate groups. Only groups that contain a duplicate of this `kind` are listed;
+    /// `Unspecified` matches all kinds of copies. `page_token` is empty for the first page.
     ///
     /// # Errors
     /// Fails with `CollectionNotFound` if the collection does not exist.
@@ -55,11 +55,12 @@ impl Omma {
         &self,
         request: ListDuplicatesRequest,
     ) -> Result<ListDuplicatesResponse, ClientError> {
-        let send = |request| async move { self.duplicates().list_duplicates(request).await };
+        let send = |request| async move { self.duplicate_service().list_duplicates(request).await };
         self.call("ListDuplicates", request, send).await
     }
 
-    /// Records decisions about up to 1000 images. The request ID is generated automatically.
+    /// Records the user's review decisions for up to 1000 images, such as which copy to keep. The request ID is
+    /// generated automatically.
     ///
     /// # Errors
     /// Fails if the collection does not exist, or if the decisions are invalid.
@@ -68,7 +69,7 @@ impl Omma {
             request_id: new_request_id(),
             ..decisions
         };
-        let send = |request| async move { self.duplicates().decide_duplicates(request).await };
+        let send = |request| async move { self.duplicate_service().decide_duplicates(request).await };
         let response = self.call("DecideDuplicates", request, send).await?;
         self.record_session_token(response.session_token.as_ref());
         Ok(())
@@ -112,12 +113,12 @@ impl Omma {
         &self,
         request: SearchDuplicatesRequest,
     ) -> Result<SearchDuplicatesResponse, ClientError> {
-        let send = |request| async move { self.duplicates().search_duplicates(request).await };
+        let send = |request| async move { self.duplicate_service().search_duplicates(request).await };
         self.call("SearchDuplicates", request, send).await
     }
 
-    /// Searches `reference` for copies of one page of the images in `collection`. `page_token` is empty for the first
-    /// page.
+    /// Finds the images in `collection` that have a copy in the collection `reference`. Each call checks one page of
+    /// images. `page_token` is empty for the first page.
     ///
     /// # Errors
     /// Fails with `CollectionNotFound` if either collection does not exist.
@@ -133,7 +134,7 @@ impl Omma {
             page_size: 0,
             page_token,
         };
-        let send = |request| async move { self.duplicates().compare_collections(request).await };
+        let send = |request| async move { self.duplicate_service().compare_collections(request).await };
         self.call("CompareCollections", request, send).await
     }
 }

@@ -12,7 +12,7 @@ use omma_proto::RpcStatus;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, RpcStatusExt, StatusExt};
 
-use self::advice::{explains_timeout, for_code, for_failure, for_reason};
+use self::advice::{advice_for_code, advice_for_failure, advice_for_reason, explains_timeout};
 use self::transport_failure::is_timeout;
 pub(crate) use self::transport_failure::{TransportFailure, format_error_chain};
 
@@ -101,12 +101,12 @@ impl ClientError {
     pub(crate) fn transport(failure: TransportFailure, message: impl Into<String>) -> Self {
         let mut error = Self::new(Origin::Transport, Code::Unavailable, message);
         error.0.failure = Some(failure);
-        error.0.advice = Some(for_failure(failure));
+        error.0.advice = Some(advice_for_failure(failure));
         error
     }
 
     /// Creates the error for a response that lacks the required `field`.
-    pub(crate) fn malformed(field: &str) -> Self {
+    pub(crate) fn missing_in_response(field: &str) -> Self {
         Self::new(
             Origin::Client,
             Code::Internal,
@@ -122,7 +122,7 @@ impl ClientError {
         Self::new(Origin::Client, Code::Aborted, message)
     }
 
-    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+    pub(crate) fn invalid_argument(message: impl Into<String>) -> Self {
         Self::new(Origin::Client, Code::InvalidArgument, message)
     }
 
@@ -135,8 +135,9 @@ impl ClientError {
                 "{}; the previous attempt failed: {}",
                 error.0.message, last_error.0.message
             );
-            let transport_failure = last_error.0.failure.is_some_and(TransportFailure::before_connecting);
-            if transport_failure || explains_timeout(last_error.0.reason) {
+            // If the previous error is the likely cause of the timeout, its advice is more useful.
+            let could_not_connect = last_error.0.failure.is_some_and(TransportFailure::is_connect_failure);
+            if could_not_connect || explains_timeout(last_error.0.reason) {
                 error.0.advice = last_error.0.advice;
             }
         }
@@ -149,6 +150,7 @@ impl ClientError {
     }
 
     /// Converts the status of one item in a batch response. Returns `None` if the status is missing or OK.
+    // RENAME: from_item_status
     pub fn from_rpc(status: Option<&RpcStatus>) -> Option<Self> {
         let status = status.filter(|status| status.code != Code::Ok as i32)?;
         let code = Code::from_i32(status.code);
@@ -182,7 +184,7 @@ impl ClientError {
             retry_after: details.retry_info().and_then(|retry_info| retry_info.retry_delay),
             metadata: info.map(|info| info.metadata.clone()).unwrap_or_default(),
             failure: None,
-            advice: reason.map_or_else(|| for_code(code), for_reason),
+            advice: reason.map_or_else(|| advice_for_code(code), advice_for_reason),
         }))
     }
 }
@@ -277,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_errors_have_no_reason() {
+    fn errors_from_other_servers_have_no_reason() {
         let error = ClientError::from(Status::permission_denied("no"));
         assert_eq!((error.reason(), error.origin()), (None, Origin::Server));
         assert_eq!(error.to_string(), "no [PermissionDenied]");

@@ -11,12 +11,13 @@ use omma_proto::v1::{
 use crate::call::{Omma, new_request_id};
 use crate::error::ClientError;
 
-/// The minimum timeout for adding tags or a map, because the server must embed the names and compute a layout.
+/// The minimum timeout for adding a tag field or a 2D map field. The server must first embed the tag names or compute
+/// the map's layout.
 const SLOW_FIELD_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Omma {
-    /// Adds a field. For a computed field, the response contains the ID of its backfill job (see
-    /// [`Omma::wait_for_job`]). If the field already exists, its job is returned or restarted.
+    /// Adds a field. If the server computes the field's values, the response contains the ID of the job that backfills
+    /// them (see [`Omma::wait_for_job`]). If the field already exists, its job is returned or restarted.
     ///
     /// # Errors
     /// Fails if the collection or the model does not exist, the definition is invalid, or a quota is exceeded.
@@ -28,14 +29,14 @@ impl Omma {
             field: Some(field),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.collections().add_field(request).await };
+        let send = |request| async move { self.collection_service().add_field(request).await };
         self.with_timeout(self.timeout().max(min_timeout))
             .call("AddField", request, send)
             .await
     }
 
-    /// Trains a projection from labels, and adds it as a field if it outperforms its input field. The request ID is
-    /// generated automatically.
+    /// Trains a linear projection of an existing vector field on labeled images. The projection is added as a new field
+    /// if it ranks better than the existing field. The request ID is generated automatically.
     ///
     /// # Errors
     /// Fails if the collection or the input field does not exist, or if there are too few labeled images.
@@ -47,11 +48,11 @@ impl Omma {
             request_id: new_request_id(),
             ..request
         };
-        let send = |request| async move { self.collections().learn_projection(request).await };
+        let send = |request| async move { self.collection_service().learn_projection(request).await };
         self.call("LearnProjection", request, send).await
     }
 
-    /// Returns a field's projection, including its weights.
+    /// Returns the weight matrix of a projection, tag or map field.
     ///
     /// # Errors
     /// Fails if the collection or the field does not exist, or if the field has no weights.
@@ -60,11 +61,11 @@ impl Omma {
             collection: collection.to_owned(),
             field: field.to_owned(),
         };
-        let send = |request| async move { self.collections().get_field_weights(request).await };
+        let send = |request| async move { self.collection_service().get_field_weights(request).await };
         self.call("GetFieldWeights", request, send)
             .await?
             .weights
-            .ok_or_else(|| ClientError::malformed("weights"))
+            .ok_or_else(|| ClientError::missing_in_response("weights"))
     }
 
     /// Drops a field and deletes its values. Returns the updated collection.
@@ -80,8 +81,10 @@ impl Omma {
             field,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.collections().drop_field(request).await };
+        let send = |request| async move { self.collection_service().drop_field(request).await };
         let response = self.call("DropField", request, send).await?;
-        response.collection.ok_or_else(|| ClientError::malformed("collection"))
+        response
+            .collection
+            .ok_or_else(|| ClientError::missing_in_response("collection"))
     }
 }

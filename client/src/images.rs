@@ -30,7 +30,8 @@ pub fn image_from_embedding(id: impl Into<String>, values: Vec<f32>) -> NewImage
     }
 }
 
-/// Adds an embedding for `field` to `image`. If the image also has content, the field must be client-supplied.
+/// Adds a precomputed embedding for `field` to `image`. If `image` also contains an image file, `field` must not be one
+/// that the server computes with a model.
 pub fn with_embedding(mut image: NewImage, field: impl Into<String>, values: Vec<f32>) -> NewImage {
     image.embeddings.insert(field.into(), Embedding { values });
     image
@@ -59,7 +60,8 @@ pub struct ReadOptions {
     pub include_embeddings: bool,
     /// Return each image's thumbnail.
     pub include_thumbnail: bool,
-    /// Return each image's rename token, which transfers its data to a new ID. Only applies to batch reads.
+    /// Return each image's rename token: an opaque value that copies client-supplied data to another ID when it is sent
+    /// with an upsert. Only applies to batch reads.
     pub include_rename_token: bool,
 }
 
@@ -113,7 +115,7 @@ impl Omma {
             images,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.images().upsert_images(request).await };
+        let send = |request| async move { self.image_service().upsert_images(request).await };
         let response = self
             .call_batch("UpsertImages", request, send, |response| &response.results)
             .await?;
@@ -134,9 +136,9 @@ impl Omma {
             consistency: options.consistency.into(),
             session_tokens: self.session_tokens(),
         };
-        let send = |request| async move { self.images().get_image(request).await };
+        let send = |request| async move { self.image_service().get_image(request).await };
         let response = self.call("GetImage", request, send).await?;
-        response.image.ok_or_else(|| ClientError::malformed("image"))
+        response.image.ok_or_else(|| ClientError::missing_in_response("image"))
     }
 
     /// Reads up to 1000 images. Returns those that exist, in the order of `ids`.
@@ -158,7 +160,7 @@ impl Omma {
             consistency: options.consistency.into(),
             session_tokens: self.session_tokens(),
         };
-        let send = |request| async move { self.images().batch_get_images(request).await };
+        let send = |request| async move { self.image_service().batch_get_images(request).await };
         let mut images = Vec::new();
 
         loop {
@@ -184,6 +186,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails with `CollectionNotFound` if the collection does not exist.
+    // RENAME: delete_if_unchanged
     pub async fn delete_unchanged(
         &self,
         collection: &str,
@@ -205,9 +208,10 @@ impl Omma {
             ids,
             if_match,
             request_id,
+            // 0 accepts whichever collection has this name.
             collection_uid: 0,
         };
-        let send = |request| async move { self.images().delete_images(request).await };
+        let send = |request| async move { self.image_service().delete_images(request).await };
         let response = self.call("DeleteImages", request, send).await?;
         self.record_session_token(response.session_token.as_ref());
         Ok(response.deleted_count)

@@ -21,7 +21,7 @@ impl Omma {
         let request = ListJobsRequest {
             collection: collection.unwrap_or_default().to_owned(),
         };
-        let send = |request| async move { self.jobs().list_jobs(request).await };
+        let send = |request| async move { self.job_service().list_jobs(request).await };
         Ok(self.call("ListJobs", request, send).await?.jobs)
     }
 
@@ -30,8 +30,8 @@ impl Omma {
     /// # Errors
     /// Fails with `JobNotFound` if the job does not exist, or finished long ago.
     pub async fn get_job(&self, job_id: u64) -> Result<Job, ClientError> {
-        let send = |request| async move { self.jobs().get_job(request).await };
-        self.take_job(self.call("GetJob", GetJobRequest { job_id }, send).await?.job)
+        let send = |request| async move { self.job_service().get_job(request).await };
+        self.job_from_response(self.call("GetJob", GetJobRequest { job_id }, send).await?.job)
     }
 
     /// Returns one page of the images that a job has skipped, sorted by ID. `page_token` is empty for the first page. A
@@ -49,7 +49,7 @@ impl Omma {
             page_size: 1000,
             page_token: page_token.to_owned(),
         };
-        let send = |request| async move { self.jobs().list_skipped_images(request).await };
+        let send = |request| async move { self.job_service().list_skipped_images(request).await };
         self.call("ListSkippedImages", request, send).await
     }
 
@@ -81,8 +81,8 @@ impl Omma {
             job_id,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.jobs().pause_job(request).await };
-        self.take_job(self.call("PauseJob", request, send).await?.job)
+        let send = |request| async move { self.job_service().pause_job(request).await };
+        self.job_from_response(self.call("PauseJob", request, send).await?.job)
     }
 
     /// Resumes a paused or failed job from where it stopped.
@@ -94,8 +94,8 @@ impl Omma {
             job_id,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.jobs().resume_job(request).await };
-        self.take_job(self.call("ResumeJob", request, send).await?.job)
+        let send = |request| async move { self.job_service().resume_job(request).await };
+        self.job_from_response(self.call("ResumeJob", request, send).await?.job)
     }
 
     /// Cancels a job permanently, without undoing its completed work.
@@ -107,13 +107,13 @@ impl Omma {
             job_id,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.jobs().cancel_job(request).await };
-        self.take_job(self.call("CancelJob", request, send).await?.job)
+        let send = |request| async move { self.job_service().cancel_job(request).await };
+        self.job_from_response(self.call("CancelJob", request, send).await?.job)
     }
 
     /// Unwraps the job in a response, and records its session token so that later reads see the job's writes so far.
-    pub(crate) fn take_job(&self, job: Option<Job>) -> Result<Job, ClientError> {
-        let job = job.ok_or_else(|| ClientError::malformed("job"))?;
+    pub(crate) fn job_from_response(&self, job: Option<Job>) -> Result<Job, ClientError> {
+        let job = job.ok_or_else(|| ClientError::missing_in_response("job"))?;
         self.record_session_token(job.session_token.as_ref());
         Ok(job)
     }

@@ -50,7 +50,7 @@ impl Omma {
             consistency: options.consistency.into(),
             session_tokens: self.session_tokens(),
         };
-        let send = |request| async move { self.images().list_images(request).await };
+        let send = |request| async move { self.image_service().list_images(request).await };
         self.call("ListImages", request, send).await
     }
 
@@ -116,7 +116,7 @@ impl Omma {
             session_tokens: self.session_tokens(),
             ..CountImagesRequest::default()
         };
-        let send = |request| async move { self.images().count_images(request).await };
+        let send = |request| async move { self.image_service().count_images(request).await };
         self.call("CountImages", request, send).await
     }
 
@@ -126,13 +126,15 @@ impl Omma {
     /// # Errors
     /// See [`Omma::delete_matching_images`].
     pub async fn start_deletion(&self, collection: &str, filter: Filter) -> Result<Job, ClientError> {
-        self.take_job(self.delete_matching_images(collection, filter).await?.job)
+        self.job_from_response(self.delete_matching_images(collection, filter).await?.job)
     }
 
-    /// Starts a deletion like [`Omma::start_deletion`], and returns the whole response, including its `missing_counts`.
+    /// Starts a deletion like [`Omma::start_deletion`], but returns the whole response. Its `missing_counts` say how
+    /// many images have no value yet for each computed field in the filter.
     ///
     /// # Errors
-    /// Fails with `InvalidArgument` if the filter is invalid, or may match more images than intended.
+    /// Fails with `InvalidArgument` if the filter is invalid. As a safeguard, that includes empty lists and clauses,
+    /// which could match all images by accident.
     pub async fn delete_matching_images(
         &self,
         collection: &str,
@@ -144,7 +146,7 @@ impl Omma {
             request_id: new_request_id(),
             ..Default::default()
         };
-        let send = |request| async move { self.images().delete_matching_images(request).await };
+        let send = |request| async move { self.image_service().delete_matching_images(request).await };
         self.call("DeleteMatchingImages", request, send).await
     }
 
@@ -153,6 +155,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the job cannot be started, is cancelled (code `Cancelled`), or fails (code `Aborted`).
+    // RENAME: delete_matching_and_wait
     pub async fn delete_matching(
         &self,
         collection: &str,

@@ -18,7 +18,7 @@ use crate::error::ClientError;
 /// The initial size of an upload chunk. It is reduced, down to about `MIN_CHUNK_BYTES`, if the server rejects it.
 const MAX_CHUNK_BYTES: u64 = 2 << 20;
 const MIN_CHUNK_BYTES: u64 = 4 << 10;
-/// The maximum number of chunks of one file that may make no progress before the upload fails.
+/// An upload fails if the server's offset fails to advance more often than this.
 const MAX_STALLED_CHUNKS: u32 = 8;
 /// The maximum time to wait for the shard nodes to fetch and load a model.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -74,7 +74,7 @@ impl ModelFolder {
 }
 
 fn read_error(path: &Path) -> impl Fn(std::io::Error) -> ClientError {
-    move |error| ClientError::invalid(format!("cannot read {}: {error}", path.display()))
+    move |error| ClientError::invalid_argument(format!("cannot read {}: {error}", path.display()))
 }
 
 impl Omma {
@@ -83,7 +83,7 @@ impl Omma {
     /// # Errors
     /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
     pub async fn list_models(&self) -> Result<ListModelsResponse, ClientError> {
-        let send = |request| async move { self.models().list_models(request).await };
+        let send = |request| async move { self.model_service().list_models(request).await };
         self.call("ListModels", ListModelsRequest {}, send).await
     }
 
@@ -120,13 +120,14 @@ impl Omma {
                 offset,
                 data,
             };
-            let send = |request| async move { self.models().upload_model_file(request).await };
+            let send = |request| async move { self.model_service().upload_model_file(request).await };
             self.call("UploadModelFile", request, send)
                 .await
                 .map(|response| response.received_bytes)
         };
 
         let mut source = tokio::fs::File::open(path).await.map_err(read_error(path))?;
+        // An empty chunk asks the server how much of the file it already has.
         let mut offset = upload(0, Vec::new()).await?;
         let mut chunk_bytes = MAX_CHUNK_BYTES;
         let mut stalled_chunks = 0;
@@ -150,7 +151,7 @@ impl Omma {
                     "the cluster keeps discarding {}: has the file changed during the upload?",
                     path.display()
                 );
-                return Err(ClientError::invalid(text));
+                return Err(ClientError::invalid_argument(text));
             }
         }
         progress(file.size_bytes);
@@ -176,7 +177,7 @@ impl Omma {
             files: files.to_vec(),
         };
         while start.elapsed() < LOAD_TIMEOUT {
-            let send = |request| async move { omma.models().load_model(request).await };
+            let send = |request| async move { omma.model_service().load_model(request).await };
             let response = omma.call("LoadModel", request.clone(), send).await?;
             if let Some(model) = response.model {
                 return Ok(model);
@@ -200,7 +201,7 @@ impl Omma {
             model: name.to_owned(),
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.models().delete_model(request).await };
+        let send = |request| async move { self.model_service().delete_model(request).await };
         self.call("DeleteModel", request, send).await.map(drop)
     }
 }

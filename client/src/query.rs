@@ -35,9 +35,11 @@ pub fn text(text: impl Into<String>, k: u32) -> Query {
     from_target(Target::Text(text.into()), k)
 }
 
-/// Combines up to 16 weighted targets. A negative weight steers the results away from its target.
+/// Searches for a weighted combination of up to 16 targets, such as images and texts. A negative weight steers the
+/// results away from its target.
 pub fn targets(targets: impl IntoIterator<Item = (weighted_target::Target, f32)>, k: u32) -> Query {
     let mut targets: Vec<_> = targets.into_iter().collect();
+    // A single target with a weight of 1 is an ordinary query.
     if matches!(targets[..], [(_, 1.0)]) {
         let (target, _) = targets.remove(0);
         return from_target(target.into(), k);

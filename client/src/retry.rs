@@ -22,7 +22,7 @@ pub(crate) fn min_retry_delay(error: &ClientError) -> Option<Duration> {
 }
 
 /// Returns the first retryable error among the per-image results.
-pub(crate) fn first_retryable(results: &[WriteResult]) -> Option<ClientError> {
+pub(crate) fn first_retryable_error(results: &[WriteResult]) -> Option<ClientError> {
     let mut errors = results
         .iter()
         .filter_map(|result| ClientError::from_rpc(result.error.as_ref()));

@@ -32,7 +32,7 @@ fn remaining_hits(k: u32, received_count: usize) -> u32 {
 }
 
 impl Omma {
-    /// Runs a query, and returns the hits, best first, with coverage and timings.
+    /// Runs a query. The response has the hits, best first, the shard groups that were covered, and timings.
     ///
     /// # Errors
     /// Fails if the collection does not exist, the query is invalid, or a shard group is unavailable and partial
@@ -69,7 +69,7 @@ impl Omma {
             include_thumbnail: options.include_thumbnail,
             page_token,
         };
-        let send = |request| async move { self.searches().search(request).await };
+        let send = |request| async move { self.search_service().search(request).await };
         let mut page = self
             .call("Search", request(query.k, page_token.to_owned()), send)
             .await?;
@@ -97,7 +97,7 @@ impl Omma {
             session_tokens: self.session_tokens(),
             ..request
         };
-        let send = |request| async move { self.searches().recommend(request).await };
+        let send = |request| async move { self.search_service().recommend(request).await };
         let mut page = self.call("Recommend", request.clone(), send).await?;
         while page.truncated {
             let next_request = RecommendRequest {
@@ -113,8 +113,8 @@ impl Omma {
         Ok(page)
     }
 
-    /// Embeds up to 64 images or texts. Returns the name of the field that was used, and one result per input, in
-    /// order. An empty `field` selects the one that a search would use.
+    /// Embeds up to 64 images or texts with the model of `field`. If `field` is empty, it is chosen as for a search.
+    /// Returns the name of the field, and one result per input, in order.
     ///
     /// # Errors
     /// Fails if the collection or the field does not exist. Errors for individual inputs are reported in their results.
@@ -129,7 +129,7 @@ impl Omma {
             inputs,
             field: field.to_owned(),
         };
-        let send = |request| async move { self.searches().embed(request).await };
+        let send = |request| async move { self.search_service().embed(request).await };
         let response = self.call("Embed", request, send).await?;
         let outcome = |result: EmbedResult| ClientError::from_rpc(result.error.as_ref()).map_or(Ok(result), Err);
         Ok((response.field, response.results.into_iter().map(outcome).collect()))
@@ -157,10 +157,10 @@ impl Omma {
             allow_partial: options.allow_partial,
             include_attributes: options.include_attributes,
         };
-        let send = |request| async move { self.searches().batch_search(request).await };
+        let send = |request| async move { self.search_service().batch_search(request).await };
         let response = self.call("BatchSearch", request, send).await?;
         if response.results.len() != query_count {
-            return Err(ClientError::malformed("result for each query"));
+            return Err(ClientError::missing_in_response("result for each query"));
         }
 
         let mut outcomes = Vec::new();
@@ -172,7 +172,7 @@ impl Omma {
                 Some(error) => Err(error),
                 None => result
                     .response
-                    .ok_or_else(|| ClientError::malformed("response to a query")),
+                    .ok_or_else(|| ClientError::missing_in_response("response to a query")),
             });
         }
         Ok(outcomes)

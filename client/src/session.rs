@@ -5,10 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use omma_common::session::Session as Requirements;
 use omma_proto::v1::SessionToken;
 
-/// The maximum number of tokens to keep if they cannot be merged, because a newer server issued them.
+/// Tokens are normally merged into one. Tokens in a newer server's format cannot be merged, so up to this many are
+/// kept.
 const MAX_UNMERGED_TOKENS: usize = 64;
 
-/// Collects the tokens of writes for later reads. Clones share them.
+/// Collects the session tokens that writes return, so that later reads can wait for those writes. Clones share the same
+/// tokens.
 ///
 /// Pass it to [`crate::Omma::with_session`], and read with `Consistency::Session`.
 #[derive(Debug, Clone, Default)]

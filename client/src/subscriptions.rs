@@ -25,11 +25,11 @@ impl Omma {
             request_id: new_request_id(),
             ..request
         };
-        let send = |request| async move { self.subscriptions().create_subscription(request).await };
+        let send = |request| async move { self.subscription_service().create_subscription(request).await };
         let response = self.call("CreateSubscription", request, send).await?;
         response
             .subscription
-            .ok_or_else(|| ClientError::malformed("subscription"))
+            .ok_or_else(|| ClientError::missing_in_response("subscription"))
     }
 
     /// Returns a collection's subscriptions, oldest first.
@@ -39,7 +39,7 @@ impl Omma {
     pub async fn list_subscriptions(&self, collection: &str) -> Result<Vec<Subscription>, ClientError> {
         let mut subscriptions = Vec::new();
         let mut page_token = String::new();
-        let send = |request| async move { self.subscriptions().list_subscriptions(request).await };
+        let send = |request| async move { self.subscription_service().list_subscriptions(request).await };
         loop {
             let request = ListSubscriptionsRequest {
                 collection: collection.to_owned(),
@@ -66,7 +66,7 @@ impl Omma {
             subscription,
             request_id: new_request_id(),
         };
-        let send = |request| async move { self.subscriptions().delete_subscription(request).await };
+        let send = |request| async move { self.subscription_service().delete_subscription(request).await };
         self.call("DeleteSubscription", request, send).await.map(drop)
     }
 
@@ -75,7 +75,7 @@ impl Omma {
     /// # Errors
     /// Fails if the subscription does not exist, or if the cursor is invalid.
     pub async fn list_events(&self, request: ListEventsRequest) -> Result<ListEventsResponse, ClientError> {
-        let send = |request| async move { self.subscriptions().list_events(request).await };
+        let send = |request| async move { self.subscription_service().list_events(request).await };
         self.call("ListEvents", request, send).await
     }
 

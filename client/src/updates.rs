@@ -40,9 +40,10 @@ impl Omma {
             collection,
             updates,
             request_id,
+            // 0 accepts whichever collection has this name.
             collection_uid: 0,
         };
-        let send = |request| async move { self.images().update_attributes(request).await };
+        let send = |request| async move { self.image_service().update_attributes(request).await };
         let response = self
             .call_batch("UpdateAttributes", request, send, |response| &response.results)
             .await?;
@@ -56,14 +57,15 @@ impl Omma {
     /// # Errors
     /// See [`Omma::update_matching_images`].
     pub async fn start_update(&self, request: UpdateMatchingImagesRequest) -> Result<Job, ClientError> {
-        self.take_job(self.update_matching_images(request).await?.job)
+        self.job_from_response(self.update_matching_images(request).await?.job)
     }
 
-    /// Starts an update like [`Omma::start_update`], and returns the whole response, including its `missing_counts`.
+    /// Starts an update like [`Omma::start_update`], but returns the whole response. Its `missing_counts` say how many
+    /// images have no value yet for each computed field in the filter.
     ///
     /// # Errors
-    /// Fails with `InvalidArgument` if the update or its filter is invalid, or if the filter may match more images than
-    /// intended.
+    /// Fails with `InvalidArgument` if the update or its filter is invalid. As a safeguard, that includes empty lists
+    /// and clauses, which could match all images by accident.
     pub async fn update_matching_images(
         &self,
         request: UpdateMatchingImagesRequest,
@@ -72,7 +74,7 @@ impl Omma {
             request_id: new_request_id(),
             ..request
         };
-        let send = |request| async move { self.images().update_matching_images(request).await };
+        let send = |request| async move { self.image_service().update_matching_images(request).await };
         self.call("UpdateMatchingImages", request, send).await
     }
 }

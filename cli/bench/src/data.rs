@@ -11,10 +11,11 @@ use omma_client::{image_from_content, image_from_embedding};
 use walkdir::WalkDir;
 
 use crate::generate::GeneratorConfig;
-use crate::vectors::{Rows, Vectors};
+use crate::vectors::{VectorSource, Vectors};
 
 /// The attribute that holds each vector's [`bucket`]. Filtered searches use it to select a fraction of the vectors.
-pub(crate) const BUCKET_ATTRIBUTE: &str = "hundredth";
+pub(crate) const BUCKET_ATTRIBUTE: &str = "bucket";
+const DEFAULT_VECTOR_COUNT: usize = 100_000;
 
 /// Assigns a row to one of 100 buckets, numbered 0 to 99, using Knuth's multiplicative hash.
 pub(crate) fn bucket(row: usize) -> i64 {
@@ -39,10 +40,16 @@ pub(crate) struct DataArgs {
     /// Number of different queries.
     #[arg(long, value_name = "N", default_value_t = 500)]
     pub(crate) queries: usize,
-    /// Generate this percentage of the vectors and queries from different clusters, to simulate data drift. `ingest`
-    /// then stores only those rows, even with --vectors.
-    #[arg(long, value_name = "PERCENT", default_value_t = 0, conflicts_with = "images")]
-    pub(crate) replaced: i64,
+    /// Simulate data drift: generate this percentage of the vectors and queries from a second set of clusters. `ingest`
+    /// then stores only that percentage of the rows, which replace the rows of an earlier run. With --vectors, this
+    /// only selects the rows to store.
+    #[arg(
+        long = "replaced",
+        value_name = "PERCENT",
+        default_value_t = 0,
+        conflicts_with = "images"
+    )]
+    pub(crate) drift_percent: i64,
     #[command(flatten)]
     config: GeneratorConfig,
 }
@@ -50,7 +57,7 @@ pub(crate) struct DataArgs {
 #[derive(Debug)]
 pub(crate) enum Dataset {
     /// Row `i` has the ID `v<i>`.
-    Vectors(Rows),
+    Vectors(VectorSource),
     /// File names and contents. They are preloaded, so that disk reads are not measured.
     Images(Vec<(String, Bytes)>),
 }
@@ -87,13 +94,14 @@ impl DataArgs {
     }
 
     /// Returns the base vectors and the query vectors.
-    pub(crate) fn vectors(&self) -> Result<(Rows, Vectors)> {
+    // RENAME: load_vectors
+    pub(crate) fn vectors(&self) -> Result<(VectorSource, Vectors)> {
         ensure!(self.images.is_none(), "this command takes vectors, not images");
         if let Some(base_path) = &self.vectors
             && let Some(query_path) = &self.query_vectors
         {
             let base = Vectors::read(base_path, self.count.unwrap_or(usize::MAX))?;
-            return Ok((Rows::InMemory(base), Vectors::read(query_path, self.queries)?));
+            return Ok((VectorSource::InMemory(base), Vectors::read(query_path, self.queries)?));
         }
 
         let drifted_config = GeneratorConfig {
@@ -102,12 +110,20 @@ impl DataArgs {
         };
         let generators = Box::new([self.config.generator(), drifted_config.generator()]);
         let queries = (0..self.queries)
-            .map(|i| generators[usize::from(bucket(i) < self.replaced)].query(i as u64))
+            .map(|i| {
+                let [original, drifted] = &*generators;
+                let generator = if bucket(i) < self.drift_percent {
+                    drifted
+                } else {
+                    original
+                };
+                generator.query(i as u64)
+            })
             .collect();
-        let base = Rows::Generated {
-            count: self.count.unwrap_or(100_000),
+        let base = VectorSource::Generated {
+            count: self.count.unwrap_or(DEFAULT_VECTOR_COUNT),
             generators,
-            replaced: self.replaced,
+            drift_percent: self.drift_percent,
         };
         Ok((base, queries))
     }

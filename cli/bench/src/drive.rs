@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::report::Stats;
 
-/// The expected inaccuracy of timers. If a request starts later than this, its latency is measured from its scheduled
-/// time, which avoids coordinated omission.
+/// The expected inaccuracy of timers. If a request is delayed by more than this, its latency is measured from its
+/// scheduled time, which avoids coordinated omission.
 const TIMER_TOLERANCE: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Clone, Copy)]
@@ -44,6 +44,7 @@ impl Schedule {
 pub(crate) type Completion = (u64, Instant);
 
 /// Calls `request(request_index, client_index)` according to `schedule`, from `clients` concurrent tasks.
+// RENAME: run_load
 pub(crate) async fn drive<F, R>(schedule: Schedule, clients: usize, request: F) -> Result<Stats>
 where
     F: Fn(u64, usize) -> R + Clone + Send + 'static,
@@ -77,7 +78,7 @@ where
                 let mut stats = stats.lock();
                 stats.max_start_delay = stats.max_start_delay.max(start_delay);
                 match outcome {
-                    Ok((images, response_time)) => stats.record_success(images, response_time - measured_from),
+                    Ok((item_count, response_time)) => stats.record_success(item_count, response_time - measured_from),
                     Err(error) => stats.record_failure(&error),
                 }
             }
@@ -135,7 +136,7 @@ mod tests {
         let stats = drive(schedule, 1, request).await.unwrap();
         assert_eq!(stats.images, 100);
 
-        // Requests 20 to 69 waited from 500 ms down to 0: half of all, with a median of 250 ms.
+        // The stall delays half of the requests (20 to 69), by between 500 ms and 10 ms.
         assert!(
             stats.latencies.value_at_quantile(0.9) >= 350_000,
             "{:?}",

@@ -1,7 +1,7 @@
 //! Generates clustered unit vectors that resemble image embeddings.
 //!
-//! The vectors of a cluster vary in a low-rank subspace, half of which is shared by all clusters. The clusters overlap,
-//! because any index has perfect recall on well-separated data.
+//! The vectors of a cluster vary along a few directions, and half of these directions are shared by all clusters. The
+//! clusters overlap, because any index has perfect recall on well-separated data.
 //!
 //! Each row depends only on the seed and its index, so adding rows or queries does not change existing ones.
 
@@ -37,14 +37,17 @@ pub(crate) struct GeneratorConfig {
 const CENTER_OFFSET: u64 = 1 << 62;
 const QUERY_OFFSET: u64 = 1 << 61;
 const DIRECTION_OFFSET: u64 = 1 << 60;
+/// The number of random streams that are reserved for each set of directions.
+const STREAMS_PER_SET: u64 = 1 << 20;
 /// The amount of isotropic noise, as a fraction of the spread.
-const NOISE: f32 = 0.1;
+const NOISE_FRACTION: f32 = 0.1;
 
 /// Generates any row on demand.
 #[derive(Debug, Clone)]
 pub(crate) struct Generator {
     config: GeneratorConfig,
     centers: Vec<Vec<f32>>,
+    /// One set of directions per cluster, followed by the set that all clusters share.
     directions: Vec<Vec<Vec<f32>>>,
 }
 
@@ -63,7 +66,7 @@ impl Generator {
         } = self.config;
         let mut rng = SplitMix64::new(seed, index);
         let cluster = (index % self.centers.len() as u64) as usize;
-        let noise = if rank == 0 { spread } else { NOISE * spread };
+        let noise = if rank == 0 { spread } else { NOISE_FRACTION * spread };
         let mut row: Vec<f32> = self.centers[cluster].iter().map(|x| x + noise * rng.normal()).collect();
 
         let cluster_directions = self.directions.get(cluster).into_iter().flatten();
@@ -116,18 +119,18 @@ impl GeneratorConfig {
 
     /// Returns one set of directions per cluster, followed by the shared set. Returns nothing if `rank` is 0.
     fn directions(&self, clusters: u64) -> Vec<Vec<Vec<f32>>> {
-        let shared = self.rank / 2;
-        let rows = |set: u64, count: usize| {
-            let first = DIRECTION_OFFSET + (set << 20);
+        let shared_count = self.rank / 2;
+        let direction_set = |set: u64, count: usize| {
+            let first = DIRECTION_OFFSET + set * STREAMS_PER_SET;
             (first..first + count as u64)
                 .map(|i| SplitMix64::new(self.seed, i).normal_vector(self))
                 .collect()
         };
-        let per_cluster = (0..clusters).map(|cluster| rows(cluster, self.rank - shared));
+        let per_cluster = (0..clusters).map(|cluster| direction_set(cluster, self.rank - shared_count));
         if self.rank == 0 {
             Vec::new()
         } else {
-            per_cluster.chain([rows(clusters, shared)]).collect()
+            per_cluster.chain([direction_set(clusters, shared_count)]).collect()
         }
     }
 }
@@ -223,17 +226,21 @@ mod tests {
             assert!((dot(dataset.row(i), dataset.row(i)) - 1.0).abs() < 1e-5);
         }
 
-        let mean = |distance: usize| {
+        let mean_score = |row_offset: usize| {
             (0..50)
-                .map(|i| dot(dataset.row(i), dataset.row(i + distance)))
+                .map(|i| dot(dataset.row(i), dataset.row(i + row_offset)))
                 .sum::<f32>()
                 / 50.0
         };
         assert!(
-            (mean(5) - 0.8).abs() < 0.05,
-            "1 / (1 + 0.5²) in one cluster: {}",
-            mean(5)
+            (mean_score(5) - 0.8).abs() < 0.05,
+            "rows of one cluster should score about 1 / (1 + spread²): {}",
+            mean_score(5)
         );
-        assert!(mean(1).abs() < 0.2, "nothing in common between two: {}", mean(1));
+        assert!(
+            mean_score(1).abs() < 0.2,
+            "different clusters should be nearly orthogonal: {}",
+            mean_score(1)
+        );
     }
 }

@@ -52,20 +52,20 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     let connections = load.connect(|builder| builder).await?;
     let omma = connections[0].clone();
     ensure_collection(&omma, &load.collection, &dataset).await?;
-    let is_new = |row: &usize| args.data.replaced == 0 || bucket(*row) < args.data.replaced;
-    let rows: Vec<usize> = (args.skip..dataset.len()).filter(is_new).collect();
-    let before = load.servers.usages().await?;
+    let should_store = |row: &usize| args.data.drift_percent == 0 || bucket(*row) < args.data.drift_percent;
+    let rows: Vec<usize> = (args.skip..dataset.len()).filter(should_store).collect();
+    let usage_before = load.servers.usages().await?;
     let start = Instant::now();
     let stats = match batch {
         Some(batch) => ingest_in_batches(load, connections, dataset, rows, *batch).await?,
         None => ingest_in_streams(load, connections, dataset, rows).await?,
     };
     if let Some(timeout) = args.settle {
-        settle(&omma, timeout).await?;
+        wait_until_indexed(&omma, timeout).await?;
     }
 
     let settled_seconds = args.settle.map(|_| start.elapsed().as_secs_f64());
-    let usages = load.servers.usages_since(&before).await?;
+    let usages = load.servers.usages_since(&usage_before).await?;
     Ok(report::print(
         &stats,
         &usages,
@@ -88,17 +88,17 @@ async fn ensure_collection(omma: &Omma, name: &str, dataset: &Dataset) -> Result
     omma.create_collection(name, vector_space).await.map(drop)
 }
 
-/// Stores the rows with unary requests of `batch` images each.
+/// Stores the rows with unary requests of `batch_size` images each.
 async fn ingest_in_batches(
     load: &LoadArgs,
     connections: Vec<Omma>,
     dataset: Dataset,
     rows: Vec<usize>,
-    batch: usize,
+    batch_size: usize,
 ) -> Result<Stats> {
     let schedule = Schedule {
         rate: load.rate,
-        requests: Some(rows.len().div_ceil(batch) as u64),
+        requests: Some(rows.len().div_ceil(batch_size) as u64),
         duration: None,
     };
     let shared = Arc::new((connections, dataset, rows));
@@ -108,11 +108,11 @@ async fn ingest_in_batches(
         let collection = collection.clone();
         async move {
             let (connections, dataset, rows) = &*shared;
-            let first = i as usize * batch;
+            let first = i as usize * batch_size;
             let images = rows
                 .iter()
                 .skip(first)
-                .take(batch)
+                .take(batch_size)
                 .map(|row| dataset.image(*row))
                 .collect();
             let outcomes = connections[client % connections.len()]
@@ -177,9 +177,9 @@ async fn ingest_in_streams(
 }
 
 /// Waits until all images are in the graphs of all replicas.
-async fn settle(omma: &Omma, timeout: Duration) -> Result<()> {
+async fn wait_until_indexed(omma: &Omma, timeout: Duration) -> Result<()> {
     let start = Instant::now();
-    while !is_settled(&omma.status().await?) {
+    while !is_fully_indexed(&omma.status().await?) {
         ensure!(
             start.elapsed() < timeout,
             "after {timeout:?}, not all images are in the graphs of all replicas"
@@ -190,13 +190,12 @@ async fn settle(omma: &Omma, timeout: Duration) -> Result<()> {
 }
 
 /// Returns whether all replicas have caught up and have indexed all images. Ignores the metadata group, whose ID is 0.
-fn is_settled(status: &GetClusterStatusResponse) -> bool {
+fn is_fully_indexed(status: &GetClusterStatusResponse) -> bool {
     status.groups.iter().filter(|group| group.group_id != 0).all(|group| {
-        let newest = group.replicas.iter().map(|replica| replica.applied_index).max();
-        group
-            .replicas
-            .iter()
-            .all(|replica| replica.reachable && Some(replica.applied_index) == newest && replica.unindexed_count == 0)
+        let max_applied_index = group.replicas.iter().map(|replica| replica.applied_index).max();
+        group.replicas.iter().all(|replica| {
+            replica.reachable && Some(replica.applied_index) == max_applied_index && replica.unindexed_count == 0
+        })
     })
 }
 
@@ -207,8 +206,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settled_means_that_all_replicas_have_all_images_in_their_graphs() {
-        let is_settled_with = |replicas: &[(bool, u64, u64)]| {
+    fn fully_indexed_means_that_all_replicas_have_all_images_in_their_graphs() {
+        let is_fully_indexed_with = |replicas: &[(bool, u64, u64)]| {
             let replica = |&(reachable, applied_index, unindexed_count): &(bool, u64, u64)| ReplicaStatus {
                 reachable,
                 applied_index,
@@ -221,14 +220,14 @@ mod tests {
                 replicas,
                 ..GroupStatus::default()
             };
-            is_settled(&GetClusterStatusResponse {
+            is_fully_indexed(&GetClusterStatusResponse {
                 groups: vec![GroupStatus::default(), group],
                 ..Default::default()
             })
         };
-        assert!(is_settled_with(&[(true, 10, 0), (true, 10, 0)]));
+        assert!(is_fully_indexed_with(&[(true, 10, 0), (true, 10, 0)]));
         for other in [(true, 10, 3), (true, 8, 0), (false, 10, 0)] {
-            assert!(!is_settled_with(&[(true, 10, 0), other]), "{other:?}");
+            assert!(!is_fully_indexed_with(&[(true, 10, 0), other]), "{other:?}");
         }
     }
 }

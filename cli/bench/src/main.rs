@@ -110,7 +110,7 @@ struct WriteArgs {
 fn write(args: &WriteArgs) -> Result<ExitCode> {
     let (dataset, queries) = args.data.vectors()?;
     dataset.write(&args.base_file)?;
-    let queries = vectors::Rows::InMemory(queries);
+    let queries = vectors::VectorSource::InMemory(queries);
     queries.write(&args.query_file)?;
     println!(
         "{}",

@@ -7,7 +7,7 @@ use omma_index::dot;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::vectors::{Rows, Vectors};
+use crate::vectors::{VectorSource, Vectors};
 
 /// The number of rows that are compared with all queries at a time, so that they stay in the CPU cache.
 const BLOCK_ROWS: usize = 8;
@@ -18,7 +18,7 @@ const SCORE_TOLERANCE: f32 = 1e-5;
 #[derive(Debug)]
 pub(crate) struct Recall {
     k: usize,
-    dataset: Rows,
+    dataset: VectorSource,
     /// The rows of `dataset` that match the filter, in ascending order.
     allowed_rows: Vec<usize>,
     queries: Vectors,
@@ -30,9 +30,9 @@ pub(crate) struct Recall {
 
 impl Recall {
     /// Computes the ground truth over `allowed_rows`, which must be sorted. Blocks, and uses all cores.
-    pub(crate) fn new(dataset: Rows, allowed_rows: Vec<usize>, queries: Vectors, k: usize) -> Self {
+    pub(crate) fn new(dataset: VectorSource, allowed_rows: Vec<usize>, queries: Vectors, k: usize) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let parts: Vec<Vec<Vec<(u32, f32)>>> = std::thread::scope(|scope| {
+        let top_k_by_worker: Vec<Vec<Vec<(u32, f32)>>> = std::thread::scope(|scope| {
             let dataset = &dataset;
             let queries = &queries;
             let spawn_worker = |rows| scope.spawn(move || best_rows(dataset, rows, queries, k));
@@ -45,7 +45,7 @@ impl Recall {
 
         let kth_score = |query: usize| {
             let mut best = TopK::new(k);
-            for candidate in parts.iter().flat_map(|part| &part[query]) {
+            for candidate in top_k_by_worker.iter().flat_map(|part| &part[query]) {
                 best.push(*candidate);
             }
             best.into_sorted().last().map_or(f32::NEG_INFINITY, |(_, score)| *score)
@@ -61,11 +61,13 @@ impl Recall {
     }
 
     /// Records the hits of one query. A hit is correct if it scores at least as high as the true `k`-th neighbor.
+    // RENAME: record_hits
     pub(crate) fn add<'a>(&self, query: usize, ids: impl Iterator<Item = &'a str>) {
         let is_correct = |row: &usize| {
             self.allowed_rows.binary_search(row).is_ok()
                 && dot(self.queries.row(query), &self.dataset.row(*row)) >= self.kth_scores[query] - SCORE_TOLERANCE
         };
+        // Row `i` is stored under the ID `v<i>`.
         let rows = ids.filter_map(|id| id.strip_prefix('v')?.parse().ok());
         let correct_count = rows.filter(is_correct).collect::<HashSet<usize>>().len();
         let expected_count = self.k.min(self.allowed_rows.len());
@@ -89,7 +91,7 @@ impl Recall {
 }
 
 /// Returns the top `k` of `rows` for each query, with their scores.
-fn best_rows(dataset: &Rows, rows: &[usize], queries: &Vectors, k: usize) -> Vec<Vec<(u32, f32)>> {
+fn best_rows(dataset: &VectorSource, rows: &[usize], queries: &Vectors, k: usize) -> Vec<Vec<(u32, f32)>> {
     let mut best: Vec<TopK<(u32, f32)>> = (0..queries.len()).map(|_| TopK::new(k)).collect();
     for rows in rows.chunks(BLOCK_ROWS) {
         let block: Vec<_> = rows.iter().map(|row| (*row as u32, dataset.row(*row))).collect();
@@ -118,7 +120,12 @@ mod tests {
         };
         let dataset = config.dataset(700);
         let queries = config.queries(9);
-        let recall = Recall::new(Rows::InMemory(dataset.clone()), (0..700).collect(), queries.clone(), 10);
+        let recall = Recall::new(
+            VectorSource::InMemory(dataset.clone()),
+            (0..700).collect(),
+            queries.clone(),
+            10,
+        );
         for query in 0..9 {
             let score = |row: &usize| dot(queries.row(query), dataset.row(*row));
             let mut rows: Vec<usize> = (0..700).collect();
@@ -135,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn ties_count_as_found_and_small_sets_can_be_complete() {
+    fn recall_allows_for_ties_and_for_datasets_smaller_than_k() {
         let dataset = Vectors {
             dimension: 2,
             values: vec![1.0, 0.0, 1.0, 0.0, 0.0, 1.0],
@@ -144,7 +151,7 @@ mod tests {
             dimension: 2,
             values: vec![1.0, 0.0],
         };
-        let recall = Recall::new(Rows::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 1);
+        let recall = Recall::new(VectorSource::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 1);
         recall.add(0, ["v1"].into_iter());
         recall.add(0, ["v2"].into_iter());
         assert_eq!(
@@ -152,10 +159,15 @@ mod tests {
             json!({ "k": 1, "mean": 0.5, "worst": 0.0, "searches": 2 })
         );
 
-        let recall = Recall::new(Rows::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 10);
+        let recall = Recall::new(
+            VectorSource::InMemory(dataset.clone()),
+            vec![0, 1, 2],
+            query.clone(),
+            10,
+        );
         recall.add(0, ["v0", "v1", "v2", "v3", "unknown"].into_iter());
         assert_eq!(recall.report()["mean"], 1.0);
-        let filtered = Recall::new(Rows::InMemory(dataset), vec![1, 2], query, 10);
+        let filtered = Recall::new(VectorSource::InMemory(dataset), vec![1, 2], query, 10);
         filtered.add(0, ["v0", "v1", "v2"].into_iter());
         filtered.add(0, ["v0", "v1"].into_iter());
         assert_eq!(filtered.report()["mean"], 0.75, "v0 does not satisfy the filter");

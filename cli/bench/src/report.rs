@@ -13,12 +13,14 @@ use crate::servers::ResourceUsage;
 
 /// The upper bound of the latency histogram. Higher values are clamped to it.
 const MAX_LATENCY: Duration = Duration::from_secs(3600);
+const HISTOGRAM_SIGNIFICANT_DIGITS: u8 = 3;
 
 #[derive(Debug)]
 pub(crate) struct Stats {
     /// Latencies of successful requests, in microseconds.
     pub(crate) latencies: Histogram<u64>,
     /// The number of stored images or completed queries.
+    // RENAME: item_count
     pub(crate) images: u64,
     /// Number of errors by code, with the reason if there is one.
     pub(crate) errors: BTreeMap<String, u64>,
@@ -30,7 +32,7 @@ pub(crate) struct Stats {
 
 impl Stats {
     pub(crate) fn new() -> Result<Self> {
-        let latencies = Histogram::new_with_max(MAX_LATENCY.as_micros() as u64, 3)?;
+        let latencies = Histogram::new_with_max(MAX_LATENCY.as_micros() as u64, HISTOGRAM_SIGNIFICANT_DIGITS)?;
         Ok(Self {
             latencies,
             images: 0,
@@ -40,8 +42,8 @@ impl Stats {
         })
     }
 
-    pub(crate) fn record_success(&mut self, images: u64, latency: Duration) {
-        self.images += images;
+    pub(crate) fn record_success(&mut self, item_count: u64, latency: Duration) {
+        self.images += item_count;
         self.latencies.saturating_record(latency.as_micros() as u64);
     }
 
@@ -63,7 +65,7 @@ impl Stats {
 pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra: Value) -> ExitCode {
     let seconds = stats.elapsed.as_secs_f64();
     let latency_at = |quantile| stats.latencies.value_at_quantile(quantile) as f64 / 1e6;
-    let cpu: f64 = usages.iter().map(|usage| usage.cpu_seconds).sum();
+    let cpu_seconds: f64 = usages.iter().map(|usage| usage.cpu_seconds).sum();
     let servers = usages.iter().map(
         |usage| json!({ "name": usage.name, "cpu_seconds": usage.cpu_seconds, "resident_bytes": usage.resident_bytes }),
     );
@@ -83,7 +85,7 @@ pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra: Value) -> Ex
         "max_start_delay": stats.max_start_delay.as_secs_f64(),
         "errors": stats.errors,
         "servers": servers.collect::<Vec<_>>(),
-        "server_cpu_ms_per_item": (stats.images > 0).then(|| cpu * 1e3 / stats.images as f64),
+        "server_cpu_ms_per_item": (stats.images > 0).then(|| cpu_seconds * 1e3 / stats.images as f64),
     });
     if let Value::Object(report) = &mut report
         && let Value::Object(mut extra) = extra

@@ -29,7 +29,7 @@ pub(crate) struct SearchArgs {
     /// Queries per request.
     #[arg(long, value_name = "N", default_value_t = 1)]
     batch: usize,
-    /// Search accuracy, as a factor from 0.1 to 100.
+    /// Search accuracy, from 0.1 to 100. Higher values increase recall and latency.
     #[arg(long, value_name = "FACTOR")]
     accuracy: Option<f32>,
     /// Use a filter that matches this fraction of the vectors, from 0.01 to 1.
@@ -95,9 +95,9 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
         requests: args.requests,
         duration: args.duration.or(default_duration),
     };
-    let before = args.load.servers.usages().await?;
+    let usage_before = args.load.servers.usages().await?;
     let stats = search(schedule, clients, workload.clone()).await?;
-    let usages = args.load.servers.usages_since(&before).await?;
+    let usages = args.load.servers.usages_since(&usage_before).await?;
     let recall = workload.recall.as_ref().map_or(Value::Null, Recall::report);
     Ok(report::print(&stats, &usages, json!({ "recall": recall })))
 }
@@ -122,6 +122,7 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
     let mut filter = None;
     let mut allowed_rows = (0..dataset.len()).collect::<Vec<_>>();
     if let Some(selectivity) = args.selectivity {
+        // The vectors are spread evenly over 100 buckets.
         let bucket_count = (selectivity * 100.0).round() as i64;
         allowed_rows.retain(|row| bucket(*row) < bucket_count);
         filter = Some(filter::parse(&format!("{BUCKET_ATTRIBUTE} < {bucket_count}"))?);

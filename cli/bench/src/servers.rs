@@ -1,4 +1,4 @@
-//! Measures CPU time and memory of server processes during a load, from their admin ports or from `/proc`.
+//! Measures the CPU time and memory of server processes during a benchmark, from their metrics or from `/proc`.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// The timeout for scraping an admin port.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Server processes to measure.
 #[derive(Debug, Clone, Args)]
@@ -32,19 +32,20 @@ pub(crate) struct ResourceUsage {
 
 impl ServerArgs {
     /// Returns the resources that each process has used since it started.
+    // RENAME: resource_usage
     pub(crate) async fn usages(&self) -> Result<Vec<ResourceUsage>> {
         let mut usages = Vec::new();
         for address in &self.admin {
             let address = address.trim_start_matches("http://").trim_end_matches('/');
-            let text = tokio::time::timeout(TIMEOUT, fetch_metrics(address)).await;
+            let text = tokio::time::timeout(SCRAPE_TIMEOUT, fetch_metrics(address)).await;
             let text = text
                 .map_err(Into::into)
                 .flatten()
                 .with_context(|| format!("no metrics at {address}"))?;
             usages.push(ResourceUsage {
                 name: address.to_owned(),
-                cpu_seconds: sum(&text, "omma_process_cpu_seconds_total"),
-                resident_bytes: sum(&text, "omma_process_resident_memory_bytes"),
+                cpu_seconds: sum_metric(&text, "omma_process_cpu_seconds_total"),
+                resident_bytes: sum_metric(&text, "omma_process_resident_memory_bytes"),
             });
         }
 
@@ -60,6 +61,7 @@ impl ServerArgs {
     }
 
     /// Returns the resources that each process has used since `before`.
+    // RENAME: resource_usage_since
     pub(crate) async fn usages_since(&self, before: &[ResourceUsage]) -> Result<Vec<ResourceUsage>> {
         let mut usages = self.usages().await?;
         for (usage, before) in usages.iter_mut().zip(before) {
@@ -85,7 +87,7 @@ async fn fetch_metrics(address: &str) -> Result<String> {
 }
 
 /// Sums all samples of a metric in the Prometheus text format. Returns 0 if the metric is missing.
-fn sum(text: &str, name: &str) -> f64 {
+fn sum_metric(text: &str, name: &str) -> f64 {
     let value = |line: &str| {
         let (series, value) = line.rsplit_once(' ')?;
         value
@@ -104,7 +106,11 @@ mod tests {
     fn samples_are_summed_over_labels() {
         let text = "# HELP omma_x X.\nomma_x{a=\"1 2\"} 3\nomma_x{a=\"b\"} 4.5\nomma_x_count 9\nomma_y 1e3\n";
         assert_eq!(
-            (sum(text, "omma_x"), sum(text, "omma_y"), sum(text, "omma_z")),
+            (
+                sum_metric(text, "omma_x"),
+                sum_metric(text, "omma_y"),
+                sum_metric(text, "omma_z")
+            ),
             (7.5, 1000.0, 0.0)
         );
     }

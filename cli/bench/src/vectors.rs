@@ -79,17 +79,17 @@ impl FromIterator<Vec<f32>> for Vectors {
 
 /// A set of vectors that is either held in memory, or generated on demand because it may be too large for that.
 #[derive(Debug, Clone)]
-pub(crate) enum Rows {
+pub(crate) enum VectorSource {
     InMemory(Vectors),
-    /// Rows whose [`bucket`] is below `replaced` come from the second generator.
+    /// Generated rows. To simulate data drift, `drift_percent` percent of them come from the second generator.
     Generated {
         count: usize,
         generators: Box<[Generator; 2]>,
-        replaced: i64,
+        drift_percent: i64,
     },
 }
 
-impl Rows {
+impl VectorSource {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::InMemory(vectors) => vectors.len(),
@@ -109,8 +109,14 @@ impl Rows {
         match self {
             Self::InMemory(vectors) => vectors.row(i).to_vec(),
             Self::Generated {
-                generators, replaced, ..
-            } => generators[usize::from(bucket(i) < *replaced)].row(i as u64),
+                generators,
+                drift_percent,
+                ..
+            } => {
+                let [original, drifted] = &**generators;
+                let generator = if bucket(i) < *drift_percent { drifted } else { original };
+                generator.row(i as u64)
+            }
         }
     }
 

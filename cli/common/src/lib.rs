@@ -4,11 +4,11 @@
 //! ```
 //! use std::path::Path;
 //!
-//! use omma_cli_common::store::BackupLocation;
+//! use omma_cli_common::store::StoreLocation;
 //! use omma_cli_common::text;
 //!
-//! let location = BackupLocation::parse(Path::new("s3://backups/photos"))?;
-//! let message = format!("wrote {} to {location}", text::count(1200, "image", "images"));
+//! let location = StoreLocation::parse(Path::new("s3://backups/photos"))?;
+//! let message = format!("wrote {} to {location}", text::format_count(1200, "image", "images"));
 //! assert_eq!(message, "wrote 1,200 images to s3://backups/photos");
 //! # Ok::<(), String>(())
 //! ```

@@ -7,16 +7,19 @@ use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
 /// Formats a count with its noun: "1 image", "2 images".
+// RENAME: format_count
 pub fn count(n: u64, singular: &str, plural: &str) -> String {
     format!("{} {}", thousands(n), if n == 1 { singular } else { plural })
 }
 
 /// Formats a number with thousands separators: "12,345".
+// RENAME: format_thousands
 pub fn thousands(n: u64) -> String {
     HumanCount(n).to_string()
 }
 
 /// Formats a size in decimal units: "412 bytes", "38 KB", "5.3 MB", "1.2 GB".
+// RENAME: format_size
 pub fn size(bytes: u64) -> String {
     match bytes as f64 {
         ..1e3 => count(bytes, "byte", "bytes"),
@@ -27,6 +30,7 @@ pub fn size(bytes: u64) -> String {
 }
 
 /// Formats a duration with two or three significant digits: "0.42 ms", "31.0 ms", "1.2 s", "3 min 20 s".
+// RENAME: format_duration
 pub fn duration(duration: Duration) -> String {
     let ms = duration.as_secs_f64() * 1e3;
     match ms {
@@ -39,6 +43,7 @@ pub fn duration(duration: Duration) -> String {
 }
 
 /// Converts a protobuf duration. A missing or negative duration becomes zero.
+// RENAME: duration_from_proto
 pub fn proto_duration(duration: Option<&prost_types::Duration>) -> Duration {
     duration
         .and_then(|duration| Duration::try_from(*duration).ok())
@@ -47,6 +52,7 @@ pub fn proto_duration(duration: Option<&prost_types::Duration>) -> Duration {
 
 /// Makes untrusted text, such as a file name, safe for a terminal. Control characters other than newline, and invisible
 /// or bidirectional formatting characters, become U+FFFD.
+// RENAME: sanitize_for_terminal
 pub fn printable(text: &str) -> String {
     let is_format_control = |c| {
         matches!(
@@ -70,7 +76,8 @@ pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
-/// Describes the type of `value` for messages. Types that are comparable with each other share a description.
+/// Describes the type of `value` for messages. Types that filters can compare with each other, such as integers and
+/// floats, share a description.
 pub fn describe_type(value: &AttributeValue) -> Option<&'static str> {
     Some(match value.kind.as_ref()? {
         Kind::StringValue(_) | Kind::StringListValue(_) => "a string",

@@ -22,7 +22,7 @@ pub enum SyncError {
     /// Any other error.
     #[error("{0}")]
     Failed(String),
-    /// This number of images or attributes could not be stored. The [`Tally`](crate::Tally) lists them.
+    /// Some images or attributes could not be stored. Contains their number; [`crate::PassResults`] has the details.
     #[error("{0} failed")]
     Incomplete(usize),
     /// The run was stopped.
@@ -50,7 +50,7 @@ pub fn is_unavailable(error: &ClientError) -> bool {
 }
 
 /// Runs `work` on the blocking thread pool. If it panics, the error is "{action} was interrupted".
-pub(crate) async fn blocking<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     action: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, SyncError> {

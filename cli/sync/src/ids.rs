@@ -1,4 +1,6 @@
 //! Derives image IDs from file paths.
+//!
+//! A *container* is a video, an archive or a multi-page file, and the images in it are its *parts*.
 
 use std::path::Path;
 
@@ -19,14 +21,16 @@ const PAGE_SEPARATOR: &str = "#page=";
 /// The number of bytes that an archive's ID reserves for the path of a member.
 const RESERVED_MEMBER_BYTES: usize = 64;
 
-/// Returns `prefix` followed by the path, with '/' as the separator. A path that is too long or contains invalid
-/// characters is replaced by its digest and its last part: `~0123456789abcdef/…/cat.jpg`.
+/// Returns the ID for a path: `prefix` followed by the path, with '/' as the separator.
+///
+/// If that ID would be too long or contain invalid characters, it is built from a digest of the path and as much of the
+/// end of the path as fits: `~0123456789abcdef/…/cat.jpg`.
 pub(crate) fn path_id(prefix: &str, relative: &Path) -> String {
     make_id(prefix, &with_slashes(relative), relative, MAX_ID_BYTES)
 }
 
-/// Returns the ID of an image file. A name that looks like the ID of a frame, page or archive member gets a digest, so
-/// that the two cannot collide.
+/// Returns the ID of an image file. If the file is named like a video frame, page or archive member (`a.zip#b.jpg`), a
+/// digest is added to its ID, so that it cannot collide with the ID of a real frame, page or member.
 pub(crate) fn image_id(prefix: &str, relative: &Path) -> String {
     let id = path_id(prefix, relative);
     if container_id(&id).is_none() {
@@ -90,13 +94,18 @@ fn make_id(prefix: &str, path: &str, relative: &Path, max_bytes: usize) -> Strin
 
 fn id_with_digest(prefix: &str, path: &str, relative: &Path, max_bytes: usize) -> String {
     let digest = blake3::hash(relative.as_os_str().as_encoded_bytes()).to_hex();
-    let start = format!("{}{}/", digest_prefix(prefix), &digest[..16]);
+    let id_prefix = format!("{}{}/", shortened_id_prefix(prefix), &digest[..16]);
     let sanitized: String = path
         .chars()
         .map(|c| if c.is_control() { '\u{fffd}' } else { c })
         .collect();
-    let excess_bytes = sanitized.len().saturating_sub(max_bytes.saturating_sub(start.len()));
-    format!("{start}{}", &sanitized[sanitized.ceil_char_boundary(excess_bytes)..])
+    let excess_bytes = sanitized
+        .len()
+        .saturating_sub(max_bytes.saturating_sub(id_prefix.len()));
+    format!(
+        "{id_prefix}{}",
+        &sanitized[sanitized.ceil_char_boundary(excess_bytes)..]
+    )
 }
 
 /// Returns the ID of a video frame, such as `video.mp4#t=12.0`.
@@ -141,11 +150,12 @@ pub(crate) fn page_index(id: &str) -> Option<u32> {
 }
 
 /// Returns the ID of the file that an image was read from.
-pub(crate) fn file_id(id: &str) -> &str {
+pub(crate) fn source_file_id(id: &str) -> &str {
     container_id(id).unwrap_or(id)
 }
 
-pub(crate) fn digest_prefix(prefix: &str) -> String {
+/// Returns the common prefix of all IDs that were shortened with a digest. See [`path_id`].
+pub(crate) fn shortened_id_prefix(prefix: &str) -> String {
     format!("{prefix}~")
 }
 
@@ -207,7 +217,11 @@ mod tests {
             ("p/a/holiday.mp4#t=12.0", Some((video.as_str(), 12.0)))
         );
         assert_eq!(
-            (file_id("a#1.jpg"), file_id("a#t=b.jpg"), file_id(&frame)),
+            (
+                source_file_id("a#1.jpg"),
+                source_file_id("a#t=b.jpg"),
+                source_file_id(&frame)
+            ),
             ("a#1.jpg", "a#t=b.jpg", video.as_str())
         );
         for id in ["a#t=12.0.jpg", "a#t=12", "a#t=1e5", "a#t=-1.0", "a#t=.0", "a#t=inf"] {
@@ -224,10 +238,10 @@ mod tests {
         let archive = archive_id("p/", Path::new(&format!("{}.tar.GZ", "x".repeat(300))));
         for member in ["a/b.jpg", "b.zip#c.jpg", "a#page=2", &"y".repeat(300)] {
             let id = member_id(&archive, member);
-            assert!(file_id(&id) == archive && check_image_id(&id).is_ok(), "{id}");
+            assert!(source_file_id(&id) == archive && check_image_id(&id).is_ok(), "{id}");
         }
         assert_eq!(
-            [file_id(&page_id("a.tif", 2)), file_id("a#page=x.tif")],
+            [source_file_id(&page_id("a.tif", 2)), source_file_id("a#page=x.tif")],
             ["a.tif", "a#page=x.tif"]
         );
         assert_eq!(container_id(&image_id("", Path::new("a.zip#b.jpg"))), None);

@@ -1,8 +1,14 @@
 //! Synchronizes a collection with a folder, a bucket or a list of URLs. This crate implements `omma index`.
 //!
-//! [`run`] is the entry point. It prints nothing, and reports its progress to an [`Observer`]. Each run (`job`) lists the
-//! files (`sources`), compares them with the local `record` of earlier runs to detect `changes`, and uploads new files
-//! (`send`) with their `attributes`. `watch` repeats these steps. [`clean`] moves redundant duplicates to the trash.
+//! [`run`] is the entry point. It prints nothing, and reports its progress to an [`Observer`]. The main modules are:
+//!
+//! - `job` drives a run. A run makes one pass over the files, or repeated passes with `watch`.
+//! - `sources` lists and reads the files.
+//! - `state` stores the sync state, the local list of the files that earlier runs have indexed.
+//! - `changes` compares the listing with the sync state to find renamed and deleted files.
+//! - `attributes` parses the CSV or JSON Lines file of `--attributes`.
+//! - `send` uploads new and changed files.
+//! - [`clean`] moves redundant duplicates to the trash.
 //!
 //! Other commands reuse individual steps:
 //!
@@ -27,10 +33,10 @@ mod lookup;
 mod observer;
 mod options;
 pub mod originals;
-mod record;
+mod pass_results;
 mod send;
 mod sources;
-mod tally;
+mod state;
 mod watch;
 
 use std::sync::Arc;
@@ -44,14 +50,14 @@ pub use error::{SyncError, is_unavailable};
 use job::Job;
 pub use observer::{Event, Observer};
 pub use options::Options;
+pub use pass_results::{ContainerOutcome, KeepReason, MissingImages, Tally};
 pub use send::store_image_files;
 pub use sources::container::ContainerKind;
 pub use sources::failure::{Failure, Unreadable};
+pub use sources::file_stat::FileStat;
 pub use sources::listing::{SourceFile, list_image_files};
 pub use sources::prepare::{Limits, scale_to_fit};
 pub use sources::skipped::{Examples, SkipReason, SkippedFiles};
-pub use sources::stamp::Stamp;
-pub use tally::{ContainerOutcome, KeepReason, MissingImages, Tally};
 use watch::{FolderHistory, watch};
 
 /// Indexes the source in `options`, once or (with `watch`) until stopped. Creates the collection if it does not exist.
@@ -61,7 +67,7 @@ use watch::{FolderHistory, watch};
 ///
 /// # Errors
 /// Fails if the options are invalid, or if the source or the cluster is unavailable. Files that fail do not abort the
-/// run: they are listed in the [`Tally`], and the result is [`SyncError::Incomplete`].
+/// run: they are listed in the [`PassResults`], and the result is [`SyncError::Incomplete`].
 pub async fn run(
     options: &Options,
     client: Builder,
@@ -76,21 +82,21 @@ pub async fn run(
         history.begin(&mut listing, &mut inputs);
     }
 
-    let (tally, prune_result) = job.index(listing, inputs, trust, &stop).await;
-    job.report(&tally)?;
-    history.schedule_retries(&tally);
+    let (results, prune_result) = job.index(listing, inputs, trust, &stop).await;
+    job.report(&results)?;
+    history.schedule_retries(&results);
 
-    let failed = tally.failed();
-    let has_no_images = tally.indexed_nothing();
-    let result = match (tally.fatal_error, prune_result) {
+    let failure_count = results.failed();
+    let has_no_images = results.indexed_nothing();
+    let result = match (results.fatal_error, prune_result) {
         (Some(error), _) => Err(error.into()),
-        (None, Ok(())) if has_no_images => Err(SyncError::Incomplete(failed)),
-        (None, prune_result) => prune_result.and_then(|()| job.result(failed)),
+        (None, Ok(())) if has_no_images => Err(SyncError::Incomplete(failure_count)),
+        (None, prune_result) => prune_result.and_then(|()| job.result(failure_count)),
     };
 
     match (options.watch, result) {
         (Some(interval), Ok(()) | Err(SyncError::Incomplete(_))) => {
-            watch(&mut job, interval, history, stop, failed).await
+            watch(&mut job, interval, history, stop, failure_count).await
         }
         (_, result) => result,
     }

@@ -10,12 +10,12 @@ pub(crate) const MAX_LOOKUP_IMAGES: usize = 250;
 pub(crate) const MAX_CONCURRENT_LOOKUPS: usize = 4;
 
 /// Indexes images by their IDs.
-pub(crate) fn by_id(stored: Vec<Image>) -> HashMap<String, Image> {
+pub(crate) fn images_by_id(stored: Vec<Image>) -> HashMap<String, Image> {
     stored.into_iter().map(|image| (image.id.clone(), image)).collect()
 }
 
-/// Returns whether an image was stored as an embedding only, and a model now needs its file. Uploading that file does
-/// not overwrite any content.
+/// Returns whether an image was stored as an embedding only, and a model now needs the image file. Such an image has no
+/// stored content, so uploading the file cannot overwrite any.
 pub(crate) fn needs_first_upload(image: &Image) -> bool {
     image.needs_content && image.content_digest.is_empty()
 }

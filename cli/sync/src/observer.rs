@@ -7,7 +7,7 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use omma_client::proto::AttributeValue;
 
-use crate::tally::Tally;
+use crate::pass_results::Tally;
 
 /// Reports the progress of a run to the user. Strings may contain any character that is valid in a file name.
 pub trait Observer: Debug + Send + Sync {
@@ -37,17 +37,26 @@ pub enum Event<'a> {
         difference: &'a str,
         example: &'a AttributeValue,
     },
-    /// A pass over the files has finished. After the first pass, only passes with changes are reported. `collection` is
-    /// never an alias.
-    Indexed { collection: &'a str, tally: &'a Tally },
+    /// A pass over the files has finished. With `--watch`, later passes are only reported if they found changes.
+    Indexed {
+        /// The name of the collection, after resolving any alias.
+        collection: &'a str,
+        // RENAME: results
+        tally: &'a Tally,
+    },
     /// The first pass is over, and the folder is watched from now on.
     Watching,
-    /// Watching has stopped. The image counts exclude the first pass, except for `failed`.
+    /// Watching has stopped. The numbers of created, replaced and deleted images exclude the first pass. The number of
+    /// failures includes it.
     WatchStopped {
         elapsed: Duration,
+        // RENAME: created_count
         created: u64,
+        // RENAME: replaced_count
         replaced: u64,
+        // RENAME: deleted_count
         deleted: u64,
+        // RENAME: failure_count
         failed: usize,
     },
 }

@@ -10,7 +10,7 @@ use omma_cli_common::flags::{CollectionArg, parse_timeout};
 use crate::attributes;
 use crate::changes::missing_images::Prune;
 use crate::ids::parse_prefix;
-use crate::sources::skipped::{SERVICE_FOLDERS, parse_pattern};
+use crate::sources::skipped::{SYSTEM_FOLDERS, parse_pattern};
 
 /// The source, the target collection and the settings of a run.
 #[derive(Debug, Args)]
@@ -58,9 +58,9 @@ pub struct Options {
     #[arg(long)]
     pub include_expired: bool,
     /// Delete images that this machine indexed from this folder, and whose files are now missing or excluded. If more
-    /// files are missing than remain, the command deletes nothing and fails, unless you pass --prune=most. --prune=all
-    /// also deletes images from other folders. Folders and subfolders without any images are never pruned, because
-    /// their disk may be unmounted.
+    /// than half of the files are missing, the command deletes nothing and fails, unless you pass --prune=most.
+    /// --prune=all also deletes images from other folders. A folder or subfolder that has become empty is never pruned,
+    /// because it may be the mount point of an unmounted disk.
     #[arg(long, value_name = "SCOPE", num_args = 0..=1, require_equals = true, default_missing_value = "few")]
     pub prune: Option<Prune>,
     /// Keep running until Ctrl-C, and index files as they are added or changed. With --prune, also delete the images of
@@ -98,7 +98,7 @@ fn long_help() -> String {
          region and endpoint, as for omma backup.\n\n\
          Skipped files (listed in the summary):\n  Hidden files and folders, and folders of NAS, sync and system \
          software: {}.\n  Symbolic links are followed, but each folder is read only once.\n\n{}",
-        SERVICE_FOLDERS.join(", "),
+        SYSTEM_FOLDERS.join(", "),
         attributes::FORMAT_HELP
     )
 }

@@ -1,8 +1,11 @@
 //! Finds the original file of an image, and renders it for display. All functions block.
 //!
 //! Image IDs are untrusted, because any writer can choose them. A file is therefore only served if its canonical path
-//! is inside the folder, and its digest matches the indexed one. For a downscaled copy or a page, the digest of the
-//! original is supplied by the client, so the copy is rendered again and compared.
+//! is inside the folder, and its digest matches the indexed one.
+//!
+//! If only a downscaled copy or one page of a file was uploaded, the server has never seen the original, and the writer
+//! could have claimed any digest for it. In that case the copy is rendered again from the file, and must match the
+//! stored content.
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -13,9 +16,9 @@ use omma_common::duplicates::File;
 use omma_common::file_attributes::FILE_DIGEST;
 use omma_decode::Renderer;
 
-use crate::clean::folders::{Folders, stays_inside};
+use crate::clean::folders::{IndexedFolders, is_safe_relative_path};
 use crate::error::SyncError;
-use crate::ids::{file_id, page_index};
+use crate::ids::{page_index, source_file_id};
 use crate::sources::prepare::Limits;
 
 /// The maximum size of an original file.
@@ -32,8 +35,10 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
     let bytes = bytes.ok_or("no folder of `omma serve --originals` has its file as it was indexed")?;
 
     let mut renderer = Renderer::default();
-    if page > 0 || original_digest(image).is_none_or(|digest| digest != image.content_digest[..]) {
-        let rendition = renderer.render(&bytes, false, page, Limits::default().into());
+    let was_uploaded_unchanged = original_digest(image).is_some_and(|digest| digest == image.content_digest[..]);
+    if page > 0 || !was_uploaded_unchanged {
+        let is_file_cached = false;
+        let rendition = renderer.render(&bytes, is_file_cached, page, Limits::default().into());
         if !rendition.is_ok_and(|rendition| blake3::hash(&rendition.jpeg) == image.content_digest[..]) {
             return Err("it was not made from its file by this version of `omma index`".to_owned());
         }
@@ -46,13 +51,13 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
 
 /// Reads the original of `image` from `folder`, if it is unchanged since it was indexed.
 fn read_original(folder: &Path, image: &Image) -> Option<Vec<u8>> {
-    let file = file_id(&image.id);
+    let file = source_file_id(&image.id);
     let digest = original_digest(image)?;
     // The ID prefix is unknown, so try every suffix of the ID. The digest check rejects wrong guesses.
     let names = file
         .char_indices()
         .map(|(index, _)| Path::new(&file[index..]))
-        .filter(|name| stays_inside(name));
+        .filter(|name| is_safe_relative_path(name));
     let paths = names.filter_map(|name| folder.join(name).canonicalize().ok());
     paths
         .filter(|path| path.starts_with(folder))
@@ -88,6 +93,7 @@ pub(crate) fn original_digest(image: &Image) -> Option<blake3::Hash> {
 ///
 /// # Errors
 /// Fails if this machine has not indexed any folder into the collection.
+// RENAME: find_paths
 pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<PathBuf>>, SyncError> {
     let no_folders_error = |_| {
         SyncError::Usage(format!(
@@ -95,7 +101,7 @@ pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<Pat
             collection.name
         ))
     };
-    let folders = Folders::load(collection, &[]).map_err(no_folders_error)?;
+    let folders = IndexedFolders::load(collection, &[]).map_err(no_folders_error)?;
 
     let hash = |path: &Path| {
         Some(
@@ -108,14 +114,14 @@ pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<Pat
 
     // Cache the digests, because all frames of a video share one file.
     let mut digests = HashMap::new();
-    let path = |image: &Image| {
+    let find_path = |image: &Image| {
         let digest = Some(original_digest(image)?);
         folders
-            .files(file_id(&image.id))
+            .files(source_file_id(&image.id))
             .into_iter()
             .find(|path| *digests.entry(path.clone()).or_insert_with(|| hash(path)) == digest)
     };
-    Ok(images.iter().map(path).collect())
+    Ok(images.iter().map(find_path).collect())
 }
 
 #[cfg(test)]

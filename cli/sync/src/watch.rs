@@ -4,8 +4,10 @@
 //! network drive, are limited to a number of folders, and get lost in bursts.
 //!
 //! A file is read once two consecutive listings show the same size and modification time, because until then it may be
-//! incomplete. It counts as deleted once it is absent from two consecutive listings. Both are postponed if the file may
-//! have been renamed to one that is still changing.
+//! incomplete. It counts as deleted once it is absent from two consecutive listings.
+//!
+//! If a changed or deleted file may have been renamed, its image is left alone until the new file stops changing. The
+//! new file can then inherit the image's attributes.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant, SystemTime};
@@ -14,77 +16,82 @@ use omma_common::shutdown::Shutdown;
 use tokio::time::sleep;
 
 use crate::changes::moves::MoveTracker;
-use crate::error::{SyncError, blocking, is_unavailable};
+use crate::error::{SyncError, is_unavailable, run_blocking};
 use crate::job::Job;
 use crate::observer::Event;
-use crate::send::RecordTrust;
-use crate::sources::listing::{Inputs, Listing, SourceFile};
+use crate::pass_results::Tally;
+use crate::send::SyncStateTrust;
+use crate::sources::file_stat::{FileStat, unix_nanos};
+use crate::sources::listing::{InputFiles, Listing, SourceFile};
 use crate::sources::skipped::SkipReason;
-use crate::sources::stamp::{Stamp, nanos};
-use crate::tally::Tally;
 
 /// The minimum ratio of the pause between listings to the duration of a listing. It limits the load on the drive.
 const MIN_PAUSE_FACTOR: u32 = 10;
-/// The age at which the first pass, which has no earlier listing to compare with, considers a file complete.
+/// The first pass has no earlier listing to compare with, so it considers a file complete once it is this old.
 const MIN_FILE_AGE_NANOS: u64 = 5_000_000_000;
 
 /// The state of a watched folder, accumulated from earlier listings.
 #[derive(Debug, Default)]
 pub(crate) struct FolderHistory {
     /// The files in the previous listing.
-    listed: HashMap<String, Stamp>,
+    listed: HashMap<String, FileStat>,
     /// The size and modification time of each file when it was indexed or failed.
-    processed: HashMap<String, Stamp>,
+    processed: HashMap<String, FileStat>,
     /// The IDs of files that could not be opened, or changed while they were read.
+    // RENAME: transient_failure_ids
     unavailable: HashSet<String>,
     /// The IDs of files that are absent from the previous listing, but do not count as deleted yet.
     recently_removed: Vec<String>,
     moves: MoveTracker,
-    /// Folders that were empty or unreadable in the previous listing. Their images may become prunable when that
-    /// changes.
+    /// Folders that were empty or unreadable in the previous listing, which protects their images from pruning. When
+    /// this list changes, the check for missing files must run again.
     uncertain_folders: Vec<String>,
     /// Whether the next pass must check for images whose files are missing.
-    has_missing: bool,
+    has_missing_files: bool,
     /// The IDs of files that were already reported as unsupported.
+    // RENAME: reported_unsupported_ids
     unreadable: BTreeSet<String>,
 }
 
 impl FolderHistory {
     /// Records the first listing, and removes files that may still be incomplete from `inputs`.
-    pub(crate) fn begin(&mut self, listing: &mut Listing, inputs: &mut Inputs) {
-        let now = nanos(SystemTime::now());
+    // RENAME: record_first_listing
+    pub(crate) fn begin(&mut self, listing: &mut Listing, inputs: &mut InputFiles) {
+        let now = unix_nanos(SystemTime::now());
         for files in [&mut inputs.files, &mut inputs.containers] {
-            let growing = files.extract_if(.., |file| file.stamp.modified.saturating_add(MIN_FILE_AGE_NANOS) >= now);
+            let growing = files.extract_if(.., |file| {
+                file.stat.mtime_nanos.saturating_add(MIN_FILE_AGE_NANOS) >= now
+            });
             for file in growing {
-                listing.left_out.add(SkipReason::JustChanged, &file.id);
+                listing.skipped.add(SkipReason::JustChanged, &file.id);
             }
         }
 
-        self.listed = stamps(&listing.inputs());
-        self.processed = stamps(inputs);
+        self.listed = file_stats(&listing.inputs());
+        self.processed = file_stats(inputs);
         self.uncertain_folders = uncertain_folders(listing);
         self.unreadable = listing.unreadable.iter().map(|file| file.id.clone()).collect();
     }
 
     /// Compares a listing with the earlier ones, and returns the new or changed files that are ready to index.
-    fn compare(&mut self, listing: &mut Listing) -> Inputs {
+    fn compare(&mut self, listing: &mut Listing) -> InputFiles {
         let mut inputs = listing.inputs();
-        let listed = stamps(&inputs);
-        let moving = self.moves.update(&self.processed, &self.listed, &listed);
+        let listed = file_stats(&inputs);
+        let postponed_ids = self.moves.update(&self.processed, &self.listed, &listed);
         let is_ready = |file: &SourceFile| {
-            let is_stable = self.listed.get(&file.id) == Some(&file.stamp);
-            is_stable && self.processed.get(&file.id) != Some(&file.stamp) && !moving.contains(&file.id)
+            let is_stable = self.listed.get(&file.id) == Some(&file.stat);
+            is_stable && self.processed.get(&file.id) != Some(&file.stat) && !postponed_ids.contains(&file.id)
         };
         inputs.files.retain(is_ready);
         inputs.containers.retain(is_ready);
 
         self.recently_removed.retain(|id| !listed.contains_key(id));
-        for id in self.recently_removed.extract_if(.., |id| !moving.contains(id)) {
+        for id in self.recently_removed.extract_if(.., |id| !postponed_ids.contains(id)) {
             self.processed.remove(&id);
             self.unavailable.remove(&id);
-            self.has_missing = true;
+            self.has_missing_files = true;
         }
-        self.has_missing |= self.uncertain_folders != uncertain_folders(listing);
+        self.has_missing_files |= self.uncertain_folders != uncertain_folders(listing);
 
         self.recently_removed
             .extend(self.listed.keys().filter(|id| !listed.contains_key(*id)).cloned());
@@ -96,7 +103,7 @@ impl FolderHistory {
 
     /// Removes files from `inputs` that failed before and still cannot be opened. They are checked on every pass,
     /// because changing a file's permissions does not update its modification time.
-    async fn skip_unavailable(&self, inputs: &mut Inputs) -> Result<(), SyncError> {
+    async fn skip_unavailable(&self, inputs: &mut InputFiles) -> Result<(), SyncError> {
         let retries: Vec<_> = inputs
             .files
             .extract_if(.., |file| self.unavailable.contains(&file.id))
@@ -107,21 +114,22 @@ impl FolderHistory {
                 .filter(|file| std::fs::File::open(&file.path).is_ok())
                 .collect::<Vec<_>>()
         };
-        inputs.files.extend(blocking("opening files", open).await?);
+        inputs.files.extend(run_blocking("opening files", open).await?);
         Ok(())
     }
 
     /// Records the files that a pass has processed.
-    fn finish(&mut self, processed: HashMap<String, Stamp>, tally: &Tally) {
+    // RENAME: record_pass
+    fn finish(&mut self, processed: HashMap<String, FileStat>, results: &Tally) {
         self.unavailable.retain(|id| !processed.contains_key(id));
         self.processed.extend(processed);
-        self.schedule_retries(tally);
-        self.has_missing = false;
+        self.schedule_retries(results);
+        self.has_missing_files = false;
     }
 
     /// Schedules the files with transient failures for the next pass.
-    pub(crate) fn schedule_retries(&mut self, tally: &Tally) {
-        for id in &tally.unavailable {
+    pub(crate) fn schedule_retries(&mut self, results: &Tally) {
+        for id in &results.unavailable {
             self.processed.remove(id);
             self.unavailable.insert(id.clone());
         }
@@ -132,33 +140,33 @@ fn uncertain_folders(listing: &Listing) -> Vec<String> {
     [listing.empty_folders.as_slice(), &listing.unknown_prefixes].concat()
 }
 
-fn stamps(inputs: &Inputs) -> HashMap<String, Stamp> {
+fn file_stats(inputs: &InputFiles) -> HashMap<String, FileStat> {
     inputs
         .files
         .iter()
         .chain(&inputs.containers)
-        .map(|file| (file.id.clone(), file.stamp))
+        .map(|file| (file.id.clone(), file.stat))
         .collect()
 }
 
-/// Watches a folder until `stop` fires. `failed` is the number of failures in the first pass.
+/// Watches a folder until `stop` fires. `failure_count` starts as the number of failures in the first pass.
 pub(crate) async fn watch(
     job: &mut Job<'_>,
     interval: Duration,
     mut history: FolderHistory,
     stop: Shutdown,
-    mut failed: usize,
+    mut failure_count: usize,
 ) -> Result<(), SyncError> {
     let started_at = Instant::now();
     let mut pause = interval;
     let mut last_problem = String::new();
-    let mut created = 0;
-    let mut replaced = 0;
-    let mut deleted = 0;
+    let mut created_count = 0;
+    let mut replaced_count = 0;
+    let mut deleted_count = 0;
 
     job.observer.event(Event::Watching)?;
     loop {
-        let next = async {
+        let next_listing = async {
             sleep(pause).await;
             job.started_at = Instant::now();
             if job.refresh_collection().await? {
@@ -170,12 +178,12 @@ pub(crate) async fn watch(
             listing
         };
         let listing = tokio::select! {
-            listing = next => listing,
+            listing = next_listing => listing,
             () = stop.clone().begun() => break,
         };
 
         let outcome = async { index_changes(job, listing?, &mut history, &mut last_problem, &stop).await };
-        let (tally, prune_result) = match outcome.await {
+        let (results, prune_result) = match outcome.await {
             Ok(Some(indexed)) => indexed,
             Ok(None) => continue,
             Err(SyncError::Client(error)) if is_unavailable(&error) => {
@@ -185,18 +193,18 @@ pub(crate) async fn watch(
             Err(error) => return Err(error),
         };
 
-        created += tally.created;
-        replaced += tally.replaced.count;
-        deleted += tally.deleted.unwrap_or(0) + tally.deleted_parts.len() as u64;
-        failed += tally.failed();
-        if should_report(&tally) {
-            job.report(&tally)?;
+        created_count += results.created;
+        replaced_count += results.replaced.count;
+        deleted_count += results.deleted.unwrap_or(0) + results.deleted_parts.len() as u64;
+        failure_count += results.failed();
+        if should_report(&results) {
+            job.report(&results)?;
         }
 
         match prune_result {
             Err(SyncError::Failed(rejection)) => report_once(job, &mut last_problem, rejection),
             Err(SyncError::Client(error)) if is_unavailable(&error) => {
-                history.has_missing = true;
+                history.has_missing_files = true;
                 report_once(job, &mut last_problem, format!("{error}; trying again"));
             }
             prune_result => prune_result?,
@@ -204,13 +212,13 @@ pub(crate) async fn watch(
     }
 
     job.observer.event(Event::WatchStopped {
-        took: started_at.elapsed(),
-        created,
-        replaced,
-        deleted,
-        failed,
+        elapsed: started_at.elapsed(),
+        created: created_count,
+        replaced: replaced_count,
+        deleted: deleted_count,
+        failed: failure_count,
     })?;
-    job.result(failed)
+    job.result(failure_count)
 }
 
 /// Indexes the changes since the previous listings, and returns `None` if there are none. The inner result is the
@@ -219,13 +227,13 @@ async fn index_changes(
     job: &mut Job<'_>,
     mut listing: Listing,
     history: &mut FolderHistory,
-    problem: &mut String,
+    last_problem: &mut String,
     stop: &Shutdown,
 ) -> Result<Option<(Tally, Result<(), SyncError>)>, SyncError> {
     // Only the first pass reports skipped files. Unreadable folders are retried on the next pass.
-    listing.left_out = Default::default();
+    listing.skipped = Default::default();
     if let Some(failure) = listing.failures.drain(..).next() {
-        report_once(job, problem, format!("{}: {}", failure.id, failure.reason));
+        report_once(job, last_problem, format!("{}: {}", failure.id, failure.reason));
     }
     listing
         .unreadable
@@ -233,18 +241,21 @@ async fn index_changes(
 
     let mut inputs = history.compare(&mut listing);
     history.skip_unavailable(&mut inputs).await?;
-    if inputs.files.is_empty() && inputs.containers.is_empty() && !history.has_missing && listing.unreadable.is_empty()
+    if inputs.files.is_empty()
+        && inputs.containers.is_empty()
+        && !history.has_missing_files
+        && listing.unreadable.is_empty()
     {
         return Ok(None);
     }
 
-    let processed = stamps(&inputs);
-    let (mut tally, prune_result) = job.index(listing, inputs, RecordTrust::Digests, stop).await;
-    if let Some(error) = tally.fatal_error.take() {
+    let processed = file_stats(&inputs);
+    let (mut results, prune_result) = job.index(listing, inputs, SyncStateTrust::Digests, stop).await;
+    if let Some(error) = results.fatal_error.take() {
         return Err(error.into());
     }
-    history.finish(processed, &tally);
-    Ok(Some((tally, prune_result)))
+    history.finish(processed, &results);
+    Ok(Some((results, prune_result)))
 }
 
 /// Reports a problem, unless it is the same as the last one.
@@ -255,11 +266,11 @@ fn report_once(job: &Job<'_>, last: &mut String, problem: String) {
     }
 }
 
-fn should_report(tally: &Tally) -> bool {
-    let missing = &tally.missing_images;
-    let changes = tally.stored() + tally.deleted.unwrap_or(0) + missing.kept_count() as u64;
-    let changes = changes + tally.deleted_parts.len() as u64 + tally.missing_members.count;
-    tally.interrupted || changes > 0 || tally.failed() > 0 || !missing.ids.is_empty()
+fn should_report(results: &Tally) -> bool {
+    let missing = &results.missing_images;
+    let changes = results.stored() + results.deleted.unwrap_or(0) + missing.kept_count() as u64;
+    let changes = changes + results.deleted_parts.len() as u64 + results.missing_members.count;
+    results.interrupted || changes > 0 || results.failed() > 0 || !missing.ids.is_empty()
 }
 
 #[cfg(test)]
@@ -268,13 +279,13 @@ mod tests {
 
     fn listing(files: &[(&str, u64)]) -> Listing {
         let file = |(id, bytes): &(&str, u64)| {
-            let stamp = Stamp {
+            let stat = FileStat {
                 bytes: *bytes,
-                modified: 7,
+                mtime_nanos: 7,
             };
             SourceFile {
                 id: (*id).into(),
-                stamp,
+                stat,
                 ..SourceFile::default()
             }
         };
@@ -284,11 +295,14 @@ mod tests {
         }
     }
 
-    fn ready(history: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
+    fn next_changes(history: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
         let inputs = history.compare(&mut listing(files));
-        let has_missing = history.has_missing;
-        history.finish(stamps(&inputs), &Tally::default());
-        (inputs.files.into_iter().map(|file| file.id).collect(), has_missing)
+        let has_missing_files = history.has_missing_files;
+        history.finish(file_stats(&inputs), &Tally::default());
+        (
+            inputs.files.into_iter().map(|file| file.id).collect(),
+            has_missing_files,
+        )
     }
 
     #[test]
@@ -298,37 +312,44 @@ mod tests {
         let mut inputs = first.inputs();
         history.begin(&mut first, &mut inputs);
         let nothing = (vec![], false);
-        assert_eq!(ready(&mut history, &[("a", 1), ("b", 1)]), nothing);
-        assert_eq!(ready(&mut history, &[("a", 1), ("b", 2)]), nothing, "it still grows");
-        assert_eq!(ready(&mut history, &[("a", 1), ("b", 2)]), (vec!["b".into()], false));
-        assert_eq!(ready(&mut history, &[("a", 1), ("b", 2)]), nothing);
+        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 1)]), nothing);
+        assert_eq!(
+            next_changes(&mut history, &[("a", 1), ("b", 2)]),
+            nothing,
+            "it still grows"
+        );
+        assert_eq!(
+            next_changes(&mut history, &[("a", 1), ("b", 2)]),
+            (vec!["b".into()], false)
+        );
+        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 2)]), nothing);
         // Programs that save a file may delete it for a moment.
-        assert_eq!(ready(&mut history, &[("a", 1)]), nothing);
-        assert_eq!(ready(&mut history, &[("a", 1), ("b", 2)]), nothing);
-        assert_eq!(ready(&mut history, &[("b", 2)]), nothing);
-        assert_eq!(ready(&mut history, &[("b", 2)]), (vec![], true));
-        assert_eq!(ready(&mut history, &[("b", 2)]), nothing);
+        assert_eq!(next_changes(&mut history, &[("a", 1)]), nothing);
+        assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 2)]), nothing);
+        assert_eq!(next_changes(&mut history, &[("b", 2)]), nothing);
+        assert_eq!(next_changes(&mut history, &[("b", 2)]), (vec![], true));
+        assert_eq!(next_changes(&mut history, &[("b", 2)]), nothing);
     }
 
-    /// Starts with the files `a` and `b`, of sizes 1 and 2, and returns the IDs that are ready after each of `lists`.
-    /// Each file is an ID, a size and a modification time. A "-" in the result indicates deletions.
-    fn rounds(lists: impl Iterator<Item = Vec<(String, u64, u64)>>) -> Vec<String> {
+    /// Starts with the files `a` and `b`, of sizes 1 and 2, and returns the IDs that are ready after each of
+    /// `listings`. Each file is an ID, a size and a modification time. A "-" in the result indicates deletions.
+    fn ready_ids_per_pass(listings: impl Iterator<Item = Vec<(String, u64, u64)>>) -> Vec<String> {
         let mut history = FolderHistory::default();
         let mut first = listing(&[("a", 1), ("b", 2)]);
         let mut inputs = first.inputs();
         history.begin(&mut first, &mut inputs);
-        let file = |(id, bytes, modified)| SourceFile {
+        let file = |(id, bytes, mtime_nanos)| SourceFile {
             id,
-            stamp: Stamp { bytes, modified },
+            stat: FileStat { bytes, mtime_nanos },
             ..Default::default()
         };
-        let round = |files: Vec<_>| {
+        let pass = |files: Vec<_>| {
             let inputs = history.compare(&mut Listing {
                 files: files.into_iter().map(file).collect(),
                 ..listing(&[])
             });
-            let deletions = history.has_missing.then_some("-");
-            history.finish(stamps(&inputs), &Tally::default());
+            let deletions = history.has_missing_files.then_some("-");
+            history.finish(file_stats(&inputs), &Tally::default());
             inputs
                 .files
                 .iter()
@@ -336,23 +357,24 @@ mod tests {
                 .chain(deletions)
                 .collect()
         };
-        lists.map(round).collect()
+        listings.map(pass).collect()
     }
 
     #[test]
     fn old_names_wait_for_renamed_files_that_still_change() {
-        let lists = [8, 9, 10, 10].map(|time| vec![("a".into(), 3, 8), ("x".into(), 1, time), ("y".into(), 2, time)]);
-        assert_eq!(rounds(lists.into_iter()), ["", "", "", "axy-"]);
+        let listings =
+            [8, 9, 10, 10].map(|time| vec![("a".into(), 3, 8), ("x".into(), 1, time), ("y".into(), 2, time)]);
+        assert_eq!(ready_ids_per_pass(listings.into_iter()), ["", "", "", "axy-"]);
     }
 
     #[test]
     fn stream_of_equally_sized_files_does_not_delay_deletions_forever() {
-        let list = |round: u64| {
-            (0..=round)
+        let list = |pass: u64| {
+            (0..=pass)
                 .map(|n| (n.to_string(), 2, 8))
                 .chain([("a".into(), 1, 7)])
                 .collect()
         };
-        assert_eq!(rounds((0..4).map(list)), ["", "0", "1-", "2"]);
+        assert_eq!(ready_ids_per_pass((0..4).map(list)), ["", "0", "1-", "2"]);
     }
 }

@@ -6,7 +6,7 @@ use tonic::Code;
 use super::transport_failure::TransportFailure;
 
 /// Advice for an error with this reason.
-pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
+pub(super) fn advice_for_reason(reason: Reason) -> Option<&'static str> {
     Some(match reason {
         Reason::CollectionNotFound => "create the collection first, or list the existing ones",
         Reason::CollectionExists => "use it, or choose another name",
@@ -43,19 +43,19 @@ pub(super) fn for_reason(reason: Reason) -> Option<&'static str> {
 }
 
 /// Advice for a status without a known reason.
-pub(super) fn for_code(code: Code) -> Option<&'static str> {
+pub(super) fn advice_for_code(code: Code) -> Option<&'static str> {
     match code {
         Code::Unimplemented => {
             Some("the server does not support this RPC: is it an Omma coordinator of the same version?")
         }
-        Code::DeadlineExceeded => for_reason(Reason::DeadlineExceeded),
-        Code::ResourceExhausted => for_reason(Reason::Overloaded),
+        Code::DeadlineExceeded => advice_for_reason(Reason::DeadlineExceeded),
+        Code::ResourceExhausted => advice_for_reason(Reason::Overloaded),
         _ => None,
     }
 }
 
 /// Advice for a request that did not reach the server, or whose response was lost.
-pub(super) fn for_failure(failure: TransportFailure) -> &'static str {
+pub(super) fn advice_for_failure(failure: TransportFailure) -> &'static str {
     match failure {
         TransportFailure::Dns => "check the server's name, or give its address",
         TransportFailure::Refused => "is an Omma server running at that address? `omma serve` starts one",

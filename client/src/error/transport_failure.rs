@@ -25,7 +25,7 @@ pub(crate) enum TransportFailure {
 
 impl TransportFailure {
     /// Whether the connection was never established.
-    pub(super) fn before_connecting(self) -> bool {
+    pub(super) fn is_connect_failure(self) -> bool {
         !matches!(self, Self::Broken | Self::Unresponsive)
     }
 

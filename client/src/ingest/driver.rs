@@ -1,4 +1,6 @@
 //! The background task that sends images over the ingest stream, and reconnects when it breaks.
+//!
+//! The *window* holds the images that have been sent but not acknowledged yet.
 
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::Instrument;
 
-use super::window::{Pending, Window};
+use super::window::{PendingImage, Window};
 use super::{IngestOptions, IngestOutcome};
 use crate::call::{Omma, new_request_id};
 use crate::error::{ClientError, Origin, TransportFailure};
@@ -22,6 +24,10 @@ use crate::retry::min_retry_delay;
 
 /// The maximum time to wait for the server to close the stream after the last response.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The bounds of the delay before a rejected image is resent, and how often that delay may double.
+const MIN_RESEND_DELAY: Duration = Duration::from_millis(10);
+const MAX_RESEND_DELAY: Duration = Duration::from_secs(2);
+const MAX_RESEND_DOUBLINGS: u32 = 5;
 
 pub(super) struct Driver {
     omma: Omma,
@@ -29,8 +35,8 @@ pub(super) struct Driver {
     options: IngestOptions,
     window: Window,
     outcomes: mpsc::Sender<Result<IngestOutcome, ClientError>>,
-    source_ended: bool,
-    /// The time from which the response timeout is measured: the last response, or when the window stopped being empty.
+    has_source_ended: bool,
+    /// The start of the response timeout. It is reset by each response, and when an image is added to an empty window.
     last_activity: Instant,
     /// The number of streams that have failed since the last response.
     failures: u32,
@@ -51,7 +57,7 @@ impl Driver {
             options,
             window,
             outcomes,
-            source_ended: false,
+            has_source_ended: false,
             last_activity: Instant::now(),
             failures: 0,
             backoff: reconnect_backoff(),
@@ -60,7 +66,8 @@ impl Driver {
 
     pub(super) async fn run(mut self, mut images: BoxStream<'static, NewImage>) {
         loop {
-            // Wait for an image before opening a stream, because a server may not respond until its first message.
+            // Wait for an image before opening a stream, because a server may not respond until it has received a
+            // message.
             if self.window.is_empty() {
                 let image = tokio::select! {
                     image = images.next() => image,
@@ -101,12 +108,12 @@ impl Driver {
         let (requests, outgoing) = mpsc::channel(self.options.window_images.max(1));
         // Sending only fails if the stream has broken, which the response stream reports.
         let send = |request: IngestImagesRequest| drop(requests.try_send(request));
-        for request in self.window.resend() {
+        for request in self.window.requests_to_resend() {
             send(request);
         }
 
         self.last_activity = Instant::now();
-        let mut client = self.omma.images();
+        let mut client = self.omma.image_service();
         #[cfg_attr(not(feature = "trace"), allow(unused_mut))]
         let mut request = tonic::Request::new(ReceiverStream::new(outgoing));
         #[cfg(feature = "trace")]
@@ -114,9 +121,9 @@ impl Driver {
         let result = tokio::time::timeout(self.options.response_timeout, client.ingest_images(request)).await;
         let mut responses = result.map_err(|_| self.timeout_error())??.into_inner();
 
-        while !(self.source_ended && self.window.is_empty()) {
+        while !(self.has_source_ended && self.window.is_empty()) {
             let deadline = self.last_activity + self.options.response_timeout;
-            let retry_at = self.window.next_due();
+            let retry_at = self.window.next_retry_time();
             tokio::select! {
                 biased;
                 () = self.outcomes.closed() => return Ok(()),
@@ -125,13 +132,13 @@ impl Driver {
                     None => return Err(ClientError::transport(TransportFailure::Broken, "the server ended the stream")),
                 },
                 () = tokio::time::sleep_until(retry_at.unwrap_or(deadline)), if retry_at.is_some() => {
-                    for request in self.window.take_due(Instant::now()) {
+                    for request in self.window.take_due_retries(Instant::now()) {
                         send(request);
                     }
                 }
-                image = images.next(), if !self.source_ended && self.window.has_room() => match image {
+                image = images.next(), if !self.has_source_ended && self.window.has_room() => match image {
                     Some(image) => send(self.enqueue(image)),
-                    None => self.source_ended = true,
+                    None => self.has_source_ended = true,
                 },
                 () = tokio::time::sleep_until(deadline), if !self.window.is_empty() => return Err(self.timeout_error()),
             }
@@ -161,7 +168,7 @@ impl Driver {
             .unwrap_or_default();
         let outcome = match response.result {
             Some(result) => UpsertOutcome::from_result(result).result,
-            None => Err(ClientError::malformed("result for an image")),
+            None => Err(ClientError::missing_in_response("result for an image")),
         };
 
         let age = now.saturating_duration_since(pending.first_sent_at);
@@ -180,7 +187,13 @@ impl Driver {
         }
     }
 
-    async fn deliver(&self, pending: Pending, result: Result<WriteEffect, ClientError>, dropped_fields: Vec<String>) {
+    async fn deliver(
+        &self,
+        pending: PendingImage,
+        result: Result<WriteEffect, ClientError>,
+        dropped_fields: Vec<String>,
+    ) {
+        // Sequence numbers start at 1.
         let position = pending.request.sequence - 1;
         let id = pending.request.image.map(|image| image.id).unwrap_or_default();
         // Fails only if the receiver is gone, which ends the ingest.
@@ -235,8 +248,9 @@ fn resend_delay(error: &ClientError, rejections: u32, age: Duration, timeout: Du
     if error.origin() != Origin::Server {
         return None;
     }
-    let hint = min_retry_delay(error)?.max(Duration::from_millis(10));
-    let wait = hint.saturating_mul(1 << rejections.min(5)).min(Duration::from_secs(2));
+    let base_delay = min_retry_delay(error)?.max(MIN_RESEND_DELAY);
+    let factor = 1 << rejections.min(MAX_RESEND_DOUBLINGS);
+    let wait = base_delay.saturating_mul(factor).min(MAX_RESEND_DELAY);
     (age + wait < timeout).then_some(wait)
 }
 

@@ -10,7 +10,7 @@ const OVERHEAD_BYTES: usize = 512;
 
 /// An image that has no final outcome yet.
 #[derive(Debug, Clone)]
-pub(super) struct Pending {
+pub(super) struct PendingImage {
     pub(super) request: IngestImagesRequest,
     bytes: usize,
     pub(super) first_sent_at: Instant,
@@ -23,7 +23,7 @@ pub(super) struct Pending {
 /// The pending images, keyed by sequence number.
 #[derive(Debug)]
 pub(super) struct Window {
-    pending: BTreeMap<u64, Pending>,
+    pending: BTreeMap<u64, PendingImage>,
     bytes: usize,
     next_sequence: u64,
     max_images: usize,
@@ -45,7 +45,8 @@ impl Window {
         }
     }
 
-    /// Pins all writes to the collection from the first response, even if its alias is switched before a reconnect.
+    /// Adds the collection UID from the first response to all requests. If the stream writes to an alias, this keeps a
+    /// reconnect from following the alias to a different collection.
     pub(super) fn pin_collection(&mut self, collection_uid: u64) {
         if self.collection_uid == 0 {
             self.collection_uid = collection_uid;
@@ -91,7 +92,7 @@ impl Window {
             image: Some(image),
             request_id,
         };
-        let pending = Pending {
+        let pending = PendingImage {
             request: request.clone(),
             bytes,
             first_sent_at: now,
@@ -103,23 +104,23 @@ impl Window {
     }
 
     /// Removes an image once its outcome is final. Returns `None` if it was already removed.
-    pub(super) fn remove(&mut self, sequence: u64) -> Option<Pending> {
+    pub(super) fn remove(&mut self, sequence: u64) -> Option<PendingImage> {
         let pending = self.pending.remove(&sequence)?;
         self.bytes -= pending.bytes;
         Some(pending)
     }
 
-    pub(super) fn get_mut(&mut self, sequence: u64) -> Option<&mut Pending> {
+    pub(super) fn get_mut(&mut self, sequence: u64) -> Option<&mut PendingImage> {
         self.pending.get_mut(&sequence)
     }
 
     /// Returns the time of the earliest scheduled retry.
-    pub(super) fn next_due(&self) -> Option<Instant> {
+    pub(super) fn next_retry_time(&self) -> Option<Instant> {
         self.pending.values().filter_map(|pending| pending.retry_at).min()
     }
 
     /// Returns the requests whose retries are due, and unschedules them.
-    pub(super) fn take_due(&mut self, now: Instant) -> Vec<IngestImagesRequest> {
+    pub(super) fn take_due_retries(&mut self, now: Instant) -> Vec<IngestImagesRequest> {
         let mut requests = Vec::new();
         for pending in self.pending.values_mut() {
             if pending.retry_at.is_some_and(|retry_at| retry_at <= now) {
@@ -131,7 +132,7 @@ impl Window {
     }
 
     /// Returns all pending requests in order, to be sent on a new stream, and cancels their scheduled retries.
-    pub(super) fn resend(&mut self) -> Vec<IngestImagesRequest> {
+    pub(super) fn requests_to_resend(&mut self) -> Vec<IngestImagesRequest> {
         let mut requests = Vec::new();
         for pending in self.pending.values_mut() {
             pending.retry_at = None;
@@ -141,7 +142,7 @@ impl Window {
     }
 
     /// Empties the window.
-    pub(super) fn drain(&mut self) -> Vec<Pending> {
+    pub(super) fn drain(&mut self) -> Vec<PendingImage> {
         self.bytes = 0;
         std::mem::take(&mut self.pending).into_values().collect()
     }
@@ -150,7 +151,7 @@ impl Window {
 fn estimated_size(image: &NewImage) -> usize {
     let content = match &image.data {
         Some(Data::Content(bytes)) => bytes.len(),
-        Some(Data::Embedding(embedding)) => embedding.values.len() * 4,
+        Some(Data::Embedding(embedding)) => embedding.values.len() * size_of::<f32>(),
         None => 0,
     };
     content + image.id.len() + OVERHEAD_BYTES
@@ -199,7 +200,7 @@ mod tests {
         let sequences: Vec<u64> = ["a", "b", "c"].iter().map(|id| push(&mut window, id, 1)).collect();
         window.remove(sequences[1]);
         let resent: Vec<_> = window
-            .resend()
+            .requests_to_resend()
             .into_iter()
             .map(|request| (request.sequence, request.request_id))
             .collect();
@@ -223,9 +224,9 @@ mod tests {
         let later = now + Duration::from_secs(1);
         let sequence = push(&mut window, "a", 1);
         window.get_mut(sequence).unwrap().retry_at = Some(later);
-        assert_eq!(window.next_due(), Some(later));
-        assert!(window.take_due(now).is_empty());
-        assert_eq!(window.take_due(later).len(), 1);
-        assert_eq!(window.next_due(), None);
+        assert_eq!(window.next_retry_time(), Some(later));
+        assert!(window.take_due_retries(now).is_empty());
+        assert_eq!(window.take_due_retries(later).len(), 1);
+        assert_eq!(window.next_retry_time(), None);
     }
 }

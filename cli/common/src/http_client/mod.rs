@@ -2,7 +2,8 @@
 //! proxies.
 //!
 //! URLs often point to untrusted servers, so the client follows redirects itself and guards against server-side request
-//! forgery (SSRF): a redirect can never lead to a more private address space than that of the server that sent it.
+//! forgery (SSRF). Addresses are classified as local, private or public, and a server may only redirect to its own
+//! address space or a more public one.
 
 mod address_space;
 mod proxies;
@@ -106,7 +107,10 @@ impl HttpClient {
     pub fn new(settings: Settings) -> Result<Self, RequestError> {
         let (tls, tls_error) = match settings.trust.web_config() {
             Ok(tls) => (tls, None),
-            Err(error) => (config_without_authorities().map_err(unusable)?, Some(unusable(error))),
+            Err(error) => (
+                config_without_authorities().map_err(permanent_error)?,
+                Some(permanent_error(error)),
+            ),
         };
 
         let build = |space| {
@@ -124,7 +128,7 @@ impl HttpClient {
                 .gzip(settings.decompress)
                 .deflate(settings.decompress)
                 .build()
-                .map_err(unusable)
+                .map_err(permanent_error)
         };
 
         let clients = [
@@ -148,21 +152,25 @@ impl HttpClient {
         self.client_within(url, AddressSpace::Local)
     }
 
-    /// Returns the client for a request that may not reach a more private address space than `limit`.
-    fn client_within(&self, url: &Url, limit: AddressSpace) -> Result<&Client, RequestError> {
+    /// Returns the client for a request that may not reach a more private address space than `min_space`.
+    fn client_within(&self, url: &Url, min_space: AddressSpace) -> Result<&Client, RequestError> {
         let address = format!("{}:{}", host(url), url.port_or_known_default().unwrap_or_default());
         match url.scheme() {
             "https" => {}
-            "http" => self
-                .settings
-                .plaintext
-                .check("", &address, "")
-                .map_err(|_| RequestError::Plaintext(address))?,
-            other => return Err(unusable(format!("the URL cannot be used: {other} is not supported"))),
+            "http" => {
+                // The error message is replaced, so the arguments that only appear in it stay empty.
+                let result = self.settings.plaintext.check("", &address, "");
+                result.map_err(|_| RequestError::Plaintext(address))?;
+            }
+            other => {
+                return Err(permanent_error(format!(
+                    "the URL cannot be used: {other} is not supported"
+                )));
+            }
         }
 
         // IP literals are checked here. Host names are checked by the resolver.
-        if AddressSpace::from_url_literal(url).is_some_and(|space| space < limit) {
+        if AddressSpace::from_url_literal(url).is_some_and(|space| space < min_space) {
             return Err(redirect::blocked_error(url));
         }
 
@@ -171,9 +179,13 @@ impl HttpClient {
         if let Some(error) = self.tls_error.as_ref().filter(|_| needs_tls) {
             return Err(error.clone());
         }
-        // A proxy resolves the name, and may itself have any address.
-        let limit = if proxy.is_some() { AddressSpace::Local } else { limit };
-        Ok(&self.clients[limit as usize])
+        // With a proxy, the client only connects to the proxy, which is allowed to have a local or private address.
+        let min_space = if proxy.is_some() {
+            AddressSpace::Local
+        } else {
+            min_space
+        };
+        Ok(&self.clients[min_space as usize])
     }
 
     /// Sends a GET request and follows the redirects that are allowed. Cookies are kept only along this chain of
@@ -184,13 +196,13 @@ impl HttpClient {
     /// there are too many.
     pub async fn get(&self, mut url: Url, headers: &HeaderMap) -> Result<Response, RequestError> {
         let cookies = Jar::default();
-        let mut limit = AddressSpace::Local;
+        let mut min_space = AddressSpace::Local;
         for _ in 0..=MAX_REDIRECTS {
             let mut headers = headers.clone();
             if let Some(cookie) = cookies.cookies(&url) {
                 headers.insert(COOKIE, cookie);
             }
-            let response = self.send(&url, headers, limit).await?;
+            let response = self.send(&url, headers, min_space).await?;
 
             let location = response
                 .headers()
@@ -205,15 +217,15 @@ impl HttpClient {
                     .remote_addr()
                     .map(|address| AddressSpace::from_ip(address.ip())),
             };
-            (url, limit) = redirect::follow(&url, space.unwrap_or(AddressSpace::Public), location.as_bytes())?;
+            (url, min_space) = redirect::follow(&url, space.unwrap_or(AddressSpace::Public), location.as_bytes())?;
         }
-        Err(unusable(format!(
+        Err(permanent_error(format!(
             "the server redirected more than {MAX_REDIRECTS} times"
         )))
     }
 
-    async fn send(&self, url: &Url, headers: HeaderMap, limit: AddressSpace) -> Result<Response, RequestError> {
-        let request = self.client_within(url, limit)?.get(url.clone()).headers(headers);
+    async fn send(&self, url: &Url, headers: HeaderMap, min_space: AddressSpace) -> Result<Response, RequestError> {
+        let request = self.client_within(url, min_space)?.get(url.clone()).headers(headers);
         if let Some(failures) = self.failures.lock().get(&url.origin())
             && failures.count >= MAX_CONNECT_FAILURES
         {
@@ -229,7 +241,10 @@ impl HttpClient {
             Err(error) => error.without_url(),
         };
         if error.is_builder() {
-            return Err(unusable(format!("the URL cannot be used: {}", root_cause(&error))));
+            return Err(permanent_error(format!(
+                "the URL cannot be used: {}",
+                root_cause(&error)
+            )));
         }
 
         let reason = format!(
@@ -247,7 +262,8 @@ impl HttpClient {
         Err(RequestError::Unreachable(reason))
     }
 
-    /// Describes the proxy for `url`, for use in messages. See [`Proxies::route`].
+    /// Describes the proxy for `url`, for use in messages. See [`Proxies::describe_proxy`].
+    // RENAME: describe_proxy
     pub fn route(&self, url: &Url) -> String {
         self.settings.proxies.route(url)
     }
@@ -286,6 +302,6 @@ fn host(url: &Url) -> &str {
     url.host_str().unwrap_or_default()
 }
 
-fn unusable(reason: impl ToString) -> RequestError {
+fn permanent_error(reason: impl ToString) -> RequestError {
     RequestError::Unusable(reason.to_string())
 }

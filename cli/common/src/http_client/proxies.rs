@@ -5,7 +5,7 @@ use hyper_util::client::proxy::matcher::Matcher;
 use url::{Position, Url};
 
 use super::address_space::AddressSpace;
-use super::{RequestError, host, unusable};
+use super::{RequestError, host, permanent_error};
 
 /// A proxy's URL, if one is set. An invalid URL is an error only for requests that need the proxy.
 type ProxySetting = Option<Result<Url, RequestError>>;
@@ -19,8 +19,10 @@ pub struct Proxies {
 
 /// An entry of `no_proxy`.
 struct NoProxyEntry {
-    /// A matcher that intercepts all hosts except those of this entry. `None` stands for `*`, which is handled here
-    /// because the matcher's own `*` does not cover IP addresses.
+    /// Matches the entry's hosts. It is configured with a dummy proxy and this entry as its only exception, so a host
+    /// matches if it is *not* intercepted.
+    ///
+    /// `None` stands for `*` and matches all hosts. The matcher's own `*` would miss IP addresses.
     matcher: Option<Matcher>,
     port: Option<u16>,
 }
@@ -51,15 +53,15 @@ impl NoProxyEntry {
 }
 
 impl Proxies {
-    /// Reads the configuration through `variable`, which returns the value of an environment variable. As in curl,
+    /// Reads the configuration through `get_env`, which returns the value of an environment variable. As in curl,
     /// lowercase names take precedence and empty values count as unset.
-    pub fn new(variable: impl Fn(&str) -> Option<String>) -> Self {
-        let read = |name: &str| {
-            let lookup = |name: String| Some((variable(&name).filter(|value| !value.trim().is_empty())?, name));
+    pub fn new(get_env: impl Fn(&str) -> Option<String>) -> Self {
+        let read_variable = |name: &str| {
+            let lookup = |name: String| Some((get_env(&name).filter(|value| !value.trim().is_empty())?, name));
             lookup(name.to_owned()).or_else(|| lookup(name.to_uppercase()))
         };
-        let proxy = |name| read(name).map(|(value, name)| parse(&name, value.trim()));
-        let (no_proxy, _) = read("no_proxy").unwrap_or_default();
+        let proxy = |name| read_variable(name).map(|(value, name)| parse(&name, value.trim()));
+        let (no_proxy, _) = read_variable("no_proxy").unwrap_or_default();
         let no_proxy = no_proxy
             .split(',')
             .map(|entry| NoProxyEntry::new(entry.trim()))
@@ -91,6 +93,7 @@ impl Proxies {
 
     /// Returns the phrase " through the proxy http://…" for messages about `url`, without the proxy's password. Returns
     /// an empty string if there is no proxy.
+    // RENAME: describe_proxy
     pub fn route(&self, url: &Url) -> String {
         let Ok(Some(proxy)) = self.for_url(url) else {
             return String::new();
@@ -125,7 +128,7 @@ fn parse(name: &str, value: &str) -> Result<Url, RequestError> {
     };
     url.ok().filter(is_valid).ok_or_else(|| {
         let form = "http://HOST:PORT or https://HOST:PORT, with a percent-encoded USER:PASSWORD@ if it needs one";
-        unusable(format!("the proxy in {name} cannot be used: write it as {form}"))
+        permanent_error(format!("the proxy in {name} cannot be used: write it as {form}"))
     })
 }
 

@@ -4,9 +4,10 @@ use percent_encoding::{CONTROLS, percent_encode};
 use url::{Position, Url};
 
 use super::address_space::AddressSpace;
-use super::{RequestError, unusable};
+use super::{RequestError, permanent_error};
 
-/// Resolves the `location` header of a redirect from `from`, whose server has an address in `space`.
+/// Resolves the `location` header of a redirect. `from` is the URL that was requested, and `space` is the address space
+/// (local, private or public) of its server.
 ///
 /// Returns the target URL and the most private address space that the next request may reach. The local space is
 /// reachable only when a server redirects to itself.
@@ -16,27 +17,27 @@ use super::{RequestError, unusable};
 pub(super) fn follow(from: &Url, space: AddressSpace, location: &[u8]) -> Result<(Url, AddressSpace), RequestError> {
     // Some servers send non-ASCII bytes unescaped. Percent-encode them, as browsers do.
     let to = from.join(&percent_encode(location, CONTROLS).to_string());
-    let to = to.map_err(|error| unusable(format!("the server redirected to an invalid URL: {error}")))?;
+    let to = to.map_err(|error| permanent_error(format!("the server redirected to an invalid URL: {error}")))?;
     if from.scheme() == "https" && to.scheme() == "http" {
-        return Err(unusable(
+        return Err(permanent_error(
             "the server redirected from https to http, which is not followed",
         ));
     }
 
     let is_same_server = (from.host(), from.port()) == (to.host(), to.port());
-    let limit = if is_same_server {
+    let min_space = if is_same_server {
         space
     } else {
         space.max(AddressSpace::Private)
     };
-    Ok((to, limit))
+    Ok((to, min_space))
 }
 
 /// Returns the error for a redirect to a blocked address. It omits the URL's credentials and query.
 pub(super) fn blocked_error(to: &Url) -> RequestError {
     let advice = "name that URL itself if you trust it";
     let target = format!("{}://{}", to.scheme(), &to[Position::BeforeHost..Position::AfterPath]);
-    unusable(format!(
+    permanent_error(format!(
         "the server redirected to {target}, which is on this machine or a private network; {advice}"
     ))
 }
@@ -72,7 +73,7 @@ mod tests {
         ] {
             let followed = follow(&Url::parse(from).unwrap(), space, location.as_bytes()).ok();
             assert_eq!(
-                followed.as_ref().map(|(to, limit)| (to.as_str(), *limit)),
+                followed.as_ref().map(|(to, min_space)| (to.as_str(), *min_space)),
                 expected,
                 "{from} {location}"
             );

@@ -1,5 +1,7 @@
-//! A web server or proxy for tests. Other crates include this file, because a feature would make cargo compile them
-//! twice.
+//! A web server or proxy for tests.
+//!
+//! Other crates include this file by its path. Exporting it behind a Cargo feature would cause this crate and its
+//! dependents to be compiled twice.
 
 #![allow(clippy::unwrap_used, reason = "only tests use it")]
 

@@ -1,5 +1,6 @@
-//! Finds and deletes the files of old backups. On a disk this does not use `object_store`, which follows symbolic links
-//! and hides temporary files.
+//! Finds and deletes the files of old backups.
+//!
+//! Local folders are accessed directly, because `object_store` would follow symbolic links and hide temporary files.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -17,6 +18,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the location cannot be listed.
+    // RENAME: list_folders
     pub async fn folders(&self) -> Result<Vec<String>, StoreError> {
         let action = format!("list {}", self.location);
         if let BackupLocation::Folder(root) = &self.location {
@@ -34,6 +36,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the location cannot be listed.
+    // RENAME: list_files
     pub async fn files(&self) -> Result<Vec<ObjectInfo>, StoreError> {
         match &self.location {
             BackupLocation::Folder(root) => run_blocking(&format!("list {}", self.location), root, list_files).await,
@@ -96,23 +99,23 @@ fn list_files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
         };
 
         let metadata = entry.metadata()?;
-        let modified = metadata
+        let mtime_nanos = metadata
             .modified()?
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default()
             .as_nanos();
-        let modified = u64::try_from(modified).unwrap_or(u64::MAX);
+        let mtime_nanos = u64::try_from(mtime_nanos).unwrap_or(u64::MAX);
         files.push(ObjectInfo {
             name: name.to_owned(),
             bytes: metadata.len(),
-            modified,
+            modified: mtime_nanos,
         });
     }
     Ok(files)
 }
 
 fn delete_file(root: &Path, file: &Path) -> io::Result<()> {
-    // The folder is synced, so that files disappear in the given order even if the power fails.
+    // Sync the folder after each deletion, so that a power failure cannot reorder the deletions.
     match std::fs::remove_file(file).and_then(|()| File::open(file.parent().unwrap_or(root))?.sync_all()) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         _ => {}

@@ -13,8 +13,8 @@ use super::layout;
 use crate::causes::root_cause;
 
 /// Opens a folder. Files are written under a temporary name, synced and renamed; then the folder is synced.
-pub(super) fn open(folder: &Path, purpose: Purpose) -> Result<Arc<dyn ObjectStore>> {
-    if purpose == Purpose::Writing {
+pub(super) fn open(folder: &Path, mode: Purpose) -> Result<Arc<dyn ObjectStore>> {
+    if mode == Purpose::Writing {
         create_durably(folder)?;
         remove_temporary_files(folder)?;
     }

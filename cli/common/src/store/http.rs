@@ -13,9 +13,9 @@ use url::Url;
 use super::unsupported_keys;
 use crate::http_client::{HttpClient, Settings};
 
-/// Maximum number of concurrent requests across all clients. With more, a slow uplink would be split until all of them
-/// time out.
-const CONCURRENT_REQUESTS: usize = 4;
+/// Maximum number of concurrent requests across all clients. If too many requests share a slow uplink, they all time
+/// out.
+const MAX_CONCURRENT_REQUESTS: usize = 4;
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -30,7 +30,7 @@ impl LimitedConnector {
     pub(super) fn new(settings: Settings) -> Self {
         Self {
             settings,
-            permits: Arc::new(Semaphore::new(CONCURRENT_REQUESTS)),
+            permits: Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)),
         }
     }
 }
@@ -97,7 +97,8 @@ impl HttpService for LimitedClient {
             let body = body
                 .map_err(|e| HttpError::new_boxed(HttpErrorKind::Interrupted, e))?
                 .to_bytes();
-            if !url.query().is_some_and(|query| query.contains("list-type=2")) {
+            let is_listing = url.query().is_some_and(|query| query.contains("list-type=2"));
+            if !is_listing {
                 return Ok(HttpResponse::from_parts(parts, body.into()));
             }
 

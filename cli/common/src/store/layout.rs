@@ -1,5 +1,8 @@
 //! Names of the files and folders of backups, on a disk and in a bucket.
 //!
+//! The images of each shard group are split into numbered *part* files. With `--keep`, successive backups form a
+//! *series*, with one timestamped folder for each backup. The three layouts are:
+//!
 //! ```text
 //! one collection        all collections            a series (--keep)
 //! group-1-00000.part    collections/NAME/…         TIME/origin.json
@@ -26,8 +29,11 @@ pub fn group_manifest(group: u32) -> String {
     format!("group-{group}.json")
 }
 
-/// Returns the name for a new part. Buckets cannot be locked, so there the name has a random suffix, which keeps one
-/// run from overwriting a part that another run's manifest refers to.
+/// Returns the name for a new part file.
+///
+/// In a bucket, the name gets a random suffix. Buckets cannot be locked, so two concurrent backups could otherwise
+/// overwrite each other's parts.
+// RENAME: new_part_name
 pub fn part(location: &BackupLocation, group: u32, number: usize) -> String {
     match location {
         BackupLocation::Folder(_) => format!("group-{group}-{number:05}.part"),
@@ -47,11 +53,13 @@ pub fn collection_folder(name: &str) -> Option<String> {
 ///
 /// Names sort chronologically. Microseconds distinguish commands that a scheduler starts at the same time. Colons are
 /// omitted because some file systems reject them.
+// RENAME: timestamped_folder
 pub fn time_folder(time: SystemTime) -> String {
     humantime::format_rfc3339_micros(time).to_string().replace(':', "")
 }
 
-/// Returns whether `name` has the format of [`time_folder`].
+/// Returns whether `name` has the format of [`timestamped_folder`].
+// RENAME: is_timestamped_folder
 pub fn is_time_folder(name: &str) -> bool {
     name.replace(|c: char| c.is_ascii_digit(), "0") == "0000-00-00T000000.000000Z"
 }

@@ -1,4 +1,4 @@
-//! Location of a backup: a folder, or a prefix in a bucket.
+//! The location of a backup or of images to index: a local folder, or a prefix in a bucket.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -7,6 +7,7 @@ const S3_SCHEME: &str = "s3://";
 
 /// A folder, or `s3://BUCKET/PREFIX`.
 #[derive(Debug, Clone, PartialEq, Eq)]
+// RENAME: StoreLocation
 pub enum BackupLocation {
     /// A local folder.
     Folder(PathBuf),

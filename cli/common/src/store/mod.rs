@@ -28,12 +28,13 @@ use store_error::{BucketDetails, ErrorKind, explain};
 /// Bytes per request. This is the smallest part size that S3 accepts in a multipart upload.
 const CHUNK_BYTES: u64 = 5 << 20;
 /// Maximum number of concurrent requests of one reader.
-const READ_AHEAD: usize = 4;
+const READ_AHEAD_CHUNKS: usize = 4;
 /// Number of parts of one upload that are in flight while the next part is being filled.
 const PARTS_IN_FLIGHT: usize = 1;
 
-/// Why a store is opened.
+/// How a store will be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: AccessMode
 pub enum Purpose {
     /// `omma backup`: creates the folder if it is missing.
     Writing,
@@ -63,6 +64,7 @@ pub struct ObjectInfo {
     /// Size in bytes.
     pub bytes: u64,
     /// Modification time in nanoseconds since the Unix epoch.
+    // RENAME: mtime_nanos
     pub modified: u64,
 }
 
@@ -75,16 +77,16 @@ impl ObjectInfo {
 }
 
 impl Store {
-    /// Opens a location and checks that it is reachable. The check fails within seconds, while later requests are
-    /// retried for longer.
+    /// Opens a location and checks that it is reachable. The check is retried only briefly, so that a misconfiguration
+    /// is reported within seconds.
     ///
     /// # Errors
     /// Fails if the folder or bucket is missing or inaccessible, or if the S3 settings are invalid.
-    pub async fn open(location: BackupLocation, purpose: Purpose) -> Result<Self, StoreError> {
+    pub async fn open(location: BackupLocation, mode: Purpose) -> Result<Self, StoreError> {
         let unavailable = OnceLock::new();
         match &location {
             BackupLocation::Folder(path) => {
-                let backend = folder::open(path, purpose);
+                let backend = folder::open(path, mode);
                 let objects = backend.map_err(|e| StoreError::cannot(&format!("use {location}"), e))?;
                 Ok(Self {
                     objects,
@@ -101,7 +103,7 @@ impl Store {
                     bucket: Some(backend.details),
                     unavailable,
                 };
-                store.check_access(purpose).await?;
+                store.check_access(mode).await?;
                 store.objects = backend.objects;
                 Ok(store)
             }
@@ -128,8 +130,8 @@ impl Store {
     }
 
     /// Checks that the bucket exists and may be read.
-    async fn check_access(&self, purpose: Purpose) -> Result<(), StoreError> {
-        let action = match purpose {
+    async fn check_access(&self, mode: Purpose) -> Result<(), StoreError> {
+        let action = match mode {
             // A bucket of images has no manifest, so the message should not mention one.
             Purpose::Indexing => format!("read {}", self.location),
             Purpose::Writing | Purpose::Reading => self.describe_read(MANIFEST),
@@ -143,6 +145,7 @@ impl Store {
         match (store_error.kind, &error) {
             (ErrorKind::NoBucket, _) => return Err(store_error),
             (_, Error::NotFound { .. }) => {}
+            // The error is not about access, so leave it to later requests.
             (ErrorKind::Other, _) => return Ok(()),
             _ => return Err(store_error),
         }
@@ -166,14 +169,14 @@ impl Store {
     /// Fails if a request fails or the server truncates the listing.
     pub async fn list(&self) -> Result<Vec<ObjectInfo>, StoreError> {
         let object = |meta: ObjectMeta| {
-            let modified = meta
+            let mtime_nanos = meta
                 .last_modified
                 .timestamp_nanos_opt()
                 .and_then(|nanos| u64::try_from(nanos).ok());
             ObjectInfo {
                 name: unsupported_keys::unescape(meta.location.as_ref()),
                 bytes: meta.size,
-                modified: modified.unwrap_or_default(),
+                modified: mtime_nanos.unwrap_or_default(),
             }
         };
         let result = self.objects.list(None).map_ok(object).try_collect().await;
@@ -199,6 +202,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the file is shorter or cannot be read.
+    // RENAME: read_exact
     pub async fn read_first(&self, name: &str, bytes: u64) -> Result<Bytes, StoreError> {
         let buffer = BytesMut::with_capacity(bytes as usize);
         let content = self.chunks(name, bytes).try_fold(buffer, async |mut content, chunk| {
@@ -209,6 +213,7 @@ impl Store {
     }
 
     /// Streams the first `bytes` bytes of a file in chunks. Yields an error if the file is shorter or cannot be read.
+    // RENAME: read_chunks
     pub fn chunks(&self, name: &str, bytes: u64) -> impl Stream<Item = Result<Bytes, StoreError>> {
         let ranges = (0..bytes)
             .step_by(CHUNK_BYTES as usize)
@@ -234,7 +239,7 @@ impl Store {
                 }
             }
         };
-        stream::iter(ranges).map(read).buffered(READ_AHEAD)
+        stream::iter(ranges).map(read).buffered(READ_AHEAD_CHUNKS)
     }
 
     /// Returns the size of a file in bytes, or `None` if it does not exist.
@@ -264,6 +269,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the file can neither be written nor read back.
+    // RENAME: create_if_absent
     pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, StoreError> {
         // Check first, because some servers ignore the condition of a conditional write.
         if self.size(name).await?.is_none() {
@@ -289,6 +295,7 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the server rejects the upload or cannot be reached.
+    // RENAME: start_upload
     pub async fn upload(&self, name: &str) -> Result<Upload, StoreError> {
         let action = self.describe_write(name);
         let bucket = self.bucket.clone();
@@ -305,6 +312,7 @@ impl Store {
         })
     }
 
+    // RENAME: explain_error
     fn explain(&self, action: &str, error: &Error) -> StoreError {
         explain(action, self.bucket.as_ref(), error)
     }
@@ -319,6 +327,7 @@ impl Store {
 }
 
 /// Converts a file name to an object path, percent-encoding it if it is not valid as it is.
+// RENAME: object_path
 fn path(name: &str) -> Path {
     Path::parse(name).unwrap_or_else(|_| Path::from(name))
 }

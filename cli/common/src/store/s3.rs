@@ -16,8 +16,8 @@ use super::store_error::{BucketDetails, StoreError};
 use crate::causes::root_cause;
 use crate::http_client::{Settings, without_password};
 
-/// Timeout for a request of at most 5 MiB and its response. With four concurrent requests, this needs more than 350
-/// KB/s.
+/// Timeout for one request and its response. Four concurrent requests of 5 MiB each finish in time if the bandwidth is
+/// at least 350 KB/s.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of retries after transient errors, and the time limit for all of them together.
@@ -29,6 +29,7 @@ const PROBE_RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct OpenBucket {
     /// The store for the initial access check, which has fewer retries.
+    // RENAME: probe_store
     pub(super) probe: Arc<dyn ObjectStore>,
     pub(super) objects: Arc<dyn ObjectStore>,
     pub(super) details: BucketDetails,
@@ -87,13 +88,13 @@ pub(super) fn open(
         trust: ServerTrust { ca: ca_bundle },
         ..Settings::default()
     };
-    let route = Url::parse(&endpoint)
+    let via_proxy = Url::parse(&endpoint)
         .map(|url| settings.proxies.route(&url))
         .unwrap_or_default();
     let details = BucketDetails {
         bucket: bucket.to_owned(),
         endpoint,
-        route,
+        via_proxy,
         region,
     };
 

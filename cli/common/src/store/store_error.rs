@@ -28,6 +28,7 @@ pub(super) enum ErrorKind {
 }
 
 impl StoreError {
+    // RENAME: action_failed
     pub(super) fn cannot(action: &str, reason: impl Display) -> Self {
         Self {
             kind: ErrorKind::Other,
@@ -35,6 +36,7 @@ impl StoreError {
         }
     }
 
+    // RENAME: invalid_settings
     pub(super) fn settings(reason: impl Display) -> Self {
         Self {
             kind: ErrorKind::Rejected,
@@ -67,8 +69,8 @@ impl StoreError {
 pub(super) struct BucketDetails {
     pub(super) bucket: String,
     pub(super) endpoint: String,
-    /// A phrase that names the proxy used for the endpoint. Empty if there is none.
-    pub(super) route: String,
+    /// The phrase " through the proxy …" if the endpoint is reached through a proxy, and otherwise empty.
+    pub(super) via_proxy: String,
     pub(super) region: String,
 }
 
@@ -87,11 +89,14 @@ const CREDENTIAL_ERROR_CODES: [&str; 7] = [
 
 /// Converts `error`, which occurred during `action` (such as "read s3://bucket/file"), into a message with advice.
 /// `details` is `None` for a folder.
+// RENAME: explain_error
 pub(super) fn explain(action: &str, details: Option<&BucketDetails>, error: &Error) -> StoreError {
     let Some(details) = details else {
         return StoreError::cannot(action, root_cause(error));
     };
-    let BucketDetails { endpoint, route, .. } = details;
+    let BucketDetails {
+        endpoint, via_proxy, ..
+    } = details;
 
     let message = error.to_string();
     if METADATA_ADDRESSES.iter().any(|address| message.contains(address)) {
@@ -110,7 +115,7 @@ pub(super) fn explain(action: &str, details: Option<&BucketDetails>, error: &Err
             )),
             Some(_) => StoreError::settings(reason),
             None => StoreError::unavailable(format!(
-                "cannot {action}: {endpoint} cannot be reached{route}: {reason}; check AWS_ENDPOINT_URL and AWS_REGION"
+                "cannot {action}: {endpoint} cannot be reached{via_proxy}: {reason}; check AWS_ENDPOINT_URL and AWS_REGION"
             )),
         };
     }
@@ -123,7 +128,7 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
     let BucketDetails {
         bucket,
         endpoint,
-        route,
+        via_proxy,
         region,
     } = details;
 
@@ -155,10 +160,10 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
             ))
         }
         (_, Some(407)) => StoreError::rejected(format!(
-            "cannot {action}{route}: the proxy rejected the user name or password"
+            "cannot {action}{via_proxy}: the proxy rejected the user name or password"
         )),
         ("AccessDenied" | "AllAccessDisabled", _) | (_, Some(401 | 403)) => StoreError::rejected(format!(
-            "cannot {action}{route}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a \
+            "cannot {action}{via_proxy}: access was denied; the credentials need s3:GetObject, s3:ListBucket and, for a \
              backup, s3:PutObject and s3:AbortMultipartUpload, and with --keep s3:DeleteObject"
         )),
         (code, Some(status @ (429 | 500..))) => {
@@ -169,7 +174,7 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
             };
             let advice = "run the command again later to continue";
             StoreError::unavailable(format!(
-                "cannot {action}: {endpoint} is not available{route} ({code}); {advice}"
+                "cannot {action}: {endpoint} is not available{via_proxy} ({code}); {advice}"
             ))
         }
         _ => StoreError::cannot(action, xml_element(message, "Message").unwrap_or(message)),
@@ -196,7 +201,7 @@ mod tests {
         BucketDetails {
             bucket: "abc".into(),
             endpoint: "http://here".into(),
-            route: String::new(),
+            via_proxy: String::new(),
             region: "r1".into(),
         }
     }

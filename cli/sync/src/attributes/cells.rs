@@ -6,7 +6,7 @@ use omma_client::proto::AttributeValue;
 
 /// The type of a column, inferred from its cells or declared in its header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Type {
+pub(super) enum AttributeType {
     String,
     Integer,
     Float,
@@ -15,16 +15,16 @@ pub(super) enum Type {
     Strings,
 }
 
-const TYPES: [(&str, Type); 6] = [
-    ("string", Type::String),
-    ("integer", Type::Integer),
-    ("float", Type::Float),
-    ("bool", Type::Bool),
-    ("timestamp", Type::Timestamp),
-    ("strings", Type::Strings),
+const TYPES: [(&str, AttributeType); 6] = [
+    ("string", AttributeType::String),
+    ("integer", AttributeType::Integer),
+    ("float", AttributeType::Float),
+    ("bool", AttributeType::Bool),
+    ("timestamp", AttributeType::Timestamp),
+    ("strings", AttributeType::Strings),
 ];
 
-impl Type {
+impl AttributeType {
     pub(super) fn from_name(name: &str) -> Option<Self> {
         TYPES.iter().find(|(word, _)| *word == name).map(|(_, kind)| *kind)
     }
@@ -56,7 +56,7 @@ pub(super) enum CellFormat {
     /// 1234,5 or 1.234,5
     DecimalComma,
     /// 1,234.5 or 1'234.5
-    CommaGroups,
+    ThousandsSeparated,
     /// true, FALSE
     Bool,
     /// 2024-05-01, 2024:05:01 12:30:00, 2024-05-01T12:30:00+02:00
@@ -67,19 +67,22 @@ pub(super) enum CellFormat {
     MonthFirst,
     /// ["cat", "dog"], or ['cat', 'dog'] as Python writes it
     List,
+    /// Any text.
     String,
+    /// cat; dog
     Strings,
 }
 
 impl CellFormat {
-    pub(super) fn kind(self) -> Type {
+    // RENAME: value_type
+    pub(super) fn kind(self) -> AttributeType {
         match self {
-            Self::Integer => Type::Integer,
-            Self::Float | Self::DecimalComma | Self::CommaGroups => Type::Float,
-            Self::Bool => Type::Bool,
-            Self::YearFirst | Self::DayFirst | Self::MonthFirst => Type::Timestamp,
-            Self::String => Type::String,
-            Self::List | Self::Strings => Type::Strings,
+            Self::Integer => AttributeType::Integer,
+            Self::Float | Self::DecimalComma | Self::ThousandsSeparated => AttributeType::Float,
+            Self::Bool => AttributeType::Bool,
+            Self::YearFirst | Self::DayFirst | Self::MonthFirst => AttributeType::Timestamp,
+            Self::String => AttributeType::String,
+            Self::List | Self::Strings => AttributeType::Strings,
         }
     }
 }
@@ -100,7 +103,7 @@ pub(super) fn parse_cell(cell: &str, format: CellFormat) -> Option<AttributeValu
                 strip_grouping(whole, &['.', ' ', '\u{a0}', '\u{202f}', '\''])?
             ))
         }
-        CellFormat::CommaGroups => {
+        CellFormat::ThousandsSeparated => {
             let (whole, fraction) = cell.split_once('.').unwrap_or((cell, "0"));
             parse_float(&format!("{}.{fraction}", strip_grouping(whole, &[',', '\'', '’'])?))
         }
@@ -121,19 +124,19 @@ pub(super) fn parse_cell(cell: &str, format: CellFormat) -> Option<AttributeValu
 
 /// Parses a JSON or Python list of strings or numbers.
 fn parse_list(cell: &str) -> Option<Vec<String>> {
-    let json = |text: &str| serde_json::from_str::<Vec<serde_json::Value>>(text).ok();
-    let python = || {
+    let parse_json = |text: &str| serde_json::from_str::<Vec<serde_json::Value>>(text).ok();
+    let parse_python = || {
         if cell.contains('"') {
             return None;
         }
-        json(&cell.replace('\'', "\""))
+        parse_json(&cell.replace('\'', "\""))
     };
     let text = |value: serde_json::Value| match value {
         serde_json::Value::String(text) => Some(text),
         serde_json::Value::Number(number) => Some(number.to_string()),
         _ => None,
     };
-    json(cell).or_else(python)?.into_iter().map(text).collect()
+    parse_json(cell).or_else(parse_python)?.into_iter().map(text).collect()
 }
 
 fn parse_float(text: &str) -> Option<AttributeValue> {
@@ -166,19 +169,20 @@ pub(super) fn is_placeholder(cell: &str) -> bool {
 
 /// Returns the reason if a numeric cell looks like an identifier, such as a SKU, barcode or phone number. Parsing it as
 /// a number would lose information.
-pub(super) fn identifier_reason(cell: &str) -> Option<&'static str> {
+pub(super) fn explain_identifier(cell: &str) -> Option<&'static str> {
     let digits = cell.trim_start_matches(['-', '+']);
     let all_digits = digits.bytes().all(|b| b.is_ascii_digit());
-    let exponent = digits.split_once(['e', 'E']).is_some_and(|(mantissa, exponent)| {
+    let has_exponent = digits.split_once(['e', 'E']).is_some_and(|(mantissa, exponent)| {
         [mantissa, exponent]
             .iter()
             .all(|part| part.bytes().all(|b| b.is_ascii_digit()))
     });
     match digits.as_bytes() {
         [b'0', b'0'..=b'9', ..] => Some("begins with a zero"),
+        // A plus sign and at least seven digits are probably a phone number.
         [_, _, _, _, _, _, _, ..] if all_digits && cell.starts_with('+') => Some("begins with a plus"),
         _ if all_digits && cell.parse::<i64>().is_err() => Some("has more digits than a number keeps"),
-        _ if exponent => Some("has a letter in it"),
+        _ if has_exponent => Some("has a letter in it"),
         _ => None,
     }
 }
@@ -252,7 +256,7 @@ impl<'a> DateTimeParts<'a> {
             _ => return None,
         };
 
-        let digits = |text: &str, max_len: usize| {
+        let is_number = |text: &str, max_len: usize| {
             (1..=max_len).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_digit())
         };
         let mut time = if self.time.is_empty() { "0:00" } else { self.time }.splitn(3, ':');
@@ -271,11 +275,13 @@ impl<'a> DateTimeParts<'a> {
             (2, '.' | '/') => format!("{}{year}", if year < CENTURY_PIVOT { 20 } else { 19 }),
             _ => year.to_owned(),
         };
-        let valid = year.len() == 4
-            && digits(&year, 4)
-            && [month, day, hour.as_str(), minute].iter().all(|text| digits(text, 2));
+        let is_valid = year.len() == 4
+            && is_number(&year, 4)
+            && [month, day, hour.as_str(), minute]
+                .iter()
+                .all(|text| is_number(text, 2));
         let zone = self.zone.as_deref().unwrap_or("Z");
-        valid.then(|| format!("{year}-{month:0>2}-{day:0>2}T{hour:0>2}:{minute:0>2}:{second}{zone}"))
+        is_valid.then(|| format!("{year}-{month:0>2}-{day:0>2}T{hour:0>2}:{minute:0>2}:{second}{zone}"))
     }
 }
 
@@ -309,9 +315,9 @@ mod tests {
             ("1,2E+05", CellFormat::DecimalComma, Some(120_000.0)),
             ("1.5", CellFormat::DecimalComma, None),
             ("1,2,3", CellFormat::DecimalComma, None),
-            ("1,234.5", CellFormat::CommaGroups, Some(1234.5)),
-            ("1'234.50", CellFormat::CommaGroups, Some(1234.5)),
-            ("1,5", CellFormat::CommaGroups, None),
+            ("1,234.5", CellFormat::ThousandsSeparated, Some(1234.5)),
+            ("1'234.50", CellFormat::ThousandsSeparated, Some(1234.5)),
+            ("1,5", CellFormat::ThousandsSeparated, None),
             ("", CellFormat::DecimalComma, None),
         ] {
             assert_eq!(parse_cell(cell, format), expected.map(float), "{cell} {format:?}");
@@ -335,10 +341,10 @@ mod tests {
     #[test]
     fn detects_identifiers_and_placeholders() {
         for code in ["00417", "-01", "+4915112345678", "123456789012345678901", "12E4"] {
-            assert!(identifier_reason(code).is_some(), "{code}");
+            assert!(explain_identifier(code).is_some(), "{code}");
         }
         for number in ["0", "0.5", "-0.5", "417", "+5", "1.2e5", "1e+20", "9223372036854775807"] {
-            assert_eq!(identifier_reason(number), None, "{number}");
+            assert_eq!(explain_identifier(number), None, "{number}");
         }
         assert!(
             [

@@ -3,8 +3,11 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-use super::table::{id_column, is_id};
+use super::table::{id_column, is_id_header};
 use super::text;
+
+/// The maximum number of column names in an error message.
+const MAX_LISTED_COLUMNS: usize = 20;
 
 /// Returns the non-empty cells of one column, by image ID. Reads the column `column_name`, or if that is `None`, the
 /// first of `default_names` that exists.
@@ -27,13 +30,13 @@ fn parse_column(
     column_name: Option<&str>,
     default_names: &[&str],
 ) -> Result<HashMap<String, String>, String> {
-    let (separator, _, text) = text::separator(text, is_id);
+    let (separator, _, text) = text::separator(text, is_id_header);
     let (headers, rows) = text::records(text, separator)?;
     let id_column = id_column(&headers, &rows)?;
     let names = column_name.map_or_else(|| default_names.to_vec(), |name| vec![name]);
     let position = |name: &&str| headers.iter().position(|header| header.eq_ignore_ascii_case(name));
     let column = names.iter().find_map(position).ok_or_else(|| {
-        let available: Vec<_> = headers.iter().take(20).collect();
+        let available: Vec<_> = headers.iter().take(MAX_LISTED_COLUMNS).collect();
         format!(
             "there is no column {}, only: {}",
             names.join(" or "),

@@ -1,22 +1,26 @@
 //! Infers the type of a column from its cells.
+//!
+//! Cells are passed as pairs of a line number and a text. Explanations for the user complete a sentence such as "sku is
+//! string, …".
 
 use clap::ValueEnum;
 use omma_client::proto::AttributeValue;
 
-use super::cells::{CellFormat, DateTimeParts, Type, identifier_reason, parse_cell};
+use super::cells::{AttributeType, CellFormat, DateTimeParts, explain_identifier, parse_cell};
 use super::units::{find_unit, without_unit};
 
 /// The format of a column, with an explanation for the user if the choice is not obvious.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct ColumnNotation {
+pub(super) struct ColumnParser {
     pub(super) format: CellFormat,
-    /// The unit that all cells have.
+    /// The unit to strip from each cell before parsing it, such as "€" or "kg".
     unit: Option<&'static str>,
     pub(super) reason: Option<String>,
 }
 
-impl ColumnNotation {
+impl ColumnParser {
     /// Returns the format of a column that is read as strings, regardless of its cells.
+    // RENAME: forced_string
     pub(super) fn text(reason: String) -> Self {
         Self {
             format: CellFormat::String,
@@ -32,12 +36,14 @@ impl ColumnNotation {
     }
 }
 
-/// Infers the format of a column from its non-empty `cells` and their line numbers. A comma in a number is preferably
-/// read as a decimal comma, unless commas also separate the columns.
-pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnNotation {
+/// Infers the format of a column from its non-empty `cells`.
+///
+/// A comma in a number is first tried as a decimal comma. In a comma-separated file, it is first tried as a thousands
+/// separator.
+pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnParser {
     let mut formats = CellFormat::value_variants().to_vec();
     if separator == b',' {
-        // Try `CommaGroups` before `DecimalComma`.
+        // Try `ThousandsSeparated` before `DecimalComma`.
         formats.swap(2, 3);
     }
 
@@ -48,7 +54,7 @@ pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnNotati
     if let Some(reason) =
         explain_string_fallback(&numbers, format).or_else(|| explain_ambiguous_separator(&numbers, format, separator))
     {
-        return ColumnNotation::text(reason);
+        return ColumnParser::text(reason);
     }
 
     let reason = match format {
@@ -57,13 +63,13 @@ pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnNotati
         }
         _ => describe_format(&numbers, format, unit),
     };
-    ColumnNotation { format, unit, reason }
+    ColumnParser { format, unit, reason }
 }
 
 /// Returns the format of the declared type `kind` that parses the most cells.
-pub(super) fn best_format_for_type(cells: &[(u64, &str)], kind: Type) -> ColumnNotation {
+pub(super) fn best_format_for_type(cells: &[(u64, &str)], kind: AttributeType) -> ColumnParser {
     let unit = match kind {
-        Type::Integer | Type::Float => first_unit(cells),
+        AttributeType::Integer | AttributeType::Float => first_unit(cells),
         _ => None,
     };
     let numbers = strip_units(cells, unit);
@@ -80,7 +86,7 @@ pub(super) fn best_format_for_type(cells: &[(u64, &str)], kind: Type) -> ColumnN
         .rev()
         .max_by_key(count_valid)
         .unwrap_or(CellFormat::String);
-    ColumnNotation {
+    ColumnParser {
         format,
         unit,
         reason: describe_format(&numbers, format, unit),
@@ -100,7 +106,7 @@ fn strip_units<'a>(cells: &[(u64, &'a str)], unit: Option<&str>) -> Vec<(u64, &'
 /// Describes any non-obvious choices in how numbers and times are parsed.
 fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>) -> Option<String> {
     let any_time = |predicate: fn(&DateTimeParts<'_>) -> bool| {
-        format.kind() == Type::Timestamp
+        format.kind() == AttributeType::Timestamp
             && cells
                 .iter()
                 .any(|(_, cell)| DateTimeParts::parse(cell).is_some_and(|time| predicate(&time)))
@@ -108,7 +114,7 @@ fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>
     let parts = [
         unit.map(|unit| format!("in {unit}")),
         (format == CellFormat::DecimalComma).then(|| "with a decimal comma".to_owned()),
-        (format == CellFormat::CommaGroups).then(|| "with separated thousands".to_owned()),
+        (format == CellFormat::ThousandsSeparated).then(|| "with separated thousands".to_owned()),
         any_time(|time| time.has_short_year()).then(|| "with years from 1970 to 2069".to_owned()),
         any_time(|time| time.lacks_zone()).then(|| "in UTC, as there is no time zone".to_owned()),
     ];
@@ -119,10 +125,10 @@ fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>
 /// Returns the reason if a column must be read as strings although its cells parse as numbers or times.
 fn explain_string_fallback(cells: &[(u64, &str)], format: CellFormat) -> Option<String> {
     match format.kind() {
-        Type::Integer | Type::Float => cells
+        AttributeType::Integer | AttributeType::Float => cells
             .iter()
-            .find_map(|(_, cell)| Some(format!("as {cell:?} {}", identifier_reason(cell)?))),
-        Type::Timestamp => {
+            .find_map(|(_, cell)| Some(format!("as {cell:?} {}", explain_identifier(cell)?))),
+        AttributeType::Timestamp => {
             let others = [CellFormat::YearFirst, CellFormat::DayFirst, CellFormat::MonthFirst]
                 .into_iter()
                 .filter(|r| *r != format);
@@ -141,7 +147,7 @@ fn explain_string_fallback(cells: &[(u64, &str)], format: CellFormat) -> Option<
 /// Returns an explanation if the separator in numbers such as 1.234 could mark either decimals or thousands.
 /// Comma-separated files are assumed to use the English convention.
 fn explain_ambiguous_separator(cells: &[(u64, &str)], format: CellFormat, separator: u8) -> Option<String> {
-    let parts = |cell: &str| {
+    let split_if_ambiguous = |cell: &str| {
         let (whole, rest) = cell.trim_start_matches(['-', '+']).split_once(['.', ','])?;
         let all_digits = [whole, rest]
             .iter()
@@ -150,16 +156,19 @@ fn explain_ambiguous_separator(cells: &[(u64, &str)], format: CellFormat, separa
         (all_digits && may_be_thousands).then(|| (whole.to_owned(), rest.to_owned()))
     };
 
-    let separated: Vec<&str> = cells
+    let cells_with_separator: Vec<&str> = cells
         .iter()
         .map(|(_, cell)| *cell)
         .filter(|cell| cell.contains(['.', ',']))
         .collect();
-    let (whole, rest) = parts(separated.first()?)?;
-    let unclear =
-        format.kind() == Type::Float && separator != b',' && separated.iter().all(|cell| parts(cell).is_some());
-    let cell = separated[0];
-    unclear
+    let (whole, rest) = split_if_ambiguous(cells_with_separator.first()?)?;
+    let is_ambiguous = format.kind() == AttributeType::Float
+        && separator != b','
+        && cells_with_separator
+            .iter()
+            .all(|cell| split_if_ambiguous(cell).is_some());
+    let cell = cells_with_separator[0];
+    is_ambiguous
         .then(|| format!("as {cell:?} may be {whole}{rest} or {whole}.{rest}: write {whole}{rest} or {whole}.{rest}0"))
 }
 
@@ -197,13 +206,13 @@ fn explain_unknown_format(cells: &[(u64, &str)]) -> Option<String> {
         cell.contains(|c: char| c.is_ascii_digit())
             && words.any(|word| word.len() > 2 && MONTHS.iter().any(|month| month.starts_with(&word)))
     };
-    // Two or three numbers of at most four digits.
-    let has_parts = |cell: &str| {
+    // Matches groups of up to four digits, such as "12:30" or "2024 12 31".
+    let is_numeric_time = |cell: &str| {
         let parts: Vec<&str> = cell.split([':', '/', '.', '-', ' ']).collect();
         let all_numbers = parts.iter().all(|part| part.len() <= 4 && part.parse::<u16>().is_ok());
         all_numbers && (parts.len() > 2 || cell.contains(':'))
     };
-    let is_time = |cell: &str| has_month(cell) || has_parts(cell);
+    let is_time = |cell: &str| has_month(cell) || is_numeric_time(cell);
 
     if let Some(cell) = majority_example(&is_time) {
         return Some(format!(
@@ -247,9 +256,9 @@ fn explain_outlier(cells: &[(u64, &str)], formats: &[CellFormat]) -> Option<Stri
     }
 
     let type_name = match format.kind() {
-        Type::Timestamp => "times",
-        Type::Bool => "bools",
-        Type::Strings => "lists",
+        AttributeType::Timestamp => "times",
+        AttributeType::Bool => "bools",
+        AttributeType::Strings => "lists",
         _ => "numbers",
     };
     Some(format!(
@@ -266,7 +275,7 @@ mod tests {
 
     fn infer(cells: &[&str], separator: u8) -> (CellFormat, String) {
         let cells: Vec<_> = (2..).zip(cells.iter().copied()).collect();
-        let ColumnNotation { format, reason, .. } = infer_format(&cells, separator);
+        let ColumnParser { format, reason, .. } = infer_format(&cells, separator);
         (format, reason.unwrap_or_default())
     }
 
@@ -282,7 +291,7 @@ mod tests {
             (
                 &["1,234", "17"],
                 b',',
-                CellFormat::CommaGroups,
+                CellFormat::ThousandsSeparated,
                 "with separated thousands",
             ),
             (
@@ -320,7 +329,7 @@ mod tests {
             (
                 &["CHF 12.50", "CHF 1'200.00"],
                 b';',
-                CellFormat::CommaGroups,
+                CellFormat::ThousandsSeparated,
                 "in CHF, with separated thousands",
             ),
             (
@@ -398,14 +407,17 @@ mod tests {
     #[test]
     fn a_requested_type_applies_to_all_cells() {
         let format = |cells: &[(u64, &str)], kind| best_format_for_type(cells, kind).format;
-        assert_eq!(format(&[(2, "1,5")], Type::Float), CellFormat::DecimalComma);
-        assert_eq!(format(&[(2, "00417")], Type::Integer), CellFormat::Integer);
-        assert_eq!(format(&[(2, "cheap")], Type::Float), CellFormat::Float);
-        let column = best_format_for_type(&[(2, "cheap"), (3, "1,5 €")], Type::Float);
+        assert_eq!(format(&[(2, "1,5")], AttributeType::Float), CellFormat::DecimalComma);
+        assert_eq!(format(&[(2, "00417")], AttributeType::Integer), CellFormat::Integer);
+        assert_eq!(format(&[(2, "cheap")], AttributeType::Float), CellFormat::Float);
+        let column = best_format_for_type(&[(2, "cheap"), (3, "1,5 €")], AttributeType::Float);
         assert_eq!(
             (column.parse_cell("1,5 €"), column.parse_cell("cheap")),
             (Some(float(1.5)), None)
         );
-        assert_eq!(format(&[(2, "03/05/2024")], Type::Timestamp), CellFormat::DayFirst);
+        assert_eq!(
+            format(&[(2, "03/05/2024")], AttributeType::Timestamp),
+            CellFormat::DayFirst
+        );
     }
 }

@@ -6,11 +6,11 @@ use omma_client::attributes::{boolean, float, integer, string, strings};
 use omma_client::proto::AttributeValue;
 use serde_json::Value;
 
-use super::cells::{CellFormat, Type, parse_cell};
+use super::cells::{AttributeType, CellFormat, parse_cell};
 use super::invalid_values::InvalidValues;
-use super::{Attributes, StringColumns, Table, push_row, split_name, type_name};
+use super::{AttributeTable, Attributes, StringColumns, push_row, split_name_and_type, type_name};
 
-pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table, String> {
+pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<AttributeTable, String> {
     let mut rows = Vec::new();
     let mut invalid_values = InvalidValues::default();
     for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty()) {
@@ -23,10 +23,12 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table,
 
         let mut attributes = Attributes::new();
         for (name, value) in object.iter().filter(|(name, value)| *name != "id" && !value.is_null()) {
-            let (name, kind) = split_name(name);
-            let kind = kind.or_else(|| string_columns.contains_key(name).then_some(Type::String));
+            let (name, kind) = split_name_and_type(name);
+            let kind = kind.or_else(|| string_columns.contains_key(name).then_some(AttributeType::String));
             match (from_json(value, kind), kind) {
-                (Some(value), _) => _ = attributes.insert(name.to_owned(), value),
+                (Some(value), _) => {
+                    attributes.insert(name.to_owned(), value);
+                }
                 (None, Some(kind)) => {
                     invalid_values.add(name, &format!("line {line}, {name}: {value} is not of type {kind:?}"))
                 }
@@ -42,7 +44,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table,
     }
 
     let summary = Some(summarize_types(&rows, string_columns)).filter(|text| !text.is_empty());
-    Ok(Table {
+    Ok(AttributeTable {
         first_errors: invalid_values.first_by_attribute(),
         invalid_values: invalid_values.summarize(&rows)?,
         rows,
@@ -69,17 +71,17 @@ fn summarize_types(rows: &[(String, Attributes)], string_columns: &StringColumns
     types.into_iter().map(describe).collect::<Vec<_>>().join("; ")
 }
 
-fn from_json(json: &Value, kind: Option<Type>) -> Option<AttributeValue> {
+fn from_json(json: &Value, kind: Option<AttributeType>) -> Option<AttributeValue> {
     match (json, kind) {
         (Value::String(text), None) => parse_cell(text, CellFormat::String),
         (Value::String(text), Some(kind)) => kind.formats().into_iter().find_map(|format| parse_cell(text, format)),
-        (Value::Bool(b), None | Some(Type::Bool)) => Some(boolean(*b)),
-        (Value::Number(n), Some(Type::Float)) => n.as_f64().map(float),
-        (Value::Number(n), Some(Type::String)) => Some(string(n.to_string())),
-        (Value::Number(n), Some(Type::Integer)) => n.as_i64().map(integer),
+        (Value::Bool(b), None | Some(AttributeType::Bool)) => Some(boolean(*b)),
+        (Value::Number(n), Some(AttributeType::Float)) => n.as_f64().map(float),
+        (Value::Number(n), Some(AttributeType::String)) => Some(string(n.to_string())),
+        (Value::Number(n), Some(AttributeType::Integer)) => n.as_i64().map(integer),
         (Value::Number(n), None) if n.is_f64() => n.as_f64().map(float),
         (Value::Number(n), None) => n.as_i64().map(integer),
-        (Value::Array(items), None | Some(Type::Strings)) => {
+        (Value::Array(items), None | Some(AttributeType::Strings)) => {
             let texts: Option<Vec<&str>> = items.iter().map(Value::as_str).collect();
             texts.map(strings)
         }
@@ -94,7 +96,7 @@ mod tests {
     use super::*;
     use crate::attributes::AttributesById;
 
-    fn parse(text: &str) -> Result<Table, String> {
+    fn parse(text: &str) -> Result<AttributeTable, String> {
         super::parse(text, &StringColumns::new())
     }
 

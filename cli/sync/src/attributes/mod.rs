@@ -19,7 +19,7 @@ use omma_common::limits::MAX_ATTRIBUTES;
 
 use crate::sources::listing::SourceFile;
 use crate::sources::skipped::Examples;
-use cells::Type;
+use cells::AttributeType;
 pub use column::read_column;
 
 /// Shown by `omma index --help`.
@@ -45,7 +45,7 @@ pub(crate) type StringColumns = BTreeMap<String, String>;
 
 /// The content of an attribute file.
 #[derive(Debug, Default, Clone, PartialEq)]
-pub(crate) struct Table {
+pub(crate) struct AttributeTable {
     /// The file name and attributes in each row, in order.
     rows: Vec<(String, Attributes)>,
     /// A description of how the file was parsed, for the user.
@@ -61,17 +61,19 @@ pub(crate) struct Table {
 pub(crate) struct MatchedRows {
     pub(crate) user_attributes: AttributesById,
     /// Names that match no file.
+    // RENAME: unmatched_names
     pub(crate) unknown: Vec<String>,
     /// Names that occur in several rows with different values.
+    // RENAME: conflicting_rows
     pub(crate) repeated: Examples,
 }
 
 /// Reads an attribute file. Error messages include the file name and the line. Blocks.
-pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<Table, String> {
+pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<AttributeTable, String> {
     let name = path.display();
     let bytes = std::fs::read(path).map_err(|e| format!("cannot read {name}: {e}"))?;
     let extension = path.extension().and_then(|e| e.to_str()).map(str::to_ascii_lowercase);
-    let parse: fn(&str, &StringColumns) -> Result<Table, String> = match extension.as_deref() {
+    let parse: fn(&str, &StringColumns) -> Result<AttributeTable, String> = match extension.as_deref() {
         Some("csv" | "tsv" | "tab" | "txt") => table::parse,
         Some("jsonl" | "ndjson") => json_lines::parse,
         Some("xlsx" | "xls" | "ods" | "numbers") => {
@@ -90,8 +92,9 @@ pub(crate) fn read(path: &Path, string_columns: &StringColumns) -> Result<Table,
     table.map_err(|reason: String| format!("{name}: {reason}"))
 }
 
-impl Table {
-    /// Checks that every value of the collection's expiry attribute is a time. Otherwise its image would never expire.
+impl AttributeTable {
+    /// Checks that every value of the collection's expiry attribute is a timestamp. An image with any other value would
+    /// never expire.
     ///
     /// # Errors
     /// Describes the first value that is not a time, including one that was left out for having the wrong type.
@@ -112,6 +115,7 @@ impl Table {
     }
 
     /// Returns the first value of each attribute.
+    // RENAME: example_values
     pub(crate) fn examples(&self) -> BTreeMap<&str, &AttributeValue> {
         let mut examples = BTreeMap::new();
         for (name, value) in self.rows.iter().flat_map(|(_, attributes)| attributes) {
@@ -120,16 +124,17 @@ impl Table {
         examples
     }
 
-    /// Matches the rows with `files`. A row may identify a file by its relative path, its ID or any other path, with
-    /// '/' or '\' as the separator. It may omit the extension or differ in case, if that is unambiguous. If several
-    /// rows set the same attribute of an image, the last one wins.
+    /// Matches the rows with `files`. A row may identify a file by its ID, by its path within the folder, or by a path
+    /// that resolves to it, with '/' or '\' as the separator. It may omit the extension or differ in case, if that is
+    /// unambiguous. If several rows set the same attribute of an image, the last one wins.
     pub(crate) fn match_files(self, files: &[SourceFile]) -> MatchedRows {
         let by_name: HashMap<PathBuf, &SourceFile> = files.iter().map(|file| (file.name.clone(), file)).collect();
         // Normalize Unicode, because macOS may store "é" as two code points where the table has one, or vice versa.
-        let composed = files
+        let normalized = files
             .iter()
             .flat_map(|file| [(to_nfc(&file.name.to_string_lossy()), file), (to_nfc(&file.id), file)]);
-        let by_composed: HashMap<String, &SourceFile> = composed.collect();
+        let by_normalized_name: HashMap<String, &SourceFile> = normalized.collect();
+        // Files by lowercase name, with and without the extension. `None` marks a name that matches several files.
         let mut by_loose_name = HashMap::<String, Option<&SourceFile>>::new();
         for file in files {
             for name in [file.name.clone(), file.name.with_extension(""), file.id.clone().into()] {
@@ -149,8 +154,8 @@ impl Table {
                     .or_else(|| by_id.get(name))
             };
             let source_file = find_exact(name).or_else(|| find_exact(&name.replace('\\', "/")));
-            let composed = || by_composed.get(to_nfc(&name.replace('\\', "/")).trim_start_matches("./"));
-            let source_file = source_file.or_else(composed);
+            let normalized = || by_normalized_name.get(to_nfc(&name.replace('\\', "/")).trim_start_matches("./"));
+            let source_file = source_file.or_else(normalized);
             let source_file = source_file
                 .or_else(|| by_path.get(Path::new(name).canonicalize().ok()?.as_path()))
                 .copied();
@@ -187,21 +192,21 @@ fn to_nfc(text: &str) -> String {
 /// Returns the name of a value's type, as used in column headers.
 pub(crate) fn type_name(value: &AttributeValue) -> &'static str {
     let kind = match &value.kind {
-        Some(Kind::IntegerValue(_)) => Type::Integer,
-        Some(Kind::FloatValue(_)) => Type::Float,
-        Some(Kind::BoolValue(_)) => Type::Bool,
-        Some(Kind::TimestampValue(_)) => Type::Timestamp,
-        Some(Kind::StringListValue(_)) => Type::Strings,
-        Some(Kind::StringValue(_)) | None => Type::String,
+        Some(Kind::IntegerValue(_)) => AttributeType::Integer,
+        Some(Kind::FloatValue(_)) => AttributeType::Float,
+        Some(Kind::BoolValue(_)) => AttributeType::Bool,
+        Some(Kind::TimestampValue(_)) => AttributeType::Timestamp,
+        Some(Kind::StringListValue(_)) => AttributeType::Strings,
+        Some(Kind::StringValue(_)) | None => AttributeType::String,
     };
     kind.name()
 }
 
 /// Splits a column's name such as "price:float" into name and type.
-fn split_name(name: &str) -> (&str, Option<Type>) {
+fn split_name_and_type(name: &str) -> (&str, Option<AttributeType>) {
     let typed = name
         .rsplit_once(':')
-        .and_then(|(name, last)| Some((name, Some(Type::from_name(last)?))));
+        .and_then(|(name, last)| Some((name, Some(AttributeType::from_name(last)?))));
     typed.unwrap_or((name, None))
 }
 
@@ -268,9 +273,9 @@ mod tests {
             .zip(1..)
             .map(|(name, n)| ((*name).to_owned(), attributes(n)))
             .collect();
-        let matched = Table {
+        let matched = AttributeTable {
             rows,
-            ..Table::default()
+            ..AttributeTable::default()
         }
         .match_files(&files);
         let expected = [("p/a.jpg", 1), ("~1/b.jpg", 2), ("p/c.jpg", 3)];
@@ -283,9 +288,9 @@ mod tests {
         let rows = [("a.jpg", 1), ("./a.jpg", 2)]
             .map(|(name, n)| (name.to_owned(), attributes(n)))
             .into();
-        let matched = Table {
+        let matched = AttributeTable {
             rows,
-            ..Table::default()
+            ..AttributeTable::default()
         }
         .match_files(&files);
         assert_eq!(
@@ -303,9 +308,9 @@ mod tests {
             ..SourceFile::default()
         });
         let rows = ["a.jpg", "Sub\\1163", "b", "B.PNG", "c.JPG"].map(|name| (name.to_owned(), Attributes::new()));
-        let matched = Table {
+        let matched = AttributeTable {
             rows: rows.into(),
-            ..Table::default()
+            ..AttributeTable::default()
         }
         .match_files(&files);
         let mut ids: Vec<_> = matched.user_attributes.into_keys().collect();
@@ -333,9 +338,9 @@ mod tests {
                 name: file.into(),
                 ..SourceFile::default()
             }];
-            let table = Table {
+            let table = AttributeTable {
                 rows: [(row.to_owned(), Attributes::new())].into(),
-                ..Table::default()
+                ..AttributeTable::default()
             };
             let matched = table.match_files(&files);
             assert!(

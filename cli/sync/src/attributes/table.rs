@@ -5,12 +5,12 @@ use std::path::Path;
 
 use csv::StringRecord;
 
-use super::cells::{Type, is_placeholder};
-use super::columns::{ColumnNotation, best_format_for_type, infer_format};
+use super::cells::{AttributeType, is_placeholder};
+use super::columns::{ColumnParser, best_format_for_type, infer_format};
 use super::invalid_values::InvalidValues;
 use super::text::{records, separator};
-use super::{Attributes, StringColumns, Table, push_row, split_name};
-use crate::kind::{Kind, classify_name};
+use super::{AttributeTable, Attributes, StringColumns, push_row, split_name_and_type};
+use crate::kind::{FileKind, classify_name};
 use crate::sources::skipped::Examples;
 
 /// The case-insensitive names of the column that identifies the images.
@@ -19,14 +19,14 @@ const ID_COLUMNS: [&str; 7] = ["id", "file", "filename", "file name", "file_name
 struct Column {
     index: usize,
     name: String,
-    declared_type: Option<Type>,
-    notation: ColumnNotation,
+    declared_type: Option<AttributeType>,
+    parser: ColumnParser,
     is_empty: bool,
 }
 
-pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table, String> {
+pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<AttributeTable, String> {
     let full_text = text;
-    let (separator, separator_name, text) = separator(text, is_id);
+    let (separator, separator_name, text) = separator(text, is_id_header);
     let (headers, mut rows) = records(text, separator)?;
     fix_line_numbers(full_text, full_text.len() - text.len(), &mut rows);
 
@@ -51,7 +51,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table,
     // Skip rows without an ID, such as a row of totals.
     rows.retain(has_id);
 
-    let (columns, unnamed) = infer_columns(&headers, &rows, id_column, separator, string_columns)?;
+    let (columns, unnamed_count) = infer_columns(&headers, &rows, id_column, separator, string_columns)?;
     let mut parsed_rows = Vec::new();
     let mut placeholders = Examples::default();
     let mut invalid_values = InvalidValues::default();
@@ -68,14 +68,16 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table,
                 continue;
             }
             let name = &column.name;
-            match column.notation.parse_cell(cell) {
-                Some(value) => _ = attributes.insert(name.clone(), value),
+            match column.parser.parse_cell(cell) {
+                Some(value) => {
+                    attributes.insert(name.clone(), value);
+                }
                 // This only happens with a declared type, since an inferred type fits all cells.
                 None => invalid_values.add(
                     name,
                     &format!(
                         "line {line}, {name}: {cell:?} is not of type {:?}",
-                        column.notation.format.kind()
+                        column.parser.format.kind()
                     ),
                 ),
             }
@@ -83,8 +85,8 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table,
         push_row(&mut parsed_rows, id, attributes, line as usize)?;
     }
 
-    let mut summary = summarize_types(separator_name, &columns, unnamed, &placeholders);
-    if let Some(name) = headers.get(id_column).filter(|name| !is_id(name)) {
+    let mut summary = summarize_types(separator_name, &columns, unnamed_count, &placeholders);
+    if let Some(name) = headers.get(id_column).filter(|name| !is_id_header(name)) {
         if is_image_name(name) {
             return Err(format!(
                 "the first line must name the columns, such as id,price, but has {name}"
@@ -98,7 +100,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table,
             rows_without_id.describe("row without an ID", "rows without an ID")
         );
     }
-    Ok(Table {
+    Ok(AttributeTable {
         first_errors: invalid_values.first_by_attribute(),
         invalid_values: invalid_values.summarize(&parsed_rows)?,
         rows: parsed_rows,
@@ -111,36 +113,43 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Table,
 fn fix_line_numbers(text: &str, start: usize, rows: &mut [StringRecord]) {
     let bytes = text.as_bytes();
     let mut line = 1;
-    let mut counted = 0;
+    let mut scanned_bytes = 0;
     for row in rows {
         let Some(mut position) = row.position().cloned() else {
             continue;
         };
         let rest = bytes.get(start + position.byte() as usize..).unwrap_or_default();
-        let begin = bytes.len() - rest.len() + rest.iter().take_while(|byte| b"\r\n".contains(byte)).count();
-        line += bytes[counted..begin].iter().filter(|byte| **byte == b'\n').count() as u64;
-        counted = begin;
+        let row_start = bytes.len() - rest.len() + rest.iter().take_while(|byte| b"\r\n".contains(byte)).count();
+        line += bytes[scanned_bytes..row_start]
+            .iter()
+            .filter(|byte| **byte == b'\n')
+            .count() as u64;
+        scanned_bytes = row_start;
         position.set_line(line);
         row.set_position(Some(position));
     }
 }
 
+// RENAME: line_number
 fn line(row: &StringRecord) -> u64 {
     row.position().map_or(0, csv::Position::line)
 }
 
-pub(super) fn is_id(header: &str) -> bool {
+pub(super) fn is_id_header(header: &str) -> bool {
     ID_COLUMNS.iter().any(|name| header.eq_ignore_ascii_case(name))
 }
 
 /// Returns whether a cell has no value. Placeholders are kept in a declared string column, where "NA" may be a country.
-fn is_missing_value(cell: &str, declared_type: Option<Type>) -> bool {
-    cell.is_empty() || (declared_type != Some(Type::String) && is_placeholder(cell))
+fn is_missing_value(cell: &str, declared_type: Option<AttributeType>) -> bool {
+    cell.is_empty() || (declared_type != Some(AttributeType::String) && is_placeholder(cell))
 }
 
-/// Finds the column that identifies the images. If several headers are in [`ID_COLUMNS`], picks the column with the
-/// most cells that contain a dot, as file names do. If none is, picks the first column in which at least half of the
-/// cells are image file names, because the header may be in any language.
+/// Finds the column that identifies the images.
+///
+/// Normally its header is one of [`ID_COLUMNS`]. If there are several such columns, the one with the most file names
+/// (cells with a dot) wins. If there is none, for example because the headers are in another language, picks the first
+/// column in which at least half of the cells are image file names.
+// RENAME: find_id_column
 pub(super) fn id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result<usize, String> {
     let count_file_names = |index: usize| {
         rows.iter()
@@ -149,7 +158,7 @@ pub(super) fn id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result
     };
     let candidates = (0..headers.len())
         .rev()
-        .filter(|index| headers.get(*index).is_some_and(is_id));
+        .filter(|index| headers.get(*index).is_some_and(is_id_header));
     let has_image_names = |index: &usize| {
         let cells = || {
             rows.iter()
@@ -174,7 +183,11 @@ pub(super) fn id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result
 
 fn is_image_name(cell: &str) -> bool {
     let name = Path::new(cell);
-    name.extension().is_some() && matches!(classify_name(name), Kind::Image | Kind::Video | Kind::Archive)
+    name.extension().is_some()
+        && matches!(
+            classify_name(name),
+            FileKind::Image | FileKind::Video | FileKind::Archive
+        )
 }
 
 /// Returns the attribute columns, and the number of columns that were skipped for having no name.
@@ -186,14 +199,14 @@ fn infer_columns(
     string_columns: &StringColumns,
 ) -> Result<(Vec<Column>, usize), String> {
     let mut columns = Vec::new();
-    let mut unnamed = 0;
+    let mut unnamed_count = 0;
     let mut names = HashSet::new();
     for (index, header) in headers.iter().enumerate().filter(|(index, _)| *index != id_column) {
-        let (name, declared_type) = split_name(header);
+        let (name, declared_type) = split_name_and_type(header);
         // Spreadsheet headers may contain line breaks for layout.
         let name: String = name.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
         if name.is_empty() {
-            unnamed += 1;
+            unnamed_count += 1;
             continue;
         }
         if !names.insert(name.clone()) {
@@ -204,9 +217,9 @@ fn infer_columns(
         let cells: Vec<_> = cells
             .filter(|(_, cell)| !is_missing_value(cell, declared_type))
             .collect();
-        let notation = match (declared_type, string_columns.get(&name)) {
+        let parser = match (declared_type, string_columns.get(&name)) {
             (Some(kind), _) => best_format_for_type(&cells, kind),
-            (None, Some(reason)) => ColumnNotation::text(reason.clone()),
+            (None, Some(reason)) => ColumnParser::text(reason.clone()),
             (None, None) => infer_format(&cells, separator),
         };
         let is_empty = cells.is_empty();
@@ -214,18 +227,18 @@ fn infer_columns(
             index,
             name,
             declared_type,
-            notation,
+            parser,
             is_empty,
         });
     }
-    Ok((columns, unnamed))
+    Ok((columns, unnamed_count))
 }
 
 /// Summarizes the type of each column, and the reason for it.
-fn summarize_types(separator_name: &str, columns: &[Column], unnamed: usize, placeholders: &Examples) -> String {
+fn summarize_types(separator_name: &str, columns: &[Column], unnamed_count: usize, placeholders: &Examples) -> String {
     let column = |column: &Column| {
-        let kind = column.notation.format.kind().name();
-        match &column.notation.reason {
+        let kind = column.parser.format.kind().name();
+        match &column.parser.reason {
             _ if column.is_empty => format!("{} has no values", column.name),
             Some(reason) => format!("{} is {kind} ({reason})", column.name),
             None => format!("{} is {kind}", column.name),
@@ -234,7 +247,7 @@ fn summarize_types(separator_name: &str, columns: &[Column], unnamed: usize, pla
 
     let mut parts = vec![format!("columns separated by {separator_name}")];
     parts.extend(columns.iter().map(column));
-    match unnamed {
+    match unnamed_count {
         0 => {}
         1 => parts.push("a column without a name is left out".into()),
         n => parts.push(format!("{n} columns without a name are left out")),

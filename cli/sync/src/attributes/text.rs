@@ -18,6 +18,7 @@ fn decode_windows_1252(bytes: &[u8]) -> Option<String> {
 /// Decodes UTF-8 or UTF-16, with or without a byte order mark, and falls back to Windows-1252. Also returns whether the
 /// fallback was used.
 pub(super) fn decode(bytes: Vec<u8>) -> Result<(String, bool), String> {
+    // Detect UTF-16 by its byte order mark, or by the zero byte in an initial ASCII character.
     let decode_utf16_unit: Option<fn([u8; 2]) -> u16> = match bytes.as_slice() {
         [0xFF, 0xFE, ..] => Some(u16::from_le_bytes),
         [0xFE, 0xFF, ..] => Some(u16::from_be_bytes),
@@ -58,6 +59,7 @@ const SEPARATORS: [(u8, &str); 4] = [(b',', "commas"), (b';', "semicolons"), (b'
 
 /// Detects the column separator. Prefers one that yields a header accepted by `is_id_column`, and then the one that
 /// yields the most columns. Returns the separator, its name, and the text without any leading "sep=;" line.
+// RENAME: detect_separator
 pub(super) fn separator(text: &str, is_id_column: impl Fn(&str) -> bool) -> (u8, &'static str, &str) {
     let declared = text.strip_prefix("sep=").and_then(|rest| {
         let separator = rest.bytes().next()?;
@@ -67,7 +69,7 @@ pub(super) fn separator(text: &str, is_id_column: impl Fn(&str) -> bool) -> (u8,
     });
 
     let detect = || {
-        let columns = |separator| {
+        let rank = |separator| {
             let mut reader = ReaderBuilder::new()
                 .delimiter(separator)
                 .trim(Trim::All)
@@ -78,13 +80,14 @@ pub(super) fn separator(text: &str, is_id_column: impl Fn(&str) -> bool) -> (u8,
                 .unwrap_or_default()
         };
         // Reverse the order, so that the first separator wins a tie.
-        let best = SEPARATORS.iter().rev().max_by_key(|(separator, _)| columns(*separator));
+        let best = SEPARATORS.iter().rev().max_by_key(|(separator, _)| rank(*separator));
         best.map_or((b',', "commas", text), |(separator, name)| (*separator, *name, text))
     };
     declared.unwrap_or_else(detect)
 }
 
 /// Parses the header and rows. Rows may be short, because spreadsheets omit trailing empty cells.
+// RENAME: parse_records
 pub(super) fn records(text: &str, separator: u8) -> Result<(StringRecord, Vec<StringRecord>), String> {
     let mut reader = ReaderBuilder::new();
     let mut reader = reader
@@ -107,8 +110,11 @@ mod tests {
     #[test]
     fn decodes_spreadsheet_encodings() {
         let text = "id;Größe\na;1";
-        let utf16 = |to_bytes: fn(u16) -> [u8; 2], mark: &str| {
-            format!("{mark}{text}").encode_utf16().flat_map(to_bytes).collect()
+        let utf16 = |to_bytes: fn(u16) -> [u8; 2], byte_order_mark: &str| {
+            format!("{byte_order_mark}{text}")
+                .encode_utf16()
+                .flat_map(to_bytes)
+                .collect()
         };
         let encoded: [Vec<u8>; 5] = [
             text.into(),

@@ -1,69 +1,77 @@
 //! Determines from a folder's listings whether the file for an ID exists, is missing, or is in an unknown state.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
+//! video, an archive or a multi-page file, and the images in it are its *parts*.
 
 use std::collections::HashSet;
 
-use crate::ids::{digest_prefix, file_id};
-use crate::record::index_record::IndexRecord;
+use crate::ids::{shortened_id_prefix, source_file_id};
+use crate::sources::file_stat::FileStat;
 use crate::sources::listing::Listing;
 use crate::sources::skipped::SkipReason;
-use crate::sources::stamp::Stamp;
+use crate::state::sync_state::SyncState;
 
 /// The current content of a folder, combined from one or more listings.
 #[derive(Debug, Default)]
 pub(crate) struct FolderContent {
     /// The IDs of all image files and containers.
     ids: HashSet<String>,
-    /// The IDs and stamps of all image files, containers and files of unknown kind.
-    stamps: Vec<(String, Stamp)>,
-    /// See [`Listing::ignored`].
+    /// The IDs, sizes and modification times of all image files, containers and files of unknown kind.
+    file_stats: Vec<(String, FileStat)>,
+    /// The IDs of files and folders that exist but are not indexed, such as hidden files.
     ignored: HashSet<String>,
-    /// See [`Listing::recently_removed`].
+    /// The IDs of files that have only just disappeared, and do not count as deleted yet.
     recently_removed: HashSet<String>,
-    /// See [`Listing::unknown_prefixes`].
+    /// The ID prefixes of unreadable folders and broken links. Files below them may or may not exist.
     unknown_prefixes: Vec<String>,
-    /// See [`Listing::empty_folders`].
+    /// The ID prefixes of subfolders that contain no images.
     empty_folders: HashSet<String>,
-    /// See [`Listing::scope`].
-    scope: String,
+    /// The ID prefix of the listed subfolder, or empty if the whole folder was listed.
+    subfolder_prefix: String,
     /// The prefix of all IDs.
     prefix: String,
     /// The prefix of IDs that were shortened with a digest, and therefore do not reveal their folder.
-    digest_prefix: String,
+    shortened_id_prefix: String,
     /// Whether renaming a file preserves its modification time, which is not the case in a bucket.
     preserves_mtime: bool,
     /// The number of recorded files that still exist.
     pub(crate) remaining_files: usize,
     /// Whether `--exclude` matched anything.
-    pub(crate) has_excluded: bool,
+    pub(crate) has_excluded_files: bool,
     /// Whether part of the folder was not listed, because it is unreadable or the run covers only a subfolder.
     pub(crate) is_partial: bool,
 }
 
 impl FolderContent {
-    pub(crate) fn new(listing: &Listing, prefix: &str, record: &IndexRecord, preserves_mtime: bool) -> Self {
+    pub(crate) fn new(listing: &Listing, prefix: &str, sync_state: &SyncState, preserves_mtime: bool) -> Self {
         let mut content = Self {
-            scope: listing.scope.clone(),
+            subfolder_prefix: listing.subfolder_prefix.clone(),
             prefix: prefix.to_owned(),
-            digest_prefix: digest_prefix(prefix),
+            shortened_id_prefix: shortened_id_prefix(prefix),
             preserves_mtime,
-            has_excluded: listing.left_out.count(SkipReason::Excluded) > 0,
+            has_excluded_files: listing.skipped.count(SkipReason::Excluded) > 0,
             ..Self::default()
         };
         content.add(listing);
-        let recorded: HashSet<&str> = record.indexed.keys().map(|id| file_id(id)).collect();
+        let recorded: HashSet<&str> = sync_state.indexed.keys().map(|id| source_file_id(id)).collect();
         content.remaining_files = recorded.into_iter().filter(|file| content.ids.contains(*file)).count();
         content
     }
 
     /// Adds another listing. A file only counts as missing if it is absent from all listings.
+    // RENAME: add_listing
     pub(crate) fn add(&mut self, listing: &Listing) {
         for file in listing.files.iter().chain(&listing.containers) {
             self.ids.insert(file.id.clone());
-            self.stamps.push((file.id.clone(), file.stamp));
+            self.file_stats.push((file.id.clone(), file.stat));
         }
-        self.stamps
-            .extend(listing.unopened.iter().map(|file| (file.id.clone(), file.stamp)));
-        self.is_partial |= listing.has_unreadable_folder || !listing.scope.is_empty();
+        self.file_stats.extend(
+            listing
+                .unclassified_files
+                .iter()
+                .map(|file| (file.id.clone(), file.stat)),
+        );
+        self.is_partial |= listing.has_unreadable_folder || !listing.subfolder_prefix.is_empty();
         self.ignored.extend(listing.ignored.iter().cloned());
         self.recently_removed.extend(listing.recently_removed.iter().cloned());
         self.unknown_prefixes.extend(listing.unknown_prefixes.iter().cloned());
@@ -82,52 +90,52 @@ impl FolderContent {
 
     /// Returns whether the file for `id` was listed.
     pub(crate) fn contains(&self, id: &str) -> bool {
-        self.ids.contains(id) || self.ids.contains(file_id(id))
+        self.ids.contains(id) || self.ids.contains(source_file_id(id))
     }
 
     /// Returns whether the file for `id` was definitely absent when the folder was listed.
     pub(crate) fn is_absent(&self, id: &str) -> bool {
         // A path that equals the ID prefix denotes the indexed folder itself.
         let is_within = |path: &String| {
-            let rest = file_id(id).strip_prefix(path);
+            let rest = source_file_id(id).strip_prefix(path);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || *path == self.prefix)
         };
-        let is_unknown = !id.starts_with(&self.scope)
-            || self.ignored.contains(file_id(id))
+        let is_unknown = !id.starts_with(&self.subfolder_prefix)
+            || self.ignored.contains(source_file_id(id))
             || id
                 .match_indices('/')
                 .any(|(index, _)| self.ignored.contains(&id[..index]))
             || self.unknown_prefixes.iter().any(is_within)
-            || (!self.unknown_prefixes.is_empty() && id.starts_with(&self.digest_prefix));
+            || (!self.unknown_prefixes.is_empty() && id.starts_with(&self.shortened_id_prefix));
         !self.contains(id) && !is_unknown
     }
 
     /// Returns whether the file for `id` has been absent long enough to count as deleted.
     pub(crate) fn is_missing(&self, id: &str) -> bool {
-        self.is_absent(id) && !self.recently_removed.contains(file_id(id))
+        self.is_absent(id) && !self.recently_removed.contains(source_file_id(id))
     }
 
     /// Returns whether the file for `id` was in a folder that now has no images, and may thus be an unmounted disk.
     pub(crate) fn was_in_empty_folder(&self, id: &str) -> bool {
         // A shortened ID could belong to any folder.
         !self.empty_folders.is_empty()
-            && (id.starts_with(&self.digest_prefix)
+            && (id.starts_with(&self.shortened_id_prefix)
                 || id
                     .match_indices('/')
                     .any(|(index, _)| self.empty_folders.contains(&id[..=index])))
     }
 
-    /// Returns a predicate that tests whether a file with a given stamp may have been renamed to one that is not stored
-    /// yet.
-    pub(crate) fn pending_rename_matcher(&self, record: &IndexRecord) -> impl Fn(Stamp) -> bool + use<> {
+    /// Returns a predicate that takes the size and modification time of a missing file, and tests whether a listed file
+    /// that is not stored yet has the same values. If so, the missing file may have been renamed.
+    pub(crate) fn pending_rename_matcher(&self, sync_state: &SyncState) -> impl Fn(FileStat) -> bool + use<> {
         let preserves_mtime = self.preserves_mtime;
-        let key = move |stamp: Stamp| (stamp.bytes, if preserves_mtime { stamp.modified } else { 0 });
+        let key = move |stat: FileStat| (stat.bytes, if preserves_mtime { stat.mtime_nanos } else { 0 });
         let unstored = self
-            .stamps
+            .file_stats
             .iter()
-            .filter(|(id, stamp)| record.stamp(id) != Some(*stamp));
-        let keys: HashSet<_> = unstored.map(|(_, stamp)| key(*stamp)).collect();
-        move |stamp| keys.contains(&key(stamp))
+            .filter(|(id, stat)| sync_state.stat(id) != Some(*stat));
+        let keys: HashSet<_> = unstored.map(|(_, stat)| key(*stat)).collect();
+        move |stat| keys.contains(&key(stat))
     }
 }
 
@@ -148,7 +156,8 @@ mod tests {
     }
 
     fn content(listing: &Listing) -> FolderContent {
-        FolderContent::new(listing, "", &IndexRecord::default(), true)
+        let preserves_mtime = true;
+        FolderContent::new(listing, "", &SyncState::default(), preserves_mtime)
     }
 
     #[test]
@@ -182,7 +191,7 @@ mod tests {
         assert!(content(&listing(&["a.jpg"])).is_missing("~0123456789abcdef/d.jpg"));
         // A run over a subfolder does not consider files outside it missing.
         let subfolder = content(&Listing {
-            scope: "2024/".into(),
+            subfolder_prefix: "2024/".into(),
             ..listing(&["2024/a.jpg"])
         });
         assert_eq!(

@@ -1,4 +1,6 @@
 //! Finds images whose files are missing from a folder, and prunes them on request.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,15 +14,15 @@ use omma_common::limits::MAX_IDS;
 
 use super::folder_content::FolderContent;
 use crate::error::SyncError;
-use crate::ids::file_id;
+use crate::ids::source_file_id;
 use crate::lookup::MAX_LOOKUP_IMAGES;
-use crate::record::index_record::IndexRecord;
-use crate::tally::{KeepReason, MissingImages};
+use crate::pass_results::{KeepReason, MissingImages};
+use crate::state::sync_state::SyncState;
 
 /// How much `--prune` may delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Prune {
-    /// This folder's images whose files are missing, unless more files are missing than remain.
+    /// This folder's images whose files are missing, unless more than half of its files are missing.
     Few,
     /// This folder's images whose files are missing, regardless of their number.
     Most,
@@ -29,103 +31,110 @@ pub enum Prune {
     All,
 }
 
-/// Finds this folder's images whose files are missing. Updates the record for those that other clients have deleted or
-/// replaced.
+/// Finds this folder's images whose files are missing, and decides which of them may be pruned. If another client has
+/// already deleted or replaced such an image, only the sync state is updated.
 pub(crate) async fn find(
     omma: &Omma,
     collection: &str,
     content: &FolderContent,
-    record: &mut IndexRecord,
+    sync_state: &mut SyncState,
 ) -> Result<MissingImages, ClientError> {
-    let mut missing: Vec<String> = record
+    let mut missing: Vec<String> = sync_state
         .indexed
         .keys()
         .filter(|id| content.is_missing(id))
         .cloned()
         .collect();
     missing.sort_unstable();
-    let unexpired: Vec<String> = missing.iter().filter(|id| !record.has_expired(id)).cloned().collect();
+    let unexpired: Vec<String> = missing
+        .iter()
+        .filter(|id| !sync_state.has_expired(id))
+        .cloned()
+        .collect();
     let StoredImages {
         etags,
-        with_attributes,
-        unmarked,
-    } = look_up(omma, collection, record, &unexpired).await?;
+        digests_with_attributes,
+        unflagged_ids,
+    } = look_up(omma, collection, sync_state, &unexpired).await?;
 
-    let copies = record
+    // Pruning must not lose attributes, so check whether the remaining copies of each missing file have any.
+    let copies = sync_state
         .indexed
         .iter()
-        .filter(|(id, file)| content.contains(id) && with_attributes.contains(&file.digest));
+        .filter(|(id, file)| content.contains(id) && digests_with_attributes.contains(&file.digest));
     let copies: Vec<String> = copies.map(|(id, _)| id.clone()).collect();
-    let copies_with_attributes = look_up(omma, collection, record, &copies).await?.with_attributes;
-    let present = record.indexed.iter().filter(|(id, _)| content.contains(id));
-    let present: HashSet<_> = present.map(|(_, indexed)| indexed.digest).collect();
-    let is_pending_rename = content.pending_rename_matcher(record);
+    let copies_with_attributes = look_up(omma, collection, sync_state, &copies)
+        .await?
+        .digests_with_attributes;
+    let present_digests = sync_state.indexed.iter().filter(|(id, _)| content.contains(id));
+    let present_digests: HashSet<_> = present_digests.map(|(_, indexed)| indexed.digest).collect();
+    let is_pending_rename = content.pending_rename_matcher(sync_state);
 
     let mut images = MissingImages::default();
-    let mut lost = HashSet::new();
+    let mut lost_files = HashSet::new();
     for id in missing {
-        let Some((stamp, digest)) = record.indexed.get(&id).map(|file| (file.stamp, file.digest)) else {
+        let Some((stat, digest)) = sync_state.indexed.get(&id).map(|file| (file.stat, file.digest)) else {
             continue;
         };
         let keep_reason = if content.was_in_empty_folder(&id) {
-            Some(ReviewReason::EmptyFolder)
-        } else if is_pending_rename(stamp) {
-            Some(ReviewReason::Renamed)
-        } else if !with_attributes.contains(&digest) || copies_with_attributes.contains(&digest) {
+            Some(KeepReason::EmptyFolder)
+        } else if is_pending_rename(stat) {
+            Some(KeepReason::Renamed)
+        } else if !digests_with_attributes.contains(&digest) || copies_with_attributes.contains(&digest) {
             None
-        } else if present.contains(&digest) {
-            Some(ReviewReason::UniqueAttributes)
+        } else if present_digests.contains(&digest) {
+            Some(KeepReason::UniqueAttributes)
         } else {
-            content.is_partial.then_some(ReviewReason::PartialListing)
+            content.is_partial.then_some(KeepReason::PartialListing)
         };
-        let has_moved = present.contains(&digest)
-            && !is_pending_rename(stamp)
-            && keep_reason != Some(ReviewReason::UniqueAttributes);
+        let has_moved = present_digests.contains(&digest)
+            && !is_pending_rename(stat)
+            && keep_reason != Some(KeepReason::UniqueAttributes);
         if has_moved {
-            record.mark_renamed([&id]);
+            sync_state.mark_renamed([&id]);
         }
 
         match keep_reason {
             _ if !etags.contains_key(&id) => {
-                record.mark_gone(&id);
-                if keep_reason.is_none() && record.has_expired(&id) {
+                sync_state.mark_gone(&id);
+                if keep_reason.is_none() && sync_state.has_expired(&id) {
                     images.expired.push(id);
                 }
             }
             Some(keep_reason) => images.kept.entry(keep_reason).or_default().push(id),
-            None if record.other_folder_has(&id, digest.as_bytes()).await => {
-                images.kept.entry(ReviewReason::OtherFolder).or_default().push(id);
+            None if sync_state.is_in_other_folder(&id, digest.as_bytes()).await => {
+                images.kept.entry(KeepReason::OtherFolder).or_default().push(id);
             }
             None => {
-                if !present.contains(&digest) {
-                    lost.insert(file_id(&id).to_owned());
+                if !present_digests.contains(&digest) {
+                    lost_files.insert(source_file_id(&id).to_owned());
                 }
                 images.ids.push(id);
             }
         }
     }
     Ok(MissingImages {
-        lost: lost.len(),
+        lost_file_count: lost_files.len(),
         etags,
-        unmarked,
+        unflagged_ids,
         ..images
     })
 }
 
-/// The stored images whose content still matches the record.
+/// The stored images whose content still matches the sync state.
 #[derive(Default)]
 struct StoredImages {
     etags: HashMap<String, String>,
     /// The content digests of the images that have attributes.
-    with_attributes: HashSet<blake3::Hash>,
-    /// The IDs of the images that are not flagged as missing their file.
-    unmarked: HashSet<String>,
+    digests_with_attributes: HashSet<blake3::Hash>,
+    /// The IDs of the images on which the `missing` file attribute is not set yet.
+    unflagged_ids: HashSet<String>,
 }
 
 async fn look_up(
     omma: &Omma,
     collection: &str,
-    record: &IndexRecord,
+    sync_state: &SyncState,
     ids: &[String],
 ) -> Result<StoredImages, ClientError> {
     let mut result = StoredImages::default();
@@ -135,15 +144,15 @@ async fn look_up(
             .await?;
         for image in stored
             .into_iter()
-            .filter(|image| record.has_digest(&image.id, &image.content_digest))
+            .filter(|image| sync_state.has_digest(&image.id, &image.content_digest))
         {
             if !image.attributes.is_empty()
-                && let Some(file) = record.indexed.get(&image.id)
+                && let Some(file) = sync_state.indexed.get(&image.id)
             {
-                result.with_attributes.insert(file.digest);
+                result.digests_with_attributes.insert(file.digest);
             }
             if !image.file_attributes.contains_key(MISSING) {
-                result.unmarked.insert(image.id.clone());
+                result.unflagged_ids.insert(image.id.clone());
             }
             result.etags.insert(image.id, image.etag);
         }
@@ -151,25 +160,27 @@ async fn look_up(
     Ok(result)
 }
 
-/// Flags the remaining images whose files are missing, so that duplicate detection never treats one as the kept copy.
+/// Sets the `missing` file attribute on the images that were not pruned. Duplicate detection then never chooses such an
+/// image as the copy to keep.
+// RENAME: flag_as_missing
 pub(crate) async fn mark(
     omma: &Omma,
     collection: &str,
-    record: &mut IndexRecord,
+    sync_state: &mut SyncState,
     images: &MissingImages,
 ) -> Result<(), ClientError> {
     let kept_ids = images
         .kept
         .iter()
-        .filter(|(keep_reason, _)| **keep_reason != ReviewReason::OtherFolder)
+        .filter(|(keep_reason, _)| **keep_reason != KeepReason::OtherFolder)
         .flat_map(|(_, ids)| ids);
-    let needs_flag = |id: &&String| images.unmarked.contains(*id) && record.indexed.contains_key(*id);
+    let needs_flag = |id: &&String| images.unflagged_ids.contains(*id) && sync_state.indexed.contains_key(*id);
     let ids: Vec<_> = images.ids.iter().chain(kept_ids).filter(needs_flag).collect();
 
     for ids in ids.chunks(MAX_LOOKUP_IMAGES) {
         // If a file returns, it must be read again to clear the flag.
         for id in ids {
-            record.force_reread(id);
+            sync_state.force_reread(id);
         }
         let update = |id: &&String| AttributeUpdate {
             id: (*id).clone(),
@@ -189,18 +200,19 @@ pub(crate) async fn delete(
     collection: &str,
     prefix: &str,
     content: &FolderContent,
-    record: &mut IndexRecord,
+    sync_state: &mut SyncState,
     images: &mut MissingImages,
     prune: Prune,
 ) -> Result<u64, SyncError> {
-    if let Some(rejection) = rejection(prune, images, content) {
+    if let Some(rejection) = prune_rejection(prune, images, content) {
         return Err(SyncError::Failed(rejection));
     }
 
-    // An image that several folders share is deleted by the last one to lose the file.
-    let shared = images.kept.get(&ReviewReason::OtherFolder).into_iter().flatten();
+    // If another folder still has the file, only this folder's sync state forgets the image. The image is deleted when
+    // the last of these folders is pruned.
+    let shared = images.kept.get(&KeepReason::OtherFolder).into_iter().flatten();
     if !content.is_empty() {
-        record.forget(shared.chain(&images.expired));
+        sync_state.forget(shared.chain(&images.expired));
     }
 
     let etags: Vec<(String, String)> = match prune {
@@ -211,10 +223,10 @@ pub(crate) async fn delete(
             .collect(),
         Prune::All => {
             images.kept.retain(|keep_reason, _| {
-                ![ReviewReason::OtherFolder, ReviewReason::UniqueAttributes].contains(keep_reason)
+                ![KeepReason::OtherFolder, KeepReason::UniqueAttributes].contains(keep_reason)
             });
             let renamed =
-                [ReviewReason::Renamed, ReviewReason::PartialListing].map(|keep_reason| images.kept.get(&keep_reason));
+                [KeepReason::Renamed, KeepReason::PartialListing].map(|keep_reason| images.kept.get(&keep_reason));
             let renamed: HashSet<&String> = renamed.into_iter().flatten().flatten().collect();
             let mut candidates = Vec::new();
             let options = ListOptions {
@@ -232,7 +244,7 @@ pub(crate) async fn delete(
             let kept = candidates.extract_if(.., |(id, _)| content.was_in_empty_folder(id));
             images
                 .kept
-                .insert(ReviewReason::EmptyFolder, kept.map(|(id, _)| id).collect());
+                .insert(KeepReason::EmptyFolder, kept.map(|(id, _)| id).collect());
             candidates
         }
     };
@@ -243,36 +255,37 @@ pub(crate) async fn delete(
             .delete_unchanged(collection, etags.iter().cloned().collect())
             .await?;
         deleted += u64::from(count);
-        // If another client changed one of the images, keep the batch in the record for the next run.
+        // If another client changed one of the images, keep the batch in the sync state for the next run.
         if count as usize == etags.len() {
-            record.forget(etags.iter().map(|(id, _)| id));
+            sync_state.forget(etags.iter().map(|(id, _)| id));
         }
     }
     Ok(deleted)
 }
 
 /// Returns an error message if pruning would delete suspiciously many images.
-fn rejection(prune: Prune, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
-    let lost = missing_images.lost;
+fn prune_rejection(prune: Prune, missing_images: &MissingImages, folder_content: &FolderContent) -> Option<String> {
+    let lost_file_count = missing_images.lost_file_count;
     let remaining_files = folder_content.remaining_files;
-    let question = if folder_content.has_excluded {
+    let question = if folder_content.has_excluded_files {
         "Does --exclude leave out too much, or is a disk missing?"
     } else {
         "Is a disk missing?"
     };
 
-    // `Prune::All` also deletes unrecorded images, so `missing_images` does not bound its effect.
+    // `Prune::All` also deletes images that are not in the sync state, so it may delete some even if `missing_images`
+    // is empty.
     if folder_content.is_empty() && (prune == Prune::All || !missing_images.ids.is_empty()) {
         return Some(format!(
-            "nothing was deleted: present is not a single image. {question} If not, `omma delete` deletes images, and \
-             `omma collection delete` candidates of them"
+            "nothing was deleted: the folder contains no images. {question} If not, use `omma delete` to delete \
+             images, or `omma collection delete` to delete the whole collection"
         ));
     }
-    (prune == Prune::Few && lost > remaining_files).then(|| {
-        let lost = count(lost as u64, "image", "images");
+    (prune == Prune::Few && lost_file_count > remaining_files).then(|| {
+        let lost_file_count = count(lost_file_count as u64, "image", "images");
         let remaining = count(remaining_files as u64, "image", "images");
         format!(
-            "nothing was deleted: {lost} of this folder would go, and only {remaining} would stay. {question} If not, use \
+            "nothing was deleted: {lost_file_count} of this folder would go, and only {remaining} would stay. {question} If not, use \
              --prune=most"
         )
     })
@@ -283,18 +296,18 @@ mod tests {
     use super::*;
     use crate::sources::listing::{Listing, SourceFile};
 
-    fn rejection_for(prune: Prune, lost: usize, remaining_files: usize, files: usize) -> Option<String> {
+    fn rejection_for(prune: Prune, lost_file_count: usize, remaining_files: usize, files: usize) -> Option<String> {
         let listing = Listing {
             files: vec![SourceFile::default(); files],
             ..Listing::default()
         };
-        let mut content = FolderContent::new(&listing, "", &IndexRecord::default(), true);
+        let mut content = FolderContent::new(&listing, "", &SyncState::default(), true);
         content.remaining_files = remaining_files;
-        rejection(
+        prune_rejection(
             prune,
             &MissingImages {
-                ids: vec!["b.jpg".into(); lost],
-                lost,
+                ids: vec!["b.jpg".into(); lost_file_count],
+                lost_file_count,
                 ..MissingImages::default()
             },
             &content,
@@ -303,8 +316,8 @@ mod tests {
 
     #[test]
     fn rejects_pruning_more_than_half_by_default() {
-        for (lost, remaining_files) in [(1, 1), (0, 0), (10, 1000)] {
-            assert_eq!(rejection_for(Prune::Few, lost, remaining_files, 1), None);
+        for (lost_file_count, remaining_files) in [(1, 1), (0, 0), (10, 1000)] {
+            assert_eq!(rejection_for(Prune::Few, lost_file_count, remaining_files, 1), None);
         }
         assert!(rejection_for(Prune::Few, 1, 0, 1).is_some_and(|reason| reason.contains("--prune=most")));
         assert!(rejection_for(Prune::Few, 4, 1, 1).is_some() && rejection_for(Prune::Most, 4, 1, 1).is_none());
@@ -314,7 +327,7 @@ mod tests {
     fn always_rejects_pruning_an_empty_folder() {
         for prune in [Prune::Few, Prune::Most, Prune::All] {
             assert!(
-                rejection_for(prune, 1, 0, 0).is_some_and(|reason| reason.contains("not a single image")),
+                rejection_for(prune, 1, 0, 0).is_some_and(|reason| reason.contains("contains no images")),
                 "{prune:?}"
             );
         }

@@ -1,4 +1,6 @@
-//! Compares a listing with the record: which files were renamed, and which are gone.
+//! Compares a listing with the sync state: which files were renamed, and which are gone.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 pub(crate) mod folder_content;
 pub(crate) mod missing_images;

@@ -1,55 +1,60 @@
-//! Detects files in a watched folder that may have been renamed to a file that is still changing.
+//! Detects renames in a watched folder that are still in progress.
 //!
-//! Sync software keeps updating the modification time of a file after moving it. Until the new file can be read, only
-//! its size and the time of its appearance link it to the old name.
+//! File sync software may keep updating the modification time of a file after moving it, and a file is not read while
+//! it changes. Until it can be read, a rename can only be guessed: one file disappears, and another file of the same
+//! size appears at about the same time.
 
 use std::collections::{HashMap, HashSet};
 
-use crate::sources::stamp::Stamp;
+use crate::sources::file_stat::FileStat;
 
-/// Files by ID.
-type Files = HashMap<String, Stamp>;
+/// The size and modification time of each file, by ID.
+type FileStats = HashMap<String, FileStat>;
 
 #[derive(Debug, Default)]
 pub(crate) struct MoveTracker {
     /// The sequence number of the latest listing.
     sequence: u64,
-    /// Files that are still changing, with the sequence number of the listing in which they reached their size.
-    arrived: HashMap<String, u64>,
-    /// Indexed files that changed or disappeared, with the sequence number of the first listing that showed it.
-    departed: HashMap<String, u64>,
+    /// Possible destinations of a rename: files that are still changing. The value is the sequence number of the first
+    /// listing that showed the file's current size.
+    destinations: HashMap<String, u64>,
+    /// Possible sources of a rename: indexed files that have changed or disappeared. The value is the sequence number
+    /// of the first listing that showed the change.
+    sources: HashMap<String, u64>,
 }
 
 impl MoveTracker {
     /// Compares the `current` listing with the `previous` one, and returns the IDs of the `indexed` files whose update
     /// or deletion must be postponed.
-    pub(crate) fn update(&mut self, indexed: &Files, previous: &Files, current: &Files) -> HashSet<String> {
+    pub(crate) fn update(&mut self, indexed: &FileStats, previous: &FileStats, current: &FileStats) -> HashSet<String> {
         self.sequence += 1;
-        self.arrived
-            .retain(|id, _| current.get(id).is_some_and(|stamp| previous.get(id) != Some(stamp)));
+        self.destinations
+            .retain(|id, _| current.get(id).is_some_and(|stat| previous.get(id) != Some(stat)));
         let resized = current
             .iter()
-            .filter(|(id, stamp)| previous.get(*id).is_none_or(|old| old.bytes != stamp.bytes));
-        self.arrived.extend(resized.map(|(id, _)| (id.clone(), self.sequence)));
+            .filter(|(id, stat)| previous.get(*id).is_none_or(|old| old.bytes != stat.bytes));
+        self.destinations
+            .extend(resized.map(|(id, _)| (id.clone(), self.sequence)));
 
-        let departed = indexed.iter().filter(|(id, stamp)| current.get(*id) != Some(stamp));
-        self.departed = departed
-            .map(|(id, _)| (id.clone(), self.departed.get(id).copied().unwrap_or(self.sequence)))
+        let sources = indexed.iter().filter(|(id, stat)| current.get(*id) != Some(stat));
+        self.sources = sources
+            .map(|(id, _)| (id.clone(), self.sources.get(id).copied().unwrap_or(self.sequence)))
             .collect();
 
-        let arrivals: HashSet<_> = self
-            .arrived
+        let destination_sizes: HashSet<_> = self
+            .destinations
             .iter()
             .filter_map(|(id, sequence)| Some((current.get(id)?.bytes, *sequence)))
             .collect();
-        // A listing may contain both names of a file that is being renamed, or neither.
-        let must_wait = |stamp: &Stamp, sequence: u64| {
-            (sequence - 1..=sequence + 1).any(|sequence| arrivals.contains(&(stamp.bytes, sequence)))
+        // A listing may contain both names of a file that is being renamed, or neither, so also check the listings
+        // before and after.
+        let must_wait = |stat: &FileStat, sequence: u64| {
+            (sequence - 1..=sequence + 1).any(|sequence| destination_sizes.contains(&(stat.bytes, sequence)))
         };
         let waiting = self
-            .departed
+            .sources
             .iter()
-            .filter(|(id, sequence)| indexed.get(*id).is_some_and(|stamp| must_wait(stamp, **sequence)));
+            .filter(|(id, sequence)| indexed.get(*id).is_some_and(|stat| must_wait(stat, **sequence)));
         waiting.map(|(id, _)| id.clone()).collect()
     }
 }

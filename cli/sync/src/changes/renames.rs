@@ -1,16 +1,21 @@
-//! Detects renames: a new or changed file has the content that another file had before. A renamed file keeps its
-//! attributes, even if it takes the name of another renamed file, as when a sequence is renumbered.
+//! Detects renamed files, so that their images keep their attributes.
+//!
+//! A file counts as renamed if its previous content appears in a new or changed file. This also covers chains of
+//! renames, such as `2.jpg` to `3.jpg` and `1.jpg` to `2.jpg`.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
+//! video, an archive or a multi-page file.
 
 use std::collections::{HashMap, HashSet};
 
 use parking_lot::Mutex;
 
 use super::folder_content::FolderContent;
-use crate::ids::file_id;
-use crate::record::index_record::IndexRecord;
-use crate::record::indexed_file::IndexedFile;
+use crate::ids::source_file_id;
+use crate::sources::file_stat::FileStat;
 use crate::sources::listing::SourceFile;
-use crate::sources::stamp::Stamp;
+use crate::state::indexed_file::IndexedFile;
+use crate::state::sync_state::SyncState;
 
 /// The maximum number of files that are read to confirm one rename.
 const MAX_DESTINATIONS: usize = 8;
@@ -19,44 +24,47 @@ const MAX_DESTINATIONS: usize = 8;
 #[derive(Debug, Default)]
 pub(crate) struct RenameDetector {
     /// The tracked IDs, by the digest of their previous content.
+    // RENAME: ids_by_old_digest
     ids: HashMap<blake3::Hash, Vec<String>>,
     /// IDs whose content is now in another file. A file with such an ID is a different image, not an edited version.
     moved: HashSet<String>,
     /// For moves that were inferred from size and modification time alone, the possible destinations.
     possible_destinations: HashMap<String, Vec<SourceFile>>,
-    changes: Mutex<Changes>,
+    observations: Mutex<Observations>,
 }
 
+/// What has been learned from the files that were read in this pass.
 #[derive(Debug, Default)]
-struct Changes {
-    /// The recorded digests of files whose content may be unchanged, by ID.
+struct Observations {
+    /// Files that must be read again but may have unchanged content, by ID, with their recorded digests. Such a file
+    /// cannot be the source of a rename until its digest turns out to differ.
     maybe_unchanged: HashMap<String, blake3::Hash>,
     /// The new ID of each content digest that previously had another ID.
     copies: HashMap<blake3::Hash, String>,
 }
 
 impl RenameDetector {
-    /// Compares `files`, which are all image files and containers in the folder, with the `record` of earlier runs.
-    pub(crate) fn new(record: &IndexRecord, folder_content: &FolderContent, files: &[SourceFile]) -> Self {
-        let is_new_or_changed = |file: &&SourceFile| record.stamp(&file.id) != Some(file.stamp);
-        let mut by_stamp = HashMap::<_, Vec<&SourceFile>>::new();
+    /// Compares `files`, which are all image files and containers in the folder, with the `sync_state` of earlier runs.
+    pub(crate) fn new(sync_state: &SyncState, folder_content: &FolderContent, files: &[SourceFile]) -> Self {
+        let is_new_or_changed = |file: &&SourceFile| sync_state.stat(&file.id) != Some(file.stat);
+        let mut by_stat = HashMap::<_, Vec<&SourceFile>>::new();
         for file in files
             .iter()
             .filter(is_new_or_changed)
-            .filter(|file| file.stamp.modified != 0)
+            .filter(|file| file.stat.mtime_nanos != 0)
         {
-            by_stamp
-                .entry((file.stamp.bytes, file.stamp.modified))
+            by_stat
+                .entry((file.stat.bytes, file.stat.mtime_nanos))
                 .or_default()
                 .push(file);
         }
 
         // Ignore backups that image editors leave next to a file, such as a.jpg_original or a.jpg~.
         let find_destinations = |id: &str| {
-            let same_stamp = record
-                .stamp(id)
-                .and_then(|old| by_stamp.get(&(old.bytes, old.modified)));
-            let others = same_stamp
+            let same_stat = sync_state
+                .stat(id)
+                .and_then(|old| by_stat.get(&(old.bytes, old.mtime_nanos)));
+            let others = same_stat
                 .into_iter()
                 .flatten()
                 .filter(|other| !other.id.starts_with(id));
@@ -66,14 +74,14 @@ impl RenameDetector {
 
         let changed = files
             .iter()
-            .filter(|file| record.digest(file).is_none() && !record.has_container(file));
-        let changed: HashMap<&str, Stamp> = changed.map(|file| (file.id.as_str(), file.stamp)).collect();
+            .filter(|file| sync_state.digest(file).is_none() && !sync_state.has_container(file));
+        let changed: HashMap<&str, FileStat> = changed.map(|file| (file.id.as_str(), file.stat)).collect();
 
         let mut detector = Self::default();
-        for (id, indexed) in &record.indexed {
-            let file = file_id(id);
+        for (id, indexed) in &sync_state.indexed {
+            let file = source_file_id(id);
             let current = changed.get(id.as_str());
-            let is_replaced = changed.get(file).is_some_and(|current| *current != indexed.stamp);
+            let is_replaced = changed.get(file).is_some_and(|current| *current != indexed.stat);
             let has_moved = indexed.is_renamed || (is_replaced && has_destination(file));
             if has_moved {
                 detector.moved.extend([id.clone(), file.to_owned()]);
@@ -82,10 +90,10 @@ impl RenameDetector {
                         .possible_destinations
                         .insert(id.clone(), find_destinations(id).into_iter().cloned().collect());
                 }
-            } else if current.is_some_and(|current| current.modified == 0 || current.bytes == indexed.stamp.bytes) {
+            } else if current.is_some_and(|current| current.mtime_nanos == 0 || current.bytes == indexed.stat.bytes) {
                 // Only a different size proves different content. The size of a download is not known yet.
                 detector
-                    .changes
+                    .observations
                     .get_mut()
                     .maybe_unchanged
                     .insert(id.clone(), indexed.digest);
@@ -103,7 +111,8 @@ impl RenameDetector {
         self.moved.contains(id)
     }
 
-    /// Returns the possible destinations of a file that [`Self::has_moved`], or `None` if the move is certain.
+    /// Returns the files that `id` may have moved to, if the move was inferred from size and modification time alone.
+    /// Otherwise returns `None`.
     pub(crate) fn possible_destinations(&self, id: &str) -> Option<&[SourceFile]> {
         self.possible_destinations.get(id).map(Vec::as_slice)
     }
@@ -119,11 +128,11 @@ impl RenameDetector {
     }
 
     /// Returns whether the previous content of `id` was seen in a new file other than a backup such as a.jpg_original.
-    /// It may have been moved or copied: in a bucket, both change the modification time.
+    /// This does not say whether the file was moved or copied.
     pub(crate) fn has_copy(&self, id: &str, old_digest: &[u8]) -> bool {
         let digest = blake3::Hash::from_slice(old_digest).ok();
         digest.is_some_and(|digest| {
-            self.changes
+            self.observations
                 .lock()
                 .copies
                 .get(&digest)
@@ -132,52 +141,58 @@ impl RenameDetector {
     }
 
     /// Records the current digest of a file. `is_new` means that the file is new or its content has changed.
+    // RENAME: record_digest
     pub(crate) fn observe(&self, id: &str, digest: &blake3::Hash, is_new: bool) {
-        let mut changes = self.changes.lock();
+        let mut observations = self.observations.lock();
         if is_new && self.ids.contains_key(digest) {
-            changes.copies.entry(*digest).or_insert_with(|| id.to_owned());
+            observations.copies.entry(*digest).or_insert_with(|| id.to_owned());
         }
-        if changes
+        if observations
             .maybe_unchanged
             .get(id)
             .is_some_and(|old_digest| old_digest != digest)
         {
-            changes.maybe_unchanged.remove(id);
+            observations.maybe_unchanged.remove(id);
         }
     }
 
     /// Returns the most likely previous IDs of `file`.
-    pub(crate) fn find(&self, record: &IndexRecord, digest: &blake3::Hash, file: &SourceFile) -> Vec<String> {
-        let is_unchanged = record.has_digest(&file.id, digest.as_bytes()) && !record.is_renamed(&file.id);
+    // RENAME: find_previous_ids
+    pub(crate) fn find(&self, sync_state: &SyncState, digest: &blake3::Hash, file: &SourceFile) -> Vec<String> {
+        let is_unchanged = sync_state.has_digest(&file.id, digest.as_bytes()) && !sync_state.is_renamed(&file.id);
         if is_unchanged {
             return Vec::new();
         }
 
         let ids = self.ids.get(digest);
-        let changes = self.changes.lock();
+        let observations = self.observations.lock();
         let ids = ids
             .into_iter()
             .flatten()
-            .filter(|old| !changes.maybe_unchanged.contains_key(*old));
-        let copies = best_rename_sources(record, file, ids, |old| (old, record.stamp(old).unwrap_or_default()));
+            .filter(|old| !observations.maybe_unchanged.contains_key(*old));
+        let copies = best_rename_sources(sync_state, file, ids, |old| {
+            (old, sync_state.stat(old).unwrap_or_default())
+        });
         copies.into_iter().cloned().collect()
     }
 }
 
-/// Selects, among copies with the same content, the ones that `file` was most likely renamed from. A renamed file keeps
-/// its modification time, and often the end of its path. `describe` returns a copy's ID and stamp.
+/// Selects the most likely previous names of `file` among several `copies` of its content.
+///
+/// Prefers a copy with the same size and modification time, then one that is not known to be renamed already, and then
+/// the one whose path has the longest suffix in common with `file`. Returns all copies that tie for first place.
 pub(crate) fn best_rename_sources<T>(
-    record: &IndexRecord,
+    sync_state: &SyncState,
     file: &SourceFile,
     copies: impl Iterator<Item = T>,
-    describe: impl Fn(&T) -> (&str, Stamp),
+    id_and_stat: impl Fn(&T) -> (&str, FileStat),
 ) -> Vec<T> {
     let rank = |copy: &T| {
-        let (id, stamp) = describe(copy);
+        let (id, stat) = id_and_stat(copy);
         let parts = id.rsplit(['/', '#']).zip(file.id.rsplit(['/', '#']));
         (
-            stamp == file.stamp,
-            !record.is_renamed(id),
+            stat == file.stat,
+            !sync_state.is_renamed(id),
             parts.take_while(|(old, new)| old == new).count(),
         )
     };
@@ -192,74 +207,78 @@ pub(crate) fn best_rename_sources<T>(
 mod tests {
     use super::*;
 
-    fn file(id: &str, modified: u64) -> SourceFile {
+    fn file(id: &str, mtime_nanos: u64) -> SourceFile {
         SourceFile {
             id: id.into(),
-            stamp: Stamp { bytes: 5, modified },
+            stat: FileStat { bytes: 5, mtime_nanos },
             ..SourceFile::default()
         }
     }
 
-    /// Returns a record in which all files have the content "1".
-    fn record(files: &[SourceFile]) -> IndexRecord {
-        let mut record = IndexRecord::default();
-        record.indexed.extend(
+    /// Returns a sync state in which all files have the content "1".
+    fn sync_state(files: &[SourceFile]) -> SyncState {
+        let mut sync_state = SyncState::default();
+        sync_state.indexed.extend(
             files
                 .iter()
-                .map(|file| (file.id.clone(), IndexedFile::new(file.stamp, blake3::hash(b"1")))),
+                .map(|file| (file.id.clone(), IndexedFile::new(file.stat, blake3::hash(b"1")))),
         );
-        record
+        sync_state
     }
 
     #[test]
     fn copies_are_distinguished_by_time_and_path() {
-        let record = record(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]);
+        let sync_state = sync_state(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]);
         let digest = blake3::hash(b"1");
-        let ids = RenameDetector::new(&record, &FolderContent::default(), &[]);
-        let find = |id, modified| ids.find(&record, &digest, &file(id, modified));
+        let detector = RenameDetector::new(&sync_state, &FolderContent::default(), &[]);
+        let find = |id, mtime_nanos| detector.find(&sync_state, &digest, &file(id, mtime_nanos));
         assert_eq!(find("archive/dog/a.jpg", 9), ["dog/a.jpg"]);
         assert_eq!(find("archive/dog/a.jpg", 7), ["cats/a.jpg"]);
         assert_eq!(find("dogs/a.jpg", 9).len(), 2);
         assert!(find("cats/a.jpg", 9).is_empty(), "it has not moved");
-        assert!(ids.find(&record, &blake3::hash(b"2"), &file("b.png", 7)).is_empty());
+        assert!(
+            detector
+                .find(&sync_state, &blake3::hash(b"2"), &file("b.png", 7))
+                .is_empty()
+        );
     }
 
     #[test]
     fn detects_moves_by_size_and_time() {
         let has_moved = |current: &[(&str, u64)]| {
-            let record = record(&[file("a.jpg", 7)]);
-            let files: Vec<_> = current.iter().map(|(id, modified)| file(id, *modified)).collect();
-            RenameDetector::new(&record, &FolderContent::default(), &files).has_moved("a.jpg")
+            let sync_state = sync_state(&[file("a.jpg", 7)]);
+            let files: Vec<_> = current.iter().map(|(id, mtime_nanos)| file(id, *mtime_nanos)).collect();
+            RenameDetector::new(&sync_state, &FolderContent::default(), &files).has_moved("a.jpg")
         };
         assert!(has_moved(&[("a.jpg", 9), ("b.jpg", 7)]));
         assert!(!has_moved(&[("a.jpg", 9), ("b.jpg", 8)]) && !has_moved(&[("a.jpg", 9), ("a.jpg_original", 7)]));
         assert!(!has_moved(&[("a.jpg", 7), ("b.jpg", 7)]), "it is still there");
         // Files that were written together may have the same size and modification time.
-        let [old, edited] = [7, 9].map(|modified| file("a.jpg", modified));
+        let [old, edited] = [7, 9].map(|mtime_nanos| file("a.jpg", mtime_nanos));
         let other = file("b.jpg", 7);
-        let mut record = IndexRecord::default();
+        let mut sync_state = SyncState::default();
         for file in [&old, &other] {
             let indexed = IndexedFile {
                 must_reread: true,
-                ..IndexedFile::new(file.stamp, blake3::hash(file.id.as_bytes()))
+                ..IndexedFile::new(file.stat, blake3::hash(file.id.as_bytes()))
             };
-            record.indexed.insert(file.id.clone(), indexed);
+            sync_state.indexed.insert(file.id.clone(), indexed);
         }
-        assert!(!RenameDetector::new(&record, &FolderContent::default(), &[edited, other]).has_moved("a.jpg"));
+        assert!(!RenameDetector::new(&sync_state, &FolderContent::default(), &[edited, other]).has_moved("a.jpg"));
     }
 
     #[test]
     fn possibly_unchanged_file_is_not_a_rename_source() {
         let [old, new] = [b"1", b"2"].map(|bytes| blake3::hash(bytes));
-        let record = record(&[file("a.jpg", 7)]);
-        let ids = RenameDetector::new(&record, &FolderContent::default(), &[file("a.jpg", 8)]);
-        ids.observe("a.jpg", &old, false);
-        assert!(ids.find(&record, &old, &file("copy.jpg", 7)).is_empty());
-        ids.observe("a.jpg", &new, true);
-        assert_eq!(ids.find(&record, &old, &file("b.jpg", 7)), ["a.jpg"]);
+        let sync_state = sync_state(&[file("a.jpg", 7)]);
+        let detector = RenameDetector::new(&sync_state, &FolderContent::default(), &[file("a.jpg", 8)]);
+        detector.observe("a.jpg", &old, false);
+        assert!(detector.find(&sync_state, &old, &file("copy.jpg", 7)).is_empty());
+        detector.observe("a.jpg", &new, true);
+        assert_eq!(detector.find(&sync_state, &old, &file("b.jpg", 7)), ["a.jpg"]);
 
-        assert!(!ids.has_copy("a.jpg", old.as_bytes()));
-        ids.observe("old/a.jpg", &old, true);
-        assert!(ids.has_copy("a.jpg", old.as_bytes()) && !ids.has_copy("old/a.jpg", old.as_bytes()));
+        assert!(!detector.has_copy("a.jpg", old.as_bytes()));
+        detector.observe("old/a.jpg", &old, true);
+        assert!(detector.has_copy("a.jpg", old.as_bytes()) && !detector.has_copy("old/a.jpg", old.as_bytes()));
     }
 }

@@ -1,4 +1,7 @@
-//! Finds the two files of a pair, and runs all checks on them. All functions block.
+//! Decides whether the file of a redundant image may be moved to the trash. All functions block.
+//!
+//! Each pair consists of a redundant image and the copy that is kept in its place. This module finds the files of both,
+//! and runs all safety checks on them.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -6,49 +9,55 @@ use std::path::{Path, PathBuf};
 use omma_client::proto::Image;
 use omma_decode::Renderer;
 
-use super::folders::Folders;
-use super::guard::{Clearance, Guard, Strictness};
+use super::dependencies::ScanScope;
+use super::folders::IndexedFolders;
+use super::guard::{CheckedAttachments, FileSystemChecker, Strictness};
 use super::images::{ImagePair, unique_attributes};
 use super::libraries::UserFolders;
-use super::listing::Listings;
-use super::snapshot::Snapshot;
-use super::survey::Area;
+use super::listing::ListingCache;
+use super::snapshot::FileSnapshot;
 use super::{Options, PlannedFile, SkipReason, Skipped, loss};
 use crate::error::SyncError;
-use crate::ids::{container_id, file_id};
+use crate::ids::{container_id, source_file_id};
 use crate::kind::is_archive;
 use crate::originals::original_digest;
 
 /// A file that has passed all checks.
-pub(super) struct Approved {
+pub(super) struct ApprovedFile {
     pub(super) planned: PlannedFile,
-    /// The image of the file. Its etag is empty if it must not be deleted.
+    /// The stored image, which is deleted after the move. An empty etag means that the image must stay.
     pub(super) image: Image,
-    file: Snapshot,
-    kept: Snapshot,
-    clearance: Clearance,
+    file: FileSnapshot,
+    kept: FileSnapshot,
+    checked_attachments: CheckedAttachments,
 }
 
-impl Approved {
+impl ApprovedFile {
     /// Returns the files to move: the image file, and then its sidecars.
-    pub(super) fn files(&self) -> impl Iterator<Item = &Snapshot> {
-        std::iter::once(&self.file).chain(&self.clearance.sidecars)
+    pub(super) fn files(&self) -> impl Iterator<Item = &FileSnapshot> {
+        std::iter::once(&self.file).chain(&self.checked_attachments.sidecars)
     }
 
     /// Checks that no sidecar has appeared or disappeared. The user may have taken hours to confirm the plan.
-    pub(super) fn verify_attachments(&self, listings: &mut Listings) -> Result<(), SkipReason> {
-        if listings.attachments(&self.file.path)? != self.clearance.attachments {
+    pub(super) fn verify_attachments(&self, listings: &mut ListingCache) -> Result<(), SkipReason> {
+        if listings.attachments(&self.file.path)? != self.checked_attachments.attachments {
             return Err(SkipReason::Changed);
         }
         Ok(())
     }
 
-    /// Checks that neither the files to move nor the files that replace them have changed.
+    /// Checks that neither the files to move nor their kept copies have changed.
     pub(super) fn verify_files(&self) -> Result<(), SkipReason> {
-        if !self.kept.is_unchanged() || !self.clearance.counterparts.iter().all(Snapshot::is_unchanged) {
-            return Err(SkipReason::KeptChanged);
+        if !self.kept.is_unchanged()
+            || !self
+                .checked_attachments
+                .kept_counterparts
+                .iter()
+                .all(FileSnapshot::is_unchanged)
+        {
+            return Err(SkipReason::KeptFileChanged);
         }
-        if !self.files().all(Snapshot::is_unchanged) {
+        if !self.files().all(FileSnapshot::is_unchanged) {
             return Err(SkipReason::Changed);
         }
         Ok(())
@@ -57,51 +66,51 @@ impl Approved {
 
 /// Checks pairs of images against the files in the indexed folders.
 pub(super) struct Checker {
-    folders: Folders,
-    guard: Guard,
+    folders: IndexedFolders,
+    file_checker: FileSystemChecker,
     strictness: Strictness,
     renderer: Renderer,
 }
 
 impl Checker {
-    /// Surveys the indexed folders for the files of `pairs`.
-    pub(super) fn new(folders: Folders, pairs: &[ImagePair], options: &Options) -> Result<Self, SyncError> {
+    /// Creates a checker. Scans the indexed folders for anything that depends on the redundant files of `pairs`.
+    pub(super) fn new(folders: IndexedFolders, pairs: &[ImagePair], options: &Options) -> Result<Self, SyncError> {
         let candidates: Vec<PathBuf> = pairs
             .iter()
-            .flat_map(|pair| folders.files(file_id(&pair.redundant.id)))
+            .flat_map(|pair| folders.files(source_file_id(&pair.redundant.id)))
             .filter(|path| folders.is_selected(path))
             .collect();
 
-        // Omma's own records name every indexed file.
+        // Omma's cache lists every indexed file, which must not count as a reference to the file.
         let excluded = [options.destination.clone(), omma_common::cache::folder()];
-        let user = UserFolders::from_environment();
-        let area = Area {
+        let user_folders = UserFolders::from_environment();
+        let scope = ScanScope {
             roots: folders.roots().filter_map(|root| root.canonicalize().ok()).collect(),
             excluded: excluded
                 .iter()
                 .flatten()
                 .filter_map(|path| path.canonicalize().ok())
                 .collect(),
-            user: &user,
+            user_folders: &user_folders,
         };
-        let guard =
-            Guard::new(&area, &candidates, options.strictness).map_err(SyncError::io("search the indexed folders"))?;
+        let file_checker = FileSystemChecker::new(&scope, &candidates, options.strictness)
+            .map_err(SyncError::io("search the indexed folders"))?;
 
         Ok(Self {
             folders,
-            guard,
+            file_checker,
             strictness: options.strictness,
             renderer: Renderer::default(),
         })
     }
 
     /// Checks one pair. Returns `None` if the redundant file is outside the folders that the user has selected.
-    pub(super) fn check(&mut self, pair: &ImagePair) -> Result<Option<Approved>, SkipReason> {
+    pub(super) fn check(&mut self, pair: &ImagePair) -> Result<Option<ApprovedFile>, SkipReason> {
         if is_archive_member(&pair.redundant) || is_archive_member(&pair.kept) {
             return Err(SkipReason::PartOfFile);
         }
 
-        let paths = self.folders.files(file_id(&pair.redundant.id));
+        let paths = self.folders.files(source_file_id(&pair.redundant.id));
         let (selected, unselected): (Vec<_>, Vec<_>) =
             paths.into_iter().partition(|path| self.folders.is_selected(path));
         if selected.is_empty() && !unselected.is_empty() {
@@ -110,43 +119,43 @@ impl Checker {
         let file = self.find_redundant_file(&pair.redundant, &selected)?;
         let kept = self.find_kept_file(&pair.kept, &file)?;
 
-        // One similar frame or page says nothing about the rest of its file.
+        // A duplicate frame or page does not make its whole file redundant, unless the two files are identical.
         let is_part = pair.redundant.file_attributes.contains_key("page") || container_id(&pair.redundant.id).is_some();
         if is_part && file.digest != kept.digest {
             return Err(SkipReason::PartOfFile);
         }
 
         let is_duplicate = |path: &Path| self.folders.ids(path).any(|id| pair.group.contains(&id));
-        let clearance = self.guard.clear(&file, &kept, &is_duplicate)?;
+        let checked_attachments = self.file_checker.clear(&file, &kept, &is_duplicate)?;
         if self.strictness == Strictness::Lossless {
             check_images(pair)?;
             loss::check_content(&mut self.renderer, &file, &kept)?;
         }
 
-        // If another folder has a file with the same ID and content, the image now stands for that file.
+        // If an unselected folder has a file with the same ID and content, that file still needs the image.
         let mut image = pair.redundant.clone();
         if !self.unchanged_files(&image, &unselected)?.is_empty() {
             image.etag.clear();
         }
 
-        let sidecars = &clearance.sidecars;
+        let sidecars = &checked_attachments.sidecars;
         let planned = PlannedFile {
-            id: file_id(&image.id).to_owned(),
+            id: source_file_id(&image.id).to_owned(),
             path: file.path.clone(),
             kept: kept.path.canonicalize()?,
             sidecars: sidecars.iter().map(|sidecar| sidecar.path.clone()).collect(),
             bytes: file.stat.bytes + sidecars.iter().map(|sidecar| sidecar.stat.bytes).sum::<u64>(),
         };
-        Ok(Some(Approved {
+        Ok(Some(ApprovedFile {
             planned,
             image,
             file,
             kept,
-            clearance,
+            checked_attachments,
         }))
     }
 
-    fn find_redundant_file(&mut self, image: &Image, paths: &[PathBuf]) -> Result<Snapshot, SkipReason> {
+    fn find_redundant_file(&mut self, image: &Image, paths: &[PathBuf]) -> Result<FileSnapshot, SkipReason> {
         if paths.is_empty() {
             return Err(SkipReason::NotFound);
         }
@@ -157,14 +166,14 @@ impl Checker {
         files.pop().ok_or(SkipReason::Changed)
     }
 
-    fn find_kept_file(&mut self, image: &Image, redundant: &Snapshot) -> Result<Snapshot, SkipReason> {
-        let paths = self.folders.files(file_id(&image.id));
+    fn find_kept_file(&mut self, image: &Image, redundant: &FileSnapshot) -> Result<FileSnapshot, SkipReason> {
+        let paths = self.folders.files(source_file_id(&image.id));
         if paths.is_empty() {
-            return Err(SkipReason::KeptNotFound);
+            return Err(SkipReason::KeptFileNotFound);
         }
         let files = self.unchanged_files(image, &paths)?;
         if files.is_empty() {
-            return Err(SkipReason::KeptChanged);
+            return Err(SkipReason::KeptFileChanged);
         }
         files
             .into_iter()
@@ -173,11 +182,11 @@ impl Checker {
     }
 
     /// Returns the files among `paths` that still have the content that was indexed as `image`.
-    fn unchanged_files(&mut self, image: &Image, paths: &[PathBuf]) -> std::io::Result<Vec<Snapshot>> {
+    fn unchanged_files(&mut self, image: &Image, paths: &[PathBuf]) -> std::io::Result<Vec<FileSnapshot>> {
         let indexed_digest = original_digest(image);
         let mut files = Vec::new();
         for path in paths {
-            let file = self.guard.snapshot(path)?;
+            let file = self.file_checker.snapshot(path)?;
             if Some(file.digest) == indexed_digest {
                 files.push(file);
             }
@@ -194,10 +203,10 @@ fn is_archive_member(image: &Image) -> bool {
 fn check_images(pair: &ImagePair) -> Result<(), SkipReason> {
     let lost: Vec<String> = unique_attributes(&pair.redundant, &pair.kept)
         .map(|name| format!("the attribute {name}"))
-        .chain(pair.lost_values.iter().cloned())
+        .chain(pair.lost_user_data.iter().cloned())
         .collect();
     if !lost.is_empty() {
-        return Err(SkipReason::HasMore(lost));
+        return Err(SkipReason::HasExtraData(lost));
     }
     match &pair.review_reason {
         Some(reason) => Err(SkipReason::NeedsReview(reason.clone())),
@@ -205,11 +214,12 @@ fn check_images(pair: &ImagePair) -> Result<(), SkipReason> {
     }
 }
 
-/// Removes the files that another pair keeps or already moves. One file can have several IDs.
-pub(super) fn remove_conflicts(approved: &mut Vec<Approved>) -> Vec<Skipped> {
-    let mut taken: HashSet<PathBuf> = approved.iter().map(|file| file.planned.kept.clone()).collect();
+/// Removes each file from `approved` that is also the kept copy of another pair, or is listed twice. This can happen
+/// because one file can be indexed under several IDs.
+pub(super) fn remove_conflicts(approved: &mut Vec<ApprovedFile>) -> Vec<Skipped> {
+    let mut claimed_paths: HashSet<PathBuf> = approved.iter().map(|file| file.planned.kept.clone()).collect();
     approved
-        .extract_if(.., |file| !taken.insert(file.planned.path.clone()))
+        .extract_if(.., |file| !claimed_paths.insert(file.planned.path.clone()))
         .map(|file| Skipped {
             id: file.planned.id,
             reason: SkipReason::SameFile,

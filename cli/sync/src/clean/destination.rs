@@ -10,15 +10,15 @@ use std::io::{Error, Result};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use super::check::Approved;
-use super::folders::stays_inside;
+use super::check::ApprovedFile;
+use super::folders::is_safe_relative_path;
 use super::libraries::UserFolders;
 use super::moves::{Move, exists};
-use super::snapshot::Snapshot;
+use super::snapshot::FileSnapshot;
 
 const IS_MACOS: bool = cfg!(target_os = "macos");
-/// The most files of one name in one destination folder.
-const MAX_NAMESAKES: usize = 100_000;
+/// The maximum number of files with the same original name in one destination folder.
+const MAX_SAME_NAME_FILES: usize = 100_000;
 /// The longest name that leaves room for a number and for the extension `.trashinfo`.
 const MAX_NAME_BYTES: usize = 235;
 
@@ -26,13 +26,13 @@ const MAX_NAME_BYTES: usize = 235;
 pub(super) struct Destination {
     /// The canonical path of the folder, or `None` for the trash.
     folder: Option<PathBuf>,
-    user: UserFolders,
+    user_folders: UserFolders,
     /// The paths that were assigned, but may not exist yet.
     assigned: HashSet<PathBuf>,
 }
 
 /// The folders that receive the files of one image.
-struct Target {
+struct TargetFolders {
     files: PathBuf,
     trash_info: Option<PathBuf>,
 }
@@ -45,17 +45,17 @@ impl Destination {
         }
         Ok(Self {
             folder: folder.map(Path::canonicalize).transpose()?,
-            user: UserFolders::from_environment(),
+            user_folders: UserFolders::from_environment(),
             assigned: HashSet::new(),
         })
     }
 
-    /// Plans the moves of an image file and its sidecars. If a name is taken, all of them get the same number, so that
-    /// they still belong together.
-    pub(super) fn plan_moves(&mut self, approved: &Approved) -> Result<Vec<Move>> {
+    /// Plans the moves of an image file and its sidecars. If any of their names is taken at the destination, all get
+    /// the same numeric prefix, such as `2-a.jpg` and `2-a.xmp`, so that the names still match.
+    pub(super) fn plan_moves(&mut self, approved: &ApprovedFile) -> Result<Vec<Move>> {
         let target = self.target(approved)?;
 
-        for number in 1..=MAX_NAMESAKES {
+        for number in 1..=MAX_SAME_NAME_FILES {
             let moves: Vec<Move> = approved.files().map(|file| target.plan_move(file, number)).collect();
             let paths: Vec<PathBuf> = moves.iter().flat_map(Move::created_paths).map(Path::to_owned).collect();
             if paths.iter().all(|path| !self.assigned.contains(path) && !exists(path)) {
@@ -67,12 +67,12 @@ impl Destination {
         Err(Error::other(format!("{folder} has too many files of that name")))
     }
 
-    fn target(&self, approved: &Approved) -> Result<Target> {
+    fn target(&self, approved: &ApprovedFile) -> Result<TargetFolders> {
         if let Some(folder) = &self.folder {
             let subfolder = Path::new(&approved.planned.id)
                 .parent()
-                .filter(|path| stays_inside(path));
-            return Ok(Target {
+                .filter(|path| is_safe_relative_path(path));
+            return Ok(TargetFolders {
                 files: folder.join(subfolder.unwrap_or(Path::new(""))),
                 trash_info: None,
             });
@@ -80,12 +80,12 @@ impl Destination {
 
         let trash = self.trash_for(&approved.planned.path)?;
         if IS_MACOS {
-            return Ok(Target {
+            return Ok(TargetFolders {
                 files: trash,
                 trash_info: None,
             });
         }
-        Ok(Target {
+        Ok(TargetFolders {
             files: trash.join("files"),
             trash_info: Some(trash.join("info")),
         })
@@ -96,9 +96,9 @@ impl Destination {
     fn trash_for(&self, file: &Path) -> Result<PathBuf> {
         let uid = rustix::process::getuid().as_raw();
         let home_trash = if IS_MACOS {
-            self.user.home.as_ref().map(|home| home.join(".Trash"))
+            self.user_folders.home.as_ref().map(|home| home.join(".Trash"))
         } else {
-            self.user.data.as_ref().map(|data| data.join("Trash"))
+            self.user_folders.data.as_ref().map(|data| data.join("Trash"))
         };
         let mount_trash_name = if IS_MACOS {
             format!(".Trashes/{uid}")
@@ -112,27 +112,27 @@ impl Destination {
         let trash = home_trash
             .filter(|trash| device(trash) == file_device)
             .or(mount_point.map(|folder| folder.join(mount_trash_name)))
-            .ok_or_else(|| no_trash("the file is a mount point"))?;
+            .ok_or_else(|| no_trash_error("the file is a mount point"))?;
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&trash)
-            .map_err(no_trash)?;
+            .map_err(no_trash_error)?;
 
-        // On a shared disk, another user may have put a link or a folder there. A file system without owners reports
-        // the same owner for everything.
+        // On a shared disk, another user may have created the trash path first, so check its owner. The owner of `file`
+        // is accepted too, because file systems such as FAT report one fixed owner for everything.
         let trusted_owners = [uid, file.metadata()?.uid()];
         let metadata = trash.symlink_metadata()?;
         if !metadata.is_dir() || !trusted_owners.contains(&metadata.uid()) {
-            return Err(no_trash(format!("{} is not yours", trash.display())));
+            return Err(no_trash_error(format!("{} is not yours", trash.display())));
         }
         Ok(trash)
     }
 }
 
-impl Target {
-    /// Plans the move of a file. From 2 on, `number` becomes a prefix of its name.
-    fn plan_move(&self, file: &Snapshot, number: usize) -> Move {
+impl TargetFolders {
+    /// Plans the move of a file. If `number` is greater than 1, it is prepended to the file's name.
+    fn plan_move(&self, file: &FileSnapshot, number: usize) -> Move {
         let mut name = OsString::new();
         if number > 1 {
             name.push(format!("{number}-"));
@@ -147,7 +147,7 @@ impl Target {
     }
 }
 
-fn no_trash(cause: impl Display) -> Error {
+fn no_trash_error(cause: impl Display) -> Error {
     Error::other(format!("its disk has no trash ({cause}); name a folder with --to"))
 }
 

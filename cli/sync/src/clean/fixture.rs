@@ -12,7 +12,7 @@ pub(super) struct Fixture {
 }
 
 impl Fixture {
-    /// Creates a folder with the given files. Each contains the number of its position, so no two are equal.
+    /// Creates a folder with the given files, each with different content.
     pub(super) fn new(files: &[&str]) -> Self {
         let fixture = Self::in_folder(&std::env::temp_dir());
         for (position, file) in files.iter().enumerate() {
@@ -23,7 +23,8 @@ impl Fixture {
 
     pub(super) fn in_folder(parent: &Path) -> Self {
         let folder = tempfile::Builder::new().prefix("omma").tempdir_in(parent).unwrap();
-        // The random name of the temporary folder could resemble a name that the rules look for.
+        // Use a subfolder with a fixed name, because the safety checks interpret folder names and could match a random
+        // one.
         let root = folder.path().canonicalize().unwrap().join("home");
         std::fs::create_dir(&root).unwrap();
         Self { root, _folder: folder }

@@ -7,12 +7,12 @@ use std::path::{Component, Path, PathBuf};
 use omma_client::proto::Collection;
 
 use crate::error::SyncError;
-use crate::ids::{digest_prefix, image_id};
-use crate::record::record_folder::indexed_folders;
-use crate::sources::listing::{FileSelection, canonical_parent, list_selected};
+use crate::ids::{image_id, shortened_id_prefix};
+use crate::sources::listing::{FileSelection, canonical_parent, list_folder};
+use crate::state::state_files::indexed_folders;
 
 /// The folders that were indexed into one collection.
-pub(crate) struct Folders {
+pub(crate) struct IndexedFolders {
     roots: Vec<Root>,
     /// The canonical paths of the folders from which files may be moved. If empty, all folders are selected.
     selected: Vec<PathBuf>,
@@ -27,9 +27,9 @@ struct Root {
     paths_by_id: OnceCell<HashMap<String, PathBuf>>,
 }
 
-impl Folders {
-    /// Loads the indexed folders of a collection. A `selected` folder that this machine has no record of is assumed to
-    /// have been indexed elsewhere, without a prefix.
+impl IndexedFolders {
+    /// Loads the folders that this machine has indexed into a collection. If a `selected` folder is not among them, it
+    /// is assumed to have been indexed by another machine, without an ID prefix.
     ///
     /// # Errors
     /// Fails if a selected folder does not exist, or if there is no folder at all.
@@ -76,6 +76,7 @@ impl Folders {
     }
 
     /// Returns the existing files that may have this ID. Their parents are canonical, but a file may be a link.
+    // RENAME: paths_for_id
     pub(crate) fn files(&self, id: &str) -> Vec<PathBuf> {
         let mut paths: Vec<PathBuf> = self
             .roots
@@ -90,6 +91,7 @@ impl Folders {
     }
 
     /// Returns the IDs that an image file has: one for each indexed folder that contains it.
+    // RENAME: ids_for_path
     pub(super) fn ids(&self, file: &Path) -> impl Iterator<Item = String> {
         self.roots.iter().filter_map(move |root| {
             let relative = file.strip_prefix(&root.path).ok()?;
@@ -113,8 +115,11 @@ impl Folders {
     }
 }
 
-/// Returns true for the record of a backup that was first indexed under the same IDs as the library, and then again
-/// with a longer prefix. The images with the shorter prefix are the library's.
+/// Returns whether `folder` no longer uses `prefix`: another folder uses the same prefix, and `folder` was also indexed
+/// with a longer one.
+///
+/// For example, a user indexes a photo library and its backup without a prefix, and then indexes the backup again with
+/// `--prefix backup/`. The IDs without a prefix then refer only to the library.
 fn is_superseded(prefix: &str, folder: &Path, recorded: &[(String, PathBuf)]) -> bool {
     let shares_prefix = recorded
         .iter()
@@ -127,11 +132,11 @@ fn is_superseded(prefix: &str, folder: &Path, recorded: &[(String, PathBuf)]) ->
 
 impl Root {
     fn relative_path(&self, id: &str) -> Option<PathBuf> {
-        if id.starts_with(&digest_prefix(&self.prefix)) {
+        if id.starts_with(&shortened_id_prefix(&self.prefix)) {
             return self.paths_by_id.get_or_init(|| self.list()).get(id).cloned();
         }
         let relative = Path::new(id.strip_prefix(&self.prefix)?);
-        stays_inside(relative).then(|| relative.to_owned())
+        is_safe_relative_path(relative).then(|| relative.to_owned())
     }
 
     fn list(&self) -> HashMap<String, PathBuf> {
@@ -139,12 +144,13 @@ impl Root {
             prefix: self.prefix.clone(),
             ..FileSelection::default()
         };
-        let files = list_selected(&self.path, &selection).all();
+        let files = list_folder(&self.path, &selection).all();
         files.into_iter().map(|file| (file.id, file.name)).collect()
     }
 }
 
-/// Returns true if joining `relative` to a folder cannot lead out of it. IDs are untrusted: any writer chooses them.
-pub(crate) fn stays_inside(relative: &Path) -> bool {
+/// Returns whether `relative` stays inside any folder that it is joined to. This prevents path traversal through image
+/// IDs, which any writer can choose.
+pub(crate) fn is_safe_relative_path(relative: &Path) -> bool {
     relative.components().all(|part| matches!(part, Component::Normal(_)))
 }

@@ -1,130 +1,142 @@
-//! Decides from the file system alone whether an image file may be moved. All functions block.
+//! Checks on the file system whether a redundant image file may be moved to the trash. All functions block.
+//!
+//! The *kept* file is the copy that stays. An *attachment* is a file in the same folder that is named after an image,
+//! such as the sidecar `a.xmp` of `a.jpg`. A *library* is a folder that another application manages.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use super::SkipReason;
-use super::libraries::Libraries;
-use super::listing::{Attachment, Listings, Role};
-use super::names::{is_disposable, is_split, name_key, parent};
-use super::snapshot::Snapshot;
-use super::survey::{Area, Survey};
+use super::dependencies::{DependencyScan, ScanScope};
+use super::libraries::LibraryDetector;
+use super::listing::{Attachment, ListingCache, Role};
+use super::names::{is_dataset_split, is_trash_or_cache, normalized_name, parent};
+use super::snapshot::FileSnapshot;
 use crate::kind::extension;
 
-/// Whether a file may be moved although something is lost with it.
+/// Whether a file may be moved if it has data that the kept copy lacks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Strictness {
-    /// Only move a file if nothing is lost with it.
+    /// Only move a file if the kept copy has all of its data.
     #[default]
     Lossless,
-    /// The user has compared the images and accepts the loss. Links and libraries are still protected.
+    /// The user has compared the images and accepts the loss. Links, link targets and files in libraries still stay.
     EvenIfDifferent,
 }
 
-/// The files around an image that may be moved, as they were when they were checked.
+/// The attachments of a movable image, as they were when they were checked.
 #[derive(Debug, Default)]
-pub(super) struct Clearance {
+pub(super) struct CheckedAttachments {
     /// Everything in the image's folder that belongs to it.
     pub(super) attachments: Vec<Attachment>,
     /// The attachments that move with the image.
-    pub(super) sidecars: Vec<Snapshot>,
-    /// The attachments of the kept file that make those of the image redundant.
-    pub(super) counterparts: Vec<Snapshot>,
+    pub(super) sidecars: Vec<FileSnapshot>,
+    /// The kept file's identical copies of the image's attachments.
+    pub(super) kept_counterparts: Vec<FileSnapshot>,
 }
 
 /// Checks libraries, links, extended attributes, sidecars, and the files elsewhere that depend on an image.
-pub(super) struct Guard {
+pub(super) struct FileSystemChecker {
     strictness: Strictness,
-    survey: Survey,
-    libraries: Libraries,
-    listings: Listings,
-    snapshots: HashMap<PathBuf, Snapshot>,
+    dependencies: DependencyScan,
+    libraries: LibraryDetector,
+    listings: ListingCache,
+    snapshots: HashMap<PathBuf, FileSnapshot>,
 }
 
-impl Guard {
-    /// Surveys `area` for the `candidates`, which are the only files that [`Guard::clear`] may be asked about.
-    pub(super) fn new(area: &Area<'_>, candidates: &[PathBuf], strictness: Strictness) -> std::io::Result<Self> {
+impl FileSystemChecker {
+    /// Scans `scope` for files that depend on the `candidates`. Only candidates may be passed to
+    /// [`Self::check_movable`].
+    pub(super) fn new(scope: &ScanScope<'_>, candidates: &[PathBuf], strictness: Strictness) -> std::io::Result<Self> {
         Ok(Self {
             strictness,
-            survey: Survey::run(area, candidates)?,
-            libraries: Libraries::new(area.user.clone()),
-            listings: Listings::default(),
+            dependencies: DependencyScan::run(scope, candidates)?,
+            libraries: LibraryDetector::new(scope.user_folders.clone()),
+            listings: ListingCache::default(),
             snapshots: HashMap::new(),
         })
     }
 
     /// Returns a snapshot of a file. Each file is read only once.
-    pub(super) fn snapshot(&mut self, path: &Path) -> std::io::Result<Snapshot> {
+    pub(super) fn snapshot(&mut self, path: &Path) -> std::io::Result<FileSnapshot> {
         if let Some(snapshot) = self.snapshots.get(path) {
             return Ok(snapshot.clone());
         }
-        let snapshot = Snapshot::take(path)?;
+        let snapshot = FileSnapshot::take(path)?;
         self.snapshots.insert(path.to_owned(), snapshot.clone());
         Ok(snapshot)
     }
 
-    /// Checks that nothing around `image` is lost or broken if it is moved and `kept` stays.
+    /// Checks that moving `image` loses no data and breaks no other file, provided that `kept` stays.
     ///
     /// `is_duplicate` identifies the files in the image's group of duplicates.
+    // RENAME: check_movable
     pub(super) fn clear(
         &mut self,
-        image: &Snapshot,
-        kept: &Snapshot,
+        image: &FileSnapshot,
+        kept: &FileSnapshot,
         is_duplicate: &dyn Fn(&Path) -> bool,
-    ) -> Result<Clearance, SkipReason> {
+    ) -> Result<CheckedAttachments, SkipReason> {
         let library = self.libraries.evidence_for(&image.path)?;
-        let catalog = self.survey.catalog_of(&image.path).map(Path::to_owned);
+        let catalog = self.dependencies.catalog_of(&image.path).map(Path::to_owned);
         if let Some(evidence) = library.or(catalog) {
             return Err(SkipReason::InLibrary { evidence });
         }
 
         let kept_path = kept.path.canonicalize()?;
-        if let Some(folder) = find_disposable_folder(&kept_path, &image.path) {
-            return Err(SkipReason::KeptIsDisposable(folder.to_owned()));
+        if let Some(folder) = find_trash_or_cache(&kept_path, &image.path) {
+            return Err(SkipReason::KeptInTrashOrCache(folder.to_owned()));
         }
 
         let is_duplicate = |path: &Path| path == kept_path || is_duplicate(path);
-        let mut clearance = Clearance {
+        let mut checked_attachments = CheckedAttachments {
             attachments: self.listings.attachments(&image.path)?,
-            ..Clearance::default()
+            ..CheckedAttachments::default()
         };
         let kept_attachments = self.listings.attachments(&kept_path)?;
 
-        let mut lost = Vec::new();
-        for Attachment { path, role } in &clearance.attachments {
+        let mut lost_data = Vec::new();
+        for Attachment { path, role } in &checked_attachments.attachments {
             let is_shared = kept_path.starts_with(path) || kept_attachments.iter().any(|other| other.path == *path);
             if is_shared || (*role == Role::Variant && is_duplicate(path)) {
                 continue;
             }
             let Some(counterpart) = self.find_counterpart(path, &kept_attachments)? else {
-                lost.push(path.file_name().unwrap_or_default().display().to_string());
+                lost_data.push(path.file_name().unwrap_or_default().display().to_string());
                 continue;
             };
-            clearance.counterparts.push(counterpart);
+            checked_attachments.kept_counterparts.push(counterpart);
             if *role == Role::Sidecar {
-                clearance.sidecars.push(self.snapshot(path)?);
+                checked_attachments.sidecars.push(self.snapshot(path)?);
             }
         }
 
-        if self.is_linked(image) || clearance.sidecars.iter().any(|sidecar| self.is_linked(sidecar)) {
+        if self.is_linked(image)
+            || checked_attachments
+                .sidecars
+                .iter()
+                .any(|sidecar| self.is_linked(sidecar))
+        {
             return Err(SkipReason::Linked);
         }
         if self.strictness == Strictness::EvenIfDifferent {
-            return Ok(clearance);
+            return Ok(checked_attachments);
         }
 
         for name in image.xattrs.missing_from(&kept.xattrs) {
-            lost.push(format!("the extended attribute {name}"));
+            lost_data.push(format!("the extended attribute {name}"));
         }
-        if !lost.is_empty() {
-            return Err(SkipReason::HasMore(lost));
+        if !lost_data.is_empty() {
+            return Err(SkipReason::HasExtraData(lost_data));
         }
-        if is_in_class_folder(&image.path) && name_key(parent(&image.path)) != name_key(parent(&kept_path)) {
+        if is_in_class_folder(&image.path)
+            && normalized_name(parent(&image.path)) != normalized_name(parent(&kept_path))
+        {
             return Err(SkipReason::InClassFolder);
         }
-        match self.survey.find_dependent(&image.path, &kept_path, &is_duplicate) {
+        match self.dependencies.find_dependent(&image.path, &kept_path, &is_duplicate) {
             Some(reason) => Err(reason),
-            None => Ok(clearance),
+            None => Ok(checked_attachments),
         }
     }
 
@@ -133,7 +145,7 @@ impl Guard {
         &mut self,
         attachment: &Path,
         kept_attachments: &[Attachment],
-    ) -> std::io::Result<Option<Snapshot>> {
+    ) -> std::io::Result<Option<FileSnapshot>> {
         for other in kept_attachments {
             if extension(&other.path) != extension(attachment) || !attachment.is_file() || !other.path.is_file() {
                 continue;
@@ -147,23 +159,24 @@ impl Guard {
         Ok(None)
     }
 
-    fn is_linked(&self, file: &Snapshot) -> bool {
-        file.stat.hard_links > 1 || file.path.is_symlink() || self.survey.is_link_target(&file.path)
+    fn is_linked(&self, file: &FileSnapshot) -> bool {
+        file.stat.hard_links > 1 || file.path.is_symlink() || self.dependencies.is_link_target(&file.path)
     }
 }
 
 /// Returns a trash, cache or temporary folder that contains `kept`, but not `image`.
-fn find_disposable_folder<'a>(kept: &'a Path, image: &Path) -> Option<&'a Path> {
+fn find_trash_or_cache<'a>(kept: &'a Path, image: &Path) -> Option<&'a Path> {
     kept.ancestors()
         .skip(1)
         .take_while(|folder| !image.starts_with(folder))
-        .find(|folder| is_disposable(folder) || folder.join("CACHEDIR.TAG").exists())
+        .find(|folder| is_trash_or_cache(folder) || folder.join("CACHEDIR.TAG").exists())
 }
 
-/// Returns true for a path such as `train/dog/a.jpg`, or `test/dog/a.jpg` if there is a folder `train` next to `test`.
+/// Returns whether the image's folder is its class label in a machine learning dataset, as in `train/dog/a.jpg`. Other
+/// splits, as in `test/dog/a.jpg`, only count if they have a sibling folder `train`.
 fn is_in_class_folder(image: &Path) -> bool {
     let split = parent(parent(image));
-    is_split(split) && (name_key(split).starts_with("train") || parent(split).join("train").is_dir())
+    is_dataset_split(split) && (normalized_name(split).starts_with("train") || parent(split).join("train").is_dir())
 }
 
 #[cfg(test)]

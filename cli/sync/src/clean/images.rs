@@ -9,31 +9,31 @@ use omma_client::{ListOptions, Omma, ReadOptions};
 use omma_common::limits::MAX_IDS;
 
 use super::journal::Run;
-use super::supplied::Supplied;
+use super::user_data::UserSuppliedData;
 use super::{Pair, SkipReason, Skipped};
 use crate::error::SyncError;
-use crate::ids::{container_id, file_id};
+use crate::ids::{container_id, source_file_id};
 use crate::kind::may_have_pages;
 use crate::lookup::MAX_LOOKUP_IMAGES;
 use crate::send::rename_token;
 use crate::sources::container::frame_attributes;
 
-/// A [`Pair`] with the current state of its images.
+/// A redundant image and the copy that is kept in its place, as currently stored. See [`DuplicatePair`].
 pub(super) struct ImagePair {
     pub(super) redundant: Image,
     pub(super) kept: Image,
-    /// Nothing in the collection is lost if the two images change roles.
+    /// Whether either image could be kept without losing any data in the collection.
     pub(super) is_interchangeable: bool,
-    /// Describes the supplied values of the redundant image that the kept image lacks.
-    pub(super) lost_values: Vec<String>,
+    /// Descriptions of the user-supplied data, such as embeddings and boxes, that only the redundant image has.
+    pub(super) lost_user_data: Vec<String>,
     pub(super) review_reason: Option<String>,
     pub(super) group: Arc<HashSet<String>>,
 }
 
-/// Fetches the images of `pairs`, and drops the pairs of which an image no longer exists.
+/// Fetches the images of `pairs`. Drops a pair if either image has been deleted.
 ///
-/// Also returns the files that must stay because one of their other frames or pages has attributes of its own. Undo
-/// could not restore those.
+/// Also returns the videos and multi-page files that must be skipped because one of their frames or pages has extra
+/// attributes. Undo restores only one set of attributes per file, so the extra attributes would be lost.
 pub(super) async fn fetch_pairs(
     omma: &Omma,
     collection: &str,
@@ -49,48 +49,49 @@ pub(super) async fn fetch_pairs(
         let mut stored = omma
             .batch_get_images(collection, batch.to_vec(), &ReadOptions::default())
             .await?;
+        // An image's rename token is a serialized copy of its user-supplied data.
         rename_token::fetch(omma, collection, stored.iter_mut().collect()).await?;
 
         for mut image in stored {
             let encoded = std::mem::take(&mut image.rename_token);
-            let supplied = Supplied::from_rename_token(&encoded).ok_or_else(|| {
+            let user_data = UserSuppliedData::from_rename_token(&encoded).ok_or_else(|| {
                 SyncError::Usage(format!(
-                    "cannot read the supplied values of {}: use the same version of omma as the server",
+                    "cannot read the user-supplied data of {}: use the same version of omma as the server",
                     image.id
                 ))
             })?;
-            images.insert(image.id.clone(), (image, supplied));
+            images.insert(image.id.clone(), (image, user_data));
         }
     }
 
     let mut fetched = Vec::new();
     let mut skipped = Vec::new();
     for pair in pairs {
-        let Some((redundant, redundant_values)) = images.get(&pair.redundant_id) else {
+        let Some((redundant, redundant_data)) = images.get(&pair.redundant_id) else {
             continue;
         };
-        let Some((kept, kept_values)) = images.get(&pair.kept_id) else {
+        let Some((kept, kept_data)) = images.get(&pair.kept_id) else {
             continue;
         };
-        if let Some(attribute) = find_attribute_of_part(omma, collection, redundant).await? {
+        if let Some(attribute) = find_extra_attribute_on_sibling(omma, collection, redundant).await? {
             skipped.push(Skipped {
                 id: redundant.id.clone(),
-                reason: SkipReason::HasMore(vec![attribute]),
+                reason: SkipReason::HasExtraData(vec![attribute]),
             });
             continue;
         }
 
-        let lost_values = redundant_values.missing_from(kept, kept_values);
+        let lost_user_data = redundant_data.missing_from(kept, kept_data);
         let is_interchangeable = pair.is_interchangeable
-            && lost_values.is_empty()
-            && kept_values.missing_from(redundant, redundant_values).is_empty()
+            && lost_user_data.is_empty()
+            && kept_data.missing_from(redundant, redundant_data).is_empty()
             && kept.attributes == redundant.attributes
-            && find_attribute_of_part(omma, collection, kept).await?.is_none();
+            && find_extra_attribute_on_sibling(omma, collection, kept).await?.is_none();
         fetched.push(ImagePair {
             redundant: redundant.clone(),
             kept: kept.clone(),
             is_interchangeable,
-            lost_values,
+            lost_user_data,
             review_reason: pair.review_reason.clone(),
             group: Arc::clone(&pair.group),
         });
@@ -99,19 +100,23 @@ pub(super) async fn fetch_pairs(
 }
 
 /// Returns the names of the attributes of `image` that `other` lacks or has with a different value. Ignores the
-/// attributes that only locate a frame in its video.
+/// `video` and `second` attributes of a video frame.
 pub(super) fn unique_attributes<'a>(image: &'a Image, other: &'a Image) -> impl Iterator<Item = &'a String> {
-    let location = frame_attributes(&image.id);
+    let frame_position = frame_attributes(&image.id);
     image
         .attributes
         .iter()
-        .filter(move |(name, value)| other.attributes.get(*name) != Some(*value) && !location.contains_key(*name))
+        .filter(move |(name, value)| other.attributes.get(*name) != Some(*value) && !frame_position.contains_key(*name))
         .map(|(name, _)| name)
 }
 
-/// Describes an attribute that another frame or page of the same file has, and `image` lacks.
-async fn find_attribute_of_part(omma: &Omma, collection: &str, image: &Image) -> Result<Option<String>, SyncError> {
-    for part in other_parts(omma, collection, &image.id).await? {
+/// Looks at the other frames or pages of the same file for an attribute that `image` lacks, and describes the first.
+async fn find_extra_attribute_on_sibling(
+    omma: &Omma,
+    collection: &str,
+    image: &Image,
+) -> Result<Option<String>, SyncError> {
+    for part in list_sibling_parts(omma, collection, &image.id).await? {
         if let Some(name) = unique_attributes(&part, image).min() {
             return Ok(Some(format!("the attribute {name} of {}", part.id)));
         }
@@ -120,8 +125,8 @@ async fn find_attribute_of_part(omma: &Omma, collection: &str, image: &Image) ->
 }
 
 /// Returns the other frames or pages of the file that the image `id` comes from.
-async fn other_parts(omma: &Omma, collection: &str, id: &str) -> Result<Vec<Image>, SyncError> {
-    let file = file_id(id);
+async fn list_sibling_parts(omma: &Omma, collection: &str, id: &str) -> Result<Vec<Image>, SyncError> {
+    let file = source_file_id(id);
     let mut parts = Vec::new();
     if file == id && !may_have_pages(Path::new(file)) {
         return Ok(parts);
@@ -150,7 +155,7 @@ pub(super) async fn delete_moved(omma: &Omma, collection: &str, run: &Run) -> Re
         if !entry.is_moved() || image.etag.is_empty() {
             continue;
         }
-        for part in other_parts(omma, collection, &image.id).await? {
+        for part in list_sibling_parts(omma, collection, &image.id).await? {
             etags.push((part.id, part.etag));
         }
         etags.push((image.id, image.etag));

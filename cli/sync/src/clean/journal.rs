@@ -1,6 +1,8 @@
-//! A write-ahead log of moves, from which a run can be finished or undone. All functions block.
+//! A write-ahead log of the file moves of `omma duplicates clean`, from which a run can be finished or undone. All
+//! functions block.
 //!
-//! The journal is filed under the collection's name, so it survives a restore, which creates a new collection.
+//! The journal is keyed by the collection's name instead of its UID. A run can therefore still be undone after the
+//! collection has been restored from a backup, which changes the UID.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -14,13 +16,14 @@ use serde::{Deserialize, Serialize};
 use super::moves::{Move, sync_folder};
 use super::names;
 use crate::error::SyncError;
-use crate::record::record_folder::write_atomically;
-use crate::sources::stamp::nanos;
+use crate::sources::file_stat::unix_nanos;
+use crate::state::state_files::write_atomically;
 
 /// The runs for one collection name. Holds a lock that keeps other processes out.
 pub(super) struct Journal {
     folder: PathBuf,
-    /// Distinguishes the collection from others of the same name: earlier ones, and those in other clusters.
+    /// The collection's UID and creation time. They distinguish it from deleted collections of the same name, and from
+    /// collections in other clusters.
     incarnation: String,
     _lock: File,
 }
@@ -41,7 +44,7 @@ pub(super) enum RunState {
     Started,
     /// Nothing more will be moved or deleted.
     Finished,
-    /// The run was undone, except for files that were not at their destination. They may reappear.
+    /// The run was undone, but some moved files could not be found. It is kept in case they reappear.
     FilesMissing,
 }
 
@@ -119,7 +122,7 @@ impl Journal {
     /// Durably records a new run. No file may be moved before this has succeeded.
     pub(super) fn start_run(&self, entries: Vec<Entry>) -> Result<Run, SyncError> {
         let run = Run {
-            path: self.folder.join(format!("{:020}.json", nanos(SystemTime::now()))),
+            path: self.folder.join(format!("{:020}.json", unix_nanos(SystemTime::now()))),
             incarnation: self.incarnation.clone(),
             state: RunState::Started,
             entries,
@@ -128,14 +131,16 @@ impl Journal {
         Ok(run)
     }
 
-    /// Returns the runs that were interrupted. Leaves out those of other incarnations, whose etags mean nothing here.
+    /// Returns the interrupted runs of this collection. Runs of other collections with the same name are ignored,
+    /// because their etags are not valid for this one.
     pub(super) fn interrupted_runs(&self) -> Result<Vec<Run>, SyncError> {
         let mut runs = self.runs()?;
         runs.retain(|run| run.state == RunState::Started && run.incarnation == self.incarnation);
         Ok(runs)
     }
 
-    /// Returns the latest run, preferring those of this incarnation.
+    /// Returns the latest run. Runs of this collection take precedence over runs of other collections with the same
+    /// name.
     ///
     /// A run whose files are all still missing comes last, so that it does not block the runs before it.
     pub(super) fn run_to_undo(&self) -> Result<Option<Run>, SyncError> {

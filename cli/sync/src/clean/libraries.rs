@@ -1,8 +1,8 @@
 //! Recognizes folders that another application manages. All functions block.
 //!
-//! Moving a file out of such a library corrupts it, even if an identical file exists elsewhere. The signs are general,
-//! so that they also match applications that Omma has never heard of: a folder is a library if it is named like a
-//! macOS package, or if it holds a database or the marker of a managed tree.
+//! Moving a file out of such a library corrupts the library, even if an identical file exists elsewhere. The heuristics
+//! are generic, so that they also match unknown applications. A folder is a library if it is named like a macOS
+//! package, or if it contains a database or a marker such as `.git`.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -11,13 +11,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::listing::{self, EntryKind};
-use super::names::{is_clutter, name_key};
+use super::names::{is_file_manager_data, normalized_name};
 use crate::kind::extension;
 
-/// Endings of the extensions of packages, such as `.photoslibrary`, `.aplibrary`, `.cocatalog` and `.fcpbundle`.
-const PACKAGE_ENDINGS: [&str; 7] = ["bundle", "catalog", "library", "package", "proj", "project", "session"];
+/// Suffixes of package extensions. They match `.photoslibrary`, `.aplibrary`, `.cocatalog` and `.fcpbundle`, for
+/// example.
+const PACKAGE_SUFFIXES: [&str; 7] = ["bundle", "catalog", "library", "package", "proj", "project", "session"];
 
-/// Extensions of packages that have none of the [`PACKAGE_ENDINGS`].
+/// Extensions of packages that have none of the [`PACKAGE_SUFFIXES`].
 const PACKAGE_EXTENSIONS: [&str; 20] = [
     "app",
     "appex",
@@ -41,7 +42,7 @@ const PACKAGE_EXTENSIONS: [&str; 20] = [
     "xcassets",
 ];
 
-/// Beginnings of the names of managed folders that have no extension.
+/// Name prefixes of managed folders that have no extension.
 const LIBRARY_NAMES: [&str; 7] = [
     "aperture library",
     "bower_components",
@@ -116,8 +117,8 @@ impl UserFolders {
         Self { home, config, data }
     }
 
-    /// Returns true for folders that hold unrelated things: the root, the home folder and its ancestors, and temporary
-    /// folders. A database or a repository of dotfiles in one of them says nothing about the images below it.
+    /// Returns true for the root, the home folder and its ancestors, and shared temporary folders. These never count as
+    /// libraries: a `.git` folder for dotfiles in the home folder does not mean that Git manages all photos below it.
     pub(super) fn is_general_purpose(&self, folder: &Path) -> bool {
         folder.parent().is_none()
             || self.home.as_ref().is_some_and(|home| home.starts_with(folder))
@@ -145,22 +146,23 @@ impl UserFolders {
 }
 
 /// Finds the library that contains a file, and examines each folder only once.
-pub(super) struct Libraries {
-    user: UserFolders,
+pub(super) struct LibraryDetector {
+    user_folders: UserFolders,
     evidence_by_folder: HashMap<PathBuf, Option<PathBuf>>,
 }
 
-impl Libraries {
-    pub(super) fn new(user: UserFolders) -> Self {
+impl LibraryDetector {
+    pub(super) fn new(user_folders: UserFolders) -> Self {
         Self {
-            user,
+            user_folders,
             evidence_by_folder: HashMap::new(),
         }
     }
 
-    /// Returns the package, database or marker that shows that `file` is in a library, if it is in one.
+    /// Checks whether `file` is in a library. If so, returns the evidence: the path of the package, database or marker.
     ///
     /// All ancestors of the file count, including those above the indexed folder. `file` must have a canonical parent.
+    // RENAME: find_evidence
     pub(super) fn evidence_for(&mut self, file: &Path) -> Result<Option<PathBuf>> {
         for folder in file.ancestors().skip(1) {
             if !self.evidence_by_folder.contains_key(folder) {
@@ -171,7 +173,7 @@ impl Libraries {
                 return Ok(Some(evidence.clone()));
             }
 
-            // This tag declares a tree disposable, such as the build folder in a repository.
+            // A cache folder, such as the build folder in a repository, is not part of any library around it.
             if folder.join("CACHEDIR.TAG").exists() {
                 break;
             }
@@ -179,22 +181,23 @@ impl Libraries {
         Ok(None)
     }
 
+    // RENAME: find_evidence_in_folder
     fn examine(&self, folder: &Path) -> Result<Option<PathBuf>> {
         if is_package(folder) {
             return Ok(Some(folder.to_owned()));
         }
-        if self.user.is_general_purpose(folder) {
+        if self.user_folders.is_general_purpose(folder) {
             return Ok(None);
         }
 
         for entry in listing::list(folder)? {
-            let name = name_key(&entry.path);
+            let name = normalized_name(&entry.path);
             if MARKERS.contains(&name.as_str()) || (entry.kind == EntryKind::Data && is_database(&entry.path)) {
                 return Ok(Some(entry.path));
             }
             if entry.kind == EntryKind::Folder
                 && DATABASE_FOLDERS.contains(&name.as_str())
-                && let Some(database) = databases_in(&entry.path).pop()
+                && let Some(database) = list_databases(&entry.path).pop()
             {
                 return Ok(Some(database));
             }
@@ -207,14 +210,14 @@ impl Libraries {
 
 /// Returns true if `folder` is named like a package or a copy of one, such as `A.photoslibrary copy` or `A.app.bak`.
 fn is_package(folder: &Path) -> bool {
-    let name = name_key(folder);
+    let name = normalized_name(folder);
     let mut extensions = name
         .trim_start_matches('.')
         .split('.')
         .skip(1)
         .filter_map(|part| part.split(|c: char| !c.is_alphanumeric()).next());
     let is_package_extension = |extension: &str| {
-        PACKAGE_EXTENSIONS.contains(&extension) || PACKAGE_ENDINGS.iter().any(|ending| extension.ends_with(ending))
+        PACKAGE_EXTENSIONS.contains(&extension) || PACKAGE_SUFFIXES.iter().any(|suffix| extension.ends_with(suffix))
     };
 
     LIBRARY_NAMES.iter().any(|library| name.starts_with(library)) || extensions.any(is_package_extension)
@@ -234,16 +237,16 @@ pub(super) fn is_database(file: &Path) -> bool {
         return false;
     }
 
-    let mut start = [0; SQLITE_MAGIC.len()];
-    let read = File::open(file).and_then(|mut file| file.read_exact(&mut start));
-    read.is_ok() && start == *SQLITE_MAGIC
+    let mut header = [0; SQLITE_MAGIC.len()];
+    let read = File::open(file).and_then(|mut file| file.read_exact(&mut header));
+    read.is_ok() && header == *SQLITE_MAGIC
 }
 
 /// Returns the files directly in `folder` that are named like databases. Opens no file.
-pub(super) fn databases_in(folder: &Path) -> Vec<PathBuf> {
+pub(super) fn list_databases(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries
         .map(|entry| entry.path())
-        .filter(|path| has_database_extension(path) && !is_clutter(path) && path.is_file())
+        .filter(|path| has_database_extension(path) && !is_file_manager_data(path) && path.is_file())
         .collect()
 }

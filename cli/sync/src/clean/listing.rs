@@ -1,16 +1,17 @@
 //! Lists one folder, and finds the files in it that belong to each image. All functions block.
 //!
-//! There is no list of sidecar extensions. A file belongs to the images whose name or stem is the longest prefix of
-//! its own name: `a.on1`, `a.jpg.xmp`, `._a.jpg`, `a.CR3` and `a_notes.txt` all belong to `a.jpg`.
+//! Files are matched by name instead of by a list of sidecar extensions. For example, `a.on1`, `a.jpg.xmp`, `._a.jpg`,
+//! `a.CR3` and `a_notes.txt` are all *attachments* of `a.jpg`, which is their *owner*. If a file's name starts with the
+//! names or stems of several images, the longest match wins.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
-use super::names::{self, name_key, stem_key, visible_key};
-use crate::kind::{self, Kind};
+use super::names::{self, normalized_name, normalized_stem, unhidden_name};
+use crate::kind::{self, FileKind};
+use crate::sources::file_stat::FileStat;
 use crate::sources::listing::SourceFile;
-use crate::sources::stamp::Stamp;
 use crate::sources::{live_photo, sidecars};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +33,7 @@ pub(super) struct Entry {
     pub(super) is_link: bool,
 }
 
-/// Lists a folder in order of name, without the clutter of file managers.
+/// Lists a folder in order of name, skipping file manager files such as `.DS_Store` and `Thumbs.db`.
 pub(super) fn list(folder: &Path) -> Result<Vec<Entry>> {
     let with_path = |error: Error| Error::new(error.kind(), format!("{}: {error}", folder.display()));
 
@@ -40,7 +41,7 @@ pub(super) fn list(folder: &Path) -> Result<Vec<Entry>> {
     for entry in std::fs::read_dir(folder).map_err(with_path)? {
         let entry = entry.map_err(with_path)?;
         let path = entry.path();
-        if names::is_clutter(&path) {
+        if names::is_file_manager_data(&path) {
             continue;
         }
 
@@ -66,13 +67,13 @@ fn classify_file(path: &Path) -> EntryKind {
         return EntryKind::Data;
     }
     match kind::classify_file(path, path) {
-        Ok(Kind::Other) | Err(_) => EntryKind::Data,
+        Ok(FileKind::Other) | Err(_) => EntryKind::Data,
         Ok(_) => EntryKind::Media,
     }
 }
 
 fn is_apple_double(path: &Path) -> bool {
-    name_key(path).starts_with("._")
+    normalized_name(path).starts_with("._")
 }
 
 /// A file or folder that belongs to an image in the same folder.
@@ -136,12 +137,12 @@ impl Listing {
 
     fn role(&self, index: usize, image: &Path) -> Role {
         let entry = &self.entries[index];
-        let stem_with_dot = format!("{}.", stem_key(image));
-        let has_same_stem = visible_key(&entry.path).starts_with(&stem_with_dot);
+        let stem_with_dot = format!("{}.", normalized_stem(image));
+        let has_same_stem = unhidden_name(&entry.path).starts_with(&stem_with_dot);
 
         let describes_image = match entry.kind {
             EntryKind::Media if !has_same_stem => return Role::Variant,
-            EntryKind::Media => kind::classify_name(image) == Kind::Image && is_live_photo_video(&entry.path),
+            EntryKind::Media => kind::classify_name(image) == FileKind::Image && is_live_photo_video(&entry.path),
             // macOS moves an AppleDouble file along with its owner by itself.
             EntryKind::Data if cfg!(target_os = "macos") && is_apple_double(&entry.path) => false,
             EntryKind::Data => has_same_stem || sidecars::candidates(image).contains(&entry.path),
@@ -157,12 +158,18 @@ impl Listing {
 
 /// Returns, for each entry, the indexes of the media files that it belongs to.
 fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
-    let mut media_by_key: HashMap<String, Vec<usize>> = HashMap::new();
+    let mut media_by_name: HashMap<String, Vec<usize>> = HashMap::new();
     let mut data_by_path: HashMap<&Path, usize> = HashMap::new();
     for (index, entry) in entries.iter().enumerate() {
         if entry.kind == EntryKind::Media {
-            media_by_key.entry(name_key(&entry.path)).or_default().push(index);
-            media_by_key.entry(stem_key(&entry.path)).or_default().push(index);
+            media_by_name
+                .entry(normalized_name(&entry.path))
+                .or_default()
+                .push(index);
+            media_by_name
+                .entry(normalized_stem(&entry.path))
+                .or_default()
+                .push(index);
         } else {
             data_by_path.insert(&entry.path, index);
         }
@@ -171,10 +178,10 @@ fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
     let mut owners: Vec<BTreeSet<usize>> = entries
         .iter()
         .enumerate()
-        .map(|(index, entry)| owners_by_prefix(index, entry, &media_by_key))
+        .map(|(index, entry)| owners_by_prefix(index, entry, &media_by_name))
         .collect();
 
-    // Google Takeout truncates and reorders the names of its sidecars, so they have no such prefix.
+    // Google Takeout truncates and reorders the names of its sidecars, so prefix matching misses them.
     if !data_by_path.is_empty() {
         for (index, entry) in entries.iter().enumerate() {
             if entry.kind != EntryKind::Media {
@@ -191,17 +198,17 @@ fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
 }
 
 /// Returns the other media files whose name or stem is the longest prefix of the entry's name.
-fn owners_by_prefix(index: usize, entry: &Entry, media_by_key: &HashMap<String, Vec<usize>>) -> BTreeSet<usize> {
-    let name = visible_key(&entry.path);
-    let stem = stem_key(&entry.path);
+fn owners_by_prefix(index: usize, entry: &Entry, media_by_name: &HashMap<String, Vec<usize>>) -> BTreeSet<usize> {
+    let name = unhidden_name(&entry.path);
+    let stem = normalized_stem(&entry.path);
 
     for prefix in names::prefixes(&name) {
         let is_independent = match entry.kind {
-            // `beach-2.jpg` is another photo, and says nothing about `beach.jpg`.
+            // `beach-2.jpg` is a separate photo, not an attachment of `beach.jpg`.
             EntryKind::Media => stem
                 .strip_prefix(prefix)
-                .is_some_and(|suffix| !suffix.is_empty() && names::is_counter(suffix)),
-            // The album `beach 2019` says nothing about it either.
+                .is_some_and(|suffix| !suffix.is_empty() && names::is_copy_number(suffix)),
+            // Likewise, the folder `beach 2019` is not an attachment of `beach.jpg`.
             EntryKind::Folder => name[prefix.len()..].starts_with(' '),
             EntryKind::Data | EntryKind::Special => false,
         };
@@ -209,7 +216,7 @@ fn owners_by_prefix(index: usize, entry: &Entry, media_by_key: &HashMap<String, 
             continue;
         }
 
-        let media = media_by_key.get(prefix).into_iter().flatten().copied();
+        let media = media_by_name.get(prefix).into_iter().flatten().copied();
         let owners: BTreeSet<usize> = media.filter(|owner| *owner != index).collect();
         if !owners.is_empty() {
             return owners;
@@ -225,16 +232,16 @@ fn is_live_photo_video(path: &Path) -> bool {
     live_photo::is_live_photo_video(&SourceFile {
         path: path.to_owned(),
         name: path.to_owned(),
-        stamp: Stamp::from(&metadata),
+        stat: FileStat::from(&metadata),
         ..SourceFile::default()
     })
 }
 
 /// A cache that lists each folder once.
 #[derive(Default)]
-pub(super) struct Listings(HashMap<PathBuf, Listing>);
+pub(super) struct ListingCache(HashMap<PathBuf, Listing>);
 
-impl Listings {
+impl ListingCache {
     /// Returns the entries in the folder of `image` that belong to it, in order of name.
     pub(super) fn attachments(&mut self, image: &Path) -> Result<Vec<Attachment>> {
         let folder = names::parent(image);

@@ -1,4 +1,5 @@
-//! Compares the content of two image files: their pixels and their embedded metadata. All functions block.
+//! Checks that removing a redundant image file loses no pixels or metadata, by comparing it with the copy that is kept.
+//! All functions block.
 
 use std::path::{Path, PathBuf};
 
@@ -8,16 +9,22 @@ use omma_common::file_attributes::{Attributes, from_json};
 use omma_decode::Renderer;
 
 use super::SkipReason;
-use super::snapshot::Snapshot;
-use crate::kind::{self, Kind};
+use super::snapshot::FileSnapshot;
+use crate::kind::{self, FileKind};
 use crate::sources::prepare::Limits;
 use crate::sources::{name_date, sidecars};
 
 /// Two dates that are at most this far apart may differ only by their time zones.
 const TIME_ZONE_TOLERANCE_SECONDS: i64 = 2 * 24 * 3600;
 
-/// Checks that `kept` has everything that is in `redundant`, and the date in its name.
-pub(super) fn check_content(renderer: &mut Renderer, redundant: &Snapshot, kept: &Snapshot) -> Result<(), SkipReason> {
+/// Checks that `kept` has all the pixels and metadata of `redundant`.
+///
+/// A date in the redundant file's name counts as metadata if it is earlier than the kept file's date.
+pub(super) fn check_content(
+    renderer: &mut Renderer,
+    redundant: &FileSnapshot,
+    kept: &FileSnapshot,
+) -> Result<(), SkipReason> {
     let redundant_name_date = date_in_name(&redundant.path);
     let kept_name_date = date_in_name(&kept.path);
     let is_identical = redundant.digest == kept.digest;
@@ -34,46 +41,57 @@ pub(super) fn check_content(renderer: &mut Renderer, redundant: &Snapshot, kept:
     let redundant_metadata = with_sidecars(redundant_embedded, &redundant.path);
     let kept_metadata = with_sidecars(kept_embedded, &kept.path.canonicalize()?);
 
-    let mut lost: Vec<String> = extras(File(&redundant_metadata), File(&kept_metadata), is_identical)
+    let mut lost_data: Vec<String> = extras(File(&redundant_metadata), File(&kept_metadata), is_identical)
         .into_iter()
         .map(str::to_owned)
         .collect();
-    let kept_date = taken_seconds(&kept_metadata).into_iter().chain(kept_name_date).min();
+    let kept_date = capture_time_seconds(&kept_metadata)
+        .into_iter()
+        .chain(kept_name_date)
+        .min();
     if let Some(name_date) = redundant_name_date
         && let Some(kept_date) = kept_date
         && name_date + TIME_ZONE_TOLERANCE_SECONDS < kept_date
     {
-        lost.push("the date in its name".to_owned());
+        lost_data.push("the date in its name".to_owned());
     }
 
-    if lost.is_empty() {
+    if lost_data.is_empty() {
         Ok(())
     } else {
-        Err(SkipReason::HasMore(lost))
+        Err(SkipReason::HasExtraData(lost_data))
     }
 }
 
-fn taken_seconds(metadata: &Attributes) -> Option<i64> {
+fn capture_time_seconds(metadata: &Attributes) -> Option<i64> {
     File(metadata).taken().map(|time| time.seconds)
 }
 
 fn date_in_name(path: &Path) -> Option<i64> {
     let name = path.file_name()?.to_string_lossy();
-    taken_seconds(&name_date::guess(&name))
+    capture_time_seconds(&name_date::guess(&name))
 }
 
 /// Returns the metadata in an image file. The result is empty for a file that is not an image, such as a video.
-fn read_embedded_metadata(renderer: &mut Renderer, file: &Snapshot) -> Result<Attributes, SkipReason> {
-    if kind::classify_name(&file.path) == Kind::Video {
+fn read_embedded_metadata(renderer: &mut Renderer, file: &FileSnapshot) -> Result<Attributes, SkipReason> {
+    if kind::classify_name(&file.path) == FileKind::Video {
         return Ok(Attributes::new());
     }
-    let rendered = renderer.render(&file.read_content()?, false, 0, Limits::default().into());
+    let is_file_cached = false;
+    let first_page = 0;
+    let rendered = renderer.render(
+        &file.read_content()?,
+        is_file_cached,
+        first_page,
+        Limits::default().into(),
+    );
     Ok(rendered.map(|image| from_json(&image.metadata)).unwrap_or_default())
 }
 
 /// Merges the embedded metadata of an image with that of its sidecars.
 ///
-/// Keywords add up, because the embedded ones leave with the file even if a sidecar overrides them.
+/// Sidecars normally override embedded metadata, but here the keywords of both are combined, because removing the file
+/// would also lose the overridden keywords.
 fn with_sidecars(embedded: Attributes, image: &Path) -> Attributes {
     let paths: Vec<PathBuf> = sidecars::candidates(image)
         .into_iter()
@@ -86,7 +104,7 @@ fn with_sidecars(embedded: Attributes, image: &Path) -> Attributes {
     ]
     .concat();
 
-    let mut merged = sidecars::merge([embedded, from_sidecars]);
+    let mut merged = sidecars::merge_all([embedded, from_sidecars]);
     merged.insert("keywords".to_owned(), strings(keywords));
     merged
 }
@@ -95,8 +113,8 @@ fn with_sidecars(embedded: Attributes, image: &Path) -> Attributes {
 /// Returns the embedded metadata of `redundant` and of `kept`.
 fn compare_pixels(
     renderer: &mut Renderer,
-    redundant: &Snapshot,
-    kept: &Snapshot,
+    redundant: &FileSnapshot,
+    kept: &FileSnapshot,
 ) -> Result<[Attributes; 2], SkipReason> {
     let comparison = renderer
         .compare(&redundant.read_content()?, &kept.read_content()?)
@@ -106,12 +124,13 @@ fn compare_pixels(
     }
 
     let metadata = comparison.metadata.each_ref().map(from_json);
-    let [copy, original] = metadata.each_ref().map(|metadata| FileQuality::new("", metadata));
-    if copy.pixels > original.pixels {
-        return Err(SkipReason::HasMore(vec!["pixels".to_owned()]));
+    let no_id = "";
+    let [redundant_quality, kept_quality] = metadata.each_ref().map(|metadata| FileQuality::new(no_id, metadata));
+    if redundant_quality.pixels > kept_quality.pixels {
+        return Err(SkipReason::HasExtraData(vec!["pixels".to_owned()]));
     }
 
-    if original.replaces(&copy) && !comparison.may_be_upscaled {
+    if kept_quality.replaces(&redundant_quality) && !comparison.may_be_upscaled {
         Ok(metadata)
     } else {
         Err(SkipReason::MayBeOriginal)

@@ -12,20 +12,22 @@ use aho_corasick::AhoCorasick;
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::names::{self, name_key, stem_key};
+use super::names::{self, normalized_name, normalized_stem};
 
 /// The largest document that is searched, in bytes.
 const MAX_DOCUMENT_BYTES: u64 = 16 << 30;
 const CHUNK_BYTES: u64 = 1 << 20;
-/// The bytes at the start of a file that decide its [`Format`].
+/// The number of bytes that are read to detect a file's [`Format`].
 const SNIFFED_BYTES: u64 = 4096;
 
 const URL_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
-/// Field names in the output of `omma duplicates`, which lists every duplicate and depends on none.
+/// Field names that identify a saved report of `omma duplicates`. A report names every duplicate, but that is no reason
+/// to keep the files.
 const REPORT_MARKERS: [&str; 3] = ["preferred_id", "redundant_files", "\"sidecars\""];
 
-/// A way to refer to a file. The strings are keys, as defined in [`names`].
+/// A search term: one way in which a document may refer to the file `2024/a.jpg`. The strings are normalized to
+/// lowercase and Unicode NFC.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Term {
     /// `a`, as in the ID column of a table.
@@ -41,13 +43,13 @@ pub(super) enum Term {
 impl Term {
     /// Returns the terms that name `file` itself: all but [`Term::Folder`].
     pub(super) fn for_file(file: &Path) -> [Self; 3] {
-        let name = name_key(file);
-        let path = format!("{}/{name}", name_key(names::parent(file)));
-        [Self::Path(path), Self::Name(name), Self::Stem(stem_key(file))]
+        let name = normalized_name(file);
+        let path = format!("{}/{name}", normalized_name(names::parent(file)));
+        [Self::Path(path), Self::Name(name), Self::Stem(normalized_stem(file))]
     }
 
     pub(super) fn for_folder_of(file: &Path) -> Self {
-        Self::Folder(name_key(names::parent(file)))
+        Self::Folder(normalized_name(names::parent(file)))
     }
 }
 
@@ -63,14 +65,14 @@ pub(super) enum Format {
 
 impl Format {
     pub(super) fn sniff(document: &Path) -> Result<Self> {
-        let mut start = Vec::new();
-        File::open(document)?.take(SNIFFED_BYTES).read_to_end(&mut start)?;
+        let mut header = Vec::new();
+        File::open(document)?.take(SNIFFED_BYTES).read_to_end(&mut header)?;
 
-        let is_utf16 = start.starts_with(b"\xFF\xFE") || start.starts_with(b"\xFE\xFF");
-        if start.contains(&0) && !is_utf16 {
+        let is_utf16 = header.starts_with(b"\xFF\xFE") || header.starts_with(b"\xFE\xFF");
+        if header.contains(&0) && !is_utf16 {
             return Ok(Self::Binary);
         }
-        let text = String::from_utf8_lossy(&start);
+        let text = String::from_utf8_lossy(&header);
         if REPORT_MARKERS.iter().any(|marker| text.contains(marker)) {
             return Ok(Self::OmmaReport);
         }
@@ -121,7 +123,7 @@ impl Scanner {
             return Err(Error::other("the file is too large to be searched"));
         }
 
-        let mut found = HashSet::new();
+        let mut found_terms = HashSet::new();
         let mut window = Vec::new();
         let mut is_first_chunk = true;
         loop {
@@ -131,7 +133,8 @@ impl Scanner {
             window.retain(|byte| *byte != 0);
 
             for hit in self.automaton.find_overlapping_iter(window.as_slice()) {
-                // A hit at the edge of a chunk is judged in the adjacent window, which has its neighboring byte.
+                // Skip a hit at the edge of the window, where a neighboring byte is unknown. Windows overlap, so the
+                // adjacent window checks that hit.
                 if (hit.start() == 0 && !is_first_chunk) || (hit.end() == window.len() && !is_last_chunk) {
                     continue;
                 }
@@ -139,11 +142,11 @@ impl Scanner {
                 let before = window[..hit.start()].last().copied().unwrap_or(b'\n');
                 let after = window.get(hit.end()).copied().unwrap_or(b'\n');
                 if is_mention(term, format, before, after) {
-                    found.insert(term);
+                    found_terms.insert(term);
                 }
             }
             if is_last_chunk {
-                return Ok(found);
+                return Ok(found_terms);
             }
 
             let overlap = self.automaton.max_pattern_len() + 1;
@@ -160,7 +163,8 @@ fn is_mention(term: &Term, format: Format, before: u8, after: u8) -> bool {
     match (term, format) {
         (Term::Stem(_), Format::Binary) | (Term::Folder(_), Format::Text) => false,
         (_, Format::Binary) => true,
-        // A stem is often an ordinary word, so it must fill a field, or begin a line of values.
+        // A stem such as "beach" is often an ordinary word. It only counts as a whole field of a table, or as the first
+        // word of a line.
         (Term::Stem(_), _) => {
             let begins_field = b"\n\t,;\"'/\\>[".contains(&before);
             let ends_field = b"\r\n\t,;\"'<]".contains(&after) || (before == b'\n' && after == b' ');
@@ -217,9 +221,9 @@ mod tests {
                 let padding = " ".repeat(CHUNK_BYTES as usize - offset);
                 fixture.write("list.csv", padding + text);
 
-                let found = scanner.scan(&fixture.path("list.csv"), Format::Text).unwrap();
+                let found_terms = scanner.scan(&fixture.path("list.csv"), Format::Text).unwrap();
 
-                assert_eq!(found.contains(&name), is_mentioned, "{text} at offset {offset}");
+                assert_eq!(found_terms.contains(&name), is_mentioned, "{text} at offset {offset}");
             }
         }
     }

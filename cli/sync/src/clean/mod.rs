@@ -1,18 +1,20 @@
 //! Implements `omma duplicates clean`, which moves redundant copies away on the machine that has the files.
 //!
-//! The server proposes pairs of images, but it has only seen thumbnails, and knows nothing about the file system. A
-//! file is therefore moved only if it passes all of these checks, and any doubt leaves it in place:
+//! The server proposes pairs of a redundant image and the copy to keep, but it has only compared thumbnails, and knows
+//! nothing about the file system. A redundant file is therefore moved only if it passes all of these checks:
 //!
-//! - `check`: both files exist in the indexed `folders`, are distinct, and still have the indexed content. The
-//!   kept image has the attributes and the `supplied` values of the other one.
-//! - `guard`: the file is in none of the `libraries` of other applications; the kept file has its `xattrs` and the
-//!   sidecars in its `listing`; and the `survey` of all folders finds no link, companion or `mentions` of it.
-//! - `loss`: the kept file has its pixels and its embedded metadata.
+//! - Both files exist, are distinct, and still have the indexed content (`check`).
+//! - The kept image has all attributes and user-supplied data of the redundant image (`check`).
+//! - No other application manages the file (`libraries`).
+//! - The kept file has the same extended attributes and sidecars (`file_checker`).
+//! - No link, annotation or document refers to the file (`dependencies`).
+//! - The kept file has all of its pixels and embedded metadata (`loss`).
 //!
-//! [`Plan::execute`] chooses each `destination`, records it in the `journal`, makes the `moves`, and only then deletes
-//! the `images`. From the journal, [`undo`] can take back any part of that.
+//! [`Plan::execute`] records the planned moves in a journal, moves the files, and only then deletes the images from the
+//! collection. [`undo`] uses the journal to revert a run, even an interrupted one.
 
 mod check;
+mod dependencies;
 mod destination;
 #[cfg(test)]
 mod fixture;
@@ -28,9 +30,8 @@ mod moves;
 mod names;
 mod skipped;
 mod snapshot;
-mod supplied;
-mod survey;
 mod undo;
+mod user_data;
 mod xattrs;
 
 use std::collections::HashSet;
@@ -41,28 +42,31 @@ use indicatif::ProgressBar;
 use omma_client::Omma;
 use omma_client::proto::{Collection, Image};
 
-use self::check::{Approved, Checker};
+use self::check::{ApprovedFile, Checker};
 use self::destination::Destination;
-use self::folders::Folders;
+use self::folders::IndexedFolders;
 pub use self::guard::Strictness;
 use self::images::ImagePair;
 use self::journal::{Entry, Journal, Run, RunState};
-use self::listing::Listings;
+use self::listing::ListingCache;
 pub use self::skipped::{SkipReason, Skipped};
 pub use self::undo::{UndoOutcome, undo};
-use crate::error::{SyncError, blocking};
-use crate::ids::file_id;
+use crate::error::{SyncError, run_blocking};
+use crate::ids::source_file_id;
 
 /// An image whose file is proposed for removal, and the image that replaces it.
 #[derive(Debug, Clone)]
+// RENAME: DuplicatePair
 pub struct Pair {
     /// The ID of the image whose file is proposed for removal.
     pub redundant_id: String,
     /// The ID of the image whose file stays.
     pub kept_id: String,
-    /// The images are equally good, so they change roles if only the kept one is in the selected folders.
+    /// Whether the two images are equally good. If so, and only the kept file is in the selected folders, the pair is
+    /// swapped.
     pub is_interchangeable: bool,
-    /// Why the server does not consider the image redundant, if the user has proposed it by hiding it.
+    /// Set if the user marked the image as a duplicate (by hiding it), although the server recommends a manual review.
+    /// Contains the server's reason.
     pub review_reason: Option<String>,
     /// The IDs of all images in the same group of duplicates.
     pub group: Arc<HashSet<String>>,
@@ -75,7 +79,7 @@ pub struct Options {
     pub folders: Vec<PathBuf>,
     /// The folder that receives the files, or `None` for the trash.
     pub destination: Option<PathBuf>,
-    /// Whether a file may be moved although something is lost with it.
+    /// Whether a file may be moved if it has data that the kept copy lacks.
     pub strictness: Strictness,
 }
 
@@ -86,7 +90,8 @@ pub struct PlannedFile {
     pub id: String,
     /// Its path before the move.
     pub path: PathBuf,
-    /// The file that stays in its place.
+    /// The path of the copy that is kept.
+    // RENAME: kept_path
     pub kept: PathBuf,
     /// The files that move with it.
     pub sidecars: Vec<PathBuf>,
@@ -98,7 +103,7 @@ pub struct PlannedFile {
 pub struct Plan {
     collection: Collection,
     destination: Option<PathBuf>,
-    approved: Vec<Approved>,
+    approved: Vec<ApprovedFile>,
     /// The files that did not pass the checks.
     pub skipped: Vec<Skipped>,
 }
@@ -133,7 +138,7 @@ impl Plan {
             skipped,
         };
         let check = move || plan.check_pairs(pairs, &options, &progress).map(|()| plan);
-        blocking("checking the files", check).await?
+        run_blocking("checking the files", check).await?
     }
 
     /// Adds each pair to the approved or the skipped files. Blocks.
@@ -143,7 +148,7 @@ impl Plan {
         options: &Options,
         progress: &ProgressBar,
     ) -> Result<(), SyncError> {
-        let folders = Folders::load(&self.collection, &options.folders)?;
+        let folders = IndexedFolders::load(&self.collection, &options.folders)?;
         if let Some(destination) = &options.destination
             && folders.would_index(destination)
         {
@@ -154,7 +159,7 @@ impl Plan {
         }
 
         let is_selected = |image: &Image| {
-            let files = folders.files(file_id(&image.id));
+            let files = folders.files(source_file_id(&image.id));
             files.iter().any(|path| folders.is_selected(path))
         };
         if !options.folders.is_empty() {
@@ -188,21 +193,21 @@ impl Plan {
     /// Moves the files, and deletes their images. `progress` counts files.
     ///
     /// # Errors
-    /// Fails without moving anything if the journal cannot be written. Also fails if the images cannot be deleted,
-    /// which [`finish_interrupted_runs`] makes up for.
+    /// Fails without moving anything if the journal cannot be written. Also fails if the images cannot be deleted;
+    /// [`finish_interrupted_runs`] then deletes them later.
     pub async fn execute(self, omma: &Omma, progress: ProgressBar) -> Result<Outcome, SyncError> {
         let journal = Arc::new(Journal::open(&self.collection)?);
 
         let worker_journal = Arc::clone(&journal);
         let work = move || move_files(&worker_journal, self.destination.as_deref(), self.approved, &progress);
-        let (run, outcome) = blocking("moving the files", work).await??;
+        let (run, outcome) = run_blocking("moving the files", work).await??;
 
         finish_run(omma, &self.collection.name, run).await?;
         Ok(outcome)
     }
 }
 
-/// Completes the runs that were killed: moves the sidecars of the files that they have moved, and deletes the images.
+/// Completes interrupted runs. For each image file that was already moved, moves its sidecars and deletes its image.
 ///
 /// # Errors
 /// Fails if the journal cannot be read or written, or if the images cannot be deleted.
@@ -231,11 +236,11 @@ async fn finish_run(omma: &Omma, collection: &str, mut run: Run) -> Result<(), S
 fn move_files(
     journal: &Journal,
     folder: Option<&Path>,
-    approved: Vec<Approved>,
+    approved: Vec<ApprovedFile>,
     progress: &ProgressBar,
 ) -> Result<(Run, Outcome), SyncError> {
     let mut destination = Destination::new(folder).map_err(SyncError::io("create the folder that --to names"))?;
-    let mut listings = Listings::default();
+    let mut listings = ListingCache::default();
     let mut outcome = Outcome::default();
     let move_failed = |error: std::io::Error| SkipReason::MoveFailed(error.to_string());
 
@@ -258,7 +263,7 @@ fn move_files(
     }
     let mut run = journal.start_run(entries)?;
 
-    // Only the entries of which something was moved remain in the run.
+    // Keep an entry in the journal only if at least one of its files was moved.
     let entries = std::mem::take(&mut run.entries);
     for (file, entry) in progress.wrap_iter(files.into_iter().zip(entries)) {
         let result = file

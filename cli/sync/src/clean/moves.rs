@@ -1,7 +1,7 @@
 //! Moves files, and moves them back. All functions block.
 //!
-//! At every moment, even if the process is killed, one of the two places has the complete file with its extended
-//! attributes, permissions and times. No existing file is ever overwritten.
+//! At every moment, even if the process is killed, the source or the destination has the complete file with its
+//! extended attributes, permissions and times. No existing file is ever overwritten.
 
 use std::ffi::OsString;
 use std::fs::{File, FileTimes, Metadata, OpenOptions};
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::names::parent;
 use super::snapshot::Stat;
 use super::xattrs::Xattrs;
-use crate::sources::stamp::hash_file;
+use crate::sources::file_stat::hash_file;
 
 /// The bytes that are percent-encoded in the path of a `.trashinfo` file.
 const TRASH_INFO_ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
@@ -35,7 +35,7 @@ pub(super) struct Move {
 
 /// The result of [`Move::revert`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Reverted {
+pub(super) enum RevertOutcome {
     Restored,
     /// The file was never moved, or is already back.
     InPlace,
@@ -48,7 +48,7 @@ pub(super) fn apply_all(moves: &[Move]) -> Result<()> {
     for (index, next) in moves.iter().enumerate() {
         if let Err(error) = next.apply() {
             for applied in &moves[..index] {
-                // A file that cannot come back now remains in the journal.
+                // If the revert fails too, the journal still lists the move, so that undo can try again.
                 let _ = applied.revert();
             }
             return Err(error);
@@ -110,26 +110,26 @@ impl Move {
         result
     }
 
-    /// Takes back as much of the move as has happened.
+    /// Reverts the move, even if it was only partly applied.
     ///
     /// # Errors
     /// Fails if the file's old name is taken, or if the file cannot be moved. It then stays at its destination.
-    pub(super) fn revert(&self) -> Result<Reverted> {
+    pub(super) fn revert(&self) -> Result<RevertOutcome> {
         for path in [self.source(), self.destination()] {
             let _ = std::fs::remove_file(partial_path(path));
         }
 
         let outcome = if !self.is_at_destination() {
             if !self.is_at_source() {
-                return Ok(Reverted::Missing);
+                return Ok(RevertOutcome::Missing);
             }
-            Reverted::InPlace
+            RevertOutcome::InPlace
         } else if exists(self.source()) {
             self.remove_second_copy()?;
-            Reverted::InPlace
+            RevertOutcome::InPlace
         } else {
             self.transfer(self.destination(), self.source())?;
-            Reverted::Restored
+            RevertOutcome::Restored
         };
         self.remove_trash_info();
         Ok(outcome)
@@ -140,17 +140,22 @@ impl Move {
     fn remove_second_copy(&self) -> Result<()> {
         let source = self.source();
         let destination = self.destination();
-        let blocked = |problem: &str| Error::other(format!("{problem}, so it stays at {}", destination.display()));
+        let conflict_error =
+            |problem: &str| Error::other(format!("{problem}, so it stays at {}", destination.display()));
 
         if !self.is_at_source() {
-            return Err(blocked("another file has its name now"));
+            return Err(conflict_error("another file has its name now"));
         }
         if Stat::read(source)?.is_same_file(&Stat::read(destination)?) {
-            return Err(blocked("its old path is now a link to the moved file or its folder"));
+            return Err(conflict_error(
+                "its old path is now a link to the moved file or its folder",
+            ));
         }
         let lost_xattrs = Xattrs::read(destination)?.missing_from(&Xattrs::read(source)?);
         if !lost_xattrs.is_empty() {
-            return Err(blocked("a copy without its extended attributes has its name now"));
+            return Err(conflict_error(
+                "a copy without its extended attributes has its name now",
+            ));
         }
         std::fs::remove_file(destination)
     }
@@ -180,9 +185,9 @@ impl Move {
         let Some(path) = &self.trash_info else {
             return;
         };
-        let is_ours = std::fs::read_to_string(path)
+        let describes_this_move = std::fs::read_to_string(path)
             .is_ok_and(|content| content.is_empty() || content.starts_with(&self.trash_info_header()));
-        if is_ours && !exists(self.destination()) {
+        if describes_this_move && !exists(self.destination()) {
             let _ = std::fs::remove_file(path);
         }
     }
@@ -204,15 +209,15 @@ impl Move {
         sync_folder(parent(to));
 
         // If the original has vanished, this returns early and leaves the copy, which may be the only one.
-        let removed = if Stat::read(from)? == before {
+        let removal_result = if Stat::read(from)? == before {
             std::fs::remove_file(from)
         } else {
             Err(Error::other("it changed while it was being copied"))
         };
-        if removed.is_err() && exists(from) {
+        if removal_result.is_err() && exists(from) {
             let _ = std::fs::remove_file(to);
         }
-        removed
+        removal_result
     }
 
     /// Copies a file with its metadata, and verifies the copy.
@@ -227,7 +232,7 @@ impl Move {
             return Err(Error::other("its copy has different content"));
         }
 
-        // Only root can give a file away. Like `mv`, other users become the owner of the copy.
+        // Only root can change a file's owner. For other users this fails, and they own the copy, as with `mv`.
         let _ = fchown(&copy, None, Some(metadata.gid()));
         let _ = fchown(&copy, Some(metadata.uid()), None);
         Xattrs::read(from)?.write(to)?;
@@ -241,7 +246,7 @@ fn copy_permissions_and_times(original: &Metadata, copy: &File) -> Result<()> {
         .set_accessed(original.accessed()?)
         .set_modified(original.modified()?);
     copy.set_times(times)?;
-    // Some file systems reject this and others ignore it, so only the result counts.
+    // Some file systems reject this call and others ignore it, so check the resulting mode instead of the error.
     let _ = copy.set_permissions(original.permissions());
 
     let stored = copy.metadata()?;

@@ -1,14 +1,15 @@
-//! Interprets the names of files and folders. Pure.
+//! Heuristics that infer the purpose of a file or folder from its name, such as "annotations of a machine learning
+//! dataset" or "trash". Nothing here performs I/O.
 //!
-//! Names are compared as *keys*: in lowercase and in Unicode normalization form C, because file systems and
-//! applications disagree about both.
+//! Names are normalized to lowercase and Unicode NFC before they are compared, because file systems and applications
+//! differ in both.
 
 use std::ffi::OsStr;
 use std::path::Path;
 
 use icu_normalizer::ComposingNormalizerBorrowed;
 
-/// Beginnings of words that datasets use for annotations.
+/// Prefixes of words that datasets use for annotations.
 const ANNOTATION_PREFIXES: [&str; 11] = [
     "annot",
     "bbox",
@@ -23,16 +24,16 @@ const ANNOTATION_PREFIXES: [&str; 11] = [
     "trimap",
 ];
 
-/// Words for annotations that only count in full.
+/// Words for annotations that must match exactly, not just as a prefix.
 const ANNOTATION_WORDS: [&str; 11] = [
     "ann", "anno", "anns", "boxes", "depth", "gt", "matte", "seg", "segs", "splits", "truth",
 ];
 
-/// The [`ANNOTATION_WORDS`] that also occur in titles, such as `Visit Ann` and `Golf GT`.
+/// The [`ANNOTATION_WORDS`] that also occur in album titles, such as `Visit Ann` and `Golf GT`.
 const AMBIGUOUS_WORDS: [&str; 3] = ["ann", "anno", "gt"];
 
-/// The words of the names of trash, cache and temporary folders, without separators.
-const DISPOSABLE_FOLDERS: [&str; 23] = [
+/// Names of trash, cache and temporary folders, reduced to their letters: `$RECYCLE.BIN` is "recyclebin".
+const TRASH_AND_CACHE_FOLDERS: [&str; 23] = [
     "caches",
     "cestino",
     "corbeille",
@@ -72,7 +73,7 @@ const IMAGE_FOLDERS: [&str; 9] = [
 ];
 
 /// Names of the splits of a dataset.
-const SPLITS: [&str; 8] = [
+const DATASET_SPLITS: [&str; 8] = [
     "test",
     "testing",
     "train",
@@ -84,7 +85,7 @@ const SPLITS: [&str; 8] = [
 ];
 
 /// Thumbnail caches and view settings that file managers leave in every folder that they have shown.
-const CLUTTER: [&str; 7] = [
+const FILE_MANAGER_FILES: [&str; 7] = [
     ".directory",
     ".ds_store",
     ".localized",
@@ -94,24 +95,24 @@ const CLUTTER: [&str; 7] = [
     "thumbs.db",
 ];
 
-fn key(name: Option<&OsStr>) -> String {
+fn normalize(name: Option<&OsStr>) -> String {
     let name = name.unwrap_or_default().to_string_lossy();
     ComposingNormalizerBorrowed::new_nfc().normalize(&name).to_lowercase()
 }
 
-/// Returns the key of the last component of `path`.
-pub(super) fn name_key(path: &Path) -> String {
-    key(path.file_name())
+/// Returns the normalized file name of `path`.
+pub(super) fn normalized_name(path: &Path) -> String {
+    normalize(path.file_name())
 }
 
-/// Returns the key of the last component of `path`, without its extension.
-pub(super) fn stem_key(path: &Path) -> String {
-    key(path.file_stem())
+/// Returns the normalized file name of `path`, without its extension.
+pub(super) fn normalized_stem(path: &Path) -> String {
+    normalize(path.file_stem())
 }
 
-/// Returns the name key of a file without the marks of hidden files, so that `._a.jpg` and `.a.xmp` match `a.jpg`.
-pub(super) fn visible_key(path: &Path) -> String {
-    let name = name_key(path);
+/// Returns the normalized file name without a leading `.` or `._`, so that `._a.jpg` and `.a.xmp` match `a.jpg`.
+pub(super) fn unhidden_name(path: &Path) -> String {
+    let name = normalized_name(path);
     let visible = name.strip_prefix("._").or(name.strip_prefix('.'));
     visible.unwrap_or(&name).to_owned()
 }
@@ -122,6 +123,7 @@ pub(super) fn parent(path: &Path) -> &Path {
 }
 
 /// Returns the prefixes of `name` that end where a word ends, longest first: `a_1.xmp`, `a_1`, `a`.
+// RENAME: word_prefixes
 pub(super) fn prefixes(name: &str) -> impl Iterator<Item = &str> {
     let ends = name.rmatch_indices(|c: char| !c.is_alphanumeric());
     let shorter = ends.map(move |(end, _)| &name[..end]);
@@ -129,6 +131,7 @@ pub(super) fn prefixes(name: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns every part of `name` that begins and ends at a word boundary.
+// RENAME: word_substrings
 pub(super) fn infixes(name: &str) -> impl Iterator<Item = &str> {
     let separators = name.match_indices(|c: char| !c.is_alphanumeric());
     let suffixes = separators.map(move |(start, separator)| &name[start + separator.len()..]);
@@ -156,7 +159,7 @@ fn words(name: &str) -> Vec<String> {
 
 /// Returns true for names such as `labels`, `gtFine`, `train_masks` and `0001_seg.png`.
 ///
-/// A name of more than two words with spaces, such as `Masks of Venice`, is taken for a title.
+/// A name with three or more space-separated words, such as `Masks of Venice`, is treated as an album title instead.
 pub(super) fn is_annotation(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     if name.split(' ').count() > 2 {
@@ -169,38 +172,42 @@ pub(super) fn is_annotation(path: &Path) -> bool {
         words.retain(|word| !AMBIGUOUS_WORDS.contains(&word.as_str()));
     }
 
+    // Also try the joined words, so that `ground_truth` matches "groundtruth".
     words.push(words.concat());
     words.iter().any(|word| {
         ANNOTATION_WORDS.contains(&word.as_str()) || ANNOTATION_PREFIXES.iter().any(|prefix| word.starts_with(prefix))
     })
 }
 
-/// Returns true unless `word` is a number, or names a split or the images of a dataset.
+/// Returns whether `word` could be part of an album title. Numbers and dataset terms such as "train" and "images"
+/// cannot.
 fn is_title_word(word: &str) -> bool {
     let path = Path::new(word);
-    word.starts_with(char::is_alphabetic) && !is_split(path) && !is_image_folder(Path::new(&stem_key(path)))
+    word.starts_with(char::is_alphabetic)
+        && !is_dataset_split(path)
+        && !is_image_folder(Path::new(&normalized_stem(path)))
 }
 
 /// Returns true for folders that get emptied, such as `.Trash-1000`, `$RECYCLE.BIN`, `Recently Deleted` and `.cache`.
-pub(super) fn is_disposable(folder: &Path) -> bool {
-    let name = words(&name_key(folder)).concat();
-    DISPOSABLE_FOLDERS.contains(&name.as_str()) || name.ends_with("cache")
+pub(super) fn is_trash_or_cache(folder: &Path) -> bool {
+    let name = words(&normalized_name(folder)).concat();
+    TRASH_AND_CACHE_FOLDERS.contains(&name.as_str()) || name.ends_with("cache")
 }
 
 /// Returns true for names such as `images`, `JPEGImages` and `train_imgs`.
 pub(super) fn is_image_folder(path: &Path) -> bool {
-    let mut words = words(&name_key(path));
-    words.retain(|word| !SPLITS.contains(&word.as_str()));
+    let mut words = words(&normalized_name(path));
+    words.retain(|word| !DATASET_SPLITS.contains(&word.as_str()));
     IMAGE_FOLDERS.contains(&words.concat().as_str())
 }
 
 /// Returns true for names such as `train2017` and `val.txt`.
-pub(super) fn is_split(path: &Path) -> bool {
-    SPLITS.contains(&words(&stem_key(path)).concat().as_str())
+pub(super) fn is_dataset_split(path: &Path) -> bool {
+    DATASET_SPLITS.contains(&words(&normalized_stem(path)).concat().as_str())
 }
 
-pub(super) fn is_clutter(path: &Path) -> bool {
-    CLUTTER.contains(&name_key(path).as_str())
+pub(super) fn is_file_manager_data(path: &Path) -> bool {
+    FILE_MANAGER_FILES.contains(&normalized_name(path).as_str())
 }
 
 /// Returns true for stems such as `img_0001` and `p1000001`, which cameras reuse for unrelated photos.
@@ -210,7 +217,7 @@ pub(super) fn is_camera_stem(stem: &str) -> bool {
     (1..=5).contains(&prefix_length) && number.len() >= 3 && number.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Returns true if `suffix` only numbers a file, as in `beach-2` and `beach copy (3)`.
-pub(super) fn is_counter(suffix: &str) -> bool {
+/// Returns true if `suffix` is only a copy number, like the end of `beach-2` or `beach copy (3)`.
+pub(super) fn is_copy_number(suffix: &str) -> bool {
     words(suffix).iter().all(|word| word == "copy")
 }

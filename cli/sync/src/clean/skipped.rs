@@ -1,9 +1,11 @@
-//! The reasons for leaving a duplicate file in place.
+//! The reasons why `omma duplicates clean` leaves a redundant file in place. The "kept file" is the copy that would
+//! have stayed.
 
 use std::path::PathBuf;
 
 /// A file that is not moved, although the server proposed it.
 #[derive(Debug, Clone)]
+// RENAME: SkippedFile
 pub struct Skipped {
     /// The ID of the file's image.
     pub id: String,
@@ -20,11 +22,11 @@ pub enum SkipReason {
     #[error("its file or a sidecar has changed since it was indexed or checked")]
     Changed,
     #[error("the file that would be kept is missing")]
-    KeptNotFound,
+    KeptFileNotFound,
     #[error("the file that would be kept has changed since it was indexed")]
-    KeptChanged,
+    KeptFileChanged,
     #[error("the file that would be kept is in {}, which may be emptied at any time", .0.display())]
-    KeptIsDisposable(PathBuf),
+    KeptInTrashOrCache(PathBuf),
     #[error("it is the same file as another image's")]
     SameFile,
     #[error("it or one of its sidecars is a link, or the target of one")]
@@ -52,7 +54,7 @@ pub enum SkipReason {
     #[error("the two images differ at full resolution, near the pixel {x}, {y}")]
     Differs { x: u32, y: u32 },
     #[error("it has what the kept file lacks: {}", .0.join(", "))]
-    HasMore(Vec<String>),
+    HasExtraData(Vec<String>),
     #[error("a file or folder cannot be read: {0}")]
     Unreadable(String),
     #[error("it cannot be moved: {0}")]

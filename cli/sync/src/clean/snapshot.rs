@@ -5,31 +5,31 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::xattrs::Xattrs;
-use crate::sources::stamp::hash_file;
+use crate::sources::file_stat::hash_file;
 
 /// The largest file that is read into memory, in bytes.
 const MAX_READ_BYTES: u64 = 1 << 30;
 
 /// The content digest and metadata of a file at one point in time.
 #[derive(Debug, Clone)]
-pub(super) struct Snapshot {
+pub(super) struct FileSnapshot {
     pub(super) path: PathBuf,
     pub(super) stat: Stat,
     pub(super) digest: blake3::Hash,
     pub(super) xattrs: Xattrs,
 }
 
-/// The metadata of a file. Any change to the file, even to an extended attribute, changes at least `changed`.
+/// The inode metadata of a file. Any change to the file, even to an extended attribute, updates `ctime`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stat {
-    /// The device and inode numbers.
-    pub(super) inode: (u64, u64),
+    device: u64,
+    inode: u64,
     pub(super) hard_links: u64,
     pub(super) bytes: u64,
-    /// `mtime`, in seconds and nanoseconds.
-    modified: (i64, i64),
-    /// `ctime`, in seconds and nanoseconds.
-    changed: (i64, i64),
+    /// The modification time, in seconds and nanoseconds.
+    mtime: (i64, i64),
+    /// The status change time, in seconds and nanoseconds.
+    ctime: (i64, i64),
 }
 
 impl Stat {
@@ -40,22 +40,25 @@ impl Stat {
             return Err(Error::other(format!("{} is not a regular file", path.display())));
         }
         Ok(Self {
-            inode: (metadata.dev(), metadata.ino()),
+            device: metadata.dev(),
+            inode: metadata.ino(),
             hard_links: metadata.nlink(),
             bytes: metadata.len(),
-            modified: (metadata.mtime(), metadata.mtime_nsec()),
-            changed: (metadata.ctime(), metadata.ctime_nsec()),
+            mtime: (metadata.mtime(), metadata.mtime_nsec()),
+            ctime: (metadata.ctime(), metadata.ctime_nsec()),
         })
     }
 
-    /// Returns true if both describe one file. Two mounts of a network share report different device numbers for the
-    /// same file, so an equal inode number and change time are enough.
+    /// Returns whether both values describe the same file.
+    ///
+    /// Normally the device and inode numbers must match. Two mounts of a network share report different devices for the
+    /// same file, so an equal inode number and `ctime` also count as a match.
     pub(super) fn is_same_file(&self, other: &Self) -> bool {
-        self.inode == other.inode || (self.inode.1 == other.inode.1 && self.changed == other.changed)
+        self.inode == other.inode && (self.device == other.device || self.ctime == other.ctime)
     }
 }
 
-impl Snapshot {
+impl FileSnapshot {
     pub(super) fn take(path: &Path) -> Result<Self> {
         // The metadata is read first, so that `is_unchanged` detects a write during the other reads.
         let stat = Stat::read(path)?;

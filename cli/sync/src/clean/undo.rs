@@ -1,4 +1,7 @@
-//! Moves the files of the latest run back, and stores their images again. Undo can be interrupted and repeated.
+//! Undoes the latest run of `omma duplicates clean`: moves its files back, and stores their images again. Undo can be
+//! interrupted and repeated.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -9,19 +12,19 @@ use omma_client::Omma;
 use omma_client::proto::Collection;
 
 use super::journal::{Entry, Journal, Run, RunState};
-use super::moves::Reverted;
+use super::moves::RevertOutcome;
 use crate::attributes::AttributesById;
-use crate::error::{SyncError, blocking};
-use crate::ids::{file_id, parse_frame_id};
-use crate::record::index_record::IndexRecord;
-use crate::record::indexed_file::IndexedFile;
-use crate::record::record_folder::indexed_folders;
+use crate::error::{SyncError, run_blocking};
+use crate::ids::{parse_frame_id, source_file_id};
+use crate::pass_results::Tally;
 use crate::send::{IfStored, store};
 use crate::sources::container::frame_attributes;
 use crate::sources::failure::Failure;
-use crate::sources::listing::{FileSelection, Inputs, SourceFile, list_files};
+use crate::sources::listing::{FileSelection, InputFiles, SourceFile, list_files};
 use crate::sources::videos::Ffmpeg;
-use crate::tally::Tally;
+use crate::state::indexed_file::IndexedFile;
+use crate::state::state_files::indexed_folders;
+use crate::state::sync_state::SyncState;
 
 /// The longest time that ffmpeg may take for one video.
 const VIDEO_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
@@ -30,12 +33,13 @@ const VIDEO_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 #[derive(Debug, Default)]
 pub struct UndoOutcome {
     /// The number of files that were moved back, including sidecars.
+    // RENAME: restored_count
     pub restored: u64,
     /// The paths in the trash or the destination folder at which a moved file was expected, but not found.
     pub missing: Vec<PathBuf>,
     /// The files that could not be moved back or stored.
     pub failures: Vec<Failure>,
-    /// If files are missing or have failed: the journal file that still lists them for the next undo.
+    /// The path of the journal file, if it still lists missing or failed files for the next undo.
     pub journal: Option<PathBuf>,
 }
 
@@ -44,14 +48,14 @@ pub struct UndoOutcome {
 struct Restoration {
     outcome: UndoOutcome,
     /// The image files that are in their original place.
-    inputs: Inputs,
+    inputs: InputFiles,
     /// The attributes that their images had.
     attributes: AttributesById,
-    /// The IDs of the image files that are not completely back.
+    /// The IDs of the images whose file or sidecars could not all be moved back.
     incomplete: HashSet<String>,
 }
 
-/// Undoes the latest run for the name of `collection`. Returns `None` if there is none. `progress` counts files.
+/// Undoes the latest run on a collection of this name. Returns `None` if there is no run. `progress` counts files.
 ///
 /// An image that is in the collection is left as it is, because it may have been updated after the run.
 ///
@@ -68,7 +72,7 @@ pub async fn undo(
     };
 
     let entries = run.entries.clone();
-    let restoration = blocking("moving the files back", move || restore_files(&entries)).await?;
+    let restoration = run_blocking("moving the files back", move || restore_files(&entries)).await?;
     let Restoration {
         mut outcome,
         inputs,
@@ -77,7 +81,7 @@ pub async fn undo(
     } = restoration;
 
     for failure in store_images(omma, collection, inputs, &attributes, &progress).await? {
-        incomplete.insert(file_id(&failure.id).to_owned());
+        incomplete.insert(source_file_id(&failure.id).to_owned());
         outcome.failures.push(failure);
     }
 
@@ -91,7 +95,8 @@ pub async fn undo(
 /// Forgets the entries that are completely undone, so that a later undo cannot touch their files or images again.
 fn update_journal(run: &mut Run, incomplete: &HashSet<String>, outcome: &UndoOutcome) -> Result<(), SyncError> {
     run.entries
-        .retain(|entry| incomplete.contains(file_id(&entry.image().id)));
+        .retain(|entry| incomplete.contains(source_file_id(&entry.image().id)));
+    // Any remaining entries have either failed or are missing their files. A run without entries is deleted.
     run.state = if outcome.failures.is_empty() {
         RunState::FilesMissing
     } else {
@@ -105,7 +110,9 @@ fn restore_files(entries: &[Entry]) -> Restoration {
     let mut restoration = Restoration::default();
     for entry in entries {
         if !restoration.revert_moves(entry) {
-            restoration.incomplete.insert(file_id(&entry.image().id).to_owned());
+            restoration
+                .incomplete
+                .insert(source_file_id(&entry.image().id).to_owned());
         }
         restoration.queue_image(entry);
     }
@@ -118,9 +125,9 @@ impl Restoration {
         let mut is_complete = true;
         for file in &entry.moves {
             match file.revert() {
-                Ok(Reverted::Restored) => self.outcome.restored += 1,
-                Ok(Reverted::InPlace) => {}
-                Ok(Reverted::Missing) => {
+                Ok(RevertOutcome::Restored) => self.outcome.restored += 1,
+                Ok(RevertOutcome::InPlace) => {}
+                Ok(RevertOutcome::Missing) => {
                     self.outcome.missing.push(file.destination().to_owned());
                     is_complete = false;
                 }
@@ -136,13 +143,13 @@ impl Restoration {
         is_complete
     }
 
-    /// Adds the image of an entry to those that are stored, if its file is in its original place.
+    /// Queues the image of an entry for upload, if its file is back in its original place.
     fn queue_image(&mut self, entry: &Entry) {
         let Some(file) = entry.moves.first().filter(|file| file.is_at_source()) else {
             return;
         };
         let mut image = entry.image();
-        let file_id = file_id(&image.id).to_owned();
+        let source_file_id = source_file_id(&image.id).to_owned();
 
         let queue = if parse_frame_id(&image.id).is_some() {
             &mut self.inputs.containers
@@ -151,15 +158,15 @@ impl Restoration {
         };
         for listed in list_files(&[file.source().to_owned()], &FileSelection::default()).all() {
             queue.push(SourceFile {
-                id: file_id.clone(),
+                id: source_file_id.clone(),
                 ..listed
             });
         }
 
-        // Each frame of a video gets its own position again.
-        let location = frame_attributes(&image.id);
-        image.attributes.retain(|name, _| !location.contains_key(name));
-        self.attributes.insert(file_id, image.attributes);
+        // Drop the `video` and `second` attributes, which indexing sets separately for each frame.
+        let frame_position = frame_attributes(&image.id);
+        image.attributes.retain(|name, _| !frame_position.contains_key(name));
+        self.attributes.insert(source_file_id, image.attributes);
     }
 }
 
@@ -167,7 +174,7 @@ impl Restoration {
 async fn store_images(
     omma: &Omma,
     collection: &Collection,
-    inputs: Inputs,
+    inputs: InputFiles,
     attributes: &AttributesById,
     progress: &ProgressBar,
 ) -> Result<Vec<Failure>, SyncError> {
@@ -178,19 +185,20 @@ async fn store_images(
     };
     let files = [inputs.files.as_slice(), inputs.containers.as_slice()].concat();
     progress.set_length(inputs.files.len() as u64);
-    let tally = store(omma, collection, inputs, attributes, IfStored::Keep, ffmpeg, progress).await?;
+    let results = store(omma, collection, inputs, attributes, IfStored::Keep, ffmpeg, progress).await?;
 
     let collection = collection.clone();
-    let stored = tally.indexed;
-    blocking("recording the files", move || {
+    let stored = results.indexed;
+    run_blocking("recording the files", move || {
         record_as_indexed(&collection, &files, &stored)
     })
     .await?
     .map_err(SyncError::io("record the files as indexed"))?;
-    Ok(tally.failures)
+    Ok(results.failures)
 }
 
-/// Adds the `stored` images of `files` to the index records of their folders, which may have dropped them. Blocks.
+/// Adds the `stored` images of `files` back to the sync states of their folders. `omma index` removes them if it runs
+/// while the files are in the trash. Blocks.
 fn record_as_indexed(
     collection: &Collection,
     files: &[SourceFile],
@@ -208,19 +216,20 @@ fn record_as_indexed(
             .collect();
         let indexed: Vec<_> = stored
             .iter()
-            .filter(|(id, _)| ids.contains(file_id(id)))
+            .filter(|(id, _)| ids.contains(source_file_id(id)))
             .cloned()
             .collect();
         if indexed.is_empty() {
             continue;
         }
 
-        let mut record = IndexRecord::open(collection, Some(&folder), &prefix);
-        record.apply_results(&mut Tally {
+        let mut sync_state = SyncState::open(collection, Some(&folder), &prefix);
+        sync_state.apply_results(&mut Tally {
             indexed,
             ..Tally::default()
         });
-        record.write(Vec::new())?;
+        let unknown_collection_digest = Vec::new();
+        sync_state.write(unknown_collection_digest)?;
     }
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Reads, compares and copies extended attributes. All functions block.
 //!
-//! File managers keep tags, comments and ratings in extended attributes, and macOS exposes resource forks as one.
-//! Omma interprets none of them: every attribute counts as user data, except for those in [`BOOKKEEPING`].
+//! File managers keep tags, comments and ratings in extended attributes, and macOS also exposes a file's resource fork
+//! as an extended attribute. Omma interprets none of them: every attribute counts as user data, except for those in
+//! [`SYSTEM_ATTRIBUTES`].
 
 use std::collections::BTreeMap;
 use std::io::{Error, Result};
@@ -11,7 +12,7 @@ use rustix::fs::{XattrFlags, getxattr, getxattr_query, listxattr, listxattr_quer
 use rustix::io::Errno;
 
 /// Attributes that the system assigns by itself. They often differ between two plain copies of a file.
-const BOOKKEEPING: [&str; 11] = [
+const SYSTEM_ATTRIBUTES: [&str; 11] = [
     // Security labels and integrity hashes, which the kernel derives from its policy.
     "security.selinux",
     "security.SMACK64",
@@ -55,20 +56,21 @@ impl Xattrs {
         Ok(Self(attributes))
     }
 
-    /// Returns the names of the attributes that `other` lacks or has with a different value. Ignores bookkeeping.
+    /// Returns the names of the attributes that `other` lacks or has with a different value. Ignores system attributes.
     pub(super) fn missing_from(&self, other: &Self) -> Vec<String> {
         self.0
             .iter()
-            .filter(|(name, value)| !is_bookkeeping(name) && other.0.get(*name) != Some(*value))
+            .filter(|(name, value)| !is_system_attribute(name) && other.0.get(*name) != Some(*value))
             .map(|(name, _)| String::from_utf8_lossy(name).into_owned())
             .collect()
     }
 
-    /// Gives these attributes to the new file at `path`, and fails unless all but the bookkeeping can be read back.
+    /// Sets these attributes on the new file at `path`. Fails if any attribute other than a system attribute cannot be
+    /// read back.
     pub(super) fn write(&self, path: &Path) -> Result<()> {
         // A new file may have inherited an access control list from its folder.
         for name in Self::read(path)?.0.keys() {
-            if !is_bookkeeping(name) && !self.0.contains_key(name) {
+            if !is_system_attribute(name) && !self.0.contains_key(name) {
                 removexattr(path, name.as_slice())?;
             }
         }
@@ -88,8 +90,8 @@ impl Xattrs {
     }
 }
 
-fn is_bookkeeping(name: &[u8]) -> bool {
-    BOOKKEEPING.iter().any(|known| known.as_bytes() == name)
+fn is_system_attribute(name: &[u8]) -> bool {
+    SYSTEM_ATTRIBUTES.iter().any(|known| known.as_bytes() == name)
 }
 
 #[cfg(test)]
@@ -105,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn every_attribute_but_bookkeeping_counts() {
+    fn only_system_attributes_are_ignored() {
         let kept = xattrs(&[("user.same", "1"), ("user.other", "1"), ("user.extra", "1")]);
         let copy = xattrs(&[
             ("com.apple.ResourceFork", "icon"),

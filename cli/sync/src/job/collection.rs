@@ -34,8 +34,9 @@ pub(super) async fn ensure_collection(
     }
 }
 
-/// Returns the newest field that is computed from image content and that some images lack. Only if there is one may an
-/// unchanged file have to be uploaded again.
+/// Returns the newest field that is computed from image content and is still missing for some images.
+///
+/// If there is such a field, the server may need unchanged files to be uploaded again in order to compute it.
 pub(super) fn newest_incomplete_field(collection: &Collection) -> Option<FieldId> {
     let is_incomplete = |field: &FieldView| field.needs_content() && field.image_count() < collection.image_count();
     Schema::from(collection)

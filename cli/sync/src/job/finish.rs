@@ -1,4 +1,9 @@
-//! Finishes a pass: handles images whose files are missing, and saves the record.
+//! Finishes a pass over the files: handles images whose files are missing, and saves the sync state.
+//!
+//! The collection's digest is a hash that changes whenever its images change. It is saved with the sync state only if
+//! all recorded images are known to be stored. If the next run sees the same digest, it can skip looking them up.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use omma_common::shutdown::Shutdown;
 
@@ -7,55 +12,62 @@ use crate::changes::folder_content::FolderContent;
 use crate::changes::missing_images::{self, Prune};
 use crate::error::SyncError;
 use crate::ids::container_id;
-use crate::send::RecordTrust;
-use crate::tally::Tally;
+use crate::pass_results::Tally;
+use crate::send::SyncStateTrust;
 
 impl Job<'_> {
-    /// Handles images whose files are missing, and saves the record. `is_full_pass` means that the pass covered the
+    /// Handles images whose files are missing, and saves the sync state. `is_full_pass` means that the pass covered the
     /// whole source.
+    // RENAME: finish_pass
     pub(super) async fn finish(
         &mut self,
-        tally: &mut Tally,
+        results: &mut Tally,
         folder_content: &mut FolderContent,
-        trust: RecordTrust,
+        trust: SyncStateTrust,
         is_full_pass: bool,
         stop: &Shutdown,
     ) -> Result<(), SyncError> {
-        let is_unchanged = trust == RecordTrust::Stored && tally.indexed.is_empty() && tally.unacknowledged.is_empty();
-        let is_unchanged = is_unchanged && tally.containers.values().all(|container| container.decoded.is_none());
-        let counts_before = self.record.counts();
-        self.record.apply_results(tally);
+        let is_unchanged =
+            trust == SyncStateTrust::Stored && results.indexed.is_empty() && results.unacknowledged.is_empty();
+        let is_unchanged = is_unchanged
+            && results
+                .containers
+                .values()
+                .all(|container| container.stat_when_decoded.is_none());
+        let counts_before = self.sync_state.counts();
+        self.sync_state.apply_results(results);
 
-        let interrupted = tally.interrupted;
-        let is_exhaustive = self.source.is_exhaustive();
-        let is_complete = tally.fatal_error.is_none() && !interrupted;
+        let interrupted = results.interrupted;
+        let has_complete_listing = self.source.has_complete_listing();
+        let is_complete = results.fatal_error.is_none() && !interrupted;
         let prune_result = tokio::select! {
-            prune_result = self.handle_missing_files(folder_content, tally), if is_complete && is_exhaustive => prune_result,
-            () = stop.clone().begun(), if interrupted || (is_complete && is_exhaustive) => Err(SyncError::Interrupted),
+            prune_result = self.handle_missing_files(folder_content, results), if is_complete && has_complete_listing => prune_result,
+            () = stop.clone().begun(), if interrupted || (is_complete && has_complete_listing) => Err(SyncError::Interrupted),
             else => Ok(()),
         };
-        if is_unchanged && self.record.counts() == counts_before && tally.deleted.unwrap_or(0) == 0 {
+        if is_unchanged && self.sync_state.counts() == counts_before && results.deleted.unwrap_or(0) == 0 {
             return prune_result;
         }
 
-        let is_pending_rename = folder_content.pending_rename_matcher(&self.record);
-        self.record
-            .retain_replaced(|stamp| is_pending_rename(stamp) || folder_content.is_changing());
+        // Keep the attributes of replaced images for as long as a renamed file may still inherit them.
+        let is_pending_rename = folder_content.pending_rename_matcher(&self.sync_state);
+        self.sync_state
+            .retain_replaced_images(|stat| is_pending_rename(stat) || folder_content.is_changing());
 
-        let was_current = self.record.is_current(&self.collection.digest);
+        let was_current = self.sync_state.is_current(&self.collection.digest);
         let was_looked_up = |id: &String| {
-            let was_read = container_id(id).is_none_or(|file| tally.containers.contains_key(file));
+            let was_read = container_id(id).is_none_or(|file| results.containers.contains_key(file));
             folder_content.is_missing(id) || (folder_content.contains(id) && was_read)
         };
-        let all_verified = is_full_pass && self.record.indexed.keys().all(was_looked_up);
+        let all_verified = is_full_pass && self.sync_state.indexed.keys().all(was_looked_up);
         let digest = match self.unchanged_digest().await {
             _ if !is_complete || prune_result.is_err() => None,
-            None => self.confirmed_digest(tally.stored(), stop).await,
+            None => self.verify_and_get_digest(results.stored(), stop).await,
             Some(digest) if was_current || all_verified => Some(digest),
             Some(_) => None,
         };
 
-        if let Err(error) = self.record.write(digest.unwrap_or_default()) {
+        if let Err(error) = self.sync_state.write(digest.unwrap_or_default()) {
             self.observer.note(&format!(
                 "cannot save the list of indexed files, so the next run will read them again: {error}"
             ));
@@ -71,14 +83,16 @@ impl Job<'_> {
         (previous_digest == self.collection.digest).then_some(previous_digest)
     }
 
-    /// Returns the collection's digest after verifying that all recorded images are stored. Returns `None` without
-    /// checking if the lookups would be expensive compared to the `sent` uploads.
-    async fn confirmed_digest(&mut self, sent: u64, stop: &Shutdown) -> Option<Vec<u8>> {
-        if sent * verify_stored::MAX_LOOKUPS_PER_UPLOAD < self.record.indexed.len() as u64 {
+    /// Verifies that all recorded images are stored, and returns the collection's digest if they are.
+    ///
+    /// Returns `None` without checking if the pass uploaded so few images that the lookups would slow it down
+    /// noticeably.
+    async fn verify_and_get_digest(&mut self, upload_count: u64, stop: &Shutdown) -> Option<Vec<u8>> {
+        if upload_count * verify_stored::MAX_LOOKUPS_PER_UPLOAD < self.sync_state.indexed.len() as u64 {
             return None;
         }
         let all_stored = tokio::select! {
-            all_stored = verify_stored::all_stored(&self.omma, &self.collection.name, &self.record) => all_stored.ok()?,
+            all_stored = verify_stored::all_stored(&self.omma, &self.collection.name, &self.sync_state) => all_stored.ok()?,
             () = stop.clone().begun() => false,
         };
         if all_stored {
@@ -92,13 +106,13 @@ impl Job<'_> {
     async fn handle_missing_files(
         &mut self,
         folder_content: &mut FolderContent,
-        tally: &mut Tally,
+        results: &mut Tally,
     ) -> Result<(), SyncError> {
-        let has_missing = || self.record.indexed.keys().any(|id| folder_content.is_missing(id));
+        let has_missing_files = || self.sync_state.indexed.keys().any(|id| folder_content.is_missing(id));
         if self
-            .args
+            .options
             .prune
-            .is_some_and(|prune| prune == Prune::All || has_missing())
+            .is_some_and(|prune| prune == Prune::All || has_missing_files())
         {
             // List again: the first listing may be hours old, and may have missed a file that was being moved.
             folder_content.add(&self.list().await?);
@@ -106,20 +120,20 @@ impl Job<'_> {
 
         let omma = &self.omma;
         let name = &self.collection.name;
-        let record = &mut self.record;
-        tally.missing_images = missing_images::find(omma, name, folder_content, record).await?;
-        let is_empty = self.collection.image_count() + tally.created == 0;
-        if let Some(prune) = self.args.prune
+        let sync_state = &mut self.sync_state;
+        results.missing_images = missing_images::find(omma, name, folder_content, sync_state).await?;
+        let is_empty = self.collection.image_count() + results.created == 0;
+        if let Some(prune) = self.options.prune
             && !is_empty
         {
             let prefix = &self.selection.prefix;
-            let missing = &mut tally.missing_images;
-            tally.deleted =
-                Some(missing_images::delete(omma, name, prefix, folder_content, record, missing, prune).await?);
+            let missing = &mut results.missing_images;
+            results.deleted =
+                Some(missing_images::delete(omma, name, prefix, folder_content, sync_state, missing, prune).await?);
         }
         // A folder without any images is probably an unmounted disk.
         if !folder_content.is_empty() {
-            missing_images::mark(omma, name, record, &tally.missing_images).await?;
+            missing_images::mark(omma, name, sync_state, &results.missing_images).await?;
         }
         Ok(())
     }

@@ -9,15 +9,15 @@ use std::path::Path;
 use omma_client::proto::Collection;
 use omma_client::{ClientError, Omma, ReadOptions};
 
-use crate::error::{SyncError, blocking};
-use crate::lookup::{MAX_LOOKUP_IMAGES, by_id, needs_first_upload};
+use crate::error::{SyncError, run_blocking};
+use crate::lookup::{MAX_LOOKUP_IMAGES, images_by_id, needs_first_upload};
 use crate::observer::Observer;
-use crate::record::record_folder::indexed_folders;
+use crate::sources::file_stat::inode_id;
 use crate::sources::listing::SourceFile;
-use crate::sources::origin::Origin;
 use crate::sources::prepare::Limits;
+use crate::sources::reader::SourceReader;
 use crate::sources::source::Source;
-use crate::sources::stamp::identity;
+use crate::state::state_files::indexed_folders;
 
 /// The maximum number of IDs to look up.
 const MAX_SAMPLED_IDS: usize = 1000;
@@ -29,13 +29,13 @@ pub(crate) async fn find_conflict(
     omma: &Omma,
     collection: &str,
     files: &[SourceFile],
-    origin: &Origin,
+    reader: &SourceReader,
 ) -> Result<Option<String>, ClientError> {
     let sample: Vec<&SourceFile> = sample_evenly(files, MAX_SAMPLED_IDS).collect();
     let mut existing = Vec::new();
     for batch in sample.chunks(MAX_LOOKUP_IMAGES) {
         let ids = batch.iter().map(|file| file.id.clone()).collect();
-        let mut stored = by_id(omma.batch_get_images(collection, ids, &ReadOptions::default()).await?);
+        let mut stored = images_by_id(omma.batch_get_images(collection, ids, &ReadOptions::default()).await?);
         stored.retain(|_, image| !needs_first_upload(image));
         existing.extend(
             batch
@@ -45,7 +45,7 @@ pub(crate) async fn find_conflict(
     }
 
     for (file, digest) in sample_evenly(&existing, MAX_COMPARED_FILES) {
-        if let Ok(Some((image, _))) = origin.read(file, Limits::default(), None).await
+        if let Ok(Some((image, _))) = reader.read(file, Limits::default(), None).await
             && image.digest.as_slice() != digest
         {
             return Ok(Some(file.id.clone()));
@@ -54,8 +54,8 @@ pub(crate) async fn find_conflict(
     Ok(None)
 }
 
-/// Warns if another indexed folder has the same files under the same IDs, as a library and its backup do. Each pair
-/// would be stored as one image, and could not be found as duplicates.
+/// Warns if another indexed folder has the same files under the same IDs, as a photo library and its backup would. A
+/// file and its copy would then share one image, so duplicate detection could not report them.
 pub(crate) async fn warn_about_mirror(
     collection: &Collection,
     prefix: &str,
@@ -70,14 +70,14 @@ pub(crate) async fn warn_about_mirror(
     let find_mirror = move || {
         let has_copy = |folder: &Path, file: &SourceFile| {
             let other = folder.join(&file.name).metadata();
-            other.is_ok_and(|other| other.len() == file.stamp.bytes && Some(identity(&other)) != file.identity)
+            other.is_ok_and(|other| other.len() == file.stat.bytes && Some(inode_id(&other)) != file.inode_id)
         };
         let mut folders = indexed_folders(&collection).into_iter();
         folders
             .find(|(other_prefix, folder)| *other_prefix == prefix && sample.iter().any(|file| has_copy(folder, file)))
     };
 
-    if let Some((_, mirror)) = blocking("looking for earlier runs", find_mirror).await? {
+    if let Some((_, mirror)) = run_blocking("looking for earlier runs", find_mirror).await? {
         let folder = source.folder().unwrap_or_default();
         observer.note(&format!(
             "another folder, {}, has files with the same IDs, so that both share one image. To find them as duplicates, index this \

@@ -1,4 +1,6 @@
-//! The state of one `omma index` run: its source, its collection, and the record of earlier runs.
+//! Drives one run of `omma index`. A run makes one pass over its source, or repeated passes with `--watch`.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 mod collection;
 mod finish;
@@ -18,43 +20,45 @@ use omma_client::{Builder, Omma};
 use omma_common::ids::FieldId;
 use omma_common::shutdown::Shutdown;
 use selection::select;
-use table::{check_types, read_table};
+use table::{read_table, reconcile_attribute_types};
 
-use crate::attributes::{AttributesById, StringColumns, Table};
+use crate::attributes::{AttributeTable, AttributesById, StringColumns};
 use crate::changes::folder_content::FolderContent;
 use crate::changes::missing_images::Prune;
 use crate::changes::renames::RenameDetector;
-use crate::error::{SyncError, blocking};
+use crate::error::{SyncError, run_blocking};
 use crate::observer::{Event, Observer};
 use crate::options::Options;
-use crate::record::index_record::IndexRecord;
-use crate::send::{IfStored, RecordTrust, Settings, index};
+use crate::pass_results::Tally;
+use crate::send::{IfStored, SyncStateTrust, UploadSettings, index};
 use crate::sources::container::ContainerKind;
-use crate::sources::listing::{FileSelection, Inputs, Listing, take_videos};
-use crate::sources::origin::Origin;
+use crate::sources::listing::{FileSelection, InputFiles, Listing, take_videos};
+use crate::sources::reader::SourceReader;
 use crate::sources::skipped::{Examples, SkipReason};
 use crate::sources::source::Source;
 use crate::sources::videos::Ffmpeg;
-use crate::tally::Tally;
+use crate::state::sync_state::SyncState;
 
+/// The source, the target collection and the state of one run.
 pub(crate) struct Job<'a> {
-    args: &'a Options,
+    options: &'a Options,
     omma: Omma,
     pub(crate) observer: Arc<dyn Observer>,
     /// The resolved collection. A pass keeps using it even if an alias is switched meanwhile.
     pub(crate) collection: Collection,
-    /// The newest incomplete field for which all files were checked. Images without thumbnails must be uploaded again
-    /// to fill such a field.
-    checked_field: Option<FieldId>,
+    /// The newest field that was still being backfilled when all files were last looked up. When a newer one appears,
+    /// the lookup is repeated, because images without thumbnails must be uploaded again to compute it.
+    last_checked_field: Option<FieldId>,
     source: Source,
-    origin: Origin,
+    reader: SourceReader,
     selection: Arc<FileSelection>,
-    record: IndexRecord,
-    table: Table,
+    sync_state: SyncState,
+    // RENAME: attribute_table
+    table: AttributeTable,
     /// Whether the user allowed replacing the images of other folders.
     may_replace: bool,
     /// Whether the attribute rows that match no file have been reported.
-    reported_unmatched: bool,
+    has_reported_unmatched: bool,
     /// Whether any file was not stored because its ID may belong to another folder.
     has_conflicts: bool,
     /// The start of the current pass.
@@ -65,29 +69,29 @@ impl<'a> Job<'a> {
     /// Connects to the cluster and lists the source. Asks for confirmation if another folder's images would be
     /// replaced.
     pub(crate) async fn open(
-        args: &'a Options,
+        options: &'a Options,
         client: Builder,
         observer: Arc<dyn Observer>,
-    ) -> Result<(Self, Listing, RecordTrust), SyncError> {
+    ) -> Result<(Self, Listing, SyncStateTrust), SyncError> {
         let started_at = Instant::now();
-        let source = Source::from_args(&args.paths, args.urls.as_deref())?;
-        if args.prune.is_some() && !source.is_exhaustive() {
+        let source = Source::from_args(&options.paths, options.urls.as_deref())?;
+        if options.prune.is_some() && !source.has_complete_listing() {
             let reason = "--prune needs a folder, a bucket or a file with URLs, not single files or a pipe";
             return Err(SyncError::Usage(reason.into()));
         }
-        if args.watch.is_some() && !matches!(source, Source::Folder(_)) {
+        if options.watch.is_some() && !matches!(source, Source::Folder(_)) {
             return Err(SyncError::Usage("--watch needs a folder".into()));
         }
 
-        let mut table = match args.attributes.clone() {
+        let mut table = match options.attributes.clone() {
             Some(path) => read_table(path, StringColumns::new()).await?,
-            None => Table::default(),
+            None => AttributeTable::default(),
         };
         let omma = client.connect().await?;
-        let collection = ensure_collection(&omma, &args.target.collection, &*observer).await?;
-        let origin = source.open().await?;
-        let selection = Arc::new(select(args, &collection, &source, &*observer).await?);
-        let listing = source.list(&origin, &selection).await?;
+        let collection = ensure_collection(&omma, &options.target.collection, &*observer).await?;
+        let reader = source.open().await?;
+        let selection = Arc::new(select(options, &collection, &source, &*observer).await?);
+        let listing = source.list(&reader, &selection).await?;
 
         // A pattern may still match inside an archive, which has not been opened yet.
         let has_archives = listing
@@ -108,72 +112,72 @@ impl<'a> Job<'a> {
             )));
         }
 
-        if let Some(path) = args.attributes.clone() {
-            table = check_types(
+        if let Some(path) = options.attributes.clone() {
+            table = reconcile_attribute_types(
                 &omma,
                 &collection,
                 table,
                 path,
                 &listing.all(),
-                args.replace_attributes,
+                options.replace_attributes,
                 &*observer,
             )
             .await?;
         }
 
-        let record = open_record(&collection, &source, &selection, &observer).await?;
+        let sync_state = open_sync_state(&collection, &source, &selection, &observer).await?;
         // URLs are globally unique, so their IDs cannot conflict with another source.
-        let may_replace = args.replace || matches!(source, Source::Urls(..));
+        let may_replace = options.replace || matches!(source, Source::Urls(..));
         let mut job = Self {
-            args,
+            options,
             omma,
             observer,
-            checked_field: newest_incomplete_field(&collection),
+            last_checked_field: newest_incomplete_field(&collection),
             collection,
             source,
-            origin,
+            reader,
             selection,
-            record,
+            sync_state,
             table,
             may_replace,
-            reported_unmatched: false,
+            has_reported_unmatched: false,
             has_conflicts: false,
             started_at,
         };
-        job.record.begin(&job.omma, &job.collection).await?;
+        job.sync_state.begin(&job.omma, &job.collection).await?;
         job.check_id_conflicts(&listing).await?;
 
-        let is_current = job.record.is_current(&job.collection.digest);
-        let trust = if args.check_all || args.reencode {
-            RecordTrust::Nothing
-        } else if is_current && !args.include_expired && job.checked_field.is_none() {
-            RecordTrust::Stored
+        let is_current = job.sync_state.is_current(&job.collection.digest);
+        let trust = if options.check_all || options.reencode {
+            SyncStateTrust::Nothing
+        } else if is_current && !options.include_expired && job.last_checked_field.is_none() {
+            SyncStateTrust::Stored
         } else {
-            RecordTrust::Digests
+            SyncStateTrust::Digests
         };
         Ok((job, listing, trust))
     }
 
     /// Reloads the collection before a `--watch` pass. Returns whether all files must be looked up again, because the
-    /// collection has a new model or its name now refers to a different collection. IDs stay the same in either case.
+    /// collection has a new model or its name now refers to a different collection.
     pub(crate) async fn refresh_collection(&mut self) -> Result<bool, SyncError> {
-        let collection = self.omma.get_collection(&self.args.target.collection).await?;
+        let collection = self.omma.get_collection(&self.options.target.collection).await?;
         let is_new_collection =
             (collection.uid, collection.create_time) != (self.collection.uid, self.collection.create_time);
         if is_new_collection {
-            self.record = open_record(&collection, &self.source, &self.selection, &self.observer).await?;
+            self.sync_state = open_sync_state(&collection, &self.source, &self.selection, &self.observer).await?;
             // An interactive confirmation only applied to the old collection.
-            self.may_replace = self.args.replace;
+            self.may_replace = self.options.replace;
             self.observer.note(&format!(
                 "{} is now the collection {}",
-                self.args.target.collection, collection.name
+                self.options.target.collection, collection.name
             ));
         }
 
-        let model = newest_incomplete_field(&collection);
-        let has_changed = is_new_collection || model > self.checked_field;
+        let incomplete_field = newest_incomplete_field(&collection);
+        let has_changed = is_new_collection || incomplete_field > self.last_checked_field;
         if has_changed {
-            self.checked_field = model;
+            self.last_checked_field = incomplete_field;
         }
         self.collection = collection;
         Ok(has_changed)
@@ -182,11 +186,11 @@ impl<'a> Job<'a> {
     /// On the first run over a folder, fails if its IDs conflict with stored images, unless the user agrees to replace
     /// them.
     async fn check_id_conflicts(&mut self, listing: &Listing) -> Result<(), SyncError> {
-        if self.collection.image_count() == 0 || !self.record.indexed.is_empty() {
+        if self.collection.image_count() == 0 || !self.sync_state.indexed.is_empty() {
             return Ok(());
         }
 
-        if self.args.prune.is_some_and(|prune| prune != Prune::All) {
+        if self.options.prune.is_some_and(|prune| prune != Prune::All) {
             self.observer
                 .note("this machine has no record of earlier runs over this folder, so --prune finds no missing files");
             self.observer.note(
@@ -206,7 +210,7 @@ impl<'a> Job<'a> {
             return Ok(());
         }
         let name = &self.collection.name;
-        let Some(id) = find_conflict(&self.omma, name, &listing.files, &self.origin).await? else {
+        let Some(id) = find_conflict(&self.omma, name, &listing.files, &self.reader).await? else {
             return Ok(());
         };
 
@@ -215,7 +219,7 @@ impl<'a> Job<'a> {
         let prompted_at = Instant::now();
         let observer = self.observer.clone();
         let question = format!("{reason}. Replace them?");
-        if !blocking("asking", move || observer.confirm(&question)).await? {
+        if !run_blocking("asking", move || observer.confirm(&question)).await? {
             let folder = self.source.folder();
             let folder_name = folder
                 .as_deref()
@@ -234,35 +238,38 @@ impl<'a> Job<'a> {
 
     /// Returns the result of the run, given the number of failures. ID conflicts are an error even with `--keep-going`,
     /// because the user must resolve them.
-    pub(crate) fn result(&self, failed: usize) -> Result<(), SyncError> {
-        if self.has_conflicts || (failed > 0 && !self.args.keep_going) {
-            Err(SyncError::Incomplete(failed))
+    // RENAME: final_result
+    pub(crate) fn result(&self, failure_count: usize) -> Result<(), SyncError> {
+        if self.has_conflicts || (failure_count > 0 && !self.options.keep_going) {
+            Err(SyncError::Incomplete(failure_count))
         } else {
             Ok(())
         }
     }
 
-    pub(crate) fn report(&self, tally: &Tally) -> Result<(), SyncError> {
+    pub(crate) fn report(&self, results: &Tally) -> Result<(), SyncError> {
         Ok(self.observer.event(Event::Indexed {
             collection: &self.collection.name,
-            tally,
+            tally: results,
         })?)
     }
 
+    // RENAME: list_source
     pub(crate) async fn list(&self) -> Result<Listing, SyncError> {
-        self.source.list(&self.origin, &self.selection).await
+        self.source.list(&self.reader, &self.selection).await
     }
 
-    /// Indexes `inputs`, a subset of `listing`, and then handles missing files. The `Result` is the outcome of that
-    /// last step.
+    /// Indexes `inputs`, a subset of `listing`, and then prunes or flags the images whose files are missing. Returns
+    /// the results of the pass, and the outcome of pruning.
+    // RENAME: run_pass
     pub(crate) async fn index(
         &mut self,
         mut listing: Listing,
-        mut inputs: Inputs,
-        trust: RecordTrust,
+        mut inputs: InputFiles,
+        trust: SyncStateTrust,
         stop: &Shutdown,
     ) -> (Tally, Result<(), SyncError>) {
-        if let Err(error) = self.record.begin(&self.omma, &self.collection).await {
+        if let Err(error) = self.sync_state.begin(&self.omma, &self.collection).await {
             return (
                 Tally {
                     fatal_error: Some(error),
@@ -272,18 +279,19 @@ impl<'a> Job<'a> {
             );
         }
 
-        let is_full_pass = self.source.is_exhaustive()
-            && listing.scope.is_empty()
+        let is_full_pass = self.source.has_complete_listing()
+            && listing.subfolder_prefix.is_empty()
             && (inputs.files.len(), inputs.containers.len()) == (listing.files.len(), listing.containers.len());
-        let preserves_mtime = matches!(self.origin, Origin::Disk);
-        let mut folder_content = FolderContent::new(&listing, &self.selection.prefix, &self.record, preserves_mtime);
+        let preserves_mtime = matches!(self.reader, SourceReader::Disk);
+        let mut folder_content =
+            FolderContent::new(&listing, &self.selection.prefix, &self.sync_state, preserves_mtime);
 
         let has_videos = listing
             .containers
             .iter()
             .any(|file| ContainerKind::from_file(file) == ContainerKind::Video);
         let ffmpeg = if has_videos {
-            Ffmpeg::find(self.args.video_timeout).await
+            Ffmpeg::find(self.options.video_timeout).await
         } else {
             None
         };
@@ -302,57 +310,58 @@ impl<'a> Job<'a> {
         }
 
         let renames = RenameDetector::new(
-            &self.record,
+            &self.sync_state,
             &folder_content,
-            &[listing.all(), listing.unopened].concat(),
+            &[listing.all(), listing.unclassified_files].concat(),
         );
-        let settings = Settings {
+        let settings = UploadSettings {
             user_attributes: &user_attributes,
             collection: &self.collection,
             exclude: &self.selection.exclude,
-            prune: self.args.prune.is_some(),
-            replace_attributes: self.args.replace_attributes,
-            reencode: self.args.reencode,
+            prune: self.options.prune.is_some(),
+            replace_attributes: self.options.replace_attributes,
+            reencode: self.options.reencode,
             replace: self.may_replace,
             if_stored: IfStored::Update,
-            include_expired: self.args.include_expired,
-            record: &self.record,
+            include_expired: self.options.include_expired,
+            sync_state: &self.sync_state,
             trust,
-            origin: &self.origin,
+            reader: &self.reader,
             renames: &renames,
             ffmpeg: ffmpeg.unwrap_or_default(),
         };
 
-        let listed = (inputs.files.len() + listing.failures.len() + listing.unreadable.len()) as u64;
+        let listed_count = (inputs.files.len() + listing.failures.len() + listing.unreadable.len()) as u64;
         let bar = self.observer.progress(inputs.files.len() as u64);
         let name = &self.collection.name;
-        let mut tally = index(&self.omma, name, inputs, &settings, &bar, stop.clone().begun()).await;
+        let mut results = index(&self.omma, name, inputs, &settings, &bar, stop.clone().begun()).await;
         bar.finish_and_clear();
 
-        tally.failures.splice(0..0, listing.failures);
-        tally.unreadable.splice(0..0, listing.unreadable);
-        tally.total = (listed + tally.unlisted).saturating_sub(tally.skipped.count(SkipReason::NotAnImage));
-        for (reason, examples) in std::mem::replace(&mut tally.skipped, listing.left_out).0 {
-            tally.skipped.0.entry(reason).or_default().add_all(examples);
+        results.failures.splice(0..0, listing.failures);
+        results.unreadable.splice(0..0, listing.unreadable);
+        results.total =
+            (listed_count + results.unlisted_count).saturating_sub(results.skipped.count(SkipReason::NotAnImage));
+        for (reason, examples) in std::mem::replace(&mut results.skipped, listing.skipped).0 {
+            results.skipped.0.entry(reason).or_default().add_all(examples);
         }
         // With --watch, only the first pass reports invalid values.
-        tally.invalid_values = std::mem::take(&mut self.table.invalid_values);
-        tally.unmatched = unmatched;
-        self.has_conflicts |= !tally.conflicts.is_empty();
-        tally.deleted = self.args.prune.map(|_| 0);
+        results.invalid_values = std::mem::take(&mut self.table.invalid_values);
+        results.unmatched = unmatched;
+        self.has_conflicts |= !results.conflicts.is_empty();
+        results.deleted = self.options.prune.map(|_| 0);
 
-        self.record.mark_renamed(renames.completed_moves(&tally.indexed));
+        self.sync_state.mark_renamed(renames.completed_moves(&results.indexed));
         let prune_result = self
-            .finish(&mut tally, &mut folder_content, trust, is_full_pass, stop)
+            .finish(&mut results, &mut folder_content, trust, is_full_pass, stop)
             .await;
-        tally.elapsed = self.started_at.elapsed();
-        (tally, prune_result)
+        results.elapsed = self.started_at.elapsed();
+        (results, prune_result)
     }
 
     /// Matches the attribute file with the listing, and returns the attributes by ID. If no row matches, also returns
     /// the file names in the rows.
     fn match_attributes(&mut self, listing: &Listing) -> (AttributesById, Examples) {
-        if self.table == Table::default() {
+        if self.table == AttributeTable::default() {
             return Default::default();
         }
 
@@ -360,8 +369,8 @@ impl<'a> Job<'a> {
         let mut unmatched = Examples::default();
         let matched = self.table.clone().match_files(&files);
         // With --watch, only warn on the first pass.
-        if !self.reported_unmatched {
-            self.reported_unmatched = true;
+        if !self.has_reported_unmatched {
+            self.has_reported_unmatched = true;
             if matched.user_attributes.is_empty() && !files.is_empty() {
                 for name in &matched.unknown {
                     unmatched.add(name);
@@ -385,17 +394,17 @@ impl<'a> Job<'a> {
     }
 }
 
-async fn open_record(
+async fn open_sync_state(
     collection: &Collection,
     source: &Source,
     selection: &FileSelection,
     observer: &Arc<dyn Observer>,
-) -> Result<IndexRecord, SyncError> {
+) -> Result<SyncState, SyncError> {
     let collection = collection.clone();
     let prefix = selection.prefix.clone();
     let folder = selection.base.clone().or_else(|| source.folder());
-    let open = move || IndexRecord::open(&collection, folder.as_deref(), &prefix);
-    let mut record = blocking("reading the list of indexed files", open).await?;
-    record.observer = Some(observer.clone());
-    Ok(record)
+    let open = move || SyncState::open(&collection, folder.as_deref(), &prefix);
+    let mut sync_state = run_blocking("reading the list of indexed files", open).await?;
+    sync_state.observer = Some(observer.clone());
+    Ok(sync_state)
 }

@@ -1,46 +1,52 @@
-//! Chooses the ID prefix and base folder, so that files keep the IDs that they got in earlier runs.
+//! Chooses how IDs are derived from paths, so that files keep the IDs that they got in earlier runs.
+//!
+//! An ID is a prefix followed by the file's path within the indexed folder. If a parent of that folder was indexed
+//! before, paths are relative to that parent, which is called the base folder.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use std::path::{Path, PathBuf};
 
 use omma_client::proto::Collection;
 
-use crate::error::{SyncError, blocking};
+use crate::error::{SyncError, run_blocking};
 use crate::observer::Observer;
 use crate::options::Options;
-use crate::record::record_folder::{base_folder, previous_prefix, transfer_records};
 use crate::sources::listing::FileSelection;
-use crate::sources::skipped::Exclude;
+use crate::sources::skipped::ExcludePatterns;
 use crate::sources::source::Source;
+use crate::state::state_files::{find_base_folder, previous_prefix, transfer_sync_states};
 
 /// Determines which files to list, and how to derive their IDs. A subfolder of an indexed folder keeps its existing
 /// IDs. Without `--prefix`, the prefix of earlier runs is reused, so that images are not stored twice.
+// RENAME: select_files
 pub(super) async fn select(
-    args: &Options,
+    options: &Options,
     collection: &Collection,
     source: &Source,
     observer: &dyn Observer,
 ) -> Result<FileSelection, SyncError> {
-    if let Some(from) = &args.moved_from {
-        move_records(from, collection, source, observer).await?;
+    if let Some(from) = &options.moved_from {
+        move_sync_states(from, collection, source, observer).await?;
     }
 
-    let mut prefix = args.prefix.clone().unwrap_or_default();
+    let mut prefix = options.prefix.clone().unwrap_or_default();
     if prefix.ends_with(char::is_alphanumeric) {
         observer.note(&format!(
             "IDs begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"
         ));
     }
 
-    let may_reuse_prefix = args.prefix.is_none();
+    let may_reuse_prefix = options.prefix.is_none();
     let find_earlier_runs = {
         let collection = collection.clone();
         let source = source.clone();
         let prefix = prefix.clone();
-        move || match base_folder(&collection, &source, &prefix) {
+        move || match find_base_folder(&collection, &source, &prefix) {
             None if collection.image_count() > 0 => {
                 let old_prefix = previous_prefix(&collection, &source, &prefix);
                 let base = match &old_prefix {
-                    Some(old_prefix) if may_reuse_prefix => base_folder(&collection, &source, old_prefix),
+                    Some(old_prefix) if may_reuse_prefix => find_base_folder(&collection, &source, old_prefix),
                     _ => None,
                 };
                 (base, old_prefix)
@@ -48,7 +54,7 @@ pub(super) async fn select(
             base => (base, None),
         }
     };
-    let (base, old_prefix) = blocking("looking for earlier runs", find_earlier_runs).await?;
+    let (base, old_prefix) = run_blocking("looking for earlier runs", find_earlier_runs).await?;
 
     match old_prefix {
         Some(old_prefix) if may_reuse_prefix => {
@@ -77,24 +83,24 @@ pub(super) async fn select(
         ));
     }
 
-    let folder = args.paths.first().map_or(Path::new(""), PathBuf::as_path);
-    let exclude = Exclude::new(args.exclude.clone(), folder);
+    let folder = options.paths.first().map_or(Path::new(""), PathBuf::as_path);
+    let exclude = ExcludePatterns::new(options.exclude.clone(), folder);
     Ok(FileSelection {
         prefix,
         exclude,
         base,
-        no_videos: args.no_videos,
+        no_videos: options.no_videos,
     })
 }
 
-/// Transfers the records of the folder `from` to `source`.
-async fn move_records(
+/// Transfers the sync states of the folder `from` to `source`.
+async fn move_sync_states(
     from: &Path,
     collection: &Collection,
     source: &Source,
     observer: &dyn Observer,
 ) -> Result<(), SyncError> {
-    let Some(to) = source.folder().filter(|_| source.is_exhaustive()) else {
+    let Some(to) = source.folder().filter(|_| source.has_complete_listing()) else {
         return Err(SyncError::Usage(
             "--moved-from needs a folder, a bucket or a file with URLs, not single files or a pipe".into(),
         ));
@@ -102,8 +108,8 @@ async fn move_records(
 
     let collection = collection.clone();
     let old_folder = from.to_owned();
-    let moved = blocking("moving the list of indexed files", move || {
-        transfer_records(&collection, &old_folder, &to)
+    let moved = run_blocking("moving the list of indexed files", move || {
+        transfer_sync_states(&collection, &old_folder, &to)
     })
     .await?;
     if !moved.map_err(SyncError::io("move the list of indexed files"))? {

@@ -9,14 +9,14 @@ use omma_client::proto::{AttributeValue, Collection, Image};
 use omma_client::{ClientError, ListOptions, Omma, filter};
 use omma_common::limits::MAX_IDS;
 
-use crate::attributes::{self, StringColumns, Table, type_name};
-use crate::error::{SyncError, blocking};
-use crate::ids::file_id;
+use crate::attributes::{self, AttributeTable, StringColumns, type_name};
+use crate::error::{SyncError, run_blocking};
+use crate::ids::source_file_id;
 use crate::observer::{Event, Observer};
 use crate::sources::listing::SourceFile;
 
-pub(super) async fn read_table(path: PathBuf, string_columns: StringColumns) -> Result<Table, SyncError> {
-    let read = blocking("reading the attributes", move || {
+pub(super) async fn read_table(path: PathBuf, string_columns: StringColumns) -> Result<AttributeTable, SyncError> {
+    let read = run_blocking("reading the attributes", move || {
         attributes::read(&path, &string_columns)
     });
     read.await?.map_err(SyncError::Usage)
@@ -24,20 +24,21 @@ pub(super) async fn read_table(path: PathBuf, string_columns: StringColumns) -> 
 
 /// Reconciles the table's types with the collection, and reports how the table was parsed.
 ///
-/// If other images store an attribute as a string, its column is parsed again as strings, because a filter matches only
-/// one type. This is skipped if `is_replacing` is set. Any remaining mismatch causes a warning.
+/// If stored images have an attribute as a string, the table's column is also read as strings, because a filter matches
+/// only one type. With `replace_attributes`, the table keeps its inferred types. Any remaining mismatch causes a
+/// warning.
 ///
 /// # Errors
 /// Fails if a value of the expiry attribute is not a time.
-pub(super) async fn check_types(
+pub(super) async fn reconcile_attribute_types(
     omma: &Omma,
     collection: &Collection,
-    mut table: Table,
+    mut table: AttributeTable,
     path: PathBuf,
     files: &[SourceFile],
-    is_replacing: bool,
+    replace_attributes: bool,
     observer: &dyn Observer,
-) -> Result<Table, SyncError> {
+) -> Result<AttributeTable, SyncError> {
     let file = path.display().to_string();
     let name = &collection.name;
     table
@@ -47,14 +48,14 @@ pub(super) async fn check_types(
     // If the lookup fails, keep the inferred types. The upload will report the underlying error.
     let conflicts = match collection.image_count() {
         0 => BTreeMap::new(),
-        _ => find_type_conflicts(omma, name, &table, files, is_replacing)
+        _ => find_type_conflicts(omma, name, &table, files, replace_attributes)
             .await
             .unwrap_or_default(),
     };
     let string_override = |(attribute, value): (&str, &AttributeValue)| {
-        let (id, _) = conflicts
-            .get(attribute)
-            .filter(|(_, old)| matches!(old.kind, Some(Kind::StringValue(_) | Kind::StringListValue(_))))?;
+        let (id, _) = conflicts.get(attribute).filter(|(_, stored_value)| {
+            matches!(stored_value.kind, Some(Kind::StringValue(_) | Kind::StringListValue(_)))
+        })?;
         let reason = format!(
             "as for {id} in {name}; call it {attribute}:{} to change that",
             type_name(value)
@@ -63,21 +64,21 @@ pub(super) async fn check_types(
     };
     let mut string_columns: StringColumns = table.examples().into_iter().filter_map(string_override).collect();
     string_columns.remove(&collection.expiry_attribute);
-    if !string_columns.is_empty() && !is_replacing {
+    if !string_columns.is_empty() && !replace_attributes {
         table = read_table(path, string_columns).await?;
     }
 
     for (attribute, value) in table.examples() {
-        let other = conflicts
+        let conflict = conflicts
             .get(attribute)
-            .map(|(_, old)| (old, describe_type(old), describe_type(value)));
-        if let Some((old, Some(old_type), Some(new_type))) =
-            other.filter(|(_, old_type, new_type)| old_type != new_type)
+            .map(|(_, stored_value)| (stored_value, describe_type(stored_value), describe_type(value)));
+        if let Some((stored_value, Some(old_type), Some(new_type))) =
+            conflict.filter(|(_, old_type, new_type)| old_type != new_type)
         {
             let difference = &format!("{attribute} is {new_type} in {file}, but {old_type} in {name}");
             observer.event(Event::MixedTypes {
                 difference,
-                example: old,
+                example: stored_value,
             })?;
         }
     }
@@ -87,19 +88,19 @@ pub(super) async fn check_types(
     Ok(table)
 }
 
-/// Finds the attributes that have a different type in the collection. For each, returns the ID and value of an image
-/// that the table will not overwrite.
+/// Finds the attributes whose type in the collection differs from their type in the table. Returns an example of each
+/// conflict: an image ID and its stored value. Values that the table is about to overwrite are ignored.
 async fn find_type_conflicts(
     omma: &Omma,
     collection: &str,
-    table: &Table,
+    table: &AttributeTable,
     files: &[SourceFile],
-    is_replacing: bool,
+    replace_attributes: bool,
 ) -> Result<BTreeMap<String, (String, AttributeValue)>, ClientError> {
     let mut conflicts = BTreeMap::new();
     let mut user_attributes = None;
     for (attribute, value) in table.examples() {
-        let differs = |old: &AttributeValue| describe_type(old) != describe_type(value);
+        let differs = |stored_value: &AttributeValue| describe_type(stored_value) != describe_type(value);
         let mut options = ListOptions {
             filter: Some(filter::exists(attribute)),
             page_size: 1,
@@ -118,17 +119,18 @@ async fn find_type_conflicts(
         let user_attributes = user_attributes.get_or_insert_with(|| table.clone().match_files(files).user_attributes);
         let is_replaced = |id: &str| {
             user_attributes
-                .get(file_id(id))
-                .is_some_and(|attributes| is_replacing || attributes.contains_key(attribute))
+                .get(source_file_id(id))
+                .is_some_and(|attributes| replace_attributes || attributes.contains_key(attribute))
         };
         options.page_size = MAX_IDS as u32;
         let visit = |mut image: Image| {
-            let old = image
+            let stored_value = image
                 .attributes
                 .remove(attribute)
-                .filter(|old| differs(old) && !is_replaced(&image.id));
-            let Some(old) = old else { return true };
-            conflicts.insert(attribute.to_owned(), (image.id, old));
+                .filter(|stored_value| differs(stored_value) && !is_replaced(&image.id));
+            // Returning `false` stops the scan, since one example is enough.
+            let Some(stored_value) = stored_value else { return true };
+            conflicts.insert(attribute.to_owned(), (image.id, stored_value));
             false
         };
         omma.for_each_image(collection, &options, visit).await?;

@@ -1,29 +1,35 @@
-//! Checks at the end of a large run whether all images of the record are stored, so that the next run need not look
+//! Checks at the end of a large run whether all images of the sync state are stored, so that the next run need not look
 //! them up.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 use omma_client::{ClientError, Omma, ReadOptions};
 
-use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, by_id};
-use crate::record::index_record::IndexRecord;
+use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, images_by_id};
+use crate::state::sync_state::SyncState;
 
 /// The maximum number of images to verify per uploaded image. One upload takes as long as hundreds of lookups.
 pub(crate) const MAX_LOOKUPS_PER_UPLOAD: u64 = 100;
 
-/// Returns whether all unexpired images in the record are stored with the recorded content.
-pub(crate) async fn all_stored(omma: &Omma, collection: &str, record: &IndexRecord) -> Result<bool, ClientError> {
-    let ids: Vec<&String> = record.indexed.keys().filter(|id| !record.has_expired(id)).collect();
+/// Returns whether all unexpired images in the sync state are stored with the recorded content.
+pub(crate) async fn all_stored(omma: &Omma, collection: &str, sync_state: &SyncState) -> Result<bool, ClientError> {
+    let ids: Vec<&String> = sync_state
+        .indexed
+        .keys()
+        .filter(|id| !sync_state.has_expired(id))
+        .collect();
     let look_up = |ids: &[&String]| {
         let ids: Vec<String> = ids.iter().map(|id| (*id).clone()).collect();
         async move {
-            let stored = by_id(
+            let stored = images_by_id(
                 omma.batch_get_images(collection, ids.clone(), &ReadOptions::default())
                     .await?,
             );
             Ok(ids.iter().all(|id| {
                 stored
                     .get(id)
-                    .is_some_and(|image| record.has_digest(id, &image.content_digest))
+                    .is_some_and(|image| sync_state.has_digest(id, &image.content_digest))
             }))
         }
     };

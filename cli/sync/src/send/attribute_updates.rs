@@ -6,7 +6,7 @@ use omma_client::ClientError;
 use omma_client::proto::{AttributeUpdate, Image, NewImage};
 use omma_common::error::Reason;
 
-use super::file_metadata::mark_as_indexed;
+use super::file_metadata::with_indexer_marker;
 use super::uploader::{HashedFile, Uploader};
 use crate::error::is_unavailable;
 
@@ -16,16 +16,18 @@ type PendingUpload = (HashedFile, NewImage);
 impl Uploader<'_> {
     /// Sends attribute updates for files with unchanged content, and returns the files that still need an upsert.
     ///
-    /// Rejected updates fall back to an upsert. One invalid attribute fails a whole update batch, whereas the ingest
-    /// stream reports errors per image and waits for a busy server.
+    /// If the server rejects an update, the file is upserted instead. One invalid attribute fails a whole batch of
+    /// updates, whereas upserts report errors per image and wait for a busy server.
     pub(super) async fn update_in_place(
         &self,
         uploads: Vec<PendingUpload>,
         stored: &HashMap<String, Image>,
     ) -> Result<Vec<PendingUpload>, ClientError> {
-        let (unchanged, mut upserts): (Vec<_>, Vec<_>) = uploads.into_iter().partition(|(hashed, upsert)| {
-            let has_content = |old: &Image| old.content_digest == hashed.digest.as_bytes() && !old.needs_content;
-            stored.get(&hashed.file.id).is_some_and(has_content) && !upsert.reencode && upsert.rename_token.is_empty()
+        let (unchanged, mut upserts): (Vec<_>, Vec<_>) = uploads.into_iter().partition(|(hashed_file, upsert)| {
+            let has_content = |old: &Image| old.content_digest == hashed_file.digest.as_bytes() && !old.needs_content;
+            stored.get(&hashed_file.file.id).is_some_and(has_content)
+                && !upsert.reencode
+                && upsert.rename_token.is_empty()
         });
         if unchanged.is_empty() {
             return Ok(upserts);
@@ -33,12 +35,12 @@ impl Uploader<'_> {
 
         let updates = unchanged
             .iter()
-            .map(|(hashed, upsert)| AttributeUpdate {
-                id: hashed.file.id.clone(),
+            .map(|(hashed_file, upsert)| AttributeUpdate {
+                id: hashed_file.file.id.clone(),
                 set: upsert.attributes.clone(),
                 remove_others: true,
                 if_match: upsert.if_match.clone(),
-                file_attributes: mark_as_indexed(self.apply_gps_policy(hashed.file_metadata.clone())),
+                file_attributes: with_indexer_marker(self.apply_gps_policy(hashed_file.file_metadata.clone())),
                 ..AttributeUpdate::default()
             })
             .collect::<Vec<_>>();
@@ -47,19 +49,20 @@ impl Uploader<'_> {
             response => response.unwrap_or_default().into_iter().map(|outcome| outcome.result),
         };
 
-        let mut tally = self.tally.lock();
-        for (hashed, upsert) in unchanged {
-            let is_final = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
-            match outcomes
-                .next()
-                .filter(|result| result.as_ref().err().is_none_or(is_final))
-            {
+        let mut results = self.results.lock();
+        for (hashed_file, upsert) in unchanged {
+            // A write conflict is recorded, so that the image is looked up again. Other errors fall back to an upsert.
+            let is_write_conflict = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
+            let outcome = outcomes.next();
+            match outcome.filter(|result| result.as_ref().err().is_none_or(is_write_conflict)) {
                 Some(result) => {
-                    tally.unacknowledged.insert(hashed.file.id.clone(), hashed.indexed());
-                    tally.record_result(hashed.file.id, result)?;
+                    results
+                        .unacknowledged
+                        .insert(hashed_file.file.id.clone(), hashed_file.indexed());
+                    results.record_result(hashed_file.file.id, result)?;
                     self.progress.inc(1);
                 }
-                None => upserts.push((hashed, upsert)),
+                None => upserts.push((hashed_file, upsert)),
             }
         }
         Ok(upserts)

@@ -1,4 +1,7 @@
-//! Uploads the parts of containers: video frames, archive members and additional pages.
+//! Uploads the images inside videos, archives and multi-page files.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
+//! video, an archive or a multi-page file, and the images in it are its *parts*.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
@@ -10,18 +13,18 @@ use omma_common::limits::{MAX_ID_BYTES, MAX_IDS};
 use omma_decode::MAX_PAGES;
 use tempfile::TempPath;
 
-use super::RecordTrust;
+use super::SyncStateTrust;
 use super::plan::attributes_to_send;
 use super::uploader::{HashedFile, Uploader};
 use crate::attributes::Attributes;
 use crate::ids::{container_id, page_id};
-use crate::lookup::{MAX_LOOKUP_IMAGES, by_id};
+use crate::lookup::{MAX_LOOKUP_IMAGES, images_by_id};
+use crate::pass_results::ContainerOutcome;
 use crate::sources::container::{Container, ContainerKind, Item, Part, frame_attributes};
 use crate::sources::failure::Failure;
 use crate::sources::listing::SourceFile;
 use crate::sources::prepare::{self, PreparedImage, ReadError};
 use crate::sources::skipped::SkipReason;
-use crate::tally::ContainerOutcome;
 
 /// Part of ffmpeg's error message for an audio-only file.
 const NO_VIDEO_STREAM_MESSAGE: &str = "matches no streams";
@@ -32,10 +35,11 @@ struct OpenContainer {
     /// The reader, and the temporary copy of a remote file.
     container: Result<(Container, Option<TempPath>), String>,
     /// The IDs of the parts read so far.
+    // RENAME: part_ids
     parts: HashSet<String>,
     /// Whether any part was unreadable.
     has_failures: bool,
-    /// The attributes that all stored parts of the previous version share.
+    /// The attributes that all of the container's stored parts have in common. New parts inherit them.
     attributes: Attributes,
 }
 
@@ -53,11 +57,12 @@ impl OpenContainer {
 
 impl Uploader<'_> {
     /// Streams the parts of each container in turn. `None` represents a part that is not sent.
+    // RENAME: stream_parts
     pub(super) fn parts(&self, files: Vec<SourceFile>) -> impl Stream<Item = Result<Option<HashedFile>, ClientError>> {
         let mut recorded = if files.is_empty() {
             Default::default()
         } else {
-            self.settings.record.parts()
+            self.settings.sync_state.parts()
         };
         let opened = stream::iter(files).then(move |file| {
             let parts = recorded.remove(&file.id).unwrap_or_default();
@@ -76,27 +81,27 @@ impl Uploader<'_> {
         })
     }
 
-    /// Returns whether a container can be skipped, because all its parts are stored or it has none, and updates the
-    /// tally if so. `parts` are the parts in the record.
+    /// Returns whether a container can be skipped, because all its parts are stored or it has no parts. A skipped
+    /// container is counted in the results. `parts` lists the ID and digest of each part in the sync state.
     async fn can_skip(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
-        let record = self.settings.record;
+        let sync_state = self.settings.sync_state;
         let kind = ContainerKind::from_file(file);
         let count = parts.len() as u64;
-        let is_recorded = record.has_container(file) && record.part_count(&file.id) == Some(count);
+        let is_recorded = sync_state.has_container(file) && sync_state.part_count(&file.id) == Some(count);
         if is_recorded && self.retry_ids.is_none() && self.are_parts_stored(file, parts).await? {
-            let (expired, stored): (Vec<_>, Vec<_>) = parts.iter().partition(|(id, _)| record.has_expired(id));
-            let mut tally = self.tally.lock();
+            let (expired, stored): (Vec<_>, Vec<_>) = parts.iter().partition(|(id, _)| sync_state.has_expired(id));
+            let mut results = self.results.lock();
             for (id, _) in expired {
-                tally.expired.add(id);
+                results.expired.add(id);
             }
-            tally.unchanged += stored.len() as u64;
-            tally.unlisted += count;
-            tally.containers.insert(
+            results.unchanged += stored.len() as u64;
+            results.unlisted_count += count;
+            results.containers.insert(
                 file.id.clone(),
                 ContainerOutcome {
                     kind,
                     parts: count,
-                    decoded: None,
+                    stat_when_decoded: None,
                 },
             );
             return Ok(true);
@@ -105,35 +110,36 @@ impl Uploader<'_> {
         if kind != ContainerKind::Pages {
             return Ok(false);
         }
-        let cached_count = self.tally.lock().page_counts.get(&file.id).copied();
+        let cached_count = self.results.lock().page_counts.get(&file.id).copied();
         let page_count = match cached_count {
             Some(count) => count,
-            None => match self.settings.origin.read(file, self.limits, None).await {
+            None => match self.settings.reader.read(file, self.limits, None).await {
                 Ok(Some((image, _))) => image.pages,
                 _ => None,
             },
         };
-        // An unreadable file has already been reported for its first page.
+        // The first page is indexed separately, and that has already reported the file as unreadable.
         let Some(pages) = page_count else {
             return Ok(true);
         };
 
-        let mut tally = self.tally.lock();
-        let is_single_page = pages == 1 && !record.indexed.contains_key(&page_id(&file.id, 2));
+        let mut results = self.results.lock();
+        let is_single_page = pages == 1 && !sync_state.indexed.contains_key(&page_id(&file.id, 2));
         if is_single_page {
-            tally.containers.insert(
+            results.containers.insert(
                 file.id.clone(),
                 ContainerOutcome {
                     kind,
                     parts: 0,
-                    decoded: Some(file.stamp),
+                    stat_when_decoded: Some(file.stat),
                 },
             );
         }
-        Ok(is_single_page || tally.conflicts.contains(&file.id))
+        Ok(is_single_page || results.conflicts.contains(&file.id))
     }
 
     /// Opens a container. Returns `None` if its ID conflicts with a different container in the collection.
+    // RENAME: open_container
     async fn open(&self, file: SourceFile) -> Result<Option<OpenContainer>, ClientError> {
         if page_id(&file.id, MAX_PAGES).len() > MAX_ID_BYTES {
             return Ok(Some(OpenContainer::failed(
@@ -142,23 +148,25 @@ impl Uploader<'_> {
             )));
         }
 
-        let copy = match self.settings.origin.copy(&file).await {
-            Ok(copy) => copy,
+        let local_copy = match self.settings.reader.copy(&file).await {
+            Ok(local_copy) => local_copy,
             Err(reason) => return Ok(Some(OpenContainer::failed(file, reason))),
         };
-        let path = copy.as_deref().unwrap_or(&file.path);
+        let path = local_copy.as_deref().unwrap_or(&file.path);
 
         let stored = self.stored_parts(&file.id).await?;
+        // Stored parts that this run may not replace, because they may come from another folder.
         let mut unowned_parts = HashMap::new();
         // Archive members are independent images, so they do not inherit attributes from each other.
-        let is_new =
+        let starts_without_attributes =
             self.settings.renames.has_moved(&file.id) || ContainerKind::from_file(&file) == ContainerKind::Archive;
-        let attributes = if is_new {
+        let attributes = if starts_without_attributes {
             Attributes::new()
         } else {
             shared_attributes(&stored)
         };
-        // A retry pass would mistake the parts that the first pass stored for conflicts.
+        // Skip this check in a retry pass. The parts that the first pass stored are not in the sync state yet, so they
+        // would look like conflicts.
         if self.retry_ids.is_none() {
             for Image {
                 id,
@@ -175,16 +183,16 @@ impl Uploader<'_> {
         let container = match self.contains_parts(&file, path, unowned_parts).await {
             Ok(true) => Container::open(&file, path, self.settings.ffmpeg),
             Ok(false) => {
-                let mut tally = self.tally.lock();
-                tally.unlisted += 1;
-                tally.conflicts.push(file.id);
+                let mut results = self.results.lock();
+                results.unlisted_count += 1;
+                results.conflicts.push(file.id);
                 return Ok(None);
             }
             Err(reason) => Err(reason),
         };
         Ok(Some(OpenContainer {
             file,
-            container: container.map(|open| (open, copy)),
+            container: container.map(|open| (open, local_copy)),
             parts: HashSet::new(),
             has_failures: false,
             attributes,
@@ -239,14 +247,14 @@ impl Uploader<'_> {
     async fn are_parts_stored(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
         let user_attributes = self.settings.user_attributes.get(&file.id);
         match self.settings.trust {
-            RecordTrust::Nothing => return Ok(false),
-            RecordTrust::Stored if user_attributes.is_none() => return Ok(true),
+            SyncStateTrust::Nothing => return Ok(false),
+            SyncStateTrust::Stored if user_attributes.is_none() => return Ok(true),
             _ => {}
         }
 
         for parts in parts.chunks(MAX_LOOKUP_IMAGES) {
             let ids = parts.iter().map(|(id, _)| id.clone()).collect();
-            let stored = by_id(
+            let stored = images_by_id(
                 self.omma
                     .batch_get_images(self.collection, ids, &ReadOptions::default())
                     .await?,
@@ -261,8 +269,8 @@ impl Uploader<'_> {
                     self.replaces_attributes(id),
                 )
                 .is_none();
-                // An expired part only counts as up to date once the record marks it as expired.
-                let is_up_to_date = if self.settings.record.has_expired(id) {
+                // An expired part only counts as up to date once the sync state marks it as expired.
+                let is_up_to_date = if self.settings.sync_state.has_expired(id) {
                     self.has_expired(id, digest, &[], &stored).await
                 } else {
                     is_same
@@ -275,45 +283,45 @@ impl Uploader<'_> {
         Ok(true)
     }
 
-    async fn next_part(&self, mut open: OpenContainer) -> Option<(Option<HashedFile>, OpenContainer)> {
-        let next = match &mut open.container {
+    async fn next_part(&self, mut opened_container: OpenContainer) -> Option<(Option<HashedFile>, OpenContainer)> {
+        let next = match &mut opened_container.container {
             Ok((container, _)) => container.next().await,
             Err(reason) => Err(reason.clone()),
         };
         match next {
-            Ok(Some(item)) => return Some((self.hash_part(&mut open, item).await, open)),
+            Ok(Some(item)) => return Some((self.hash_part(&mut opened_container, item).await, opened_container)),
             // The first pass has already deleted obsolete parts.
             Ok(None) if self.retry_ids.is_some() => {}
             Ok(None) => {
-                let deleted = self.delete_old_parts(&open).await;
-                let mut tally = self.tally.lock();
-                // If obsolete parts remain, omit the stamp, so that the next run reads the container again.
-                let kind = ContainerKind::from_file(&open.file);
-                let decoded = matches!(deleted, Ok(true)).then_some(open.file.stamp);
-                tally.containers.insert(
-                    open.file.id.clone(),
+                let deleted = self.delete_old_parts(&opened_container).await;
+                let mut results = self.results.lock();
+                // If obsolete parts remain, do not record the file as decoded, so that the next run reads it again.
+                let kind = ContainerKind::from_file(&opened_container.file);
+                let stat_when_decoded = matches!(deleted, Ok(true)).then_some(opened_container.file.stat);
+                results.containers.insert(
+                    opened_container.file.id.clone(),
                     ContainerOutcome {
                         kind,
-                        parts: open.parts.len() as u64,
-                        decoded,
+                        parts: opened_container.parts.len() as u64,
+                        stat_when_decoded,
                     },
                 );
                 if let Err(error) = deleted {
                     let reason = format!("images of its earlier version cannot be deleted: {error}");
-                    tally.failures.push(Failure {
-                        id: open.file.id,
+                    results.failures.push(Failure {
+                        id: opened_container.file.id,
                         reason,
                     });
                 }
             }
             Err(reason) => {
-                let mut tally = self.tally.lock();
-                tally.unlisted += 1;
+                let mut results = self.results.lock();
+                results.unlisted_count += 1;
                 if reason.contains(NO_VIDEO_STREAM_MESSAGE) {
-                    tally.skipped.add(SkipReason::NotAnImage, &open.file.id)
+                    results.skipped.add(SkipReason::NotAnImage, &opened_container.file.id)
                 } else {
-                    tally.failures.push(Failure {
-                        id: open.file.id,
+                    results.failures.push(Failure {
+                        id: opened_container.file.id,
                         reason,
                     })
                 }
@@ -322,17 +330,17 @@ impl Uploader<'_> {
         None
     }
 
-    /// Deletes the stored parts that a changed container no longer has. Returns whether none remain.
-    async fn delete_old_parts(&self, open: &OpenContainer) -> Result<bool, ClientError> {
-        let kind = ContainerKind::from_file(&open.file);
+    /// Deletes the stored parts that a changed container no longer has. Returns `false` if any may have been kept.
+    async fn delete_old_parts(&self, opened_container: &OpenContainer) -> Result<bool, ClientError> {
+        let kind = ContainerKind::from_file(&opened_container.file);
         // The file may be truncated, so keep the later pages.
-        if open.has_failures && kind == ContainerKind::Pages {
+        if opened_container.has_failures && kind == ContainerKind::Pages {
             return Ok(false);
         }
 
         let mut obsolete = Vec::new();
-        for image in self.stored_parts(&open.file.id).await? {
-            if !open.parts.contains(&image.id) && self.may_replace(&image.id, &image.content_digest).await {
+        for image in self.stored_parts(&opened_container.file.id).await? {
+            if !opened_container.parts.contains(&image.id) && self.may_replace(&image.id, &image.content_digest).await {
                 obsolete.push(image);
             }
         }
@@ -340,19 +348,19 @@ impl Uploader<'_> {
         // Like the files in a folder, archive members are only deleted with --prune.
         if kind == ContainerKind::Archive && !self.settings.prune {
             for image in &obsolete {
-                self.tally.lock().missing_members.add(&image.id);
+                self.results.lock().missing_members.add(&image.id);
             }
             return Ok(obsolete.is_empty());
         }
 
-        // Journal the attributes, in case the previous version of the container was renamed.
-        let record = self.settings.record;
+        // Save the attributes in the journal. If the old file was renamed, its parts inherit them under their new IDs.
+        let sync_state = self.settings.sync_state;
         let images = obsolete.iter().cloned();
         let replaced: Vec<_> = images
-            .filter_map(|image| Some((record.stamp(&image.id)?, image)))
+            .filter_map(|image| Some((sync_state.stat(&image.id)?, image)))
             .collect();
         if !replaced.is_empty() {
-            record.journal.append(&[], replaced).await;
+            sync_state.journal.append(&[], replaced).await;
         }
         for obsolete in obsolete.chunks(MAX_IDS) {
             let etags = obsolete
@@ -360,7 +368,7 @@ impl Uploader<'_> {
                 .map(|image| (image.id.clone(), image.etag.clone()))
                 .collect();
             self.omma.delete_unchanged(self.collection, etags).await?;
-            self.tally
+            self.results
                 .lock()
                 .deleted_parts
                 .extend(obsolete.iter().map(|image| image.id.clone()));
@@ -368,26 +376,26 @@ impl Uploader<'_> {
         Ok(true)
     }
 
-    /// Prepares and hashes a part. If it is not to be sent, records the reason in the tally and returns `None`.
-    async fn hash_part(&self, open: &mut OpenContainer, item: Item) -> Option<HashedFile> {
-        let (id, part) = match self.apply_exclusions(&open.file, item) {
+    /// Prepares and hashes a part. If it is not to be sent, records the reason in the results and returns `None`.
+    async fn hash_part(&self, opened_container: &mut OpenContainer, item: Item) -> Option<HashedFile> {
+        let (id, part) = match self.apply_exclusions(&opened_container.file, item) {
             Item::Part(part) => (part.id.clone(), Ok(part)),
             Item::Failed(Failure { id, reason }) => (id, Err(reason)),
             Item::Skipped(reason, id) => {
-                let mut tally = self.tally.lock();
+                let mut results = self.results.lock();
                 if self.retry_ids.is_none() {
                     // Non-images are subtracted from the total later.
-                    tally.unlisted += u64::from(reason == SkipReason::NotAnImage);
-                    tally.skipped.add(reason, &id);
+                    results.unlisted_count += u64::from(reason == SkipReason::NotAnImage);
+                    results.skipped.add(reason, &id);
                 }
                 return None;
             }
         };
 
         // Also record unreadable parts, so that their stored images are not deleted.
-        let is_first = open.parts.insert(id.clone());
+        let is_new_id = opened_container.parts.insert(id.clone());
         let part = part.and_then(|part| {
-            if is_first {
+            if is_new_id {
                 Ok(part)
             } else {
                 Err("is in the archive twice".to_owned())
@@ -397,7 +405,7 @@ impl Uploader<'_> {
             Some(retry_ids) if !retry_ids.contains(&id) => return None,
             Some(_) => {}
             None => {
-                self.tally.lock().unlisted += 1;
+                self.results.lock().unlisted_count += 1;
                 self.progress.inc_length(1);
             }
         }
@@ -413,37 +421,37 @@ impl Uploader<'_> {
                 }),
             ) => {
                 if image.scaled {
-                    self.tally.lock().scaled.insert(id.clone());
+                    self.results.lock().scaled.insert(id.clone());
                 }
                 if image.pages > Some(1) && self.retry_ids.is_none() {
-                    self.tally.lock().skipped.add(SkipReason::AdditionalPages, &id);
+                    self.results.lock().skipped.add(SkipReason::AdditionalPages, &id);
                 }
                 let part_attributes = self.apply_gps_policy(attributes);
-                let mut hashed = HashedFile::from_image(
+                let mut hashed_file = HashedFile::from_image(
                     SourceFile {
                         id,
-                        ..open.file.clone()
+                        ..opened_container.file.clone()
                     },
                     image,
                 );
-                hashed.file_metadata.extend(file_metadata);
+                hashed_file.file_metadata.extend(file_metadata);
                 Some(
                     self.add_external_metadata(HashedFile {
                         part_attributes,
-                        container_attributes: open.attributes.clone(),
-                        ..hashed
+                        container_attributes: opened_container.attributes.clone(),
+                        ..hashed_file
                     })
                     .await,
                 )
             }
             (Err(reason), _) if reason == NOT_AN_IMAGE_MESSAGE => {
-                self.tally.lock().skipped.add(SkipReason::NotAnImage, &id);
-                open.parts.remove(&id);
+                self.results.lock().skipped.add(SkipReason::NotAnImage, &id);
+                opened_container.parts.remove(&id);
                 None
             }
             (Err(reason), _) | (_, Err(reason)) => {
-                open.has_failures = true;
-                self.tally.lock().failures.push(Failure { id, reason });
+                opened_container.has_failures = true;
+                self.results.lock().failures.push(Failure { id, reason });
                 None
             }
         }

@@ -1,7 +1,10 @@
 //! Detects expired images, whose files are not uploaded again unless they change.
 //!
-//! Any client can set an image's expiry time, and an expired image leaves no trace. In a collection with an expiry
-//! attribute, every recorded image that no longer exists therefore counts as expired.
+//! In a collection with an expiry attribute, the server deletes each image at the time in that attribute. This client
+//! cannot know that time, because any other client may have set it. If an image was indexed before and no longer
+//! exists, it is therefore assumed to have expired.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use std::collections::HashMap;
 use std::time::SystemTime;
@@ -10,7 +13,7 @@ use omma_client::proto::Image;
 use omma_client::proto::attribute_value::Kind;
 
 use super::uploader::Uploader;
-use crate::ids::file_id;
+use crate::ids::source_file_id;
 
 impl Uploader<'_> {
     /// Returns whether a file is absent from `stored` because its image has expired. `previous_ids` are the IDs that it
@@ -22,23 +25,24 @@ impl Uploader<'_> {
         previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> bool {
-        let record = self.settings.record;
-        if record.expiry_attribute.is_empty() || stored.contains_key(id) {
+        let sync_state = self.settings.sync_state;
+        if sync_state.expiry_attribute.is_empty() || stored.contains_key(id) {
             return false;
         }
 
+        // An expiry time in the attribute file decides by itself.
         let expiry_time = self
             .settings
             .user_attributes
-            .get(file_id(id))
-            .and_then(|user_attributes| user_attributes.get(&record.expiry_attribute));
+            .get(source_file_id(id))
+            .and_then(|user_attributes| user_attributes.get(&sync_state.expiry_attribute));
         if let Some(Kind::TimestampValue(time)) = expiry_time.and_then(|value| value.kind.as_ref()) {
             return SystemTime::try_from(*time).is_ok_and(|time| time <= SystemTime::now());
         }
 
-        let is_gone = |id: &str| !stored.contains_key(id) && record.has_digest(id, digest.as_bytes());
+        let is_gone = |id: &str| !stored.contains_key(id) && sync_state.has_digest(id, digest.as_bytes());
         let expired_before_rename = !previous_ids.is_empty() && previous_ids.iter().all(|id| is_gone(id));
         !self.settings.include_expired
-            && (is_gone(id) || expired_before_rename || record.other_folder_has(id, digest.as_bytes()).await)
+            && (is_gone(id) || expired_before_rename || sync_state.is_in_other_folder(id, digest.as_bytes()).await)
     }
 }

@@ -7,30 +7,37 @@ use omma_common::file_attributes::{FROM_INDEXER, IDENTITY, LINK, MISSING, apply_
 use super::uploader::{HashedFile, Uploader};
 use crate::attributes::Attributes;
 use crate::kind::is_archive;
-use crate::sources::origin::Origin;
+use crate::sources::reader::SourceReader;
 use crate::sources::{name_date, sidecars};
 
-/// Clears the flags of the `stored` image that no longer apply to the file.
-pub(super) fn clear_stale_flags(hashed: &mut HashedFile, stored: Option<&Image>) {
+/// Clears the `missing` and `link` flags of the `stored` image if they no longer apply, by setting them to `false` in
+/// the metadata to upload.
+pub(super) fn clear_stale_flags(hashed_file: &mut HashedFile, stored: Option<&Image>) {
     let Some(image) = stored else { return };
     for flag in [MISSING, LINK] {
         if image.file_attributes.contains_key(flag) {
-            hashed.file_metadata.entry(flag.to_owned()).or_insert(boolean(false));
+            hashed_file
+                .file_metadata
+                .entry(flag.to_owned())
+                .or_insert(boolean(false));
         }
     }
 }
 
-/// Marks file attributes as read by the indexer, so that the server drops them when the image is re-encoded or renamed.
-pub(super) fn mark_as_indexed(mut file_attributes: Attributes) -> Attributes {
+/// Adds the marker that tells the server that `omma index` read these attributes from the file.
+///
+/// The server preserves user-supplied file attributes when an image is re-encoded or renamed. Marked attributes need
+/// not be preserved, because `omma index` sends them again.
+pub(super) fn with_indexer_marker(mut file_attributes: Attributes) -> Attributes {
     file_attributes.insert(FROM_INDEXER.to_owned(), boolean(true));
     file_attributes
 }
 
 impl Uploader<'_> {
     /// Adds the metadata from the file's name, folder, sidecars and inode.
-    pub(super) async fn add_external_metadata(&self, hashed: HashedFile) -> HashedFile {
-        let file = &hashed.file;
-        let paths = hashed.file.sidecars.clone();
+    pub(super) async fn add_external_metadata(&self, hashed_file: HashedFile) -> HashedFile {
+        let file = &hashed_file.file;
+        let paths = hashed_file.file.sidecars.clone();
         let sidecar_metadata = if paths.is_empty() {
             Attributes::new()
         } else {
@@ -39,14 +46,15 @@ impl Uploader<'_> {
                 .unwrap_or_default()
         };
 
-        let is_member = is_archive(&file.name);
-        let path = match self.settings.origin {
-            Origin::Disk | Origin::Bucket(_) => Some(file.id.as_str()),
-            Origin::Web(_) => None,
+        let is_archive_member = is_archive(&file.name);
+        let path = match self.settings.reader {
+            SourceReader::Disk | SourceReader::Bucket(_) => Some(file.id.as_str()),
+            SourceReader::Web(_) => None,
         };
-        let name = path.and_then(|path| path.rsplit(if is_member { &['/', '#'][..] } else { &['/'] }).next());
-        let mut file_metadata = sidecars::merge([
-            hashed.file_metadata,
+        let separators: &[char] = if is_archive_member { &['/', '#'] } else { &['/'] };
+        let name = path.and_then(|path| path.rsplit(separators).next());
+        let mut file_metadata = sidecars::merge_all([
+            hashed_file.file_metadata,
             name_date::guess(name.unwrap_or_default()),
             sidecar_metadata,
         ]);
@@ -54,8 +62,8 @@ impl Uploader<'_> {
         if let Some((folder, _)) = path.and_then(|path| path.rsplit_once('/')) {
             file_metadata.insert("folder".to_owned(), string(folder));
         }
-        if !is_member && let Some(identity) = file.identity {
-            file_metadata.insert(IDENTITY.to_owned(), integer(identity as i64));
+        if !is_archive_member && let Some(inode_id) = file.inode_id {
+            file_metadata.insert(IDENTITY.to_owned(), integer(inode_id as i64));
         }
         if file.is_link {
             file_metadata.insert(LINK.to_owned(), boolean(true));
@@ -63,7 +71,7 @@ impl Uploader<'_> {
 
         HashedFile {
             file_metadata: self.apply_gps_policy(file_metadata),
-            ..hashed
+            ..hashed_file
         }
     }
 

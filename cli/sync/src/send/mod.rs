@@ -1,4 +1,7 @@
 //! Reads files, and sends those that the collection does not have yet.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
+//! video, an archive or a multi-page file.
 
 mod attribute_updates;
 mod containers;
@@ -26,16 +29,16 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use crate::attributes::AttributesById;
 use crate::changes::renames::RenameDetector;
-use crate::ids::file_id;
+use crate::ids::source_file_id;
 use crate::kind::may_have_pages;
-use crate::record::index_record::IndexRecord;
+use crate::pass_results::Tally;
 use crate::sources::failure::Failure;
-use crate::sources::listing::{Inputs, SourceFile};
-use crate::sources::origin::Origin;
+use crate::sources::listing::{InputFiles, SourceFile};
 use crate::sources::prepare::Limits;
-use crate::sources::skipped::Exclude;
+use crate::sources::reader::SourceReader;
+use crate::sources::skipped::ExcludePatterns;
 use crate::sources::videos::Ffmpeg;
-use crate::tally::Tally;
+use crate::state::sync_state::SyncState;
 
 /// The maximum number of images queued between the file readers and the ingest stream.
 const QUEUE_CAPACITY: usize = 4;
@@ -46,13 +49,14 @@ const MAX_RETRY_PASSES: usize = 10;
 /// The time that a run waits for an unresponsive server.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The options and the context of one upload.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Settings<'a> {
+pub(crate) struct UploadSettings<'a> {
     /// The attributes from the attribute file.
     pub(crate) user_attributes: &'a AttributesById,
     pub(crate) collection: &'a Collection,
     /// The patterns to skip inside archives.
-    pub(crate) exclude: &'a Exclude,
+    pub(crate) exclude: &'a ExcludePatterns,
     /// Delete the images of members that an archive no longer has.
     pub(crate) prune: bool,
     /// Replace the attributes that images have, instead of adding to them.
@@ -60,13 +64,14 @@ pub(crate) struct Settings<'a> {
     /// Encode images again even if they are already stored.
     pub(crate) reencode: bool,
     /// Replace images that may belong to another folder.
+    // RENAME: may_replace_any
     pub(crate) replace: bool,
     pub(crate) if_stored: IfStored,
     /// Upload expired images again.
     pub(crate) include_expired: bool,
-    pub(crate) record: &'a IndexRecord,
-    pub(crate) trust: RecordTrust,
-    pub(crate) origin: &'a Origin,
+    pub(crate) sync_state: &'a SyncState,
+    pub(crate) trust: SyncStateTrust,
+    pub(crate) reader: &'a SourceReader,
     pub(crate) renames: &'a RenameDetector,
     pub(crate) ffmpeg: Ffmpeg,
 }
@@ -74,15 +79,15 @@ pub(crate) struct Settings<'a> {
 /// What happens to the attributes of an image that is already in the collection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IfStored {
-    /// The given attributes are applied to it.
+    /// The user's attributes are applied to the stored image.
     Update,
-    /// It keeps its attributes. Only absent images get the given ones.
+    /// The stored image keeps its attributes. The user's attributes are only applied to new images.
     Keep,
 }
 
-/// How far the record of earlier runs is trusted for files whose size and modification time are unchanged.
+/// How far the sync state is trusted for files whose size and modification time are unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RecordTrust {
+pub(crate) enum SyncStateTrust {
     /// The files are read again.
     Nothing,
     /// The recorded digests are trusted, but the images are looked up in the collection.
@@ -92,12 +97,13 @@ pub(crate) enum RecordTrust {
 }
 
 /// Uploads the new and changed files in `inputs`, until done or `stop` completes. Errors of individual files are
-/// collected in the tally. An error that affects all files, such as a full disk, ends the pass.
+/// collected in the results. An error that affects all files, such as a full disk, ends the pass.
+// RENAME: upload_files
 pub(crate) async fn index(
     omma: &Omma,
     collection: &str,
-    inputs: Inputs,
-    settings: &Settings<'_>,
+    inputs: InputFiles,
+    settings: &UploadSettings<'_>,
     progress: &ProgressBar,
     stop: impl Future<Output = ()>,
 ) -> Tally {
@@ -105,19 +111,19 @@ pub(crate) async fn index(
     let omma = &omma.with_unlimited_retries(SERVER_TIMEOUT);
 
     // Process new files first, so that renames are detected before other files overwrite the old IDs.
-    let is_known = |file: &SourceFile| settings.record.indexed.contains_key(&file.id);
+    let is_known = |file: &SourceFile| settings.sync_state.indexed.contains_key(&file.id);
     let (known_files, mut files): (Vec<_>, Vec<_>) = inputs.files.into_iter().partition(is_known);
     files.extend(known_files);
     // A multi-page file is indexed twice: as an image for its first page, and as a container for the others.
     let multipage = files
         .iter()
-        .filter(|file| may_have_pages(&file.name) && !matches!(settings.origin, Origin::Web(_)));
-    let inputs = Inputs {
+        .filter(|file| may_have_pages(&file.name) && !matches!(settings.reader, SourceReader::Web(_)));
+    let inputs = InputFiles {
         containers: multipage.cloned().chain(inputs.containers).collect(),
         files,
     };
 
-    let tally = Mutex::new(Tally::default());
+    let results = Mutex::new(Tally::default());
     let work = async {
         let first_pass = uploader::Uploader {
             omma,
@@ -125,12 +131,12 @@ pub(crate) async fn index(
             settings,
             limits: Limits::default(),
             retry_ids: None,
-            tally: &tally,
+            results: &results,
             progress,
         };
         run_pass(&first_pass, inputs.clone()).await?;
 
-        let Inputs {
+        let InputFiles {
             mut files,
             mut containers,
         } = inputs;
@@ -138,14 +144,14 @@ pub(crate) async fn index(
         // Retry images that exceeded the server's size limits, or that another client changed concurrently.
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
         for _ in 0..MAX_RETRY_PASSES {
-            let errors: Vec<_> = tally.lock().to_retry.iter().map(|(_, error)| error.clone()).collect();
-            let is_changed = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
-            let new_limits = if errors.iter().all(is_changed) {
+            let errors: Vec<_> = results.lock().to_retry.iter().map(|(_, error)| error.clone()).collect();
+            let is_write_conflict = |error: &ClientError| error.reason() == Some(Reason::ImageChanged);
+            let new_limits = if errors.iter().all(is_write_conflict) {
                 limits
             } else {
                 Limits::from_errors(errors.iter())
             };
-            if errors.iter().any(is_changed) {
+            if errors.iter().any(is_write_conflict) {
                 // Back off, so that concurrent writers do not conflict again.
                 tokio::time::sleep(backoff.next_wait()).await;
             } else if new_limits == limits {
@@ -153,8 +159,8 @@ pub(crate) async fn index(
             }
 
             limits = new_limits;
-            let retry_ids: HashSet<String> = tally.lock().to_retry.drain(..).map(|(id, _)| id).collect();
-            let retry_files: HashSet<&str> = retry_ids.iter().map(|id| file_id(id)).collect();
+            let retry_ids: HashSet<String> = results.lock().to_retry.drain(..).map(|(id, _)| id).collect();
+            let retry_files: HashSet<&str> = retry_ids.iter().map(|id| source_file_id(id)).collect();
             files.retain(|file| retry_ids.contains(&file.id));
             containers.retain(|file| retry_files.contains(file.id.as_str()));
             let uploader = uploader::Uploader {
@@ -164,7 +170,7 @@ pub(crate) async fn index(
             };
             run_pass(
                 &uploader,
-                Inputs {
+                InputFiles {
                     files: files.clone(),
                     containers: containers.clone(),
                 },
@@ -179,22 +185,22 @@ pub(crate) async fn index(
         () = stop => None,
     };
 
-    let mut tally = tally.into_inner();
-    let rejected = std::mem::take(&mut tally.to_retry);
-    tally.failures.extend(rejected.into_iter().map(|(id, error)| Failure {
+    let mut results = results.into_inner();
+    let rejected = std::mem::take(&mut results.to_retry);
+    results.failures.extend(rejected.into_iter().map(|(id, error)| Failure {
         id,
         reason: error.to_string(),
     }));
-    tally.elapsed = started.elapsed();
-    tally.interrupted = result.is_none();
-    tally.fatal_error = result.and_then(Result::err);
-    tally
+    results.elapsed = started.elapsed();
+    results.interrupted = result.is_none();
+    results.fatal_error = result.and_then(Result::err);
+    results
 }
 
-/// Uploads local image files with `user_attributes`, replacing images with the same IDs. Keeps no index record.
+/// Uploads local image files with `user_attributes`, replacing images with the same IDs. Keeps no sync state.
 ///
 /// # Errors
-/// Fails if an error affects all files, such as a full disk. Errors of individual files are listed in the tally.
+/// Fails if an error affects all files, such as a full disk. Errors of individual files are listed in the results.
 pub async fn store_image_files(
     omma: &Omma,
     collection: &str,
@@ -209,7 +215,7 @@ pub async fn store_image_files(
     store(
         omma,
         &collection,
-        Inputs {
+        InputFiles {
             files,
             containers: Vec::new(),
         },
@@ -222,33 +228,34 @@ pub async fn store_image_files(
 }
 
 /// Stores images and videos like [`store_image_files`]. With [`IfStored::Keep`], no image is replaced or deleted.
+// RENAME: store_files
 pub(crate) async fn store(
     omma: &Omma,
     collection: &Collection,
-    inputs: Inputs,
+    inputs: InputFiles,
     user_attributes: &AttributesById,
     if_stored: IfStored,
     ffmpeg: Ffmpeg,
     progress: &ProgressBar,
 ) -> Result<Tally, ClientError> {
-    let record = IndexRecord::default();
-    let settings = Settings {
+    let sync_state = SyncState::default();
+    let settings = UploadSettings {
         user_attributes,
         collection,
-        exclude: &Exclude::default(),
+        exclude: &ExcludePatterns::default(),
         prune: false,
         replace_attributes: false,
-        record: &record,
+        sync_state: &sync_state,
         reencode: false,
         replace: if_stored == IfStored::Update,
         if_stored,
         include_expired: false,
-        trust: RecordTrust::Nothing,
-        origin: &Origin::Disk,
+        trust: SyncStateTrust::Nothing,
+        reader: &SourceReader::Disk,
         renames: &RenameDetector::default(),
         ffmpeg,
     };
-    let mut tally = index(
+    let mut results = index(
         omma,
         &collection.name,
         inputs,
@@ -257,11 +264,11 @@ pub(crate) async fn store(
         std::future::pending(),
     )
     .await;
-    tally.fatal_error.take().map_or(Ok(tally), Err)
+    results.fatal_error.take().map_or(Ok(results), Err)
 }
 
 /// Sends all files and frames once.
-async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: Inputs) -> Result<(), ClientError> {
+async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: InputFiles) -> Result<(), ClientError> {
     if inputs.files.is_empty() && inputs.containers.is_empty() {
         return Ok(());
     }
@@ -285,9 +292,15 @@ async fn run_pass(uploader: &uploader::Uploader<'_>, inputs: Inputs) -> Result<(
                 ..
             } = outcome?;
             for field in dropped_fields {
-                uploader.tally.lock().dropped_fields.entry(field).or_default().add(&id);
+                uploader
+                    .results
+                    .lock()
+                    .dropped_fields
+                    .entry(field)
+                    .or_default()
+                    .add(&id);
             }
-            uploader.tally.lock().record_result(id, result)?;
+            uploader.results.lock().record_result(id, result)?;
             uploader.progress.inc(1);
         }
         Ok::<(), ClientError>(())

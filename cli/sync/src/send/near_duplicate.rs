@@ -7,11 +7,13 @@ use omma_common::schema::Schema;
 
 use crate::error::is_unavailable;
 
-/// The minimum score of an image that was recompressed, brightened or slightly cropped. Relevance alone is not enough:
-/// with some models, it is also near 1 for different images of the same subject.
+/// The minimum similarity score between an image and a version that was recompressed, brightened or slightly cropped.
 const MIN_SCORE: f32 = 0.85;
-/// The relevance that corresponds to [`MIN_SCORE`] with the built-in model. It raises the threshold for models whose
-/// scores are all high.
+/// The minimum relevance, which is the score calibrated per model to the range 0 to 1. With the built-in model, it
+/// corresponds to [`MIN_SCORE`].
+///
+/// Both thresholds must be met. Some models give high scores to all images, and others give a relevance near 1 to
+/// different photos of the same object.
 const MIN_RELEVANCE: f32 = 0.967;
 /// The number of search hits in which to look for the old version.
 const SEARCH_LIMIT: u32 = 100;
@@ -23,10 +25,10 @@ pub(super) async fn is_near_duplicate(
     id: &str,
     content: Bytes,
 ) -> Result<bool, ClientError> {
-    let vector = most_complete_field(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
+    let weighted_field = most_complete_field(&omma.get_collection(collection).await?).map(|name| (name, 1.0));
     let query = Query {
         without_regions: true,
-        ..query::with_fields(query::image(content, SEARCH_LIMIT), vector)
+        ..query::with_fields(query::image(content, SEARCH_LIMIT), weighted_field)
     };
     match omma.search(collection, query, &SearchOptions::default()).await {
         Ok(response) => Ok(response.hits.iter().any(|hit| hit.id == id && is_edited_version(hit))),

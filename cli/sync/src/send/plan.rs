@@ -6,8 +6,10 @@ use crate::attributes::Attributes;
 
 /// Returns the attributes to send, or `None` if the `stored` image already has the same content and attributes.
 ///
-/// `user_attributes` are merged into the stored attributes, or replace them if `replace` is set. The file is always
-/// sent if a model needs it, or if the image was stored as an embedding and thus has no digest.
+/// `user_attributes` are merged into the stored attributes, or replace them if `replace` is set.
+///
+/// The file is always sent if the server asks for it (`needs_content`), or if the stored image has only an embedding
+/// and thus no digest to compare.
 pub(super) fn attributes_to_send(
     digest: &[u8],
     stored: Option<&Image>,

@@ -1,9 +1,12 @@
-//! Fetches rename tokens, which carry supplied embeddings and duplicate decisions over to a renamed image.
+//! Fetches rename tokens.
+//!
+//! A rename token is an opaque copy of the data that cannot be recomputed from an image file, such as user-supplied
+//! embeddings and the user's decisions about duplicates. Sending it with an upsert transfers that data to a new ID.
 
 use omma_client::proto::Image;
 use omma_client::{ClientError, Omma, ReadOptions};
 
-use crate::lookup::by_id;
+use crate::lookup::images_by_id;
 
 /// The maximum number of images per lookup. Each token may be hundreds of KiB, and all must fit into one message.
 const MAX_LOOKUP_IMAGES: usize = 32;
@@ -16,7 +19,7 @@ pub(crate) async fn fetch(omma: &Omma, collection: &str, mut images: Vec<&mut Im
     };
     for batch in images.chunks_mut(MAX_LOOKUP_IMAGES) {
         let ids = batch.iter().map(|image| image.id.clone()).collect();
-        let current = by_id(omma.batch_get_images(collection, ids, &options).await?);
+        let current = images_by_id(omma.batch_get_images(collection, ids, &options).await?);
         for image in batch {
             let unchanged = current
                 .get(&image.id)

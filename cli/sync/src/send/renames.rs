@@ -1,4 +1,9 @@
-//! Transfers attributes, supplied embeddings and duplicate decisions from a renamed file's old ID to its new one.
+//! Transfers an image's data from a renamed file's old ID to its new one.
+//!
+//! Attributes are copied directly. User-supplied embeddings and decisions about duplicates are copied through an opaque
+//! rename token from the server.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,37 +19,37 @@ use crate::sources::listing::SourceFile;
 /// A file may have been renamed from either of two IDs. `--prune` keeps both images until the file is stored.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "it may be the renamed {0} or {1}, which had the same image and different attributes: set its attributes with \
+    "ambiguous rename: the file matches both {0} and {1}, whose attributes differ; set its attributes with \
      --attributes, or delete the wrong image with `omma delete`; then start `omma index` again"
 )]
 pub(super) struct AmbiguousRename(String, String);
 
 impl Uploader<'_> {
-    /// Returns the attributes that a file starts with, in place of those stored under its ID:
+    /// Returns the attributes that a file inherits. They replace any attributes that are stored under the file's ID.
     ///
     /// - A renamed file inherits the attributes of one of its `previous_ids`.
-    /// - A file that took the name of a renamed file starts without attributes.
+    /// - A new file that reuses the old name of a renamed file gets an empty set of attributes.
     /// - A new frame inherits the attributes of its video.
     ///
-    /// Returns `None` if the file is the stored image, or an edited version of it.
+    /// Returns `None` if the stored attributes stay in place, because the file is unchanged or was only edited.
     pub(super) async fn inherited_attributes(
         &self,
-        hashed: &HashedFile,
+        hashed_file: &HashedFile,
         previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> Result<Result<Option<Attributes>, AmbiguousRename>, ClientError> {
-        let id = &hashed.file.id;
+        let id = &hashed_file.file.id;
         let is_stored = stored
             .get(id)
-            .is_some_and(|image| image.content_digest == hashed.digest.as_bytes());
-        if self.replaces_attributes(id) || (is_stored && !self.settings.record.is_renamed(id)) {
+            .is_some_and(|image| image.content_digest == hashed_file.digest.as_bytes());
+        if self.replaces_attributes(id) || (is_stored && !self.settings.sync_state.is_renamed(id)) {
             return Ok(Ok(None));
         }
 
-        Ok(match self.previous_attributes(hashed, previous_ids, stored) {
+        Ok(match self.previous_attributes(hashed_file, previous_ids, stored) {
             Ok(None) if is_stored => Ok(None),
-            Ok(None) if !stored.contains_key(id) => Ok(Some(hashed.container_attributes.clone())),
-            Ok(None) => Ok(self.has_moved(hashed, stored).await?.then(Attributes::new)),
+            Ok(None) if !stored.contains_key(id) => Ok(Some(hashed_file.container_attributes.clone())),
+            Ok(None) => Ok(self.has_moved(hashed_file, stored).await?.then(Attributes::new)),
             result => result,
         })
     }
@@ -52,19 +57,19 @@ impl Uploader<'_> {
     /// Returns the rename token of the image that a file was renamed from, or an empty token.
     pub(super) fn rename_token(
         &self,
-        hashed: &HashedFile,
+        hashed_file: &HashedFile,
         previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> Vec<u8> {
         if stored
-            .get(&hashed.file.id)
-            .is_some_and(|image| image.content_digest == hashed.digest.as_bytes())
+            .get(&hashed_file.file.id)
+            .is_some_and(|image| image.content_digest == hashed_file.digest.as_bytes())
         {
             return Vec::new();
         }
 
         let candidates = self
-            .predecessors(hashed, previous_ids, stored)
+            .predecessors(hashed_file, previous_ids, stored)
             .into_iter()
             .map(|image| image.rename_token);
         // Among equally likely copies, choose the one that carries the most data.
@@ -72,22 +77,23 @@ impl Uploader<'_> {
     }
 
     /// Returns the images that a file was most likely renamed from.
+    // RENAME: rename_sources
     fn predecessors(
         &self,
-        hashed: &HashedFile,
+        hashed_file: &HashedFile,
         previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> Vec<Image> {
-        let record = self.settings.record;
-        let replaced = record.journal.replaced(&hashed.digest);
+        let sync_state = self.settings.sync_state;
+        let replaced = sync_state.journal.replaced(&hashed_file.digest);
         let images = previous_ids
             .iter()
-            .filter_map(|id| record.stamp(id).zip(stored.get(id)));
-        let images = images.filter(|(_, image)| image.content_digest == hashed.digest.as_bytes());
-        let candidates = replaced.iter().map(|(stamp, image)| (*stamp, image)).chain(images);
-        let latest: BTreeMap<_, _> = candidates.map(|(stamp, image)| (&image.id, (stamp, image))).collect();
-        let copies = best_rename_sources(record, &hashed.file, latest.into_values(), |(stamp, image)| {
-            (&image.id, *stamp)
+            .filter_map(|id| sync_state.stat(id).zip(stored.get(id)));
+        let images = images.filter(|(_, image)| image.content_digest == hashed_file.digest.as_bytes());
+        let candidates = replaced.iter().map(|(stat, image)| (*stat, image)).chain(images);
+        let latest: BTreeMap<_, _> = candidates.map(|(stat, image)| (&image.id, (stat, image))).collect();
+        let copies = best_rename_sources(sync_state, &hashed_file.file, latest.into_values(), |(stat, image)| {
+            (&image.id, *stat)
         });
         copies.into_iter().map(|(_, image)| image.clone()).collect()
     }
@@ -95,18 +101,18 @@ impl Uploader<'_> {
     /// Returns the attributes that a file had before it was renamed, or `None` if it was not renamed.
     fn previous_attributes(
         &self,
-        hashed: &HashedFile,
+        hashed_file: &HashedFile,
         previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, AmbiguousRename> {
-        let copies = self.predecessors(hashed, previous_ids, stored);
+        let copies = self.predecessors(hashed_file, previous_ids, stored);
         // Copies without attributes cannot conflict with the others.
         let mut images = copies.iter().filter(|image| !image.attributes.is_empty());
         let Some(first) = images.next() else {
             return Ok((!copies.is_empty()).then(Attributes::new));
         };
 
-        let final_attributes = |image: &Image| self.merge_attributes(hashed, image.attributes.clone());
+        let final_attributes = |image: &Image| self.merge_attributes(hashed_file, image.attributes.clone());
         match images.find(|other| final_attributes(other) != final_attributes(first)) {
             Some(other) => Err(AmbiguousRename(first.id.clone(), other.id.clone())),
             None => Ok(Some(first.attributes.clone())),
@@ -114,8 +120,8 @@ impl Uploader<'_> {
     }
 
     /// Returns whether the previous content of a changed file has moved to another file, as opposed to being edited.
-    async fn has_moved(&self, hashed: &HashedFile, stored: &HashMap<String, Image>) -> Result<bool, ClientError> {
-        let id = &hashed.file.id;
+    async fn has_moved(&self, hashed_file: &HashedFile, stored: &HashMap<String, Image>) -> Result<bool, ClientError> {
+        let id = &hashed_file.file.id;
         let renames = self.settings.renames;
         let Some(old_digest) = stored.get(id).map(|image| &image.content_digest) else {
             return Ok(false);
@@ -133,8 +139,9 @@ impl Uploader<'_> {
             return Ok(false);
         }
 
-        // The other file may be a copy that was made before this one was edited.
-        match &hashed.bytes {
+        // The old content exists in another file, but that may be a backup that was made before an edit. It only counts
+        // as a move if the new content looks different.
+        match &hashed_file.bytes {
             Some(bytes) => Ok(!is_near_duplicate(self.omma, self.collection, id, bytes.clone()).await?),
             None => Ok(renames.has_moved(id)),
         }
@@ -143,7 +150,7 @@ impl Uploader<'_> {
     /// Returns whether any of `files` has this digest or is unreadable.
     async fn may_contain_digest(&self, files: &[SourceFile], digest: &[u8]) -> bool {
         for file in files {
-            match self.settings.origin.read(file, self.limits, None).await {
+            match self.settings.reader.read(file, self.limits, None).await {
                 Ok(Some((image, _))) if image.digest.as_slice() != digest => {}
                 _ => return true,
             }

@@ -1,4 +1,7 @@
 //! Reads and hashes files, looks them up in the collection, and uploads those that are new or changed.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed. A *container* is a
+//! video, an archive or a multi-page file, and the images in it are its *parts*.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::pin::pin;
@@ -16,27 +19,27 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::file_metadata::{clear_stale_flags, mark_as_indexed};
+use super::file_metadata::{clear_stale_flags, with_indexer_marker};
 use super::plan::attributes_to_send;
-use super::{IfStored, RecordTrust, Settings, rename_token};
+use super::{IfStored, SyncStateTrust, UploadSettings, rename_token};
 use crate::attributes::Attributes;
-use crate::ids::file_id;
+use crate::ids::source_file_id;
 use crate::kind::may_have_pages;
-use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, by_id, needs_first_upload};
-use crate::record::indexed_file::IndexedFile;
+use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, images_by_id, needs_first_upload};
+use crate::pass_results::Tally;
 use crate::sources::failure::{Failure, Unreadable};
-use crate::sources::listing::{Inputs, SourceFile};
-use crate::sources::origin::Origin;
+use crate::sources::file_stat::unix_nanos;
+use crate::sources::listing::{InputFiles, SourceFile};
 use crate::sources::prepare::{Limits, PreparedImage, ReadError};
+use crate::sources::reader::SourceReader;
 use crate::sources::skipped::SkipReason;
-use crate::sources::stamp::nanos;
-use crate::tally::Tally;
+use crate::state::indexed_file::IndexedFile;
 
 /// The maximum number of files that are read concurrently.
 const MAX_CONCURRENT_READS: usize = 4;
 /// A batch is looked up once its files reach this total size.
 const MAX_BATCH_BYTES: usize = 8 << 20;
-/// Each file counts as at least this size, so that batches of small files also start early.
+/// Each file counts as at least this size toward [`MAX_BATCH_BYTES`], so that small files also fill a batch quickly.
 const MIN_COUNTED_BYTES: usize = 128 << 10;
 /// A partial batch is flushed if no download completes within this time.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -46,15 +49,15 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Uploader<'a> {
     pub(super) omma: &'a Omma,
     pub(super) collection: &'a str,
-    pub(super) settings: &'a Settings<'a>,
+    pub(super) settings: &'a UploadSettings<'a>,
     pub(super) limits: Limits,
     /// In a retry pass, the IDs to send again. Other parts of the same containers are skipped.
     pub(super) retry_ids: Option<&'a HashSet<String>>,
-    pub(super) tally: &'a Mutex<Tally>,
+    pub(super) results: &'a Mutex<Tally>,
     pub(super) progress: &'a ProgressBar,
 }
 
-/// A file with a known digest. `bytes` is `None` if the digest came from the record.
+/// A file with a known digest. `bytes` is `None` if the digest came from the sync state.
 pub(super) struct HashedFile {
     pub(super) file: SourceFile,
     pub(super) digest: blake3::Hash,
@@ -87,8 +90,10 @@ impl HashedFile {
         }
     }
 
+    /// Returns the sync state entry for this file.
+    // RENAME: to_state_entry
     pub(super) fn indexed(&self) -> IndexedFile {
-        IndexedFile::new(self.file.stamp, self.digest).flag_if_recent(nanos(SystemTime::now()))
+        IndexedFile::new(self.file.stat, self.digest).require_reread_if_recent(unix_nanos(SystemTime::now()))
     }
 }
 
@@ -101,13 +106,13 @@ struct PendingLookup {
 }
 
 impl Uploader<'_> {
-    pub(super) async fn run(&self, inputs: Inputs, sender: mpsc::Sender<NewImage>) -> Result<(), ClientError> {
+    pub(super) async fn run(&self, inputs: InputFiles, sender: mpsc::Sender<NewImage>) -> Result<(), ClientError> {
         let files = futures::stream::iter(inputs.files)
             .map(|file| async { Some(self.add_external_metadata(self.hash(file).await?).await) });
-        let files = match self.settings.origin {
+        let files = match self.settings.reader {
             // One slow web server must not hold up the other downloads.
-            Origin::Web(_) => files.buffer_unordered(MAX_CONCURRENT_READS).left_stream(),
-            Origin::Disk | Origin::Bucket(_) => files.buffered(MAX_CONCURRENT_READS).right_stream(),
+            SourceReader::Web(_) => files.buffer_unordered(MAX_CONCURRENT_READS).left_stream(),
+            SourceReader::Disk | SourceReader::Bucket(_) => files.buffered(MAX_CONCURRENT_READS).right_stream(),
         };
         // Flush all image files first, so that a slow video does not hold them up.
         if self.send_all(files.map(Ok), &sender).await? {
@@ -123,7 +128,7 @@ impl Uploader<'_> {
         sender: &mpsc::Sender<NewImage>,
     ) -> Result<bool, ClientError> {
         let mut files = pin!(files);
-        let flush_timeout = if matches!(self.settings.origin, Origin::Web(_)) {
+        let flush_timeout = if matches!(self.settings.reader, SourceReader::Web(_)) {
             FLUSH_TIMEOUT
         } else {
             Duration::MAX
@@ -137,12 +142,12 @@ impl Uploader<'_> {
             let flush = !matches!(next, Ok(Some(_)));
             let is_done = matches!(next, Ok(None));
             let next = next.unwrap_or(None).transpose()?;
-            if let Some(hashed) = next.flatten() {
-                batch_bytes += hashed
+            if let Some(hashed_file) = next.flatten() {
+                batch_bytes += hashed_file
                     .bytes
                     .as_ref()
                     .map_or(0, |bytes| bytes.len().max(MIN_COUNTED_BYTES));
-                batch.push(hashed);
+                batch.push(hashed_file);
             }
 
             if !batch.is_empty() && (flush || batch.len() >= MAX_LOOKUP_IMAGES || batch_bytes >= MAX_BATCH_BYTES) {
@@ -169,14 +174,18 @@ impl Uploader<'_> {
     fn look_up(&self, batch: Vec<HashedFile>) -> PendingLookup {
         let omma = self.omma.clone();
         let collection = self.collection.to_owned();
-        let ids = batch.iter().map(|hashed| hashed.file.id.clone()).collect();
+        let ids = batch.iter().map(|hashed_file| hashed_file.file.id.clone()).collect();
         for HashedFile { file, digest, .. } in &batch {
-            let is_new = !self.settings.record.has_digest(&file.id, digest.as_bytes());
+            let is_new = !self.settings.sync_state.has_digest(&file.id, digest.as_bytes());
             self.settings.renames.observe(&file.id, digest, is_new);
         }
 
-        let find = |new: &HashedFile| self.settings.renames.find(self.settings.record, &new.digest, &new.file);
-        let previous_ids: Vec<_> = batch.iter().map(find).collect();
+        let find_previous_ids = |hashed_file: &HashedFile| {
+            self.settings
+                .renames
+                .find(self.settings.sync_state, &hashed_file.digest, &hashed_file.file)
+        };
+        let previous_ids: Vec<_> = batch.iter().map(find_previous_ids).collect();
         let old_ids: Vec<String> = previous_ids
             .iter()
             .flatten()
@@ -186,7 +195,7 @@ impl Uploader<'_> {
             .collect();
         let digests: HashMap<_, _> = batch
             .iter()
-            .map(|hashed| (hashed.file.id.clone(), hashed.digest))
+            .map(|hashed_file| (hashed_file.file.id.clone(), hashed_file.digest))
             .collect();
 
         let lookup = async move {
@@ -218,86 +227,92 @@ impl Uploader<'_> {
 
     /// Returns whether this run may replace or delete the stored image with this ID and digest.
     pub(super) async fn may_replace(&self, id: &str, digest: &[u8]) -> bool {
-        let Settings { replace, record, .. } = self.settings;
-        *replace || (record.has_digest(id, digest) && !record.other_folder_has(id, digest).await)
+        let UploadSettings {
+            replace, sync_state, ..
+        } = self.settings;
+        *replace || (sync_state.has_digest(id, digest) && !sync_state.is_in_other_folder(id, digest).await)
     }
 
     /// Returns whether the attribute file replaces all existing attributes of an image.
     pub(super) fn replaces_attributes(&self, id: &str) -> bool {
-        self.settings.replace_attributes && self.settings.user_attributes.contains_key(file_id(id))
+        self.settings.replace_attributes && self.settings.user_attributes.contains_key(source_file_id(id))
     }
 
     /// Returns the attributes to send with a file, or `None` if the stored image is up to date. `inherited` comes from
     /// [`Self::inherited_attributes`].
     fn attributes_to_send(
         &self,
-        hashed: &HashedFile,
+        hashed_file: &HashedFile,
         inherited: Option<Attributes>,
         image: Option<&Image>,
     ) -> Option<Attributes> {
-        let id = &hashed.file.id;
+        let id = &hashed_file.file.id;
         let replace = self.replaces_attributes(id) || inherited.is_some();
-        let has_attributes =
-            replace || !hashed.part_attributes.is_empty() || self.settings.user_attributes.contains_key(file_id(id));
-        let is_kept = image.is_some() && self.settings.if_stored == IfStored::Keep;
-        let attributes =
-            (has_attributes && !is_kept).then(|| self.merge_attributes(hashed, inherited.unwrap_or_default()));
-        let has_metadata = |image: &Image| is_up_to_date(&image.file_attributes, &hashed.file_metadata);
-        attributes_to_send(hashed.digest.as_bytes(), image, attributes.as_ref(), replace).or_else(|| {
+        let has_attributes = replace
+            || !hashed_file.part_attributes.is_empty()
+            || self.settings.user_attributes.contains_key(source_file_id(id));
+        let keeps_stored_attributes = image.is_some() && self.settings.if_stored == IfStored::Keep;
+        let attributes = (has_attributes && !keeps_stored_attributes)
+            .then(|| self.merge_attributes(hashed_file, inherited.unwrap_or_default()));
+        let has_metadata = |image: &Image| is_up_to_date(&image.file_attributes, &hashed_file.file_metadata);
+        // An otherwise unchanged image is still sent if its file metadata is out of date.
+        attributes_to_send(hashed_file.digest.as_bytes(), image, attributes.as_ref(), replace).or_else(|| {
             image
                 .filter(|image| !has_metadata(image))
                 .map(|image| image.attributes.clone())
         })
     }
 
-    /// Extends `attributes` with those of the container part and those from the attribute file.
-    pub(super) fn merge_attributes(&self, hashed: &HashedFile, mut attributes: Attributes) -> Attributes {
-        attributes.extend(hashed.part_attributes.clone());
+    /// Adds the attributes of the container part and of the attribute file to `attributes`. The attribute file takes
+    /// precedence.
+    pub(super) fn merge_attributes(&self, hashed_file: &HashedFile, mut attributes: Attributes) -> Attributes {
+        attributes.extend(hashed_file.part_attributes.clone());
         attributes.extend(
             self.settings
                 .user_attributes
-                .get(file_id(&hashed.file.id))
+                .get(source_file_id(&hashed_file.file.id))
                 .cloned()
                 .unwrap_or_default(),
         );
         attributes
     }
 
-    /// Returns the attributes to send with a file. If it is not to be sent, records the reason in the tally and returns
-    /// `None`.
+    /// Returns the attributes to send with a file. If it is not to be sent, records the reason in the results and
+    /// returns `None`.
+    // RENAME: plan_upload
     async fn plan(
         &self,
-        hashed: &HashedFile,
+        hashed_file: &HashedFile,
         previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, ClientError> {
-        let id = &hashed.file.id;
-        let image = stored.get(&hashed.file.id);
-        if self.has_expired(id, &hashed.digest, previous_ids, stored).await {
-            let mut tally = self.tally.lock();
-            tally.expired.add(id);
-            tally.indexed.push((
+        let id = &hashed_file.file.id;
+        let image = stored.get(&hashed_file.file.id);
+        if self.has_expired(id, &hashed_file.digest, previous_ids, stored).await {
+            let mut results = self.results.lock();
+            results.expired.add(id);
+            results.indexed.push((
                 id.clone(),
                 IndexedFile {
                     is_expired: true,
-                    ..hashed.indexed()
+                    ..hashed_file.indexed()
                 },
             ));
             return Ok(None);
         }
 
-        let old_version = image.filter(|image| image.content_digest != hashed.digest.as_bytes());
+        let old_version = image.filter(|image| image.content_digest != hashed_file.digest.as_bytes());
         if let Some(old_version) = old_version.filter(|old_version| !needs_first_upload(old_version))
             && !self.may_replace(id, &old_version.content_digest).await
         {
-            self.tally.lock().conflicts.push(id.clone());
+            self.results.lock().conflicts.push(id.clone());
             return Ok(None);
         }
 
-        let attributes = match self.inherited_attributes(hashed, previous_ids, stored).await? {
-            Ok(inherited) => self.attributes_to_send(hashed, inherited, image),
+        let attributes = match self.inherited_attributes(hashed_file, previous_ids, stored).await? {
+            Ok(inherited) => self.attributes_to_send(hashed_file, inherited, image),
             Err(error) => {
-                self.tally.lock().failures.push(Failure {
+                self.results.lock().failures.push(Failure {
                     id: id.clone(),
                     reason: error.to_string(),
                 });
@@ -305,20 +320,20 @@ impl Uploader<'_> {
             }
         };
 
-        let mut tally = self.tally.lock();
+        let mut results = self.results.lock();
         if attributes.is_some() {
             if image.is_some() && old_version.is_none() {
-                tally.attribute_updates.insert(id.clone());
+                results.attribute_updates.insert(id.clone());
             }
             if image.is_some_and(|image| image.needs_content) {
-                tally.content_needed.insert(id.clone());
+                results.content_needed.insert(id.clone());
             }
         } else if self.settings.reencode {
-            tally.to_reencode.insert(id.clone());
+            results.to_reencode.insert(id.clone());
             return Ok(image.map(|image| image.attributes.clone()));
         } else {
-            tally.indexed.push((id.clone(), hashed.indexed()));
-            tally.unchanged += 1;
+            results.indexed.push((id.clone(), hashed_file.indexed()));
+            results.unchanged += 1;
         }
         Ok(attributes)
     }
@@ -332,31 +347,31 @@ impl Uploader<'_> {
         } = pending;
         // Only fails while the runtime shuts down.
         let Ok(stored) = stored.await else { return Ok(false) };
-        let stored = by_id(stored?);
-        let record = self.settings.record;
+        let stored = images_by_id(stored?);
+        let sync_state = self.settings.sync_state;
 
         let mut uploads = Vec::new();
         let mut journal_entries = Vec::new();
         let mut replaced = Vec::new();
-        for (mut hashed, previous_ids) in batch.into_iter().zip(previous_ids) {
-            let image = stored.get(&hashed.file.id);
-            clear_stale_flags(&mut hashed, image);
-            let id = &hashed.file.id;
-            let Some(attributes) = self.plan(&hashed, &previous_ids, &stored).await? else {
+        for (mut hashed_file, previous_ids) in batch.into_iter().zip(previous_ids) {
+            let image = stored.get(&hashed_file.file.id);
+            clear_stale_flags(&mut hashed_file, image);
+            let id = &hashed_file.file.id;
+            let Some(attributes) = self.plan(&hashed_file, &previous_ids, &stored).await? else {
                 self.progress.inc(1);
                 continue;
             };
 
             let old = stored
                 .get(id)
-                .filter(|old| old.content_digest != hashed.digest.as_bytes());
-            replaced.extend(record.stamp(id).zip(old.cloned()));
-            journal_entries.push((id.clone(), hashed.indexed()));
+                .filter(|old| old.content_digest != hashed_file.digest.as_bytes());
+            replaced.extend(sync_state.stat(id).zip(old.cloned()));
+            journal_entries.push((id.clone(), hashed_file.indexed()));
             // Make the write conditional, because another client may change the image after the lookup.
             let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
             let if_absent = !stored.contains_key(id);
             let reencode = self.settings.reencode;
-            let rename_token = self.rename_token(&hashed, &previous_ids, &stored);
+            let rename_token = self.rename_token(&hashed_file, &previous_ids, &stored);
             let image = NewImage {
                 attributes,
                 rename_token,
@@ -365,20 +380,20 @@ impl Uploader<'_> {
                 reencode,
                 ..NewImage::default()
             };
-            uploads.push((hashed, image));
+            uploads.push((hashed_file, image));
         }
 
         if !uploads.is_empty() {
-            record.journal.append(&journal_entries, replaced).await;
+            sync_state.journal.append(&journal_entries, replaced).await;
         }
         let uploads = self.update_in_place(uploads, &stored).await?;
 
-        let read = |(hashed, image): (HashedFile, NewImage)| async move {
-            let file_attributes = hashed.file_metadata.clone();
-            let loaded = if hashed.bytes.is_some() {
-                hashed
+        let load_content = |(hashed_file, image): (HashedFile, NewImage)| async move {
+            let file_attributes = hashed_file.file_metadata.clone();
+            let loaded = if hashed_file.bytes.is_some() {
+                hashed_file
             } else {
-                self.read(hashed.file, None).await?
+                self.read(hashed_file.file, None).await?
             };
             Some((
                 loaded,
@@ -388,10 +403,12 @@ impl Uploader<'_> {
                 },
             ))
         };
-        let mut reads = futures::stream::iter(uploads).map(read).buffered(MAX_CONCURRENT_READS);
-        while let Some(read) = reads.next().await {
-            if let Some((hashed, image)) = read
-                && !self.send(hashed, image, sender).await
+        let mut reads = futures::stream::iter(uploads)
+            .map(load_content)
+            .buffered(MAX_CONCURRENT_READS);
+        while let Some(upload) = reads.next().await {
+            if let Some((hashed_file, image)) = upload
+                && !self.send(hashed_file, image, sender).await
             {
                 return Ok(false);
             }
@@ -400,61 +417,64 @@ impl Uploader<'_> {
     }
 
     /// Completes `image` with the file's ID and content, and sends it. Returns `false` if the ingest stream has closed.
-    async fn send(&self, hashed: HashedFile, image: NewImage, sender: &mpsc::Sender<NewImage>) -> bool {
-        self.tally
+    async fn send(&self, hashed_file: HashedFile, image: NewImage, sender: &mpsc::Sender<NewImage>) -> bool {
+        self.results
             .lock()
             .unacknowledged
-            .insert(hashed.file.id.clone(), hashed.indexed());
+            .insert(hashed_file.file.id.clone(), hashed_file.indexed());
 
-        let content = hashed.bytes.unwrap_or_default();
+        let content = hashed_file.bytes.unwrap_or_default();
         let bytes = content.len() as u64;
-        let mut file_attributes = self.apply_gps_policy(hashed.file_metadata);
+        let mut file_attributes = self.apply_gps_policy(hashed_file.file_metadata);
         let planned_metadata = image.file_attributes.clone();
         merge(&mut file_attributes, image.file_attributes);
+        // Keep the `false` values from `clear_stale_flags`, which tell the server to remove those flags.
         file_attributes.extend(
             planned_metadata
                 .into_iter()
                 .filter(|(_, value)| *value == boolean(false)),
         );
         let image = NewImage {
-            id: hashed.file.id,
+            id: hashed_file.file.id,
             data: Some(Data::Content(content)),
-            file_attributes: mark_as_indexed(file_attributes),
+            file_attributes: with_indexer_marker(file_attributes),
             ..image
         };
 
         let sent = sender.send(image).await.is_ok();
         if sent {
-            self.tally.lock().bytes_sent += bytes;
+            self.results.lock().bytes_sent += bytes;
         }
         sent
     }
 
-    /// Takes a file's digest from the record, or reads the file. If it needs no further work, records the outcome in
-    /// the tally and returns `None`.
+    /// Takes a file's digest from the sync state, or reads the file. If it needs no further work, records the outcome
+    /// in the results and returns `None`.
     async fn hash(&self, file: SourceFile) -> Option<HashedFile> {
-        let Settings {
-            record,
+        let UploadSettings {
+            sync_state,
             user_attributes,
             trust,
             ..
         } = self.settings;
-        match (record.digest(&file), trust) {
-            (_, RecordTrust::Nothing) => self.read(file, None).await,
+        match (sync_state.digest(&file), trust) {
+            (_, SyncStateTrust::Nothing) => self.read(file, None).await,
             (None, _) => {
-                let previous = record
+                let previous = sync_state
                     .indexed
                     .get(&file.id)
                     .filter(|previous| previous.is_reliable())
                     .cloned();
                 self.read(file, previous).await
             }
-            (Some(_), RecordTrust::Stored) if !user_attributes.contains_key(&file.id) && file.sidecars.is_empty() => {
-                let mut tally = self.tally.lock();
-                if record.has_expired(&file.id) {
-                    tally.expired.add(&file.id)
+            (Some(_), SyncStateTrust::Stored)
+                if !user_attributes.contains_key(&file.id) && file.sidecars.is_empty() =>
+            {
+                let mut results = self.results.lock();
+                if sync_state.has_expired(&file.id) {
+                    results.expired.add(&file.id)
                 } else {
-                    tally.unchanged += 1
+                    results.unchanged += 1
                 }
                 self.progress.inc(1);
                 None
@@ -467,39 +487,39 @@ impl Uploader<'_> {
     async fn read(&self, mut file: SourceFile, previous: Option<IndexedFile>) -> Option<HashedFile> {
         let result = self
             .settings
-            .origin
-            .read(&file, self.limits, previous.as_ref().map(|previous| previous.stamp))
+            .reader
+            .read(&file, self.limits, previous.as_ref().map(|previous| previous.stat))
             .await;
 
-        let mut tally = self.tally.lock();
+        let mut results = self.results.lock();
         match (result, previous) {
-            (Ok(Some((image, stamp))), _) => {
+            (Ok(Some((image, stat))), _) => {
                 if image.scaled {
-                    tally.scaled.insert(file.id.clone());
+                    results.scaled.insert(file.id.clone());
                 }
-                file.stamp = stamp;
+                file.stat = stat;
                 if may_have_pages(&file.name) {
-                    tally.page_counts.insert(file.id.clone(), image.pages);
+                    results.page_counts.insert(file.id.clone(), image.pages);
                 }
                 // Additional pages of a URL are skipped, because they would require another download.
-                if image.pages > Some(1) && matches!(self.settings.origin, Origin::Web(_)) {
-                    tally.skipped.add(SkipReason::AdditionalPages, &file.id);
+                if image.pages > Some(1) && matches!(self.settings.reader, SourceReader::Web(_)) {
+                    results.skipped.add(SkipReason::AdditionalPages, &file.id);
                 }
                 return Some(HashedFile::from_image(file, image));
             }
             (Ok(None), Some(previous)) => {
-                file.stamp = previous.stamp;
+                file.stat = previous.stat;
                 return Some(HashedFile::from_digest(file, previous.digest));
             }
             // Unreachable: only a conditional request returns "not modified".
             (Ok(None), None) => {}
-            (Err(ReadError::Unsupported(format)), _) => tally.unreadable.push(Unreadable { id: file.id, format }),
-            (Err(ReadError::NotAnImage), _) => tally.skipped.add(SkipReason::NotAnImage, &file.id),
+            (Err(ReadError::Unsupported(format)), _) => results.unreadable.push(Unreadable { id: file.id, format }),
+            (Err(ReadError::NotAnImage), _) => results.skipped.add(SkipReason::NotAnImage, &file.id),
             (Err(ReadError::Unavailable(reason)), _) => {
-                tally.unavailable.push(file.id.clone());
-                tally.failures.push(Failure { id: file.id, reason });
+                results.unavailable.push(file.id.clone());
+                results.failures.push(Failure { id: file.id, reason });
             }
-            (Err(ReadError::Failed(reason)), _) => tally.failures.push(Failure { id: file.id, reason }),
+            (Err(ReadError::Failed(reason)), _) => results.failures.push(Failure { id: file.id, reason }),
         }
         self.progress.inc(1);
         None

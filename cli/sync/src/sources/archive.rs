@@ -1,7 +1,7 @@
 //! Streams the images of a ZIP or tar archive, without extracting them to disk.
 //!
-//! As in WebDataset, adjacent members whose names match up to the first dot form a `sample`. The other files of a
-//! sample provide attributes for its images.
+//! As in WebDataset, adjacent members whose names match up to the first dot, such as `001.jpg` and `001.json`, form a
+//! sample. The text and JSON files of a sample provide attributes for its images.
 
 mod sample;
 
@@ -24,6 +24,10 @@ const EXTRA_BUDGET_BYTES: u64 = 256 << 20;
 const MAX_MEMBERS: usize = 10_000_000;
 /// The approximate memory limit for sidecars, which is enough for 250,000 images.
 const MAX_SIDECAR_BYTES: usize = 256 << 20;
+/// The range within which the memory use of a parsed sidecar is estimated from its file size.
+const MIN_PARSED_SIDECAR_BYTES: usize = 1 << 10;
+const MAX_PARSED_SIDECAR_BYTES: usize = 8 << 10;
+const MAX_ERROR_CHARS: usize = 200;
 /// The maximum size of the headers between two tar members, including long names.
 const MAX_HEADER_BYTES: u64 = 1 << 20;
 /// The valid sizes of the zero padding that ends a tar file. More padding indicates a preallocated, incomplete
@@ -37,7 +41,7 @@ type Visitor<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
 /// Passes the images of an archive to `emit`. Blocks, and fails if the archive cannot be read to its end.
 pub(super) fn read(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
     let budget = file
-        .stamp
+        .stat
         .bytes
         .saturating_mul(MAX_EXPANSION_RATIO)
         .saturating_add(EXTRA_BUDGET_BYTES);
@@ -53,7 +57,7 @@ pub(super) fn read(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(),
             && content.take(sidecars::MAX_BYTES).read_to_end(&mut bytes).is_ok()
             && let Some(file_metadata) = sidecars::parse(Path::new(name), &bytes)
         {
-            sidecar_bytes += name.len() + bytes.len().clamp(1 << 10, 8 << 10);
+            sidecar_bytes += name.len() + bytes.len().clamp(MIN_PARSED_SIDECAR_BYTES, MAX_PARSED_SIDECAR_BYTES);
             sidecars_by_path.insert(name.into(), file_metadata);
         }
         Ok(())
@@ -67,7 +71,7 @@ pub(super) fn read(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(),
             .to_string()
             .chars()
             .filter(|c| !c.is_control())
-            .take(200)
+            .take(MAX_ERROR_CHARS)
             .collect::<String>()
     };
     result
@@ -75,11 +79,13 @@ pub(super) fn read(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(),
         .map_err(|error| format!("cannot be read as an archive: {}", sanitize(error)))
 }
 
+/// Calls `visitor` for each file in an archive, and fails after decompressing `budget` bytes.
 fn visit(path: &Path, budget: u64, visitor: Visitor<'_>) -> io::Result<()> {
     let mut archive = BufReader::with_capacity(256 << 10, File::open(path)?);
     let visitor = &mut |name: &str, content: &mut dyn Read| {
         visitor(name.trim_start_matches("./").trim_start_matches('/'), content)
     };
+    // Detect ZIP and gzip by their magic numbers.
     match archive.fill_buf()? {
         [b'P', b'K', 1..=8, ..] => visit_zip(archive, budget, visitor),
         [0x1F, 0x8B, ..] => visit_tar(MultiGzDecoder::new(archive), budget, visitor),
@@ -131,13 +137,15 @@ fn visit_tar(archive: impl Read, budget: u64, visitor: Visitor<'_>) -> io::Resul
                 },
             )?;
         }
+        // Skip whatever the visitor has not read.
         io::copy(&mut Budget::new(budget).limit(member), &mut io::sink())?;
         member_budget.0.set(MAX_HEADER_BYTES);
     }
 
     // Reading to the end also makes gzip verify its checksum.
     io::copy(&mut archive.into_inner().take(TRAILER_BYTES.end), &mut io::sink())?;
-    if TRAILER_BYTES.contains(&(MAX_HEADER_BYTES - member_budget.0.get())) && count > 0 {
+    let trailer_bytes = MAX_HEADER_BYTES - member_budget.0.get();
+    if TRAILER_BYTES.contains(&trailer_bytes) && count > 0 {
         Ok(())
     } else {
         Err(io::Error::other("it is cut off, or not completely written"))

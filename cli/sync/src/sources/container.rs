@@ -10,14 +10,14 @@ use tokio::sync::mpsc;
 
 use super::archive;
 use super::failure::Failure;
+use super::file_stat::hash_file;
 use super::listing::SourceFile;
 use super::prepare::{Limits, file_digest};
 use super::skipped::SkipReason;
-use super::stamp::hash_file;
 use super::videos::{Ffmpeg, Video};
 use crate::attributes::Attributes;
 use crate::ids::{frame_id, page_id, parse_frame_id};
-use crate::kind::{self, Kind, extension};
+use crate::kind::{self, FileKind, extension};
 
 /// The maximum number of consecutive unreadable pages before the rest of a file is skipped.
 const MAX_CONSECUTIVE_FAILURES: u32 = 8;
@@ -36,8 +36,8 @@ pub enum ContainerKind {
 impl ContainerKind {
     pub(crate) fn from_file(file: &SourceFile) -> Self {
         match kind::classify_name(&file.name) {
-            Kind::Archive => Self::Archive,
-            kind if kind == Kind::Video || extension(&file.name) == "ts" => Self::Video,
+            FileKind::Archive => Self::Archive,
+            kind if kind == FileKind::Video || extension(&file.name) == "ts" => Self::Video,
             _ => Self::Pages,
         }
     }
@@ -54,6 +54,7 @@ pub(crate) struct Part {
     pub(crate) file_metadata: Attributes,
 }
 
+/// The result of reading one entry of a container.
 #[derive(Debug)]
 pub(crate) enum Item {
     Part(Part),
@@ -79,6 +80,7 @@ pub(crate) struct Frames {
     /// The local path of the video, which may be a temporary copy.
     path: PathBuf,
     file_metadata: Attributes,
+    // RENAME: frame_count
     count: i64,
 }
 
@@ -95,7 +97,7 @@ impl Frames {
                 .await
                 .map_err(|error| error.to_string())?;
             let format = string(extension(&file.name).to_uppercase());
-            let bytes = integer(file.stamp.bytes as i64);
+            let bytes = integer(file.stat.bytes as i64);
             self.file_metadata = from_json(&self.video.metadata());
             self.file_metadata
                 .extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
@@ -176,14 +178,17 @@ fn read_pages(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(), Stri
     let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
     let mut renderer = Renderer::default();
     let limits = Limits::default().into();
-    let pages = renderer.inspect(&bytes, limits).1.ok_or("cannot be read any more")?;
+    let (_, page_count) = renderer.inspect(&bytes, limits);
+    let pages = page_count.ok_or("cannot be read any more")?;
+    // `inspect` has already sent the file to the decoder process.
+    let is_file_cached = true;
 
-    let mut failures = 0;
+    let mut consecutive_failures = 0;
     let digest = file_digest(blake3::hash(&bytes));
     for page in 1..pages.min(MAX_PAGES) {
         let id = page_id(&file.id, page + 1);
-        let rendition = renderer.render(&bytes, true, page, limits);
-        failures = if rendition.is_ok() { 0 } else { failures + 1 };
+        let rendition = renderer.render(&bytes, is_file_cached, page, limits);
+        consecutive_failures = if rendition.is_ok() { 0 } else { consecutive_failures + 1 };
         emit(match rendition {
             Ok(rendition) => {
                 let file_metadata = from_json(&rendition.metadata)
@@ -197,7 +202,7 @@ fn read_pages(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(), Stri
                     ..Part::default()
                 })
             }
-            Err(_) if failures > MAX_CONSECUTIVE_FAILURES => {
+            Err(_) if consecutive_failures > MAX_CONSECUTIVE_FAILURES => {
                 return Err(format!("is not read from page {} of {pages} on", page + 1));
             }
             Err(reason) => Item::Failed(Failure { id, reason }),

@@ -11,6 +11,7 @@ pub struct Failure {
 
 /// An image in a format that Omma cannot decode.
 #[derive(Debug, Clone, PartialEq, Eq)]
+// RENAME: UnsupportedFile
 pub struct Unreadable {
     /// The ID that its image would have.
     pub id: String,

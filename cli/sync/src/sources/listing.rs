@@ -1,4 +1,6 @@
 //! Lists the images in a folder, and assigns their IDs.
+//!
+//! A *container* is a video, an archive or a multi-page file.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fs::Metadata;
@@ -8,11 +10,11 @@ use omma_cli_common::causes::root_cause;
 use walkdir::{DirEntry, WalkDir};
 
 use super::failure::{Failure, Unreadable};
-use super::skipped::{Exclude, SkipReason, SkippedFiles};
-use super::stamp::{Stamp, identity};
+use super::file_stat::{FileStat, inode_id};
+use super::skipped::{ExcludePatterns, SkipReason, SkippedFiles};
 use super::{live_photo, sidecars};
 use crate::ids::{archive_id, image_id, path_id, video_id};
-use crate::kind::{self, Kind};
+use crate::kind::{self, FileKind};
 
 /// An image, video or archive in a listing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,11 +26,11 @@ pub struct SourceFile {
     /// The path within the indexed folder, as used in attribute files.
     pub name: PathBuf,
     /// The size and modification time when the file was listed.
-    pub stamp: Stamp,
+    pub stat: FileStat,
     /// The paths of the file's sidecars.
     pub sidecars: Vec<PathBuf>,
     /// An identifier that all links to the file share, or `None` for a remote file.
-    pub identity: Option<u64>,
+    pub inode_id: Option<u64>,
     /// Whether the listed path is a symbolic link.
     pub is_link: bool,
 }
@@ -37,7 +39,7 @@ pub struct SourceFile {
 #[derive(Debug, Default)]
 pub(crate) struct FileSelection {
     pub(crate) prefix: String,
-    pub(crate) exclude: Exclude,
+    pub(crate) exclude: ExcludePatterns,
     /// The canonical path of a parent folder that was indexed before. If set, IDs are relative to it.
     pub(crate) base: Option<PathBuf>,
     pub(crate) no_videos: bool,
@@ -45,7 +47,7 @@ pub(crate) struct FileSelection {
 
 impl FileSelection {
     /// Returns a folder's path relative to `base`, or an empty path if there is no base.
-    fn within_base(&self, canonical: &Path) -> PathBuf {
+    fn path_in_base(&self, canonical: &Path) -> PathBuf {
         self.base
             .as_ref()
             .and_then(|base| canonical.strip_prefix(base).ok())
@@ -56,7 +58,7 @@ impl FileSelection {
 
 /// The files of a listing that a pass will index.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Inputs {
+pub(crate) struct InputFiles {
     pub(crate) files: Vec<SourceFile>,
     /// Videos and archives, each of which yields several images.
     pub(crate) containers: Vec<SourceFile>,
@@ -71,37 +73,40 @@ pub(crate) struct Listing {
     pub(crate) containers: Vec<SourceFile>,
     /// Files and folders that could not be read.
     pub(crate) failures: Vec<Failure>,
+    // RENAME: unsupported_files
     pub(crate) unreadable: Vec<Unreadable>,
-    pub(crate) left_out: SkippedFiles,
+    pub(crate) skipped: SkippedFiles,
     /// The ID prefixes of unreadable folders and broken links. Files below them may or may not exist.
     pub(crate) unknown_prefixes: Vec<String>,
     /// Whether any folder is unreadable, in which case missing files may have been moved there.
     pub(crate) has_unreadable_folder: bool,
-    /// The IDs of files and folders that exist but are not indexed, other than those that a flag excludes.
+    /// The IDs of files and folders that exist but are not indexed, such as hidden files. Their images are never
+    /// pruned. Matches of `--exclude` are not listed here.
     pub(crate) ignored: Vec<String>,
     /// Files of unknown kind, because their names are inconclusive and they cannot be opened.
-    pub(crate) unopened: Vec<SourceFile>,
-    /// The IDs of files that were still in the previous listing. Some programs briefly delete a file while saving it.
+    pub(crate) unclassified_files: Vec<SourceFile>,
+    /// The IDs of files that have disappeared since the previous listing. They do not count as deleted yet, because
+    /// some programs briefly delete a file while saving it.
     pub(crate) recently_removed: Vec<String>,
     /// The ID prefixes of subfolders that contain no image or video at any depth.
     pub(crate) empty_folders: Vec<String>,
-    /// The prefix of all listed IDs if this is a subfolder of an indexed folder, and otherwise empty.
-    pub(crate) scope: String,
+    /// If only a subfolder of an indexed folder was listed, the ID prefix of that subfolder. Otherwise empty.
+    pub(crate) subfolder_prefix: String,
 }
 
 impl Listing {
     /// Sorts the files, and skips the videos of live photos.
     pub(crate) fn finish(mut self) -> Self {
-        let name = |file: &SourceFile| file.name.with_extension("");
-        let mut photos = HashSet::new();
+        let path_stem = |file: &SourceFile| file.name.with_extension("");
+        let mut photo_stems = HashSet::new();
         if !self.containers.is_empty() {
-            photos.extend(self.files.iter().map(name));
+            photo_stems.extend(self.files.iter().map(path_stem));
         }
         let live_videos = self.containers.extract_if(.., |video| {
-            photos.contains(&name(video)) && live_photo::is_live_photo_video(video)
+            photo_stems.contains(&path_stem(video)) && live_photo::is_live_photo_video(video)
         });
         for video in live_videos {
-            self.left_out.add(SkipReason::LivePhoto, &video.name.to_string_lossy());
+            self.skipped.add(SkipReason::LivePhoto, &video.name.to_string_lossy());
             self.ignored.push(video.id);
         }
 
@@ -110,26 +115,26 @@ impl Listing {
         self
     }
 
-    /// Adds a file to the list for its kind. Its ID is derived from `prefix` and `within_base`.
-    pub(crate) fn add(&mut self, kind: Kind, prefix: &str, within_base: &Path, mut file: SourceFile) {
+    /// Adds a file to the list for its kind. Its ID is derived from `prefix` and `path_in_base`.
+    pub(crate) fn add(&mut self, kind: FileKind, prefix: &str, path_in_base: &Path, mut file: SourceFile) {
         file.id = match kind {
-            Kind::Video => video_id(prefix, within_base),
-            Kind::Archive => archive_id(prefix, within_base),
-            _ => image_id(prefix, within_base),
+            FileKind::Video => video_id(prefix, path_in_base),
+            FileKind::Archive => archive_id(prefix, path_in_base),
+            _ => image_id(prefix, path_in_base),
         };
 
-        if matches!(kind, Kind::Unsupported(_) | Kind::Other) {
+        if matches!(kind, FileKind::Unsupported(_) | FileKind::Other) {
             self.ignored.push(file.id.clone());
         }
         match kind {
-            Kind::Image => self.files.push(file),
-            Kind::Video | Kind::Archive => self.containers.push(file),
-            Kind::Unsupported(format) => self.unreadable.push(Unreadable { id: file.id, format }),
-            Kind::Other if kind::is_unsupported_archive(&file.name) => {
-                self.left_out
+            FileKind::Image => self.files.push(file),
+            FileKind::Video | FileKind::Archive => self.containers.push(file),
+            FileKind::Unsupported(format) => self.unreadable.push(Unreadable { id: file.id, format }),
+            FileKind::Other if kind::is_unsupported_archive(&file.name) => {
+                self.skipped
                     .add(SkipReason::UnsupportedArchive, &file.name.to_string_lossy());
             }
-            Kind::Other => self.left_out.add(SkipReason::NotAnImage, &file.name.to_string_lossy()),
+            FileKind::Other => self.skipped.add(SkipReason::NotAnImage, &file.name.to_string_lossy()),
         }
     }
 
@@ -144,7 +149,7 @@ impl Listing {
 
     pub(crate) fn skip_videos(&mut self, videos: Vec<SourceFile>, reason: SkipReason) {
         for video in videos {
-            self.left_out.add(reason, &video.name.to_string_lossy());
+            self.skipped.add(reason, &video.name.to_string_lossy());
         }
     }
 
@@ -167,12 +172,13 @@ impl Listing {
     }
 
     /// Returns all image files and containers.
+    // RENAME: all_files
     pub(crate) fn all(&self) -> Vec<SourceFile> {
         self.files.iter().chain(&self.containers).cloned().collect()
     }
 
-    pub(crate) fn inputs(&self) -> Inputs {
-        Inputs {
+    pub(crate) fn inputs(&self) -> InputFiles {
+        InputFiles {
             files: self.files.clone(),
             containers: self.containers.clone(),
         }
@@ -188,18 +194,18 @@ pub(crate) fn take_videos(containers: &mut Vec<SourceFile>) -> Vec<SourceFile> {
 
 /// Lists the image files in a folder and its subfolders, sorted by ID. Skips unreadable entries. Blocks.
 pub fn list_image_files(folder: &Path) -> Vec<SourceFile> {
-    list_selected(folder, &FileSelection::default()).files
+    list_folder(folder, &FileSelection::default()).files
 }
 
 /// Lists a folder recursively, skipping hidden entries and the folders of NAS and sync software. Follows symbolic
 /// links, but reads each folder only once. Blocks.
-pub(crate) fn list_selected(folder: &Path, selection: &FileSelection) -> Listing {
+pub(crate) fn list_folder(folder: &Path, selection: &FileSelection) -> Listing {
     let mut walk = FolderWalk::new(selection);
     match folder.canonicalize() {
         Ok(root) => {
-            walk.base_offset = selection.within_base(&root);
-            if !walk.base_offset.as_os_str().is_empty() {
-                walk.listing.scope = format!("{}/", walk.id(Path::new("")));
+            walk.subfolder_path = selection.path_in_base(&root);
+            if !walk.subfolder_path.as_os_str().is_empty() {
+                walk.listing.subfolder_prefix = format!("{}/", walk.id(Path::new("")));
             }
             walk.visit_folder(Path::new(""), &root, &root);
             // Linked folders come last, so that links do not change the IDs of files in the folder itself.
@@ -222,12 +228,12 @@ pub(crate) fn list_files(files: &[PathBuf], selection: &FileSelection) -> Listin
     let mut walk = FolderWalk::new(selection);
     for path in files {
         let name = PathBuf::from(path.file_name().unwrap_or_default());
-        walk.base_offset = selection.within_base(&canonical_parent(path));
+        walk.subfolder_path = selection.path_in_base(&canonical_parent(path));
         match path
             .canonicalize()
             .and_then(|canonical| canonical.metadata().map(|metadata| (canonical, metadata)))
         {
-            Ok((canonical, _)) if kind::classify_file(&name, &canonical).is_ok_and(|kind| kind == Kind::Other) => {
+            Ok((canonical, _)) if kind::classify_file(&name, &canonical).is_ok_and(|kind| kind == FileKind::Other) => {
                 let reason = "is not an image of a known format".to_owned();
                 walk.listing.failures.push(Failure {
                     id: path.display().to_string(),
@@ -255,7 +261,7 @@ struct FolderWalk<'a> {
     selection: &'a FileSelection,
     listing: Listing,
     /// The path of the listed folder relative to the selection's base.
-    base_offset: PathBuf,
+    subfolder_path: PathBuf,
     /// The canonical paths of the visited folders.
     visited: HashSet<PathBuf>,
     /// The paths of the visited folders relative to the indexed folder.
@@ -271,7 +277,7 @@ impl<'a> FolderWalk<'a> {
         Self {
             selection,
             listing: Listing::default(),
-            base_offset: PathBuf::new(),
+            subfolder_path: PathBuf::new(),
             visited: HashSet::new(),
             folders: Vec::new(),
             pending_links: VecDeque::new(),
@@ -280,7 +286,7 @@ impl<'a> FolderWalk<'a> {
     }
 
     fn id(&self, relative: &Path) -> String {
-        path_id(&self.selection.prefix, &self.base_offset.join(relative))
+        path_id(&self.selection.prefix, &self.subfolder_path.join(relative))
     }
 
     /// Visits the folder at `canonical`, which appears as `relative_folder` below the indexed folder `root`.
@@ -313,7 +319,7 @@ impl<'a> FolderWalk<'a> {
     /// Skips a folder that is listed under another path. Its files do not count as missing under this path.
     fn skip_visited(&mut self, relative: &Path) {
         self.listing
-            .left_out
+            .skipped
             .add(SkipReason::LinkedFolder, &relative.to_string_lossy());
         self.listing.ignored.push(self.id(relative));
     }
@@ -326,7 +332,7 @@ impl<'a> FolderWalk<'a> {
             .files
             .iter()
             .chain(&self.listing.containers)
-            .filter(|file| file.stamp.bytes > 0);
+            .filter(|file| file.stat.bytes > 0);
         let non_empty: HashSet<&Path> = files.flat_map(|file| file.name.ancestors().skip(1)).collect();
         let is_empty = |folder: &&PathBuf| !folder.as_os_str().is_empty() && !non_empty.contains(folder.as_path());
         self.folders
@@ -344,7 +350,7 @@ impl<'a> FolderWalk<'a> {
         if entry.depth() > 0
             && let Some(reason) = self.selection.exclude.reason(relative, path, is_folder)
         {
-            self.listing.left_out.add(reason, &relative.to_string_lossy());
+            self.listing.skipped.add(reason, &relative.to_string_lossy());
             // The user may have indexed it explicitly, so it must not count as missing.
             if reason != SkipReason::Excluded {
                 self.listing.ignored.push(self.id(relative));
@@ -362,7 +368,7 @@ impl<'a> FolderWalk<'a> {
 
         if !kind.is_symlink() {
             match path.symlink_metadata() {
-                Ok(metadata) if metadata.is_file() => self.visit_file(relative, path, &metadata, false),
+                Ok(metadata) if metadata.is_file() => self.visit_file(relative, path, &metadata, kind.is_symlink()),
                 // Pipes, sockets and devices.
                 Ok(_) => self.listing.ignored.push(self.id(relative)),
                 Err(error) => {
@@ -380,11 +386,13 @@ impl<'a> FolderWalk<'a> {
             Ok((metadata, canonical)) if metadata.is_dir() => {
                 self.pending_links.push_back((relative.to_owned(), canonical))
             }
-            Ok((metadata, canonical)) if metadata.is_file() => self.visit_file(relative, &canonical, &metadata, true),
+            Ok((metadata, canonical)) if metadata.is_file() => {
+                self.visit_file(relative, &canonical, &metadata, kind.is_symlink())
+            }
             Ok(_) => self.listing.ignored.push(self.id(relative)),
             Err(_) => {
                 self.listing
-                    .left_out
+                    .skipped
                     .add(SkipReason::BrokenLink, &relative.to_string_lossy());
                 self.mark_unknown(relative);
             }
@@ -393,13 +401,13 @@ impl<'a> FolderWalk<'a> {
     }
 
     fn visit_file(&mut self, relative: &Path, path: &Path, metadata: &Metadata, is_link: bool) {
-        let stamp = metadata.into();
-        let identity = Some(identity(metadata));
+        let stat = metadata.into();
+        let inode_id = Some(inode_id(metadata));
         let file = SourceFile {
             path: path.into(),
             name: relative.into(),
-            stamp,
-            identity,
+            stat,
+            inode_id,
             is_link,
             ..Default::default()
         };
@@ -409,10 +417,10 @@ impl<'a> FolderWalk<'a> {
         match kind::classify_file(relative, path) {
             Ok(kind) => self
                 .listing
-                .add(kind, &self.selection.prefix, &self.base_offset.join(relative), file),
+                .add(kind, &self.selection.prefix, &self.subfolder_path.join(relative), file),
             Err(error) => {
                 self.record_failure(self.id(relative), relative, &error);
-                self.listing.unopened.push(SourceFile {
+                self.listing.unclassified_files.push(SourceFile {
                     id: self.id(relative),
                     ..file
                 });
@@ -428,13 +436,14 @@ impl<'a> FolderWalk<'a> {
         self.mark_unknown(relative);
     }
 
+    /// Records that the files at or below `relative` may or may not exist.
     fn mark_unknown(&mut self, relative: &Path) {
-        let start = if self.base_offset.join(relative).as_os_str().is_empty() {
+        let id_prefix = if self.subfolder_path.join(relative).as_os_str().is_empty() {
             self.selection.prefix.clone()
         } else {
             self.id(relative)
         };
-        self.listing.unknown_prefixes.push(start);
+        self.listing.unknown_prefixes.push(id_prefix);
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) fn is_live_photo_video(video: &SourceFile) -> bool {
     let extension = extension(&video.name);
     // Google Takeout exports them as .mp4.
     ["mov", "mp4"].contains(&extension.as_str())
-        && video.stamp.bytes < MAX_VIDEO_BYTES
+        && video.stat.bytes < MAX_VIDEO_BYTES
         && read_duration(&video.path)
             .ok()
             .flatten()
@@ -36,17 +36,19 @@ fn read_duration(path: &Path) -> Result<Option<f64>> {
         let size = read_uint(&mut file, 4)?;
         let kind = read_uint(&mut file, 4)? as u32;
         match &kind.to_be_bytes() {
-            // Descend into this box.
+            // Descend into this box by skipping only its 8-byte header.
             b"moov" => offset += 8,
             b"mvhd" => {
                 let version = read_uint(&mut file, 4)? >> 24;
-                let width = if version == 1 { 8 } else { 4 };
-                let _times = (read_uint(&mut file, width)?, read_uint(&mut file, width)?);
+                let field_bytes = if version == 1 { 8 } else { 4 };
+                let _creation_time = read_uint(&mut file, field_bytes)?;
+                let _modification_time = read_uint(&mut file, field_bytes)?;
                 let timescale = read_uint(&mut file, 4)?;
-                let duration = read_uint(&mut file, width)?;
+                let duration = read_uint(&mut file, field_bytes)?;
                 return Ok((timescale > 0).then(|| duration as f64 / timescale as f64));
             }
             _ => {
+                // A size of 1 means that a 64-bit size follows.
                 let size = if size == 1 { read_uint(&mut file, 8)? } else { size };
                 if size < 8 {
                     return Ok(None);

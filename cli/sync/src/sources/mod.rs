@@ -3,14 +3,14 @@
 mod archive;
 pub(crate) mod container;
 pub(crate) mod failure;
+pub(crate) mod file_stat;
 pub(crate) mod listing;
 pub(crate) mod live_photo;
 pub(crate) mod name_date;
-pub(crate) mod origin;
 pub(crate) mod prepare;
+pub(crate) mod reader;
 pub(crate) mod sidecars;
 pub(crate) mod skipped;
 pub(crate) mod source;
-pub(crate) mod stamp;
 pub(crate) mod videos;
 pub(crate) mod web;

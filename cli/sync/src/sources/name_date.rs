@@ -12,13 +12,15 @@ const MAX_YEAR: u32 = 2039;
 
 /// Returns the capture time in a name such as `IMG-20190714-WA0007.jpg` or `Screenshot 2019-07-14 at 9.25.30 PM.png`.
 /// The result is empty if the name contains no date.
+// RENAME: infer_capture_time
 pub(crate) fn guess(name: &str) -> Attributes {
     // Digits that follow a hexadecimal digit are probably part of a hash.
-    let may_begin = |index: &usize| !name[..*index].ends_with(|c: char| c.is_ascii_digit() || ('a'..='f').contains(&c));
+    let may_start_date =
+        |index: &usize| !name[..*index].ends_with(|c: char| c.is_ascii_digit() || ('a'..='f').contains(&c));
     let times = name
         .char_indices()
         .map(|(index, _)| index)
-        .filter(may_begin)
+        .filter(may_start_date)
         .filter_map(|index| parse_year_first(&name[index..]).or_else(|| parse_day_first(&name[index..])));
     let metadata = times
         .map(|time| FileMetadata::from_iter([(TAKEN.to_owned(), time.into()), (SOURCE.to_owned(), GUESSED.into())]));
@@ -35,22 +37,22 @@ fn parse_year_first(mut text: &str) -> Option<String> {
         .get(..1)
         .filter(|separator| ["-", "_", "."].contains(separator))
         .unwrap_or_default();
-    let mut next = || {
+    let mut next_number = || {
         text = text.strip_prefix(separator)?;
         take_number(&mut text, 2)
     };
-    let month = next()?;
-    let day = next()?;
+    let month = next_number()?;
+    let day = next_number()?;
 
-    let clock = parse_time_of_day(text);
-    let has_ended = clock.is_some() || !text.starts_with(|c: char| c.is_ascii_alphanumeric());
-    let [hour, minute, second] = clock.unwrap_or_default();
+    let time_of_day = parse_time_of_day(text);
+    let ends_at_boundary = time_of_day.is_some() || !text.starts_with(|c: char| c.is_ascii_alphanumeric());
+    let [hour, minute, second] = time_of_day.unwrap_or_default();
     let min_year = if separator.is_empty() {
         MIN_YEAR_WITHOUT_SEPARATORS
     } else {
         MIN_YEAR
     };
-    (has_ended && (min_year..=MAX_YEAR).contains(&year))
+    (ends_at_boundary && (min_year..=MAX_YEAR).contains(&year))
         .then(|| format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z"))
 }
 
@@ -67,12 +69,15 @@ fn parse_time_of_day(text: &str) -> Option<[u32; 3]> {
     let mut text = [" at ", " um ", " à ", "_", "-", " ", "T", ""]
         .iter()
         .find_map(|separator| text.strip_prefix(separator))?;
+    // The hour has a single digit in a time such as "9.25.30".
     let digits = if text.get(1..2) == Some(".") { 1 } else { 2 };
     let hour = take_number(&mut text, digits)?;
-    let [minute, second] = [(); 2].map(|()| {
+    let mut next_number = || {
         text = text.strip_prefix(['.', '-', ':', '_']).unwrap_or(text);
         take_number(&mut text, 2).filter(|number| *number < 60)
-    });
+    };
+    let minute = next_number();
+    let second = next_number();
     let hour = match text.trim_start().get(..2) {
         Some("AM") => hour % 12,
         Some("PM") => hour % 12 + 12,

@@ -14,9 +14,9 @@ use omma_common::limits::{DEFAULT_MAX_IMAGE_BYTES, DEFAULT_MAX_IMAGE_PIXELS};
 use omma_decode::{Renderer, RenditionLimits};
 use parking_lot::ReentrantMutex;
 
-use super::stamp::Stamp;
+use super::file_stat::FileStat;
 use crate::attributes::Attributes;
-use crate::kind::{Kind, classify_bytes};
+use crate::kind::{FileKind, classify_bytes};
 
 /// The maximum size of an image file. Larger files may not fit into memory.
 const MAX_FILE_BYTES: u64 = 1 << 30;
@@ -29,6 +29,7 @@ thread_local! {
 
 /// The server's limits on image size, as far as the client knows them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+// RENAME: ImageSizeLimits
 pub struct Limits {
     pub(crate) bytes: usize,
     pub(crate) pixels: u64,
@@ -50,8 +51,8 @@ impl From<Limits> for RenditionLimits {
 }
 
 impl Limits {
-    /// Derives the limits from the server's errors. An error without a size limit means that decoding took too much
-    /// time or memory.
+    /// Derives the limits from the errors with which the server rejected images. If an error names no size limit,
+    /// decoding took too much time or memory, and the pixel limit is lowered to a safe value.
     pub fn from_errors<'a>(rejections: impl Iterator<Item = &'a ClientError>) -> Self {
         let mut limits = Self::default();
         for error in rejections {
@@ -71,6 +72,7 @@ impl Limits {
 pub(crate) struct PreparedImage {
     pub(crate) bytes: Bytes,
     pub(crate) digest: blake3::Hash,
+    // RENAME: is_downscaled
     pub(crate) scaled: bool,
     /// The metadata of the original file, if `bytes` is a downscaled copy.
     pub(crate) file_metadata: Attributes,
@@ -92,14 +94,14 @@ pub(crate) enum ReadError {
 /// Ensures that only one large image at a time is read and decoded, to bound memory use.
 static LARGE_IMAGE_LOCK: ReentrantMutex<()> = ReentrantMutex::new(());
 
-/// Reads a file, and fails if it has changed since it was listed with `expected_stamp`. Blocks.
-pub(crate) fn read(path: &Path, expected_stamp: Stamp, limits: &Limits) -> Result<PreparedImage, ReadError> {
+/// Reads a file, and fails if it has changed since it was listed with `expected_stat`. Blocks.
+pub(crate) fn read(path: &Path, expected_stat: FileStat, limits: &Limits) -> Result<PreparedImage, ReadError> {
     let read_error = |e: std::io::Error| match e.kind() {
         ErrorKind::PermissionDenied | ErrorKind::NotFound => ReadError::Unavailable(format!("cannot be read: {e}")),
         _ => ReadError::Failed(format!("cannot be read: {e}")),
     };
     let check_unchanged = || {
-        if Stamp::from(&std::fs::metadata(path).map_err(read_error)?) == expected_stamp {
+        if FileStat::from(&std::fs::metadata(path).map_err(read_error)?) == expected_stat {
             Ok(())
         } else {
             Err(ReadError::Unavailable(
@@ -109,7 +111,7 @@ pub(crate) fn read(path: &Path, expected_stamp: Stamp, limits: &Limits) -> Resul
     };
     check_unchanged()?;
 
-    let size = expected_stamp.bytes;
+    let size = expected_stat.bytes;
     if size > MAX_FILE_BYTES {
         let size = size >> 20;
         let max_size = MAX_FILE_BYTES >> 20;
@@ -129,7 +131,7 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<PreparedImage,
     if bytes.is_empty() {
         return Err(ReadError::Failed("is empty".into()));
     }
-    if let Kind::Unsupported(format) = classify_bytes(&bytes) {
+    if let FileKind::Unsupported(format) = classify_bytes(&bytes) {
         return Err(ReadError::Unsupported(format));
     }
 
@@ -150,7 +152,9 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<PreparedImage,
 
     let _guard = LARGE_IMAGE_LOCK.lock();
     // Use a new decoder process, so that its memory is released afterwards.
-    let downscaled = Renderer::default().render(&bytes, false, 0, limits);
+    let is_file_cached = false;
+    let first_page = 0;
+    let downscaled = Renderer::default().render(&bytes, is_file_cached, first_page, limits);
     let downscaled = downscaled.map_err(|reason| {
         ReadError::Failed(format!("is too large to be sent, and cannot be made smaller: {reason}"))
     })?;
@@ -167,6 +171,7 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<PreparedImage,
 }
 
 /// Returns the attribute that identifies the original file of a downscaled copy or a part.
+// RENAME: file_digest_attribute
 pub(super) fn file_digest(digest: blake3::Hash) -> (String, AttributeValue) {
     (FILE_DIGEST.to_owned(), string(digest.to_hex().as_str()))
 }
@@ -185,7 +190,7 @@ mod tests {
     use super::*;
 
     fn read(path: &Path, limits: &Limits) -> Result<PreparedImage, ReadError> {
-        super::read(path, Stamp::from(&path.metadata().unwrap()), limits)
+        super::read(path, FileStat::from(&path.metadata().unwrap()), limits)
     }
 
     #[test]
@@ -223,7 +228,7 @@ mod tests {
         assert_eq!(read(&path, &limits).unwrap_err(), ReadError::Unsupported("Photoshop"));
         std::fs::write(&path, b"").unwrap();
         assert_eq!(read(&path, &limits).unwrap_err(), ReadError::Failed("is empty".into()));
-        std::fs::write(&path, b"no picture").unwrap();
+        std::fs::write(&path, b"plain text").unwrap();
         assert!(!read(&path, &limits).unwrap().scaled, "the server says what is wrong");
         let error = read(&path, &Limits { bytes: 5, ..limits }).unwrap_err();
         assert!(

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
 use omma_common::duplicates::File;
-use omma_common::file_attributes::{SIDECAR_NOTES, SOURCE, TAKEN, UTC, from_json, merge};
+use omma_common::file_attributes::{self, SIDECAR_NOTES, SOURCE, TAKEN, UTC, from_json};
 use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp};
 use serde_json::Value;
 
@@ -43,11 +43,12 @@ pub(super) fn has_sidecar_extension(name: &Path) -> bool {
 }
 
 /// Returns the possible sidecar paths of an image, in ascending order of precedence.
+// RENAME: candidate_paths
 pub(crate) fn candidates(image: &Path) -> Vec<PathBuf> {
     let name = image.file_name().unwrap_or_default().to_string_lossy();
     let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
     // The sidecar of "a(1).jpg" is "a.jpg(1).json". An edited image shares the sidecar of its original.
-    let (original, number) = match stem.rfind('(') {
+    let (original, copy_number) = match stem.rfind('(') {
         Some(index) if stem.ends_with(')') => stem.split_at(index),
         _ => (stem, ""),
     };
@@ -55,10 +56,10 @@ pub(crate) fn candidates(image: &Path) -> Vec<PathBuf> {
         .iter()
         .find_map(|suffix| original.strip_suffix(suffix))
         .unwrap_or(original);
-    let mut originals = vec![(original, number), (stem, "")];
+    let mut originals = vec![(original, copy_number), (stem, "")];
     originals.dedup();
 
-    let takeout = originals.iter().flat_map(|(original, number)| {
+    let takeout = originals.iter().flat_map(|(original, copy_number)| {
         // Takeout adds an extension to an image that was uploaded without one, but not to its sidecar.
         [
             ("", ""),
@@ -67,11 +68,11 @@ pub(crate) fn candidates(image: &Path) -> Vec<PathBuf> {
             (extension, SUPPLEMENT_SUFFIX),
         ]
         .map(|(extension, suffix)| {
-            let start: String = format!("{original}{extension}{suffix}")
+            let truncated_name: String = format!("{original}{extension}{suffix}")
                 .chars()
                 .take(MAX_TAKEOUT_NAME_CHARS)
                 .collect();
-            format!("{start}{number}.json")
+            format!("{truncated_name}{copy_number}.json")
         })
     });
 
@@ -100,17 +101,18 @@ pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
             .ok()?;
         parse(path, &bytes)
     };
-    merge(paths.iter().filter_map(read))
+    merge_all(paths.iter().filter_map(read))
 }
 
-/// Merges file metadata. Later values take precedence, except for a less reliable capture time.
-pub(crate) fn merge(sources: impl IntoIterator<Item = Attributes>) -> Attributes {
+/// Merges file metadata. Later values take precedence, except that a capture time is never replaced by a less reliable
+/// one. The digests of the sidecars' metadata are concatenated.
+pub(crate) fn merge_all(sources: impl IntoIterator<Item = Attributes>) -> Attributes {
     let mut merged = Attributes::new();
     for source in sources {
-        let notes = [File(&merged).texts(SIDECAR_NOTES), File(&source).texts(SIDECAR_NOTES)].concat();
-        merge(&mut merged, source);
-        if !notes.is_empty() {
-            merged.insert(SIDECAR_NOTES.to_owned(), strings(notes));
+        let metadata_digests = [File(&merged).texts(SIDECAR_NOTES), File(&source).texts(SIDECAR_NOTES)].concat();
+        file_attributes::merge(&mut merged, source);
+        if !metadata_digests.is_empty() {
+            merged.insert(SIDECAR_NOTES.to_owned(), strings(metadata_digests));
         }
     }
     merged
@@ -124,10 +126,10 @@ pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
         _ => return None,
     };
 
-    // This is the software that wrote the sidecar, which did not edit the image.
+    // The "software" entry names the program that wrote the sidecar. It must not be mistaken for an image editor.
     metadata.remove("software");
-    if let Some(notes) = metadata.remove(DIGESTS_ATTRIBUTE) {
-        metadata.insert(SIDECAR_NOTES.to_owned(), notes);
+    if let Some(metadata_digests) = metadata.remove(DIGESTS_ATTRIBUTE) {
+        metadata.insert(SIDECAR_NOTES.to_owned(), metadata_digests);
     }
     Some(from_json(&metadata))
 }
@@ -156,14 +158,16 @@ fn parse_takeout(json: &Value) -> Option<FileMetadata> {
         ));
     }
 
-    let mut notes = MetadataDigests::default();
+    // These entries are not indexed. Their digests let duplicate detection tell whether two copies have the same
+    // metadata.
+    let mut metadata_digests = MetadataDigests::default();
     for name in ["people", "favorited", "sharedAlbumComments"]
         .into_iter()
         .filter(|name| !matches!(json[name], Value::Null | Value::Bool(false)))
     {
-        notes.add(name, json[name].to_string().as_bytes());
+        metadata_digests.add(name, json[name].to_string().as_bytes());
     }
-    metadata.extend(notes.into_metadata());
+    metadata.extend(metadata_digests.into_metadata());
     Some(metadata)
 }
 

@@ -9,7 +9,7 @@ use omma_cli_common::text::thousands;
 use serde::Serialize;
 
 /// Folders of NAS, sync and system software, which contain thumbnails, copies or deleted images.
-pub(crate) const SERVICE_FOLDERS: [&str; 31] = [
+pub(crate) const SYSTEM_FOLDERS: [&str; 31] = [
     "__MACOSX",
     "@eaDir",
     "@Recycle",
@@ -110,6 +110,7 @@ impl SkipReason {
 
 /// A count of items, with the first one as an example.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+// RENAME: CountWithExample
 pub struct Examples {
     /// The number of items.
     pub count: u64,
@@ -157,6 +158,7 @@ impl SkippedFiles {
     }
 
     /// Returns one summary line for each reason.
+    // RENAME: summary_lines
     pub fn lines(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(|(reason, examples)| {
             let (singular, plural) = reason.descriptions();
@@ -167,7 +169,7 @@ impl SkippedFiles {
 
 /// The `--exclude` patterns.
 #[derive(Debug, Default)]
-pub(crate) struct Exclude {
+pub(crate) struct ExcludePatterns {
     /// Each pattern, and whether it has matched anything.
     patterns: Vec<(Pattern, AtomicBool)>,
     /// The indexed folder, as written on the command line.
@@ -189,7 +191,7 @@ fn matches(pattern: &Pattern, text: &str) -> bool {
     pattern.matches_with(text, options)
 }
 
-impl Exclude {
+impl ExcludePatterns {
     /// `folder` is the indexed folder as written on the command line. Patterns may start with it.
     pub(crate) fn new(patterns: Vec<Pattern>, folder: &Path) -> Self {
         let patterns = patterns
@@ -211,7 +213,9 @@ impl Exclude {
         unmatched.map(|(pattern, _)| pattern.as_str())
     }
 
-    /// Checks a path in a bucket or archive, and its parent folders. Returns the one that is skipped, with the reason.
+    /// Checks whether a file in a bucket or archive is skipped, either itself or because of a parent folder. Returns
+    /// the path of the skipped file or folder, and the reason.
+    // RENAME: find_skipped_path
     pub(crate) fn reason_within<'a>(&self, name: &'a Path) -> Option<(&'a Path, SkipReason)> {
         let mut parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
         let skipped_parent = parents.find_map(|folder| Some((folder, self.reason(folder, folder, true)?)));
@@ -220,6 +224,7 @@ impl Exclude {
 
     /// Returns the reason if a directory entry is skipped. `relative` is its path within the indexed folder, and `path`
     /// is its absolute path.
+    // RENAME: skip_reason
     pub(crate) fn reason(&self, relative: &Path, path: &Path, is_folder: bool) -> Option<SkipReason> {
         let name = relative.file_name().unwrap_or_default().to_string_lossy();
         let command_line_path = || self.folder.join(relative).to_string_lossy().into_owned();
@@ -242,8 +247,8 @@ impl Exclude {
             return Some(SkipReason::Excluded);
         }
 
-        let is_service = || {
-            SERVICE_FOLDERS.iter().any(|text| match text.split_once('/') {
+        let is_system_folder = || {
+            SYSTEM_FOLDERS.iter().any(|text| match text.split_once('/') {
                 Some((folder, child)) => {
                     let parent = Path::new(path.as_ref())
                         .parent()
@@ -254,7 +259,7 @@ impl Exclude {
                 None => matches_wildcard(text, &name),
             })
         };
-        if is_folder && is_service() {
+        if is_folder && is_system_folder() {
             Some(SkipReason::ServiceFolder)
         } else if name.starts_with('.') {
             Some(SkipReason::Hidden)
@@ -287,7 +292,7 @@ mod tests {
             "photos/typed/",
             "2025",
         ];
-        let exclude = Exclude::new(
+        let exclude = ExcludePatterns::new(
             patterns.map(|text| parse_pattern(text).unwrap()).to_vec(),
             Path::new("./photos"),
         );
@@ -321,15 +326,15 @@ mod tests {
 
     #[test]
     fn each_reason_is_a_line_with_an_example() {
-        let mut left_out = SkippedFiles::default();
+        let mut skipped = SkippedFiles::default();
         for (reason, example) in [
             (SkipReason::ServiceFolder, "@eaDir"),
             (SkipReason::NotAnImage, "a.txt"),
             (SkipReason::NotAnImage, "b.txt"),
         ] {
-            left_out.add(reason, example);
+            skipped.add(reason, example);
         }
-        let lines: Vec<_> = left_out.lines().collect();
+        let lines: Vec<_> = skipped.lines().collect();
         let service = "skipped: 1 folder of a NAS, sync or system program: @eaDir";
         assert_eq!(lines, ["skipped: 2 files that are not images, such as a.txt", service]);
     }

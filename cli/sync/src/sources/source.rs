@@ -1,4 +1,6 @@
 //! The source to index: a folder, individual files, a bucket or a list of URLs.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -8,14 +10,14 @@ use omma_cli_common::http_client::without_password;
 use omma_cli_common::store::{BackupLocation, ObjectInfo, Purpose, Store, custom_endpoint, is_bucket};
 
 use super::failure::Failure;
-use super::listing::{FileSelection, Listing, SourceFile, canonical_parent, list_files, list_selected};
-use super::origin::Origin;
+use super::file_stat::FileStat;
+use super::listing::{FileSelection, Listing, SourceFile, canonical_parent, list_files, list_folder};
+use super::reader::SourceReader;
 use super::skipped::SkipReason;
-use super::stamp::Stamp;
 use super::web::WebClient;
-use crate::error::{SyncError, blocking};
+use crate::error::{SyncError, run_blocking};
 use crate::ids::{path_id, url_id};
-use crate::kind::{self, Kind};
+use crate::kind::{self, FileKind};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Source {
@@ -32,7 +34,8 @@ impl Source {
         if let Some(list) = list {
             let text = std::fs::read_to_string(list).map_err(SyncError::read_error(list))?;
             let urls = parse_urls(&text).map_err(|reason| SyncError::Usage(format!("{}: {reason}", list.display())))?;
-            // All pipes share the same path, so it cannot identify the list from one run to the next.
+            // A path such as /dev/stdin is the same for every pipe, so it cannot identify the list from one run to the
+            // next.
             let file = list
                 .canonicalize()
                 .ok()
@@ -71,22 +74,24 @@ impl Source {
         }
     }
 
-    /// Returns whether a listing is exhaustive, so that a file that is absent from it counts as deleted.
-    pub(crate) fn is_exhaustive(&self) -> bool {
+    /// Returns whether a listing covers the whole source, so that a file that is absent from it counts as deleted.
+    pub(crate) fn has_complete_listing(&self) -> bool {
         matches!(self, Self::Folder(_) | Self::Bucket(_) | Self::Urls(_, Some(_)))
     }
 
     /// Creates the client for reading from this source.
-    pub(crate) async fn open(&self) -> Result<Origin, SyncError> {
+    // RENAME: open_reader
+    pub(crate) async fn open(&self) -> Result<SourceReader, SyncError> {
         Ok(match self {
-            Self::Folder(_) | Self::Files(_) => Origin::Disk,
-            Self::Bucket(url) => Origin::Bucket(Box::new(Store::open(url.clone(), Purpose::Indexing).await?)),
-            Self::Urls(..) => Origin::Web(Box::new(WebClient::new()?)),
+            Self::Folder(_) | Self::Files(_) => SourceReader::Disk,
+            Self::Bucket(url) => SourceReader::Bucket(Box::new(Store::open(url.clone(), Purpose::Indexing).await?)),
+            Self::Urls(..) => SourceReader::Web(Box::new(WebClient::new()?)),
         })
     }
 
-    /// Returns the location that identifies the source's index record: a canonical path or the URL of a bucket. Returns
+    /// Returns the location that identifies the source's sync state: a canonical path or the URL of a bucket. Returns
     /// `None` for individual files from different folders.
+    // RENAME: location
     pub(crate) fn folder(&self) -> Option<PathBuf> {
         let canonicalize = |folder: &Path| folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
         match self {
@@ -102,6 +107,7 @@ impl Source {
                 None => url.to_string().into(),
             }),
             Self::Urls(_, Some(list)) => Some(list.clone()),
+            // All URLs from the command line share one sync state.
             Self::Urls(_, None) => Some("https://".into()),
         }
     }
@@ -124,9 +130,13 @@ impl Source {
         }
     }
 
-    pub(crate) async fn list(&self, origin: &Origin, selection: &Arc<FileSelection>) -> Result<Listing, SyncError> {
-        let mut listing = match (self, origin) {
-            (Self::Bucket(url), Origin::Bucket(store)) => {
+    pub(crate) async fn list(
+        &self,
+        reader: &SourceReader,
+        selection: &Arc<FileSelection>,
+    ) -> Result<Listing, SyncError> {
+        let mut listing = match (self, reader) {
+            (Self::Bucket(url), SourceReader::Bucket(store)) => {
                 let mut listing = Listing::default();
                 let objects = store.list().await?;
                 let url = url.to_string();
@@ -162,11 +172,11 @@ impl Source {
                 let source = source.clone();
                 let selection = selection.clone();
                 let list = move || match &source {
-                    Self::Folder(folder) => list_selected(folder, &selection),
+                    Self::Folder(folder) => list_folder(folder, &selection),
                     Self::Files(files) => list_files(files, &selection),
                     _ => Listing::default(),
                 };
-                blocking("listing the folder", list).await?
+                run_blocking("listing the folder", list).await?
             }
         };
 
@@ -182,31 +192,31 @@ impl Source {
 fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, object: &ObjectInfo) {
     let key = &object.name;
     let name = Path::new(&object.name);
-    let stamp = Stamp {
+    let stat = FileStat {
         bytes: object.bytes,
-        modified: object.modified,
+        mtime_nanos: object.modified,
     };
     if let Some((path, reason)) = selection.exclude.reason_within(name) {
-        return listing.left_out.add(reason, &path.to_string_lossy());
+        return listing.skipped.add(reason, &path.to_string_lossy());
     }
 
     let file = SourceFile {
         id: String::new(),
         path: format!("{bucket}/{key}").into(),
         name: name.into(),
-        stamp,
+        stat,
         ..SourceFile::default()
     };
     if object.has_unsupported_key() {
         // `path_id` would normalize `a//b` to `a/b`.
         let id = url_id(&selection.prefix, key);
         listing.ignored.push(id.clone());
-        if stamp.bytes > 0 && kind::classify_name(name) != Kind::Other {
+        if stat.bytes > 0 && kind::classify_name(name) != FileKind::Other {
             let reason = "its key has \"//\", a part \".\" or \"..\", or a control character: rename it".to_owned();
             listing.failures.push(Failure { id: id.clone(), reason });
-            listing.unopened.push(SourceFile { id, ..file });
+            listing.unclassified_files.push(SourceFile { id, ..file });
         }
-    } else if stamp.bytes > 0 {
+    } else if stat.bytes > 0 {
         listing.add(kind::classify_name(name), &selection.prefix, name, file);
     } else {
         // Some programs create empty objects as folder markers.
@@ -237,16 +247,14 @@ fn parse_urls(text: &str) -> Result<Vec<String>, String> {
 }
 
 fn deduplicate(urls: Vec<String>) -> Vec<String> {
-    let mut flag_if_recent = HashSet::new();
-    urls.into_iter()
-        .filter(|url| flag_if_recent.insert(url.clone()))
-        .collect()
+    let mut seen_urls = HashSet::new();
+    urls.into_iter().filter(|url| seen_urls.insert(url.clone())).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sources::skipped::{Exclude, parse_pattern};
+    use crate::sources::skipped::{ExcludePatterns, parse_pattern};
 
     fn parse_source(paths: &[PathBuf]) -> Result<Source, SyncError> {
         Source::from_args(paths, None)
@@ -272,9 +280,9 @@ mod tests {
         std::fs::create_dir(root.join("sub")).unwrap();
         let other = root.join("sub/c.jpg");
         std::fs::write(&other, "x").unwrap();
-        let two = parse_source(&[a.clone(), other]).unwrap();
+        let from_two_folders = parse_source(&[a.clone(), other]).unwrap();
         assert_eq!(
-            (two.folder(), two.common_folder()),
+            (from_two_folders.folder(), from_two_folders.common_folder()),
             (None, root.canonicalize().ok()),
             "the files are in different folders"
         );
@@ -292,7 +300,7 @@ mod tests {
         let urls = ["https://a/b.jpg", "http://a/c.jpg", "https://a/b.jpg"];
         let source = parse_source(&urls.map(PathBuf::from)).unwrap();
         assert_eq!(source, Source::Urls(vec![urls[0].into(), urls[1].into()], None));
-        assert!(!source.is_exhaustive());
+        assert!(!source.has_complete_listing());
         assert_eq!(
             parse_urls("\u{feff}# mine\r\n\r\n https://a/b.jpg\r\n").unwrap(),
             ["https://a/b.jpg"]
@@ -302,7 +310,7 @@ mod tests {
 
     #[test]
     fn objects_are_classified_by_name() {
-        let exclude = Exclude::new(vec![parse_pattern("drafts").unwrap()], Path::new("s3://abc"));
+        let exclude = ExcludePatterns::new(vec![parse_pattern("drafts").unwrap()], Path::new("s3://abc"));
         let mut listing = Listing::default();
         let selection = FileSelection {
             prefix: "p/".into(),
@@ -335,7 +343,7 @@ mod tests {
             .map(|file| (file.id.as_str(), file.path.to_str().unwrap()))
             .collect();
         assert_eq!(files, [("p/a/b.jpg", "s3://abc/a/b.jpg"), ("p/0123", "s3://abc/0123")]);
-        let counts = [SkipReason::Excluded, SkipReason::NotAnImage].map(|reason| listing.left_out.count(reason));
+        let counts = [SkipReason::Excluded, SkipReason::NotAnImage].map(|reason| listing.skipped.count(reason));
         assert_eq!(
             (counts, listing.containers.len(), listing.unreadable.len()),
             ([1, 1], 1, 1)

@@ -12,14 +12,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use url::{Position, Url};
 
-use super::stamp::{Stamp, nanos};
+use super::file_stat::{FileStat, unix_nanos};
 use crate::error::SyncError;
-use crate::kind::{Kind, classify_bytes};
+use crate::kind::{FileKind, classify_bytes};
 
 const MAX_DOWNLOAD_BYTES: usize = 128 << 20;
 /// The timeout for downloading one image. A download that times out is not retried.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(300);
-/// A download is aborted once it has taken `GRACE_PERIOD`, plus one second per `MIN_BYTES_PER_SECOND` bytes received.
+/// A download is aborted if it falls more than `GRACE_PERIOD` behind a rate of `MIN_BYTES_PER_SECOND`.
 const GRACE_PERIOD: Duration = Duration::from_secs(20);
 const MIN_BYTES_PER_SECOND: usize = 4 << 10;
 /// The maximum number of retries after transient errors.
@@ -32,8 +32,8 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct WebClient {
     http: HttpClient,
-    time_limit: Duration,
-    grace: Duration,
+    download_timeout: Duration,
+    grace_period: Duration,
 }
 
 /// A failed download. Messages do not contain the URL, so that the summary can group identical failures.
@@ -65,28 +65,32 @@ impl WebClient {
         client
             .map(|http| Self {
                 http,
-                time_limit: DOWNLOAD_TIMEOUT,
-                grace: GRACE_PERIOD,
+                download_timeout: DOWNLOAD_TIMEOUT,
+                grace_period: GRACE_PERIOD,
             })
             .map_err(|error| SyncError::Failed(error.to_string()))
     }
 
-    /// Downloads an image. Returns `None` if it has not been modified since `previous_stamp`.
+    /// Downloads an image. Returns `None` if it has not been modified since `previous_stat`.
     pub(crate) async fn get(
         &self,
         url: &str,
-        previous_stamp: Option<Stamp>,
-    ) -> Result<Option<(Bytes, Stamp)>, FetchError> {
+        previous_stat: Option<FileStat>,
+    ) -> Result<Option<(Bytes, FileStat)>, FetchError> {
         let url = Url::parse(url).map_err(|e| FetchError::Permanent(format!("the URL cannot be used: {e}")))?;
-        let timeout_error =
-            |_| FetchError::Permanent(format!("the server took more than {} s", self.time_limit.as_secs()));
+        let timeout_error = |_| {
+            FetchError::Permanent(format!(
+                "the server took more than {} s",
+                self.download_timeout.as_secs()
+            ))
+        };
 
         let mut attempt = 0;
         loop {
             let mut retry_delay = INITIAL_RETRY_DELAY * (1 << attempt);
             let result = timeout(
-                self.time_limit,
-                self.attempt(url.clone(), previous_stamp, &mut retry_delay),
+                self.download_timeout,
+                self.attempt(url.clone(), previous_stat, &mut retry_delay),
             )
             .await;
             match result.map_err(timeout_error).flatten() {
@@ -103,12 +107,12 @@ impl WebClient {
     async fn attempt(
         &self,
         url: Url,
-        previous_stamp: Option<Stamp>,
+        previous_stat: Option<FileStat>,
         retry_delay: &mut Duration,
-    ) -> Result<Option<(Bytes, Stamp)>, FetchError> {
+    ) -> Result<Option<(Bytes, FileStat)>, FetchError> {
         let mut headers = HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static("image/*, */*;q=0.5"))]);
-        if let Some(stamp) = previous_stamp.filter(|stamp| stamp.modified > 0) {
-            let time = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_nanos(stamp.modified));
+        if let Some(stat) = previous_stat.filter(|stat| stat.mtime_nanos > 0) {
+            let time = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_nanos(stat.mtime_nanos));
             headers.extend(HeaderValue::try_from(time).map(|time| (header::IF_MODIFIED_SINCE, time)));
         }
 
@@ -125,11 +129,11 @@ impl WebClient {
             *retry_delay = Duration::from_secs(seconds).max(*retry_delay);
         }
         match response.status() {
-            StatusCode::NOT_MODIFIED if previous_stamp.is_some() => Ok(None),
+            StatusCode::NOT_MODIFIED if previous_stat.is_some() => Ok(None),
             status if status.is_success() => {
                 // Download in a separate task, so that time the caller spends waiting for the cluster does not count
                 // against the web server.
-                let mut task = JoinSet::from_iter([read_image(response, self.grace)]);
+                let mut task = JoinSet::from_iter([read_image(response, self.grace_period)]);
                 let result = task.join_next().await.and_then(Result::ok);
                 result
                     .unwrap_or_else(|| Err(FetchError::Permanent("its download crashed".into())))
@@ -155,7 +159,7 @@ fn header_value(response: &Response, name: HeaderName) -> Option<&str> {
     response.headers().get(name)?.to_str().ok()
 }
 
-async fn read_body(response: &mut Response, grace: Duration) -> Result<Bytes, FetchError> {
+async fn read_body(response: &mut Response, grace_period: Duration) -> Result<Bytes, FetchError> {
     let mut body = BytesMut::new();
     let started_at = Instant::now();
     let truncated_error =
@@ -168,7 +172,7 @@ async fn read_body(response: &mut Response, grace: Duration) -> Result<Bytes, Fe
             )));
         }
         body.extend_from_slice(&chunk);
-        if started_at.elapsed() > grace + Duration::from_secs((body.len() / MIN_BYTES_PER_SECOND) as u64) {
+        if started_at.elapsed() > grace_period + Duration::from_secs((body.len() / MIN_BYTES_PER_SECOND) as u64) {
             return Err(FetchError::Permanent(format!(
                 "the server sent less than {} KiB/s",
                 MIN_BYTES_PER_SECOND >> 10
@@ -178,32 +182,32 @@ async fn read_body(response: &mut Response, grace: Duration) -> Result<Bytes, Fe
     Ok(body.freeze())
 }
 
-async fn read_image(mut response: Response, grace: Duration) -> Result<(Bytes, Stamp), FetchError> {
-    let bytes = read_body(&mut response, grace).await?;
+async fn read_image(mut response: Response, grace_period: Duration) -> Result<(Bytes, FileStat), FetchError> {
+    let bytes = read_body(&mut response, grace_period).await?;
     // Many servers respond to a missing image with an HTML page and status 200.
-    if classify_bytes(&bytes) == Kind::Other {
+    if classify_bytes(&bytes) == FileKind::Other {
         // This header is removed when a response is decompressed, so any remaining encoding is unsupported.
         if let Some(coding) = header_value(&response, header::CONTENT_ENCODING).filter(|coding| *coding != "identity") {
             return Err(FetchError::Permanent(format!(
                 "has the Content-Encoding {coding:?}, which is not supported"
             )));
         }
-        let is_page = bytes.trim_ascii_start().starts_with(b"<");
-        // Ignore an image content type, which servers derive from the file name.
+        let is_html = bytes.trim_ascii_start().starts_with(b"<");
+        // The body is not an image, so a content type of "image/…" is wrong, and is not shown in the message.
         let kind = match header_value(&response, header::CONTENT_TYPE).filter(|kind| !kind.starts_with("image/")) {
             Some(kind) => kind,
-            None if is_page => "a web page",
+            None if is_html => "a web page",
             None => "something else",
         };
         return Err(FetchError::Permanent(format!("is not an image, but {kind}")));
     }
 
     let modified = header_value(&response, header::LAST_MODIFIED).and_then(|text| httpdate::parse_http_date(text).ok());
-    let stamp = Stamp {
+    let stat = FileStat {
         bytes: bytes.len() as u64,
-        modified: modified.map_or(0, nanos),
+        mtime_nanos: modified.map_or(0, unix_nanos),
     };
-    Ok((bytes, stamp))
+    Ok((bytes, stat))
 }
 
 #[cfg(test)]

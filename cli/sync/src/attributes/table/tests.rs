@@ -10,7 +10,7 @@ fn attributes(pairs: &[(&str, AttributeValue)]) -> Attributes {
         .collect()
 }
 
-fn parse(text: &str) -> Result<Table, String> {
+fn parse(text: &str) -> Result<AttributeTable, String> {
     super::parse(text, &StringColumns::new())
 }
 

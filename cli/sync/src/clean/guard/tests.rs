@@ -13,22 +13,22 @@ fn clear(
     image: &str,
     kept: &str,
     strictness: Strictness,
-) -> Result<Clearance, SkipReason> {
-    let user = UserFolders {
+) -> Result<CheckedAttachments, SkipReason> {
+    let user_folders = UserFolders {
         home: Some(fixture.root.clone()),
         config: Some(fixture.path(".config")),
         data: Some(fixture.path(".local/share")),
     };
-    let area = Area {
+    let scope = ScanScope {
         roots: vec![fixture.path(root)],
         excluded: Vec::new(),
-        user: &user,
+        user_folders: &user_folders,
     };
-    let mut guard = Guard::new(&area, &[fixture.path(image)], strictness).unwrap();
+    let mut file_checker = FileSystemChecker::new(&scope, &[fixture.path(image)], strictness).unwrap();
 
-    let image = guard.snapshot(&fixture.path(image)).unwrap();
-    let kept = guard.snapshot(&fixture.path(kept)).unwrap();
-    guard.clear(&image, &kept, &|path| path.ends_with("shoe_small.jpg"))
+    let image = file_checker.snapshot(&fixture.path(image)).unwrap();
+    let kept = file_checker.snapshot(&fixture.path(kept)).unwrap();
+    file_checker.clear(&image, &kept, &|path| path.ends_with("shoe_small.jpg"))
 }
 
 fn skip_reason(fixture: &Fixture, root: &str, image: &str) -> Option<SkipReason> {
@@ -56,7 +56,10 @@ fn anything_named_after_an_image_in_its_folder_keeps_it_in_place() {
 
         let reason = skip_reason(&fixture, "lib", "lib/shoe.jpg");
 
-        assert!(matches!(reason, Some(SkipReason::HasMore(_))), "{name}: {reason:?}");
+        assert!(
+            matches!(reason, Some(SkipReason::HasExtraData(_))),
+            "{name}: {reason:?}"
+        );
     }
 }
 
@@ -64,8 +67,8 @@ fn anything_named_after_an_image_in_its_folder_keeps_it_in_place() {
 fn a_sidecar_only_moves_if_the_kept_file_has_an_identical_one() {
     let fixture = Fixture::new(&[KEPT, "lib/shoe.jpg"]);
     let moving = |strictness| {
-        let clearance = clear(&fixture, "lib", "lib/shoe.jpg", KEPT, strictness).ok()?;
-        Some(clearance.sidecars.len())
+        let checked_attachments = clear(&fixture, "lib", "lib/shoe.jpg", KEPT, strictness).ok()?;
+        Some(checked_attachments.sidecars.len())
     };
     fixture.write("lib/shoe.xmp", "English and German");
 
@@ -88,15 +91,17 @@ fn a_sidecar_that_a_raw_file_shares_stays_with_it() {
         fixture.write(&format!("{stem}.xmp"), "edits");
     }
 
-    let clearance = clear(&fixture, "lib", "lib/shoe.jpg", KEPT, Strictness::Lossless).unwrap();
+    let checked_attachments = clear(&fixture, "lib", "lib/shoe.jpg", KEPT, Strictness::Lossless).unwrap();
 
-    assert!(clearance.sidecars.is_empty());
+    assert!(checked_attachments.sidecars.is_empty());
 }
 
 #[test]
 fn the_kept_file_must_have_every_extended_attribute() {
     let fixture = Fixture::new(&[KEPT, "lib/shoe.jpg"]);
-    let lacks_tag = Some(SkipReason::HasMore(vec!["the extended attribute user.any".to_owned()]));
+    let lacks_tag = Some(SkipReason::HasExtraData(vec![
+        "the extended attribute user.any".to_owned(),
+    ]));
 
     fixture.set_xattr("lib/shoe.jpg", "user.any", "red");
     assert_eq!(skip_reason(&fixture, "lib", "lib/shoe.jpg"), lacks_tag);
@@ -347,7 +352,7 @@ fn a_file_in_a_trash_or_cache_folder_replaces_no_file_outside_of_it() {
 
         for strictness in [Strictness::Lossless, Strictness::EvenIfDifferent] {
             let reason = clear(&fixture, "lib", image, &kept, strictness).err();
-            assert_eq!(reason, Some(SkipReason::KeptIsDisposable(fixture.path(&folder))));
+            assert_eq!(reason, Some(SkipReason::KeptInTrashOrCache(fixture.path(&folder))));
         }
         assert!(
             clear(&fixture, "lib", &kept, image, Strictness::Lossless).is_ok(),

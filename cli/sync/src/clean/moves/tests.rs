@@ -44,7 +44,7 @@ fn a_move_between_file_systems_preserves_all_metadata_or_fails() {
     match planned.apply() {
         Ok(()) => {
             assert_intact(planned.destination());
-            assert_eq!(planned.revert().unwrap(), Reverted::Restored);
+            assert_eq!(planned.revert().unwrap(), RevertOutcome::Restored);
         }
         // Before Linux 6.6, tmpfs has no extended attributes for users.
         Err(error) => assert!(error.to_string().contains("user.xdg.tags"), "{error}"),
@@ -80,7 +80,7 @@ fn reverting_removes_the_second_copy_of_an_interrupted_move() {
     let (_fixture, applied) = moved();
     applied.copy(applied.destination(), applied.source()).unwrap();
 
-    assert_eq!(applied.revert().unwrap(), Reverted::InPlace);
+    assert_eq!(applied.revert().unwrap(), RevertOutcome::InPlace);
     assert!(applied.is_at_source());
     assert!(!exists(applied.destination()));
 }
@@ -89,12 +89,12 @@ fn reverting_removes_the_second_copy_of_an_interrupted_move() {
 fn a_file_in_a_renamed_destination_is_missing_until_the_folder_is_back() {
     let (fixture, applied) = moved();
     std::fs::rename(fixture.path("out"), fixture.path("renamed")).unwrap();
-    assert_eq!(applied.revert().unwrap(), Reverted::Missing);
+    assert_eq!(applied.revert().unwrap(), RevertOutcome::Missing);
 
     fixture.write("lib/a.jpg", "another image");
-    assert_eq!(applied.revert().unwrap(), Reverted::Missing);
+    assert_eq!(applied.revert().unwrap(), RevertOutcome::Missing);
 
     std::fs::remove_file(fixture.path("lib/a.jpg")).unwrap();
     std::fs::rename(fixture.path("renamed"), fixture.path("out")).unwrap();
-    assert_eq!(applied.revert().unwrap(), Reverted::Restored);
+    assert_eq!(applied.revert().unwrap(), RevertOutcome::Restored);
 }

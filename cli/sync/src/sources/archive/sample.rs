@@ -1,4 +1,7 @@
 //! Groups adjacent archive members into WebDataset samples, and emits their images with attributes.
+//!
+//! A sample is a set of files with the same base name, such as the image `001.jpg` and its annotations `001.json`
+//! (attributes), `001.txt` (caption) and `001.cls` (class).
 
 use std::collections::HashMap;
 use std::io::{self, Read};
@@ -11,7 +14,7 @@ use serde_json::{Map, Value};
 
 use crate::attributes::Attributes;
 use crate::ids::member_id;
-use crate::kind::{self, Kind, extension};
+use crate::kind::{self, FileKind, extension};
 use crate::sources::container::{Emit, Item, Part};
 use crate::sources::failure::Failure;
 use crate::sources::sidecars;
@@ -19,8 +22,9 @@ use crate::sources::skipped::SkipReason;
 
 /// The maximum size of an image. A sample whose images exceed it in total is split.
 const MAX_IMAGE_BYTES: u64 = 256 << 20;
-const MAX_IMAGES: usize = 64;
-/// This limit and the following ones leave room for the user's attributes within the per-image limits.
+const MAX_SAMPLE_IMAGES: usize = 64;
+
+// Limits for attributes from annotations. They are below the server's limits, to leave room for `--attributes`.
 const MAX_ATTRIBUTES: usize = 32;
 const MAX_TEXT_BYTES: usize = 1024;
 const MAX_LIST_STRINGS: usize = 64;
@@ -32,8 +36,8 @@ pub(super) struct Sample<'a> {
     /// The path that the members share, up to the first dot of the file name.
     key: String,
     images: Vec<(String, Part)>,
-    /// The attributes from the other members, with their paths without the last extension.
-    descriptions: Vec<(PathBuf, Attributes)>,
+    /// For each annotation file, its path without the last extension, and its attributes.
+    annotations: Vec<(PathBuf, Attributes)>,
     /// The metadata from all sidecars in the archive, by path.
     sidecars: HashMap<PathBuf, Attributes>,
 }
@@ -45,19 +49,21 @@ impl<'a> Sample<'a> {
             emit,
             key: String::new(),
             images: Vec::new(),
-            descriptions: Vec::new(),
+            annotations: Vec::new(),
             sidecars,
         }
     }
 
     /// Adds a member to the sample. Fails only if the receiver has been dropped.
     pub(super) fn add(&mut self, name: &str, content: impl Read) -> io::Result<()> {
-        let start = name.rfind('/').map_or(0, |index| index + 1);
-        let key = &name[..name[start..].find('.').map_or(name.len(), |index| start + index)];
+        let name_start = name.rfind('/').map_or(0, |index| index + 1);
+        let key = &name[..name[name_start..]
+            .find('.')
+            .map_or(name.len(), |index| name_start + index)];
         let buffered_bytes: u64 = self.images.iter().map(|(_, image)| image.bytes.len() as u64).sum();
         if key != self.key
             || buffered_bytes > MAX_IMAGE_BYTES
-            || self.images.len().max(self.descriptions.len()) >= MAX_IMAGES
+            || self.images.len().max(self.annotations.len()) >= MAX_SAMPLE_IMAGES
         {
             self.finish()?;
             key.clone_into(&mut self.key);
@@ -84,7 +90,7 @@ impl<'a> Sample<'a> {
         }
         if ["json", "txt", "cls"].contains(&extension.as_str()) {
             content.take(sidecars::MAX_BYTES).read_to_end(&mut bytes)?;
-            self.descriptions.push((
+            self.annotations.push((
                 path.with_extension(""),
                 parse_attributes(&extension, &String::from_utf8_lossy(&bytes)),
             ));
@@ -92,10 +98,10 @@ impl<'a> Sample<'a> {
         }
 
         match kind::classify_reader(path, || Ok(&mut content), &mut bytes)? {
-            Kind::Image => {}
-            Kind::Unsupported(format) => return Err(io::Error::other(format!("Omma does not decode {format}"))),
-            Kind::Video | Kind::Archive => return Ok(Some(SkipReason::InArchive)),
-            Kind::Other => return Ok(Some(SkipReason::NotAnImage)),
+            FileKind::Image => {}
+            FileKind::Unsupported(format) => return Err(io::Error::other(format!("Omma does not decode {format}"))),
+            FileKind::Video | FileKind::Archive => return Ok(Some(SkipReason::InArchive)),
+            FileKind::Other => return Ok(Some(SkipReason::NotAnImage)),
         }
         if content.take(MAX_IMAGE_BYTES).read_to_end(&mut bytes)? as u64 == MAX_IMAGE_BYTES {
             return Err(io::Error::other(format!(
@@ -117,26 +123,29 @@ impl<'a> Sample<'a> {
     /// Emits the images collected so far.
     pub(super) fn finish(&mut self) -> io::Result<()> {
         let images = std::mem::take(&mut self.images);
-        let descriptions = std::mem::take(&mut self.descriptions);
+        let annotations = std::mem::take(&mut self.annotations);
         let describes = |stem: &Path, name: &str| Path::new(name) == stem || Path::new(name).with_extension("") == stem;
-        // A description that is named after one image applies only to that image. The others apply to all.
-        let is_shared: Vec<_> = descriptions
+        // An annotation that is named after one image applies only to that image. Other annotations apply to all images
+        // of the sample.
+        let is_shared: Vec<_> = annotations
             .iter()
             .map(|(stem, _)| images.iter().all(|(name, _)| !describes(stem, name)))
             .collect();
 
         for (name, image) in images {
-            let matching = descriptions
+            let matching = annotations
                 .iter()
                 .zip(&is_shared)
                 .filter(|((stem, _), is_shared)| **is_shared || describes(stem, &name));
             let mut attributes: Attributes = matching
                 .flat_map(|((_, attributes), _)| attributes.clone())
+                // Allow for the caption and the class, in addition to the JSON attributes.
                 .take(MAX_ATTRIBUTES + 2)
                 .collect();
             attributes.insert("archive".to_owned(), string(self.archive));
             let candidates = sidecars::candidates(Path::new(&name));
-            let file_metadata = sidecars::merge(candidates.iter().filter_map(|path| self.sidecars.get(path)).cloned());
+            let file_metadata =
+                sidecars::merge_all(candidates.iter().filter_map(|path| self.sidecars.get(path)).cloned());
             self.emit(Item::Part(Part {
                 attributes,
                 file_metadata,
@@ -168,14 +177,14 @@ fn parse_attributes(extension: &str, text: &str) -> Attributes {
     };
     let usable = values.iter().filter(|(name, _)| is_usable(name));
     usable
-        .filter_map(|(name, value)| Some((name.clone(), attribute(value, &mut list_items)?)))
+        .filter_map(|(name, value)| Some((name.clone(), to_attribute_value(value, &mut list_items)?)))
         .take(MAX_ATTRIBUTES)
         .collect()
 }
 
 /// Converts a JSON value to an attribute, and truncates long strings and lists. Returns `None` for nulls, objects and
 /// lists that contain non-strings. `list_items` counts the strings in all lists of the file.
-fn attribute(value: &Value, list_items: &mut usize) -> Option<AttributeValue> {
+fn to_attribute_value(value: &Value, list_items: &mut usize) -> Option<AttributeValue> {
     let truncate = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
     match value {
         Value::String(text) => Some(string(truncate(text, MAX_TEXT_BYTES))),

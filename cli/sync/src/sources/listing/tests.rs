@@ -8,7 +8,7 @@ fn write(folder: &Path, name: &str, bytes: &[u8]) {
 }
 
 fn list(folder: &Path) -> Listing {
-    list_selected(folder, &FileSelection::default())
+    list_folder(folder, &FileSelection::default())
 }
 
 fn ids(listing: &Listing) -> Vec<&str> {
@@ -27,17 +27,17 @@ fn images_are_found_by_name_or_content() {
     write("@eaDir/b.JPG/SYNOPHOTO_THUMB_M.jpg", b"");
     write("old/d.jpg", b"");
     write("empty", b"");
-    let exclude = Exclude::new(vec![parse_pattern("old").unwrap()], Path::new(""));
+    let exclude = ExcludePatterns::new(vec![parse_pattern("old").unwrap()], Path::new(""));
     let selection = FileSelection {
         prefix: "p/".into(),
         exclude,
         ..FileSelection::default()
     };
-    let listing = list_selected(folder.path(), &selection);
+    let listing = list_folder(folder.path(), &selection);
     assert_eq!(ids(&listing), ["p/b.JPG", "p/sub/a"]);
     assert_eq!(listing.files[1].name, Path::new("sub/a"));
     assert_eq!(
-        (listing.files[1].stamp.bytes, listing.files[1].stamp.modified > 0),
+        (listing.files[1].stat.bytes, listing.files[1].stat.mtime_nanos > 0),
         (12, true)
     );
     assert_eq!(
@@ -53,7 +53,7 @@ fn images_are_found_by_name_or_content() {
         SkipReason::ServiceFolder,
         SkipReason::Excluded,
     ]
-    .map(|reason| listing.left_out.count(reason));
+    .map(|reason| listing.skipped.count(reason));
     assert_eq!(
         (counts, listing.failures.len(), listing.unknown_prefixes.len()),
         ([2, 1, 1, 1], 0, 0)
@@ -92,8 +92,8 @@ fn linked_folders_are_followed_once_and_loops_end() {
     assert_eq!(ids(&listing), ["m/single.jpg", "m/sub/b.jpg", "one.jpg", "z/a.jpg"]);
     assert_eq!(
         (
-            listing.left_out.count(SkipReason::LinkedFolder),
-            listing.left_out.count(SkipReason::BrokenLink)
+            listing.skipped.count(SkipReason::LinkedFolder),
+            listing.skipped.count(SkipReason::BrokenLink)
         ),
         (4, 1)
     );
@@ -118,9 +118,9 @@ fn ids_are_relative_to_the_base_folder() {
         base: folder.path().canonicalize().ok(),
         ..FileSelection::default()
     };
-    let listing = list_selected(&folder.path().join("2024"), &selection);
+    let listing = list_folder(&folder.path().join("2024"), &selection);
     assert_eq!(
-        (ids(&listing), listing.scope.as_str()),
+        (ids(&listing), listing.subfolder_prefix.as_str()),
         (vec!["2024/may/a.jpg"], "2024/")
     );
     assert_eq!(listing.files[0].name, Path::new("may/a.jpg"));

@@ -8,6 +8,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 /// The maximum size of a frame. ffmpeg's scale filter keeps normal frames well below it.
 const MAX_FRAME_BYTES: usize = 64 << 20;
 const JPEG_QUALITY: u8 = 85;
+const MAX_HEADER_LINE_BYTES: u64 = 64;
 /// The number of rows and columns in a [`FrameSignature`].
 const GRID_SIZE: usize = 16;
 /// Two frames differ if any 8-bit color channel of any cell differs by at least this much.
@@ -42,8 +43,9 @@ impl RawFrame {
     pub(super) async fn read(reader: &mut (impl AsyncBufRead + Unpin)) -> Result<Option<Self>, String> {
         let format_error = || "ffmpeg wrote a frame of an unknown format".to_owned();
         let mut header = Vec::new();
+        // The header has three lines: "P6", the width and height, and the maximum channel value.
         for _ in 0..3 {
-            let mut line = (&mut *reader).take(64);
+            let mut line = (&mut *reader).take(MAX_HEADER_LINE_BYTES);
             let count = line.read_until(b'\n', &mut header).await.map_err(|e| e.to_string())?;
             if count == 0 {
                 return Ok(None);
@@ -94,7 +96,8 @@ impl RawFrame {
 
     pub(super) fn into_jpeg(mut self) -> Result<Bytes, String> {
         if let Some(transfer) = self.transfer {
-            ToneMap::new(transfer, true).apply(&mut self.pixels);
+            let is_wide_gamut = true;
+            ToneMap::new(transfer, is_wide_gamut).apply(&mut self.pixels);
         }
         let pixels = Pixels {
             width: self.width,
@@ -112,10 +115,16 @@ mod tests {
     #[tokio::test]
     async fn frames_are_read_one_by_one_and_compared() {
         let gray = |value: u8| [b"P6\n40 20\n255\n".as_slice(), &[value; 40 * 20 * 3]].concat();
-        let mut spot = gray(100);
-        let last = spot.len() - 4 * 40 * 3;
-        spot[last..].fill(255);
-        let stream = [gray(100), gray(103), spot, b"P6\n40 20\n255\ncut off".to_vec()].concat();
+        let mut with_white_stripe = gray(100);
+        let stripe_start = with_white_stripe.len() - 4 * 40 * 3;
+        with_white_stripe[stripe_start..].fill(255);
+        let stream = [
+            gray(100),
+            gray(103),
+            with_white_stripe,
+            b"P6\n40 20\n255\ncut off".to_vec(),
+        ]
+        .concat();
         let mut reader = stream.as_slice();
         let mut signatures = Vec::new();
         while let Some(frame) = RawFrame::read(&mut reader).await.unwrap() {

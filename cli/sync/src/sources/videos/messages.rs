@@ -33,7 +33,7 @@ impl FfmpegLog {
             let mut log = BufReader::new(log);
             let mut line = Vec::new();
             let mut first_error = None;
-            let mut range = None;
+            let mut dynamic_range = None;
             while (&mut log)
                 .take(MAX_LINE_BYTES)
                 .read_until(b'\n', &mut line)
@@ -43,10 +43,10 @@ impl FfmpegLog {
                 let text = String::from_utf8_lossy(&line);
                 if let Some(time) = parse_frame_time(&text) {
                     // Sending only fails if the video has been dropped.
-                    let _ = sender.send((time, range.flatten()));
+                    let _ = sender.send((time, dynamic_range.flatten()));
                 }
                 parse_metadata(&mut shared_metadata.lock(), &text);
-                range = range.or_else(|| parse_dynamic_range(&text));
+                dynamic_range = dynamic_range.or_else(|| parse_dynamic_range(&text));
                 first_error = first_error.or_else(|| parse_error(&text));
                 line.clear();
             }
@@ -70,12 +70,12 @@ fn parse_metadata(metadata: &mut FileMetadata, line: &str) {
     let Some((name, value)) = line.strip_prefix("[info]").and_then(|line| line.split_once(": ")) else {
         return;
     };
-    // Devices without a clock write the beginning of their epoch.
+    // Devices without a clock write a timestamp of zero, which shows as 1970-01-01 or earlier.
     let time = omma_decode::parse_time(value).filter(|_| value > "1970-01-02");
     match (name.trim(), time) {
-        ("com.apple.quicktime.creationdate", Some(local)) => {
+        ("com.apple.quicktime.creationdate", Some(local_time)) => {
             metadata.remove(SOURCE);
-            metadata.insert(TAKEN.to_owned(), local);
+            metadata.insert(TAKEN.to_owned(), local_time);
         }
         ("creation_time", Some(time)) if !metadata.contains_key(TAKEN) => {
             metadata.extend([(TAKEN.to_owned(), time), (SOURCE.to_owned(), UTC.into())]);

@@ -39,6 +39,7 @@ const FILTER: &str = "select='isnan(prev_selected_t)+gt(floor(t*8),floor(prev_se
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Ffmpeg {
     /// Whether the version is older than 5.1, which replaced `-vsync` with `-fps_mode`.
+    // RENAME: needs_vsync_flag
     is_old: bool,
     /// The timeout for one video, excluding time spent waiting for the server.
     video_timeout: Duration,
@@ -53,6 +54,7 @@ pub(crate) struct Frame {
 
 impl Ffmpeg {
     /// Detects the installed ffmpeg version. Returns `None` if ffmpeg is not installed.
+    // RENAME: detect
     pub(crate) async fn find(video_timeout: Duration) -> Option<Self> {
         let command = Command::new("ffmpeg")
             .arg("-version")
@@ -62,7 +64,7 @@ impl Ffmpeg {
         let output = timeout(FRAME_TIMEOUT, command).await.ok()?.ok()?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         output.status.success().then(|| Self {
-            is_old: is_old(&text),
+            is_old: is_before_5_1(&text),
             video_timeout,
         })
     }
@@ -109,7 +111,7 @@ impl Ffmpeg {
 }
 
 /// Returns whether the output of `ffmpeg -version` shows a version before 5.1. Development builds count as newer.
-fn is_old(text: &str) -> bool {
+fn is_before_5_1(text: &str) -> bool {
     let version = text
         .split_whitespace()
         .nth(2)
@@ -128,8 +130,10 @@ fn is_old(text: &str) -> bool {
 pub(crate) struct Video {
     process: Child,
     frames: BufReader<ChildStdout>,
+    // RENAME: log
     messages: FfmpegLog,
     /// The time and signature of the previous frame.
+    // RENAME: previous_frame
     last: Option<(f64, FrameSignature)>,
     time_left: Duration,
 }
@@ -207,8 +211,9 @@ impl Video {
     }
 }
 
-/// Rounds up to tenths of a second, so that seeking there shows this frame rather than the one before a cut. Up to 0.03
-/// s is rounded down, because frame times are often slightly past a full second.
+/// Rounds a frame's time up to tenths of a second. Rounding down could make a player seek to the scene before a cut.
+///
+/// A time that is at most 0.03 s past a tenth is rounded down anyway, so that 2.002 becomes 2.0.
 fn round_to_tenths(second: f64) -> f64 {
     // Adding zero turns -0.0 into 0.0.
     (second * 10.0 - 0.3).ceil().max(0.0) / 10.0 + 0.0

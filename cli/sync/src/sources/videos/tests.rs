@@ -102,7 +102,7 @@ async fn a_video_that_never_ends_fails() {
 
 #[test]
 fn parses_versions_and_rounds_times() {
-    let old = |version: &str| is_old(&format!("ffmpeg version {version} Copyright"));
+    let old = |version: &str| is_before_5_1(&format!("ffmpeg version {version} Copyright"));
     assert_eq!(
         [
             "4.4.2-0ubuntu0.22.04.1",

@@ -41,23 +41,23 @@ async fn serve() -> String {
 async fn downloads_images_and_classifies_errors() {
     let server = serve().await;
     let client = WebClient::new().unwrap();
-    let get = async |path: &str, previous_stamp| client.get(&format!("{server}{path}"), previous_stamp).await;
-    let modified = httpdate::parse_http_date(TIME)
+    let get = async |path: &str, previous_stat| client.get(&format!("{server}{path}"), previous_stat).await;
+    let mtime_nanos = httpdate::parse_http_date(TIME)
         .unwrap()
         .duration_since(UNIX_EPOCH)
         .unwrap()
         .as_nanos() as u64;
-    let stamp = Stamp {
+    let stat = FileStat {
         bytes: PNG.len() as u64,
-        modified,
+        mtime_nanos,
     };
     for path in ["/a.png?size=1", "/a.png?size=1#part", "/moved"] {
-        assert_eq!(get(path, None).await, Ok(Some((PNG.into(), stamp))), "{path}");
+        assert_eq!(get(path, None).await, Ok(Some((PNG.into(), stat))), "{path}");
     }
-    assert_eq!(get("/a.png?size=1#part", Some(stamp)).await, Ok(None));
+    assert_eq!(get("/a.png?size=1#part", Some(stat)).await, Ok(None));
     assert_eq!(
-        get("/moved", Some(stamp)).await,
-        Ok(Some((PNG.into(), stamp))),
+        get("/moved", Some(stat)).await,
+        Ok(Some((PNG.into(), stat))),
         "the redirect's target may have changed"
     );
     for path in ["/busy", "/accent", "/cookie"] {
@@ -117,7 +117,7 @@ async fn size_limit_applies_after_decompression() {
 async fn timeout_is_not_retried() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let client = WebClient {
-        time_limit: Duration::from_millis(50),
+        download_timeout: Duration::from_millis(50),
         ..WebClient::new().unwrap()
     };
     let result = client
@@ -144,7 +144,7 @@ async fn slow_download_is_aborted_early() {
         }
     });
     let result = WebClient {
-        grace: Duration::from_millis(50),
+        grace_period: Duration::from_millis(50),
         ..WebClient::new().unwrap()
     }
     .get(&url, None)

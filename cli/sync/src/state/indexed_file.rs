@@ -1,25 +1,29 @@
-//! An entry of the index record, and its text format.
+//! An entry of the sync state, and its text format.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
-use crate::sources::stamp::Stamp;
+use crate::sources::file_stat::FileStat;
 
-/// The coarsest resolution of modification times. A file that is younger may change again without getting a new time.
+/// The coarsest resolution of modification times among file systems. Two writes within this time may leave a file with
+/// the same modification time.
 const MTIME_RESOLUTION_NANOS: u64 = 2_000_000_000;
-/// Follows the modification time of a file that must be read again.
+/// In the text format, this suffix of the modification time stands for `must_reread`.
 const REREAD_FLAG: &str = "~";
-/// Follows the digest of an expired image.
+/// In the text format, this suffix of the digest stands for `is_expired`.
 const EXPIRED_FLAG: &str = "!";
-/// Follows the size of a file that has been renamed.
+/// In the text format, this suffix of the size stands for `is_renamed`.
 const RENAMED_FLAG: &str = ">";
 
 /// A file that was uploaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct IndexedFile {
-    pub(crate) stamp: Stamp,
+    pub(crate) stat: FileStat,
     /// The digest of the uploaded bytes.
     pub(crate) digest: blake3::Hash,
-    /// Whether the next run must read the file even if its stamp is unchanged.
+    /// Whether the next run must read the file even if its size and modification time are unchanged.
     pub(crate) must_reread: bool,
-    /// Whether the image has disappeared from a collection with an expiry attribute.
+    /// Whether the image is assumed to have expired, because it has disappeared from a collection whose images can
+    /// expire.
     pub(crate) is_expired: bool,
     /// Whether the file has been renamed. Its attributes were copied to the new ID, so those under this ID may be
     /// stale.
@@ -27,9 +31,9 @@ pub(crate) struct IndexedFile {
 }
 
 impl IndexedFile {
-    pub(crate) fn new(stamp: Stamp, digest: blake3::Hash) -> Self {
+    pub(crate) fn new(stat: FileStat, digest: blake3::Hash) -> Self {
         Self {
-            stamp,
+            stat,
             digest,
             must_reread: false,
             is_expired: false,
@@ -37,21 +41,21 @@ impl IndexedFile {
         }
     }
 
-    /// Returns whether an unchanged stamp proves that the entry is up to date.
+    /// Returns whether the entry can be trusted as long as the file's size and modification time are unchanged.
     pub(crate) fn is_reliable(&self) -> bool {
         !self.must_reread && !self.is_renamed
     }
 
     /// Sets `must_reread` if the file was modified shortly before `now`, in nanoseconds since the Unix epoch.
-    pub(crate) fn flag_if_recent(mut self, now: u64) -> Self {
-        self.must_reread |= self.stamp.modified.saturating_add(MTIME_RESOLUTION_NANOS) > now;
+    pub(crate) fn require_reread_if_recent(mut self, now: u64) -> Self {
+        self.must_reread |= self.stat.mtime_nanos.saturating_add(MTIME_RESOLUTION_NANOS) > now;
         self
     }
 
     /// Formats the entry as `SIZE TIME DIGEST ID`. Each of the first three may be followed by a flag.
     pub(crate) fn serialize(&self, id: &str) -> String {
         let Self {
-            stamp,
+            stat,
             digest,
             must_reread,
             is_expired,
@@ -62,8 +66,8 @@ impl IndexedFile {
         let expired = if *is_expired { EXPIRED_FLAG } else { "" };
         format!(
             "{}{renamed} {}{reread} {}{expired} {id}\n",
-            stamp.bytes,
-            stamp.modified,
+            stat.bytes,
+            stat.mtime_nanos,
             digest.to_hex()
         )
     }
@@ -72,23 +76,23 @@ impl IndexedFile {
     pub(crate) fn parse(line: &str) -> Option<(String, Self)> {
         let mut words = line.splitn(4, ' ');
         let bytes = words.next()?;
-        let modified = words.next()?;
+        let mtime_nanos = words.next()?;
         let digest = words.next()?;
 
-        let must_reread = modified.ends_with(REREAD_FLAG);
+        let must_reread = mtime_nanos.ends_with(REREAD_FLAG);
         let is_expired = digest.ends_with(EXPIRED_FLAG);
         let is_renamed = bytes.ends_with(RENAMED_FLAG);
 
         let bytes = bytes.trim_end_matches(RENAMED_FLAG).parse().ok()?;
-        let stamp = Stamp {
+        let stat = FileStat {
             bytes,
-            modified: modified.trim_end_matches(REREAD_FLAG).parse().ok()?,
+            mtime_nanos: mtime_nanos.trim_end_matches(REREAD_FLAG).parse().ok()?,
         };
         let digest = blake3::Hash::from_hex(digest.trim_end_matches(EXPIRED_FLAG)).ok()?;
         Some((
             words.next()?.to_owned(),
             Self {
-                stamp,
+                stat,
                 digest,
                 must_reread,
                 is_expired,
@@ -104,9 +108,12 @@ mod tests {
 
     #[test]
     fn entries_round_trip() {
-        let stamp = Stamp { bytes: 5, modified: 7 };
+        let stat = FileStat {
+            bytes: 5,
+            mtime_nanos: 7,
+        };
         let digest = blake3::hash(b"1");
-        let plain = IndexedFile::new(stamp, digest);
+        let plain = IndexedFile::new(stat, digest);
         let marked = IndexedFile {
             must_reread: true,
             is_expired: true,

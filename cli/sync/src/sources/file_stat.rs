@@ -8,31 +8,31 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The size and modification time of a file, which are compared to detect changes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Stamp {
+pub struct FileStat {
     /// The file size.
     pub bytes: u64,
     /// The modification time in nanoseconds since the Unix epoch, or 0 if unknown.
-    pub modified: u64,
+    pub mtime_nanos: u64,
 }
 
-impl From<&Metadata> for Stamp {
+impl From<&Metadata> for FileStat {
     fn from(metadata: &Metadata) -> Self {
         Self {
             bytes: metadata.len(),
-            modified: metadata.modified().map_or(0, nanos),
+            mtime_nanos: metadata.modified().map_or(0, unix_nanos),
         }
     }
 }
 
 /// Converts a time to nanoseconds since the Unix epoch. Earlier times become 0.
-pub(crate) fn nanos(time: SystemTime) -> u64 {
+pub(crate) fn unix_nanos(time: SystemTime) -> u64 {
     let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since_epoch.as_nanos()).unwrap_or_default()
 }
 
 /// Returns an identifier that all links to a file share. It omits the device number, which may change on a remount.
-pub(crate) fn identity(metadata: &Metadata) -> u64 {
-    metadata.ino().rotate_left(32) ^ metadata.created().map_or(0, nanos)
+pub(crate) fn inode_id(metadata: &Metadata) -> u64 {
+    metadata.ino().rotate_left(32) ^ metadata.created().map_or(0, unix_nanos)
 }
 
 /// Hashes the content of a file. Blocks.

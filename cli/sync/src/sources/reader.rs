@@ -1,4 +1,6 @@
 //! Reads image files from the local disk, a bucket or a web server.
+//!
+//! A *container* is a video, an archive or a multi-page file.
 
 use std::pin::pin;
 
@@ -7,49 +9,50 @@ use omma_cli_common::store::{Store, StoreError};
 use tempfile::{NamedTempFile, TempPath};
 use tokio::io::AsyncWriteExt;
 
+use super::file_stat::FileStat;
 use super::listing::SourceFile;
 use super::prepare::{self, Limits, PreparedImage, ReadError};
-use super::stamp::Stamp;
 use super::web::WebClient;
-use crate::kind::{Kind, classify_bytes};
+use crate::kind::{FileKind, classify_bytes};
 
+/// Reads the files of one source.
 #[derive(Debug)]
-pub(crate) enum Origin {
+pub(crate) enum SourceReader {
     Disk,
     Bucket(Box<Store>),
     Web(Box<WebClient>),
 }
 
-impl Origin {
+impl SourceReader {
     /// Reads an image, and prepares it for upload. Returns `None` if a web server reports that it has not been modified
-    /// since `previous_stamp`.
+    /// since `previous_stat`.
     pub(crate) async fn read(
         &self,
         file: &SourceFile,
         limits: Limits,
-        previous_stamp: Option<Stamp>,
-    ) -> Result<Option<(PreparedImage, Stamp)>, ReadError> {
-        let (bytes, stamp) = match self {
+        previous_stat: Option<FileStat>,
+    ) -> Result<Option<(PreparedImage, FileStat)>, ReadError> {
+        let (bytes, stat) = match self {
             Self::Disk => {
                 let path = file.path.clone();
-                let stamp = file.stamp;
+                let stat = file.stat;
                 return Ok(Some((
-                    decode(move || prepare::read(&path, stamp, &limits)).await?,
-                    stamp,
+                    run_decoder(move || prepare::read(&path, stat, &limits)).await?,
+                    stat,
                 )));
             }
             Self::Bucket(store) => {
                 // Remove the path from the message, so that the summary can group identical failures.
                 let path = file.path.display().to_string();
                 let read_error = |error: StoreError| ReadError::Failed(error.to_string().replace(&path, "it"));
-                let result = store.read_first(&file.name.to_string_lossy(), file.stamp.bytes).await;
+                let result = store.read_first(&file.name.to_string_lossy(), file.stat.bytes).await;
                 let bytes = result.map_err(read_error)?;
-                if file.name.extension().is_none() && classify_bytes(&bytes) == Kind::Other {
+                if file.name.extension().is_none() && classify_bytes(&bytes) == FileKind::Other {
                     return Err(ReadError::NotAnImage);
                 }
-                (bytes, file.stamp)
+                (bytes, file.stat)
             }
-            Self::Web(client) => match client.get(&file.path.to_string_lossy(), previous_stamp).await {
+            Self::Web(client) => match client.get(&file.path.to_string_lossy(), previous_stat).await {
                 Ok(Some(fetched)) => fetched,
                 Ok(None) => return Ok(None),
                 Err(error) => return Err(ReadError::Failed(error.to_string())),
@@ -57,13 +60,14 @@ impl Origin {
         };
 
         Ok(Some((
-            decode(move || prepare::from_bytes(bytes, &limits)).await?,
-            stamp,
+            run_decoder(move || prepare::from_bytes(bytes, &limits)).await?,
+            stat,
         )))
     }
 
     /// Downloads a container from a bucket to a temporary file, because many formats require seeking. Returns `None` if
     /// the file is already local.
+    // RENAME: download_if_remote
     pub(crate) async fn copy(&self, container: &SourceFile) -> Result<Option<TempPath>, String> {
         let Self::Bucket(store) = self else { return Ok(None) };
         let write_error = |e: std::io::Error| format!("cannot be copied to {}: {e}", std::env::temp_dir().display());
@@ -73,7 +77,7 @@ impl Origin {
         let mut file = tokio::fs::File::from_std(file);
 
         let name = container.name.to_string_lossy();
-        let mut chunks = pin!(store.chunks(&name, container.stamp.bytes));
+        let mut chunks = pin!(store.chunks(&name, container.stat.bytes));
         while let Some(chunk) = chunks.try_next().await.map_err(|error| error.to_string())? {
             file.write_all(&chunk).await.map_err(write_error)?;
         }
@@ -82,7 +86,7 @@ impl Origin {
     }
 }
 
-async fn decode(
+async fn run_decoder(
     work: impl FnOnce() -> Result<PreparedImage, ReadError> + Send + 'static,
 ) -> Result<PreparedImage, ReadError> {
     let crash_error = |_| Err(ReadError::Failed("cannot be read: its decoder crashed".into()));

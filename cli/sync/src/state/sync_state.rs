@@ -1,12 +1,14 @@
-//! The index record lists the files that were indexed from a folder, so that the next run can skip unchanged files and
+//! The sync state lists the files that were indexed from a folder, so that the next run can skip unchanged files and
 //! detect missing ones.
 //!
-//! It is stored in the user's cache folder. If the collection's digest is unchanged since the last run, the record is
-//! trusted. Otherwise the images are looked up in the collection. If the record is missing or damaged, all files are
-//! read again.
+//! It is stored in the user's cache folder, together with the collection's digest, a hash that changes whenever the
+//! collection's images change. If that digest is unchanged since the last run, the sync state is trusted. Otherwise the
+//! images are looked up in the collection. If the sync state is missing or damaged, all files are read again.
 //!
-//! A folder owns an image if its record, and no other folder's, lists the image's ID and digest. By default, a run only
-//! replaces or deletes images that its folder owns.
+//! A folder owns an image if its sync state, and no other folder's, lists the image's ID and digest. By default, a run
+//! only replaces or deletes images that its folder owns.
+//!
+//! A *container* is a video, an archive or a multi-page file, and the images in it are its *parts*.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -20,15 +22,15 @@ use tokio::sync::OnceCell;
 
 use super::indexed_file::IndexedFile;
 use super::journal::Journal;
-use super::record_folder::{images_in_other_records, lock_records, read_stamp, record_file, write_atomically};
-use crate::ids::{container_id, file_id};
-use crate::lookup::{MAX_LOOKUP_IMAGES, by_id};
+use super::state_files::{images_of_other_folders, lock_state_folder, read_stat, state_file_path, write_atomically};
+use crate::ids::{container_id, source_file_id};
+use crate::lookup::{MAX_LOOKUP_IMAGES, images_by_id};
 use crate::observer::Observer;
+use crate::pass_results::Tally;
+use crate::sources::file_stat::{FileStat, unix_nanos};
 use crate::sources::listing::SourceFile;
-use crate::sources::stamp::{Stamp, nanos};
-use crate::tally::Tally;
 
-/// The first line of the file. Records of other versions are ignored. Increase the version when downscaling changes,
+/// The first line of the file. Files of other versions are ignored. Increase the version when downscaling changes,
 /// because that changes the digests.
 const HEADER: &str = "omma indexed 2";
 /// Starts each line that describes a container.
@@ -42,8 +44,8 @@ const CHECKSUM_TAG: &str = "checksum ";
 
 /// The files that were indexed from one folder, including files that have since disappeared.
 #[derive(Debug, Default)]
-pub(crate) struct IndexRecord {
-    /// Receives a warning if another folder's record is damaged.
+pub(crate) struct SyncState {
+    /// Receives a warning if another folder's sync state is damaged.
     pub(crate) observer: Option<Arc<dyn Observer>>,
     file: Option<PathBuf>,
     /// The indexed folder, or an empty path if there is none.
@@ -51,44 +53,48 @@ pub(crate) struct IndexRecord {
     prefix: String,
     /// The collection's digest when all recorded images were last known to be stored. Empty if unknown.
     collection_digest: Vec<u8>,
+    /// The indexed files and container parts, by image ID.
     pub(crate) indexed: HashMap<String, IndexedFile>,
     /// The collection's expiry attribute. Empty if its images never expire.
     pub(crate) expiry_attribute: String,
-    /// The stamp and part count of each container that was read completely.
-    containers: HashMap<String, (Stamp, u64)>,
-    /// The record file's stamp when this run last read or wrote it. Detects writes by concurrent runs.
-    file_stamp: Option<Stamp>,
+    /// The size, modification time and part count of each container that was read completely.
+    containers: HashMap<String, (FileStat, u64)>,
+    /// The sync state file's size and modification time when this run last read or wrote it. Detects writes by
+    /// concurrent runs.
+    state_file_stat: Option<FileStat>,
     /// The IDs in `indexed` that have unsaved changes.
+    // RENAME: dirty_ids
     changed: HashSet<String>,
     pub(crate) journal: Journal,
-    /// The IDs and digests in other folders' records, loaded on first use. `None` if one of these records is damaged.
+    /// The IDs and digests in other folders' sync states, loaded on first use. `None` if one of these sync states is
+    /// damaged.
     other_folders: OnceCell<Option<HashSet<(String, blake3::Hash)>>>,
 }
 
 pub(crate) type PartsByContainer = HashMap<String, Vec<(String, blake3::Hash)>>;
 
-impl IndexRecord {
-    /// Loads the record of `folder` for `collection`. Returns an empty record if `folder` is `None`. Blocks.
+impl SyncState {
+    /// Loads the sync state of `folder` for `collection`. Returns an empty sync state if `folder` is `None`. Blocks.
     pub(crate) fn open(collection: &Collection, folder: Option<&Path>, prefix: &str) -> Self {
-        let file = folder.and_then(|folder| record_file(collection, folder, prefix));
+        let file = folder.and_then(|folder| state_file_path(collection, folder, prefix));
         let folder = folder.unwrap_or(Path::new("")).to_owned();
         let journal = Journal::open(file.as_deref());
-        let mut record = Self {
+        let mut sync_state = Self {
             file,
             folder,
             prefix: prefix.to_owned(),
             journal,
             ..Self::default()
         };
-        record.collection_digest = record.reload().unwrap_or_default();
-        record
+        sync_state.collection_digest = sync_state.reload().unwrap_or_default();
+        sync_state
     }
 
     /// Merges the changes that other runs have saved, keeping this run's unsaved changes. Returns the collection digest
     /// in the file, or `None` if the file is unchanged or unreadable. Blocks.
     fn reload(&mut self) -> Option<Vec<u8>> {
         let file = self.file.as_ref()?;
-        let file_stamp = read_stamp(file).filter(|stamp| Some(*stamp) != self.file_stamp)?;
+        let state_file_stat = read_stat(file).filter(|stat| Some(*stat) != self.state_file_stat)?;
         let mut saved = parse(&std::fs::read_to_string(file).ok()?)?;
 
         saved.indexed.retain(|id, _| !self.changed.contains(id));
@@ -98,11 +104,12 @@ impl IndexRecord {
         saved.containers.extend(self.containers.drain());
         self.indexed = saved.indexed;
         self.containers = saved.containers;
-        self.file_stamp = Some(file_stamp);
+        self.state_file_stat = Some(state_file_stat);
         Some(saved.collection_digest)
     }
 
     /// Adds or replaces files.
+    // RENAME: insert_entries
     fn set(&mut self, files: impl IntoIterator<Item = (String, IndexedFile)>) {
         for (id, file) in files {
             self.changed.insert(id.clone());
@@ -118,7 +125,8 @@ impl IndexRecord {
         }
     }
 
-    /// Prepares the record for a pass. Looks up which unacknowledged uploads of an interrupted run were stored.
+    /// Prepares the sync state for a pass. Looks up which unacknowledged uploads of an interrupted run were stored.
+    // RENAME: begin_pass
     pub(crate) async fn begin(&mut self, omma: &Omma, collection: &Collection) -> Result<(), ClientError> {
         self.expiry_attribute.clone_from(&collection.expiry_attribute);
         self.other_folders = OnceCell::new();
@@ -129,7 +137,7 @@ impl IndexRecord {
         for uploads in self.journal.unacknowledged.clone().chunks(MAX_LOOKUP_IMAGES) {
             let ids: HashSet<String> = uploads.iter().map(|(id, _)| id.clone()).collect();
             let ids = ids.into_iter().collect();
-            let stored = by_id(
+            let stored = images_by_id(
                 omma.batch_get_images(&collection.name, ids, &ReadOptions::default())
                     .await?,
             );
@@ -145,20 +153,23 @@ impl IndexRecord {
         Ok(())
     }
 
-    /// Returns `folder` or its nearest ancestor that has a record.
+    /// Returns `folder` or its nearest ancestor that has a sync state.
+    // RENAME: nearest_indexed_ancestor
     pub(crate) fn nearest(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
-        let has_record = |folder: &&Path| record_file(collection, folder, prefix).is_some_and(|file| file.exists());
-        folder.ancestors().find(has_record).map(Path::to_owned)
+        let has_sync_state =
+            |folder: &&Path| state_file_path(collection, folder, prefix).is_some_and(|file| file.exists());
+        folder.ancestors().find(has_sync_state).map(Path::to_owned)
     }
 
     /// Returns whether the collection is unchanged since the last run, given its current digest.
+    // RENAME: matches_collection_digest
     pub(crate) fn is_current(&self, current_digest: &[u8]) -> bool {
         !current_digest.is_empty() && self.collection_digest == current_digest
     }
 
-    /// Returns whether another folder's record lists this ID and digest. Also returns `true` if such a record is
-    /// damaged.
-    pub(crate) async fn other_folder_has(&self, id: &str, digest: &[u8]) -> bool {
+    /// Returns whether another folder's sync state lists this ID and digest. Also returns `true` if such a sync state
+    /// is damaged.
+    pub(crate) async fn is_in_other_folder(&self, id: &str, digest: &[u8]) -> bool {
         let Some(path) = &self.file else { return false };
         let Ok(digest) = blake3::Hash::from_slice(digest) else {
             return false;
@@ -171,12 +182,12 @@ impl IndexRecord {
             let warn = move |damaged: &PathBuf| {
                 let Some(observer) = observer else { return };
                 observer.note(&format!(
-                    "the record of another folder is damaged, so any image may be that folder's: index it again, \
-                     or delete {}",
+                    "the sync state of another folder is damaged, so any image may belong to that folder: \
+                     index that folder again, or delete {}",
                     damaged.display()
                 ));
             };
-            tokio::task::spawn_blocking(move || images_in_other_records(&path, &prefix).inspect_err(warn).ok())
+            tokio::task::spawn_blocking(move || images_of_other_folders(&path, &prefix).inspect_err(warn).ok())
         };
         // Reading only fails while the runtime shuts down.
         let other_folders = self
@@ -189,6 +200,7 @@ impl IndexRecord {
     }
 
     /// Returns the IDs and digests of the parts of all completely indexed containers.
+    // RENAME: parts_by_container
     pub(crate) fn parts(&self) -> PartsByContainer {
         let mut parts = PartsByContainer::new();
         for (id, indexed) in &self.indexed {
@@ -197,7 +209,7 @@ impl IndexRecord {
                 && self
                     .containers
                     .get(container)
-                    .is_some_and(|(stamp, _)| *stamp == indexed.stamp)
+                    .is_some_and(|(stat, _)| *stat == indexed.stat)
             {
                 parts
                     .entry(container.to_owned())
@@ -220,26 +232,29 @@ impl IndexRecord {
     }
 
     /// Returns whether a container is recorded and unchanged.
+    // RENAME: is_container_unchanged
     pub(crate) fn has_container(&self, container: &SourceFile) -> bool {
-        container.stamp.modified != 0
+        container.stat.mtime_nanos != 0
             && self
                 .containers
                 .get(&container.id)
-                .is_some_and(|(stamp, _)| *stamp == container.stamp)
+                .is_some_and(|(stat, _)| *stat == container.stat)
     }
 
     /// Returns the size and modification time that a file had when it was indexed.
-    pub(crate) fn stamp(&self, id: &str) -> Option<Stamp> {
+    // RENAME: recorded_stat
+    pub(crate) fn stat(&self, id: &str) -> Option<FileStat> {
         self.indexed
             .get(id)
-            .map(|file| file.stamp)
-            .or_else(|| self.containers.get(id).map(|(stamp, _)| *stamp))
+            .map(|file| file.stat)
+            .or_else(|| self.containers.get(id).map(|(stat, _)| *stat))
     }
 
     /// Returns the recorded digest of a file, if the file is unchanged.
+    // RENAME: digest_if_unchanged
     pub(crate) fn digest(&self, file: &SourceFile) -> Option<blake3::Hash> {
         let indexed = self.indexed.get(&file.id)?;
-        (indexed.stamp == file.stamp && indexed.stamp.modified != 0 && indexed.is_reliable()).then_some(indexed.digest)
+        (indexed.stat == file.stat && indexed.stat.mtime_nanos != 0 && indexed.is_reliable()).then_some(indexed.digest)
     }
 
     /// Returns whether `id` is recorded with this digest.
@@ -267,7 +282,8 @@ impl IndexRecord {
     }
 
     /// Counts all files, renamed files, and files that must be read again. A pass that stores nothing compares these
-    /// counts to decide whether the record must be saved.
+    /// counts to decide whether the sync state must be saved.
+    // RENAME: entry_counts
     pub(crate) fn counts(&self) -> [usize; 3] {
         let count = |predicate: fn(&&IndexedFile) -> bool| self.indexed.values().filter(predicate).count();
         [
@@ -277,59 +293,65 @@ impl IndexRecord {
         ]
     }
 
-    /// Forces the next run to read a file, even if its stamp is unchanged.
+    /// Forces the next run to read a file, even if its size and modification time are unchanged.
     pub(crate) fn force_reread(&mut self, id: &str) {
         self.update(id, |file| file.must_reread = true);
     }
 
-    /// Moves the results of a pass into the record.
-    pub(crate) fn apply_results(&mut self, tally: &mut Tally) {
-        self.forget(tally.deleted_parts.iter().chain(&tally.conflicts));
-        let now = nanos(SystemTime::now());
-        self.set(tally.indexed.drain(..).map(|(id, file)| (id, file.flag_if_recent(now))));
+    /// Moves the results of a pass into the sync state.
+    pub(crate) fn apply_results(&mut self, results: &mut Tally) {
+        self.forget(results.deleted_parts.iter().chain(&results.conflicts));
+        let now = unix_nanos(SystemTime::now());
+        self.set(
+            results
+                .indexed
+                .drain(..)
+                .map(|(id, file)| (id, file.require_reread_if_recent(now))),
+        );
         self.journal.unacknowledged.extend(
-            tally
+            results
                 .unacknowledged
                 .drain()
-                .map(|(id, file)| (id, file.flag_if_recent(now))),
+                .map(|(id, file)| (id, file.require_reread_if_recent(now))),
         );
-        let decoded = tally
+        let decoded_containers = results
             .containers
             .iter()
-            .filter_map(|(id, container)| Some((id.clone(), (container.decoded?, container.parts))));
-        self.containers.extend(decoded);
+            .filter_map(|(id, container)| Some((id.clone(), (container.stat_when_decoded?, container.parts))));
+        self.containers.extend(decoded_containers);
 
-        for failure in &tally.failures {
+        for failure in &results.failures {
             self.force_reread(&failure.id);
-            self.containers.remove(file_id(&failure.id));
+            self.containers.remove(source_file_id(&failure.id));
         }
     }
 
-    /// Merges the record of the folder's previous path into this one, and deletes the old record. Blocks.
-    pub(crate) fn merge(&mut self, mut old_record: Self) -> std::io::Result<()> {
-        old_record.indexed.retain(|id, _| !self.indexed.contains_key(id));
-        self.set(old_record.indexed);
-        old_record.containers.extend(self.containers.drain());
-        self.containers = old_record.containers;
+    /// Merges the sync state of the folder's previous path into this one, and deletes the old sync state. Blocks.
+    pub(crate) fn merge(&mut self, mut old_state: Self) -> std::io::Result<()> {
+        old_state.indexed.retain(|id, _| !self.indexed.contains_key(id));
+        self.set(old_state.indexed);
+        old_state.containers.extend(self.containers.drain());
+        self.containers = old_state.containers;
         self.journal
             .unacknowledged
-            .append(&mut old_record.journal.unacknowledged);
+            .append(&mut old_state.journal.unacknowledged);
 
         self.write(Vec::new())?;
 
-        for file in old_record.file.iter().chain(&old_record.journal.file) {
+        for file in old_state.file.iter().chain(&old_state.journal.file) {
             write_atomically(file, "")?;
         }
         Ok(())
     }
 
-    /// Drops replaced images from the journal, unless `is_needed` accepts the stamp of their file.
-    pub(crate) fn retain_replaced(&mut self, is_needed: impl Fn(Stamp) -> bool) {
-        self.journal.retain_replaced(is_needed);
+    /// The journal keeps the attributes of replaced images, so that a renamed file can inherit them. This drops all of
+    /// them except those for which `is_needed` returns `true`, given the old file's size and modification time.
+    pub(crate) fn retain_replaced_images(&mut self, is_needed: impl Fn(FileStat) -> bool) {
+        self.journal.retain_replaced_images(is_needed);
     }
 
     /// Records that a file and its image are both gone. If images can expire, the entry is kept, so that the file still
-    /// counts as expired if it returns.
+    /// counts as expired if it reappears.
     pub(crate) fn mark_gone(&mut self, id: &String) {
         if self.expiry_attribute.is_empty() {
             self.forget([id])
@@ -344,12 +366,13 @@ impl IndexRecord {
             self.indexed.remove(id);
             self.changed.insert(id.clone());
             // A container that lacks one of its parts is no longer completely indexed.
-            self.containers.remove(file_id(id));
+            self.containers.remove(source_file_id(id));
         }
     }
 
-    /// Saves the record. `collection_digest` must be empty unless the collection is known to contain all recorded
+    /// Saves the sync state. `collection_digest` must be empty unless the collection is known to contain all recorded
     /// images. Blocks.
+    // RENAME: save
     pub(crate) fn write(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
         self.collection_digest = collection_digest;
         let Some(file) = self.file.clone() else { return Ok(()) };
@@ -357,18 +380,18 @@ impl IndexRecord {
             return Ok(());
         };
 
-        let _lock = lock_records(&file)?;
+        let _lock = lock_state_folder(&file)?;
         if self.reload().is_some() {
             self.collection_digest.clear();
         }
         write_atomically(&file, &self.serialize())?;
-        self.file_stamp = read_stamp(&file);
+        self.state_file_stat = read_stat(&file);
         self.changed = HashSet::new();
         write_atomically(&journal, &self.journal.serialize())
     }
 
-    /// Formats the record as lines: the header, the collection digest, the ID prefix, the folder, each container and
-    /// file, and a checksum. IDs never contain line breaks.
+    /// Formats the sync state as lines: the header, the collection digest, the ID prefix, the folder, each container
+    /// and file, and a checksum. IDs never contain line breaks.
     fn serialize(&self) -> String {
         let mut text = format!(
             "{HEADER}\n{}\n{PREFIX_TAG}{}\n",
@@ -378,8 +401,8 @@ impl IndexRecord {
         if let Some(folder) = self.folder.to_str().filter(|folder| !folder.contains('\n')) {
             text += &format!("{FOLDER_TAG}{folder}\n");
         }
-        for (id, (Stamp { bytes, modified }, part_count)) in &self.containers {
-            text += &format!("{CONTAINER_TAG}{bytes} {modified} {part_count} {id}\n");
+        for (id, (FileStat { bytes, mtime_nanos }, part_count)) in &self.containers {
+            text += &format!("{CONTAINER_TAG}{bytes} {mtime_nanos} {part_count} {id}\n");
         }
         text.extend(self.indexed.iter().map(|(id, indexed)| indexed.serialize(id)));
         let checksum = blake3::hash(text.as_bytes());
@@ -387,35 +410,36 @@ impl IndexRecord {
     }
 }
 
-/// Returns whether the checksum in the last line of a record is valid.
+/// Returns whether the checksum in the last line of a sync state is valid.
 pub(crate) fn has_valid_checksum(text: &str) -> bool {
     let is_valid =
         |(lines, checksum): (&str, &str)| blake3::hash(lines.as_bytes()).to_hex().as_str() == checksum.trim_end();
     text.rsplit_once(CHECKSUM_TAG).is_some_and(is_valid)
 }
 
-fn parse_container_line(line: &str) -> Option<(String, (Stamp, u64))> {
+fn parse_container_line(line: &str) -> Option<(String, (FileStat, u64))> {
     let mut parts = line.strip_prefix(CONTAINER_TAG)?.splitn(4, ' ');
-    let stamp = Stamp {
+    let stat = FileStat {
         bytes: parts.next()?.parse().ok()?,
-        modified: parts.next()?.parse().ok()?,
+        mtime_nanos: parts.next()?.parse().ok()?,
     };
     let part_count = parts.next()?.parse().ok()?;
-    Some((parts.next()?.to_owned(), (stamp, part_count)))
+    Some((parts.next()?.to_owned(), (stat, part_count)))
 }
 
-fn parse(text: &str) -> Option<IndexRecord> {
+fn parse(text: &str) -> Option<SyncState> {
     let (digest, lines) = text.strip_prefix(HEADER)?.strip_prefix('\n')?.split_once('\n')?;
     let byte = |index: usize| u8::from_str_radix(digest.get(index..index + 2)?, 16).ok();
     let collection_digest = (0..digest.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>();
-    Some(IndexRecord {
-        // Dropping the digest of a damaged record makes the next run verify the remaining entries and save it again.
+    Some(SyncState {
+        // Dropping the digest of a damaged sync state makes the next run verify the remaining entries and save it
+        // again.
         collection_digest: collection_digest
             .filter(|_| has_valid_checksum(text))
             .unwrap_or_default(),
         indexed: lines.lines().filter_map(IndexedFile::parse).collect(),
         containers: lines.lines().filter_map(parse_container_line).collect(),
-        ..IndexRecord::default()
+        ..SyncState::default()
     })
 }
 

@@ -1,4 +1,5 @@
-//! Compares the values that callers have supplied for two images, and that indexing a file cannot restore. Pure.
+//! Compares the user-supplied data of two images, such as precomputed embeddings and bounding boxes. Such data is lost
+//! when an image is deleted, because it cannot be recomputed from the image file.
 
 use std::collections::BTreeMap;
 
@@ -10,31 +11,33 @@ use omma_common::schema::values::{self, Values};
 use omma_proto::internal::v1::RenameToken;
 use prost::Message;
 
-/// The values of an image that a caller has supplied, apart from its attributes.
+/// The user-supplied data of an image, other than its regular attributes.
 #[derive(Debug)]
-pub(super) struct Supplied {
+pub(super) struct UserSuppliedData {
     /// File attributes such as boxes or a caption.
     file_attributes: Attributes,
-    /// The digests of the embeddings and the text, by field.
+    /// The digest of each user-supplied embedding or text, by field.
     digests: BTreeMap<FieldId, blake3::Hash>,
 }
 
-impl Supplied {
-    /// Reads the values from `Image.rename_token`. Returns `None` if that cannot be decoded.
+impl UserSuppliedData {
+    /// Decodes `Image.rename_token`, in which the server exports an image's user-supplied data. Returns `None` if the
+    /// token is invalid.
     pub(super) fn from_rename_token(rename_token: &[u8]) -> Option<Self> {
         let values: Values = RenameToken::decode(rename_token).ok()?.values;
-        let added_fields = values.iter().filter(|(field, _)| **field > LAST_RESERVED);
+        let non_builtin_fields = values.iter().filter(|(field, _)| **field > LAST_RESERVED);
 
         Some(Self {
             file_attributes: values::attributes_value(&values, FILE).attributes,
-            digests: added_fields
+            digests: non_builtin_fields
                 .map(|(field, value)| (*field, blake3::hash(value)))
                 .collect(),
         })
     }
 
-    /// Describes the values that the image `kept`, with its own `kept_values`, lacks or has with a different value.
-    pub(super) fn missing_from(&self, kept: &Image, kept_values: &Self) -> Vec<String> {
+    /// Describes the data that would be lost if only the image `kept` remained. `kept_data` is the user-supplied data
+    /// of that image.
+    pub(super) fn missing_from(&self, kept: &Image, kept_data: &Self) -> Vec<String> {
         let mut missing = Vec::new();
         for (name, value) in &self.file_attributes {
             if kept.file_attributes.get(name) != Some(value) {
@@ -42,8 +45,9 @@ impl Supplied {
             }
         }
 
-        let is_kept = |(field, digest): (&FieldId, &blake3::Hash)| kept_values.digests.get(field) == Some(digest);
-        if !self.digests.iter().all(is_kept) {
+        let is_in_kept_image =
+            |(field, digest): (&FieldId, &blake3::Hash)| kept_data.digests.get(field) == Some(digest);
+        if !self.digests.iter().all(is_in_kept_image) {
             missing.push("supplied embeddings or text".to_owned());
         }
         missing

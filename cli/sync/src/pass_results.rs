@@ -1,4 +1,6 @@
-//! The counters and results of a pass over the files.
+//! The results of a pass, in which `omma index` lists a source once and uploads its new and changed files.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
@@ -8,11 +10,11 @@ use omma_client::proto::WriteEffect;
 use omma_common::error::Reason;
 
 use crate::error::is_unavailable;
-use crate::record::indexed_file::IndexedFile;
 use crate::sources::container::ContainerKind;
 use crate::sources::failure::{Failure, Unreadable};
+use crate::sources::file_stat::FileStat;
 use crate::sources::skipped::{Examples, SkippedFiles};
-use crate::sources::stamp::Stamp;
+use crate::state::indexed_file::IndexedFile;
 
 /// The result of indexing a container: a video, an archive or a multi-page file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,9 +22,10 @@ pub struct ContainerOutcome {
     /// The kind of container.
     pub kind: ContainerKind,
     /// The number of images in the container, not counting the first page of a multi-page file.
+    // RENAME: part_count
     pub parts: u64,
     /// The file's size and modification time, if this pass decoded it.
-    pub(crate) decoded: Option<Stamp>,
+    pub(crate) stat_when_decoded: Option<FileStat>,
 }
 
 /// The reason why an image is kept although its file is missing.
@@ -30,7 +33,8 @@ pub struct ContainerOutcome {
 pub enum KeepReason {
     /// The file's folder exists but contains no images, so its disk may be unmounted.
     EmptyFolder,
-    /// The file may have been renamed to one that is not stored yet, and that must inherit the attributes.
+    /// The file may have been renamed, and the new file is not stored yet. The old image is needed until the new one
+    /// has inherited its attributes.
     Renamed,
     /// The image has attributes, and its file may have moved to a subfolder that was not listed.
     PartialListing,
@@ -49,13 +53,13 @@ pub struct MissingImages {
     pub(crate) etags: HashMap<String, String>,
     /// The IDs of the images that must be kept, by reason.
     pub kept: BTreeMap<KeepReason, Vec<String>>,
-    /// The number of files in `ids` that have no copy under another name in the folder.
-    pub(crate) lost: usize,
-    /// The IDs of missing files whose images have expired. Since the files may return, they stay in the record until
-    /// `--prune` removes them.
+    /// The number of missing files in `ids` whose content does not exist under any other name in the folder.
+    pub(crate) lost_file_count: usize,
+    /// The IDs of missing files whose images have expired. Since the files may return, they stay in the sync state
+    /// until `--prune` removes them.
     pub(crate) expired: Vec<String>,
-    /// The IDs of the images that are not yet flagged as missing their file.
-    pub(crate) unmarked: HashSet<String>,
+    /// The IDs of the images on which the `missing` file attribute is not set yet.
+    pub(crate) unflagged_ids: HashSet<String>,
 }
 
 impl MissingImages {
@@ -65,30 +69,34 @@ impl MissingImages {
     }
 }
 
-/// The results of one pass over the files.
+/// The results of one pass over the files. While the pass runs, this also tracks the uploads in flight.
 #[derive(Debug, Default)]
+// RENAME: PassResults
 pub struct Tally {
     /// Videos, archives and multi-page files, by ID.
     pub containers: BTreeMap<String, ContainerOutcome>,
     /// The page count of each file that was read and whose format supports pages, by ID.
     pub(crate) page_counts: HashMap<String, Option<u32>>,
     /// The number of images that the listing did not count: parts of containers, and unreadable containers.
-    pub(crate) unlisted: u64,
+    pub(crate) unlisted_count: u64,
     /// The number of new images.
+    // RENAME: created_count
     pub created: u64,
     /// Images whose content was replaced.
     pub replaced: Examples,
-    /// Replaced images that lost a field value, such as a supplied embedding, by field name.
+    /// By field name, the images that lost their value for that field, such as a user-supplied embedding, when their
+    /// content was replaced.
     pub dropped_fields: BTreeMap<String, Examples>,
-    /// Images of which only the attributes changed.
+    /// Images whose attributes changed while their content stayed the same.
     pub updated: Examples,
     /// The IDs of the images that were sent only to update their attributes.
     pub(crate) attribute_updates: HashSet<String>,
-    /// The number of images that were encoded again, for a new model or with a different result.
+    /// The number of unchanged images that got new embeddings, because of a new model or `--reencode`.
+    // RENAME: reencoded_count
     pub reencoded: u64,
     /// The IDs of the images that were sent only to be encoded again.
     pub(crate) to_reencode: HashSet<String>,
-    /// The IDs of the images whose file a model needs, because they have no thumbnail.
+    /// The IDs of the images that were uploaded again because a new model must encode them and they have no thumbnail.
     pub(crate) content_needed: HashSet<String>,
     /// The IDs of the parts that were deleted because their container changed.
     pub deleted_parts: Vec<String>,
@@ -97,18 +105,22 @@ pub struct Tally {
     /// The IDs of the files that were not stored because the ID may belong to another folder.
     pub conflicts: Vec<String>,
     /// The number of images that were already up to date.
+    // RENAME: unchanged_count
     pub unchanged: u64,
     /// Images that have expired, and were not stored again.
     pub expired: Examples,
     /// The total size of the uploaded image files.
     pub bytes_sent: u64,
     /// The IDs of the images that were downscaled before the upload.
+    // RENAME: downscaled_ids
     pub scaled: BTreeSet<String>,
     /// Files that could not be read or stored.
     pub failures: Vec<Failure>,
     /// The IDs of the failed files for which a retry may succeed even if the file does not change.
+    // RENAME: transient_failure_ids
     pub(crate) unavailable: Vec<String>,
     /// Images in formats that Omma cannot decode.
+    // RENAME: unsupported_files
     pub unreadable: Vec<Unreadable>,
     /// Files whose images are stored or have expired, by ID.
     pub(crate) indexed: Vec<(String, IndexedFile)>,
@@ -122,6 +134,7 @@ pub struct Tally {
     pub fatal_error: Option<ClientError>,
     /// Whether the user stopped the run.
     pub interrupted: bool,
+    // RENAME: total_count
     /// The total number of images in the source.
     pub total: u64,
     /// Files and folders that were skipped on purpose.
@@ -129,10 +142,12 @@ pub struct Tally {
     /// Images whose files are gone.
     pub missing_images: MissingImages,
     /// The number of images that were pruned, or `None` without `--prune`.
+    // RENAME: deleted_count
     pub deleted: Option<u64>,
     /// Values in the attribute file that were skipped because they have the wrong type.
     pub invalid_values: Examples,
     /// The file names in the attribute file, if none of them matches an image.
+    // RENAME: unmatched_names
     pub unmatched: Examples,
 }
 
@@ -173,6 +188,7 @@ impl Tally {
     }
 
     /// Returns the number of images that this pass created or changed.
+    // RENAME: stored_count
     pub fn stored(&self) -> u64 {
         self.created + self.replaced.count + self.updated.count + self.reencoded
     }
@@ -184,9 +200,10 @@ impl Tally {
     }
 
     /// Returns the number of images and attribute values that could not be stored.
+    // RENAME: failure_count
     pub fn failed(&self) -> usize {
-        let files = self.failures.len() + self.unreadable.len() + self.conflicts.len();
-        files + (self.invalid_values.count + self.unmatched.count) as usize
+        let failed_files = self.failures.len() + self.unreadable.len() + self.conflicts.len();
+        failed_files + (self.invalid_values.count + self.unmatched.count) as usize
     }
 }
 
@@ -215,20 +232,23 @@ mod tests {
 
     #[test]
     fn only_fatal_errors_end_the_run() {
-        let mut tally = Tally::default();
+        let mut results = Tally::default();
         let error = |reason| Err(ClientError::from(ApiError::new(reason, "x").to_status()));
-        assert!(tally.record_result("a".into(), error(Reason::DiskFull)).is_err());
-        assert!(tally.record_result("b".into(), error(Reason::InvalidImage)).is_ok());
-        assert!(tally.record_result("c".into(), error(Reason::ImageTooLarge)).is_ok());
-        assert!(tally.record_result("d".into(), Ok(WriteEffect::Updated)).is_ok());
-        tally.attribute_updates.insert("e".into());
-        assert!(tally.record_result("e".into(), Ok(WriteEffect::Updated)).is_ok());
-        tally.to_reencode.insert("f".into());
-        assert!(tally.record_result("f".into(), Ok(WriteEffect::Updated)).is_ok());
-        assert!(tally.record_result("g".into(), error(Reason::ImageChanged)).is_ok());
-        assert_eq!((tally.failures.len(), tally.to_retry.len(), tally.stored()), (1, 2, 3));
+        assert!(results.record_result("a".into(), error(Reason::DiskFull)).is_err());
+        assert!(results.record_result("b".into(), error(Reason::InvalidImage)).is_ok());
+        assert!(results.record_result("c".into(), error(Reason::ImageTooLarge)).is_ok());
+        assert!(results.record_result("d".into(), Ok(WriteEffect::Updated)).is_ok());
+        results.attribute_updates.insert("e".into());
+        assert!(results.record_result("e".into(), Ok(WriteEffect::Updated)).is_ok());
+        results.to_reencode.insert("f".into());
+        assert!(results.record_result("f".into(), Ok(WriteEffect::Updated)).is_ok());
+        assert!(results.record_result("g".into(), error(Reason::ImageChanged)).is_ok());
         assert_eq!(
-            (tally.replaced.example.as_str(), tally.updated.example.as_str()),
+            (results.failures.len(), results.to_retry.len(), results.stored()),
+            (1, 2, 3)
+        );
+        assert_eq!(
+            (results.replaced.example.as_str(), results.updated.example.as_str()),
             ("d", "e")
         );
     }

@@ -1,19 +1,19 @@
 use super::*;
+use crate::pass_results::ContainerOutcome;
 use crate::sources::failure::Failure;
-use crate::tally::ContainerOutcome;
 
-fn source_file(id: &str, bytes: u64, modified: u64) -> SourceFile {
+fn source_file(id: &str, bytes: u64, mtime_nanos: u64) -> SourceFile {
     SourceFile {
         id: id.into(),
-        stamp: Stamp { bytes, modified },
+        stat: FileStat { bytes, mtime_nanos },
         ..SourceFile::default()
     }
 }
 
-fn indexed(id: &str, modified: u64) -> (String, IndexedFile) {
+fn indexed(id: &str, mtime_nanos: u64) -> (String, IndexedFile) {
     (
         id.to_owned(),
-        IndexedFile::new(Stamp { bytes: 5, modified }, blake3::hash(b"1")),
+        IndexedFile::new(FileStat { bytes: 5, mtime_nanos }, blake3::hash(b"1")),
     )
 }
 
@@ -21,14 +21,14 @@ fn indexed(id: &str, modified: u64) -> (String, IndexedFile) {
 fn digest_is_reused_only_for_an_unchanged_stamp() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("sub/record");
-    let mut record = IndexRecord {
+    let mut sync_state = SyncState {
         file: Some(file.clone()),
         journal: Journal::open(Some(&file)),
         ..Default::default()
     };
     let digest = blake3::hash(b"1");
     let future = u64::MAX / 2;
-    record.apply_results(&mut Tally {
+    sync_state.apply_results(&mut Tally {
         indexed: vec![
             indexed("a b.jpg", 7),
             indexed("new", future),
@@ -42,14 +42,14 @@ fn digest_is_reused_only_for_an_unchanged_stamp() {
         }],
         ..Tally::default()
     });
-    record.forget(&["gone".to_owned()]);
-    record.write(vec![1, 255]).unwrap();
+    sync_state.forget(&["gone".to_owned()]);
+    sync_state.write(vec![1, 255]).unwrap();
     assert_eq!(Journal::open(Some(&file)).unacknowledged, [indexed("sent", 7)]);
 
     let text = std::fs::read_to_string(file).unwrap();
-    let record = parse(&text).unwrap();
-    assert!(record.is_current(&[1, 255]) && !record.is_current(&[]) && !record.is_current(&[2]));
-    assert_eq!(record.digest(&source_file("a b.jpg", 5, 7)), Some(digest));
+    let sync_state = parse(&text).unwrap();
+    assert!(sync_state.is_current(&[1, 255]) && !sync_state.is_current(&[]) && !sync_state.is_current(&[2]));
+    assert_eq!(sync_state.digest(&source_file("a b.jpg", 5, 7)), Some(digest));
     let others = [
         ("a b.jpg", 6, 7),
         ("a b.jpg", 5, 8),
@@ -57,14 +57,14 @@ fn digest_is_reused_only_for_an_unchanged_stamp() {
         ("new", 5, future),
         ("failed", 5, 7),
     ];
-    for (id, bytes, modified) in others {
-        assert_eq!(record.digest(&source_file(id, bytes, modified)), None, "{id}");
+    for (id, bytes, mtime_nanos) in others {
+        assert_eq!(sync_state.digest(&source_file(id, bytes, mtime_nanos)), None, "{id}");
     }
     assert_eq!(
-        ["new", "gone", "sent"].map(|id| record.has_digest(id, digest.as_bytes())),
+        ["new", "gone", "sent"].map(|id| sync_state.has_digest(id, digest.as_bytes())),
         [true, false, false]
     );
-    assert!(!record.has_digest("new", b"2"));
+    assert!(!sync_state.has_digest("new", b"2"));
     // Damaged lines and records of other versions are ignored.
     assert_eq!(parse(&text.replace("5 7 ", "5 x ")).unwrap().indexed.len(), 2);
     assert!(parse(&text.replace(HEADER, "omma indexed 1")).is_none());
@@ -75,13 +75,13 @@ fn concurrent_runs_merge_their_changes() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("record");
     let open = || {
-        let mut record = IndexRecord {
+        let mut sync_state = SyncState {
             file: Some(file.clone()),
             journal: Journal::open(Some(&file)),
             ..Default::default()
         };
-        record.reload();
-        record
+        sync_state.reload();
+        sync_state
     };
     let mut first = open();
     first.set(["edited", "gone", "ours"].map(|id| indexed(id, 7)));
@@ -111,26 +111,26 @@ fn video_is_complete_only_with_all_its_frames() {
             ContainerOutcome {
                 kind: crate::ContainerKind::Video,
                 parts: frames,
-                decoded: Some(video.stamp),
+                stat_when_decoded: Some(video.stat),
             },
         )]
         .into()
     };
-    let mut record = IndexRecord::default();
+    let mut sync_state = SyncState::default();
     let frames = vec![indexed("a.mp4#t=0.0", 7), indexed("a.mp4#t=2.0", 7)];
-    record.apply_results(&mut Tally {
+    sync_state.apply_results(&mut Tally {
         indexed: frames,
         containers: videos(2),
         ..Tally::default()
     });
-    let mut record = parse(&record.serialize()).unwrap();
-    assert!(record.has_container(&video) && record.parts()["a.mp4"].len() == 2);
-    assert!(!record.has_container(&source_file("a.mp4", 6, 7)));
-    record.apply_results(&mut Tally {
+    let mut sync_state = parse(&sync_state.serialize()).unwrap();
+    assert!(sync_state.has_container(&video) && sync_state.parts()["a.mp4"].len() == 2);
+    assert!(!sync_state.has_container(&source_file("a.mp4", 6, 7)));
+    sync_state.apply_results(&mut Tally {
         containers: videos(3),
         ..Tally::default()
     });
-    assert!(record.parts().is_empty(), "the third frame was never sent");
-    record.forget(["a.mp4#t=2.0".to_owned()].iter());
-    assert!(!record.has_container(&video));
+    assert!(sync_state.parts().is_empty(), "the third frame was never sent");
+    sync_state.forget(["a.mp4#t=2.0".to_owned()].iter());
+    assert!(!sync_state.has_container(&video));
 }

@@ -1,33 +1,36 @@
-//! Finds what depends on an image from outside its own set of sidecars. All functions block.
+//! Finds the files that would break if a redundant image file were moved to the trash. All functions block.
 //!
-//! One walk over the indexed folders collects links, companions such as `labels/train/a.txt`, and documents that name
-//! an image. Only findings about the *candidates*, the files that may be moved, are kept in memory.
+//! The image files that may be moved are the *candidates*. One walk over the indexed folders collects:
 //!
-//! Names repeat: every camera produces `IMG_0001.jpg`. A companion or a mention is therefore attributed to the
-//! *nearest* images of that name, which are those that share the deepest folder with it.
+//! - symbolic links;
+//! - *companions*, which are named after a candidate, such as `labels/train/a.txt` for `images/train/a.jpg`;
+//! - documents and databases that contain a search [`Term`] for a candidate: its name, stem or path.
+//!
+//! Unrelated images often have the same name, such as `IMG_0001.jpg`. A companion or document is therefore assumed to
+//! refer only to the *nearest* images of that name: the images with which it has the deepest common ancestor.
 
 use std::collections::{HashMap, HashSet};
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};
 
 use super::SkipReason;
-use super::libraries::{UserFolders, databases_in, is_database};
+use super::libraries::{UserFolders, is_database, list_databases};
 use super::listing::{self, Entry, EntryKind, Listing};
 use super::mentions::{Format, Scanner, Term};
-use super::names::{self, name_key, stem_key, visible_key};
+use super::names::{self, normalized_name, normalized_stem, unhidden_name};
 use crate::kind::extension;
 
 /// The number of folders above an indexed folder that may belong to the same dataset.
 const LEVELS_ABOVE_ROOT: usize = 3;
-/// The most files and folders that one survey visits.
+/// The maximum number of files and folders that one scan visits.
 const MAX_ENTRIES: usize = 50_000_000;
-/// The most neighbors of an indexed folder, on each level, that are searched for a catalog.
+/// The maximum number of sibling folders to search for a catalog, on each level above an indexed folder.
 const MAX_NEIGHBORS: usize = 1_000;
-/// The most media files with the same stem, on each side in path order, that an image is compared with.
-const MAX_NAMESAKES: usize = 500;
+/// The maximum number of media files with the same stem to examine before and after an image, in path order.
+const MAX_SAME_NAME_FILES: usize = 500;
 
-/// Beginnings of the names of folders that hold deleted files, old versions or caches. Nothing in them is in use.
-const UNUSED_FOLDERS: [&str; 11] = [
+/// Name prefixes of folders that hold deleted files, old versions or caches. References from them do not matter.
+const SKIPPED_FOLDERS: [&str; 11] = [
     "#recycle",
     "#snapshot",
     "$recycle.bin",
@@ -42,19 +45,19 @@ const UNUSED_FOLDERS: [&str; 11] = [
 ];
 
 /// Extensions of tables in text form.
-const TEXT_TABLES: [&str; 7] = ["csv", "json", "jsonl", "tsv", "xml", "yaml", "yml"];
-/// Extensions of tables that may be compressed, so that a search of their bytes proves nothing.
-const OPAQUE_TABLES: [&str; 10] = [
+const TEXT_TABLE_EXTENSIONS: [&str; 7] = ["csv", "json", "jsonl", "tsv", "xml", "yaml", "yml"];
+/// Extensions of tables that may be compressed, so that a byte search could miss file names in them.
+const BINARY_TABLE_EXTENSIONS: [&str; 10] = [
     "arrow", "feather", "gz", "h5", "hdf5", "mat", "npz", "ods", "parquet", "xlsx",
 ];
 
-/// The places that a survey covers.
-pub(super) struct Area<'a> {
+/// The folders that a scan covers.
+pub(super) struct ScanScope<'a> {
     /// The canonical paths of the indexed folders.
     pub(super) roots: Vec<PathBuf>,
     /// The canonical paths of folders to leave out, such as the destination of the moves.
     pub(super) excluded: Vec<PathBuf>,
-    pub(super) user: &'a UserFolders,
+    pub(super) user_folders: &'a UserFolders,
 }
 
 /// A database, and the terms that occur in it.
@@ -64,24 +67,24 @@ struct Catalog {
 }
 
 /// A media file that has the stem of a candidate.
-struct Namesake {
+struct SameStemFile {
     path: PathBuf,
     is_in_image_folder: bool,
 }
 
 /// The files that depend on the candidates.
 #[derive(Default)]
-pub(super) struct Survey {
+pub(super) struct DependencyScan {
     /// The canonical paths that symbolic links lead to.
     link_targets: HashSet<PathBuf>,
     catalogs: Vec<Catalog>,
     /// The candidates that are annotations themselves.
     annotations: HashSet<PathBuf>,
-    /// By stem, in order of path.
-    namesakes: HashMap<String, Vec<Namesake>>,
-    /// By a term and a folder: what depends on the images of that term anywhere below the folder.
+    /// The media files that have the same stem as a candidate, by stem and sorted by path.
+    same_stem_files: HashMap<String, Vec<SameStemFile>>,
+    /// Maps a term and a folder to the files that depend on any image below that folder that matches the term.
     dependents: HashMap<(Term, PathBuf), Vec<Dependent>>,
-    /// By folder: an unreadable file that may refer to any image below the folder.
+    /// Maps a folder to an unreadable file that may refer to any image below that folder.
     unreadable: HashMap<PathBuf, PathBuf>,
 }
 
@@ -93,33 +96,33 @@ enum Dependent {
     Document(PathBuf),
 }
 
-impl Survey {
-    /// Walks `area` once. The paths of the `candidates` must have canonical parents.
-    pub(super) fn run(area: &Area<'_>, candidates: &[PathBuf]) -> Result<Self> {
+impl DependencyScan {
+    /// Walks `scope` once. The paths of the `candidates` must have canonical parents.
+    pub(super) fn run(scope: &ScanScope<'_>, candidates: &[PathBuf]) -> Result<Self> {
         if candidates.is_empty() {
             return Ok(Self::default());
         }
 
-        let mut walk = Walk::new(area, candidates)?;
-        let mut trees: Vec<PathBuf> = area
+        let mut walk = Walk::new(scope, candidates)?;
+        let mut trees: Vec<PathBuf> = scope
             .roots
             .iter()
-            .flat_map(|root| trees_around(root, area.user))
+            .flat_map(|root| trees_to_scan(root, scope.user_folders))
             .collect();
         // Ancestors come first, so that a nested tree is seen in the context of the outer one.
         trees.sort();
         for tree in trees {
             walk.visit_tree(tree)?;
         }
-        // The walk leaves some folders out, but a user may have indexed one of them by name.
+        // The walk skips folders such as the trash, but a user may have indexed one explicitly.
         for candidate in candidates {
             walk.visit_tree(names::parent(candidate).to_owned())?;
         }
 
-        for root in &area.roots {
+        for root in &scope.roots {
             walk.visit_surroundings(root);
         }
-        for folder in area.user.catalog_folders() {
+        for folder in scope.user_folders.catalog_folders() {
             walk.read_catalogs_in(&folder);
         }
         Ok(walk.finish())
@@ -130,8 +133,9 @@ impl Survey {
     }
 
     /// Returns a database that contains both the name of `image` and the name of its folder.
+    // RENAME: find_catalog
     pub(super) fn catalog_of(&self, image: &Path) -> Option<&Path> {
-        let name = Term::Name(name_key(image));
+        let name = Term::Name(normalized_name(image));
         let folder = Term::for_folder_of(image);
         self.catalogs
             .iter()
@@ -141,8 +145,8 @@ impl Survey {
 
     /// Returns the first reason to believe that another file depends on `image`.
     ///
-    /// `is_duplicate` identifies the files in the image's group of duplicates, including `kept`. Those are copies of the
-    /// image, and not its companions.
+    /// `is_duplicate` identifies the files in the image's group of duplicates, including `kept`. Those are copies of
+    /// the image, and not its companions.
     pub(super) fn find_dependent(
         &self,
         image: &Path,
@@ -174,30 +178,33 @@ impl Survey {
 
     /// Returns a media file in another folder that seems to be paired with `image`, such as a mask or a layered source.
     ///
-    /// An equal stem alone is common among unrelated photos. It takes two of three further signs: the formats differ,
-    /// the stem is not a camera's, and only one of the two files is in the image folder of a dataset.
+    /// Unrelated photos often have the same stem, so at least two of these conditions must also hold:
+    ///
+    /// - The two files have different formats.
+    /// - The stem is not a generic camera name such as `IMG_0001`.
+    /// - Exactly one of the files is in a dataset's image folder, such as `images/`.
     fn find_paired_media(&self, image: &Path, kept: &Path, is_duplicate: &dyn Fn(&Path) -> bool) -> Option<&Path> {
-        let stem = stem_key(image);
-        let namesakes = self.namesakes.get(&stem)?;
-        let position = namesakes
+        let stem = normalized_stem(image);
+        let same_stem_files = self.same_stem_files.get(&stem)?;
+        let position = same_stem_files
             .binary_search_by(|other| other.path.as_path().cmp(image))
             .ok()?;
-        let start = position.saturating_sub(MAX_NAMESAKES);
-        let end = namesakes.len().min(position + MAX_NAMESAKES);
+        let start = position.saturating_sub(MAX_SAME_NAME_FILES);
+        let end = same_stem_files.len().min(position + MAX_SAME_NAME_FILES);
 
-        for other in &namesakes[start..end] {
-            let signs = [
+        for other in &same_stem_files[start..end] {
+            let conditions = [
                 extension(&other.path) != extension(image),
                 !names::is_camera_stem(&stem),
-                other.is_in_image_folder != namesakes[position].is_in_image_folder,
+                other.is_in_image_folder != same_stem_files[position].is_in_image_folder,
             ];
-            if signs.into_iter().filter(|sign| *sign).count() < 2 {
+            if conditions.into_iter().filter(|is_met| *is_met).count() < 2 {
                 continue;
             }
 
             let is_in_same_folder = other.path.parent() == image.parent();
             let belongs_to_kept =
-                stem_key(kept) == stem && shared_depth(&other.path, kept) > shared_depth(&other.path, image);
+                normalized_stem(kept) == stem && shared_depth(&other.path, kept) > shared_depth(&other.path, image);
             if !is_in_same_folder && !belongs_to_kept && !is_duplicate(&other.path) {
                 return Some(&other.path);
             }
@@ -211,20 +218,21 @@ fn shared_depth(first: &Path, second: &Path) -> usize {
     first.iter().zip(second).take_while(|(a, b)| a == b).count()
 }
 
-/// Returns the trees to walk for an indexed folder. If that is only a part of a dataset, such as `coco/images/train`,
-/// they include the rest of the dataset.
-fn trees_around(root: &Path, user: &UserFolders) -> Vec<PathBuf> {
+/// Returns the roots of the folder trees to walk for an indexed folder. If the folder is only a part of a dataset, such
+/// as `coco/images/train`, the trees also cover the rest of the dataset.
+fn trees_to_scan(root: &Path, user_folders: &UserFolders) -> Vec<PathBuf> {
     let mut trees = vec![root.to_owned()];
     for folder in root.ancestors().take(LEVELS_ABOVE_ROOT) {
         let parent = names::parent(folder);
-        let is_dataset_part = names::is_image_folder(folder) || names::is_split(folder) || names::is_annotation(folder);
-        let is_top = user.is_general_purpose(parent);
-        if is_dataset_part && !is_top {
+        let is_dataset_part =
+            names::is_image_folder(folder) || names::is_dataset_split(folder) || names::is_annotation(folder);
+        let is_parent_general_purpose = user_folders.is_general_purpose(parent);
+        if is_dataset_part && !is_parent_general_purpose {
             trees.push(parent.to_owned());
-        } else if folder == root || !is_top {
+        } else if folder == root || !is_parent_general_purpose {
             trees.extend(subfolders(parent).filter(|neighbor| names::is_annotation(neighbor)));
         }
-        if is_top {
+        if is_parent_general_purpose {
             break;
         }
     }
@@ -239,15 +247,15 @@ fn subfolders(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
         .map(|entry| entry.path())
 }
 
-/// What the names of a folder and of its ancestors in the walked tree say about the files in it.
+/// The role of a folder in a dataset, inferred from its name and the names of its ancestors.
 #[derive(Debug, Clone, Default)]
-struct Context {
-    /// Inside a folder of annotations: the folder that contains it.
+struct FolderContext {
+    /// The root of the dataset, if this folder holds annotations. For `coco/labels/train`, it is `coco`.
     dataset: Option<PathBuf>,
     is_in_image_folder: bool,
 }
 
-impl Context {
+impl FolderContext {
     fn enter(&self, folder: &Path) -> Self {
         let mut inner = self.clone();
         if inner.dataset.is_none() && names::is_annotation(folder) {
@@ -262,28 +270,29 @@ impl Context {
     }
 }
 
-/// A survey in progress.
+/// A scan in progress.
 struct Walk<'a> {
-    area: &'a Area<'a>,
+    scope: &'a ScanScope<'a>,
     scanner: Scanner,
     candidates: HashSet<&'a Path>,
     /// The folders that contain a candidate, at any depth.
     candidate_ancestors: HashSet<&'a Path>,
-    /// For each term of a candidate, the folders that contain an image of that term, at any depth.
+    /// For each search term, all ancestor folders of the images that match it.
     folders_by_term: HashMap<Term, HashSet<PathBuf>>,
     /// The dependents, before they are attributed to the nearest images.
+    // RENAME: unassigned_dependents
     found: Vec<(Term, Dependent)>,
     /// The folders that were listed, and the files outside them that were read.
     visited: HashSet<PathBuf>,
     entry_count: usize,
-    survey: Survey,
+    dependencies: DependencyScan,
 }
 
 impl<'a> Walk<'a> {
-    fn new(area: &'a Area<'a>, candidates: &'a [PathBuf]) -> Result<Self> {
+    fn new(scope: &'a ScanScope<'a>, candidates: &'a [PathBuf]) -> Result<Self> {
         let terms = candidates.iter().flat_map(|candidate| Term::for_file(candidate));
         Ok(Self {
-            area,
+            scope,
             scanner: Scanner::new(candidates)?,
             candidates: candidates.iter().map(PathBuf::as_path).collect(),
             candidate_ancestors: candidates.iter().flat_map(|path| path.ancestors().skip(1)).collect(),
@@ -291,13 +300,13 @@ impl<'a> Walk<'a> {
             found: Vec::new(),
             visited: HashSet::new(),
             entry_count: 0,
-            survey: Survey::default(),
+            dependencies: DependencyScan::default(),
         })
     }
 
     /// Visits a folder and all folders below it. Follows links to folders, as indexing does.
     fn visit_tree(&mut self, top: PathBuf) -> Result<()> {
-        let context = Context::default().enter(&top);
+        let context = FolderContext::default().enter(&top);
         let mut pending = vec![(top.clone(), context)];
 
         while let Some((folder, context)) = pending.pop() {
@@ -306,7 +315,7 @@ impl<'a> Walk<'a> {
             }
             let Ok(listing) = Listing::read(&folder) else {
                 if let Some(dataset) = context.dataset {
-                    self.survey.unreadable.insert(dataset, folder);
+                    self.dependencies.unreadable.insert(dataset, folder);
                 }
                 continue;
             };
@@ -322,12 +331,12 @@ impl<'a> Walk<'a> {
                 if entry.is_link
                     && let Ok(canonical) = entry.path.canonicalize()
                 {
-                    self.survey.link_targets.insert(canonical.clone());
+                    self.dependencies.link_targets.insert(canonical.clone());
                     target = canonical;
                 }
 
                 if entry.kind == EntryKind::Folder {
-                    if top.starts_with(&target) || self.is_left_out(&target) {
+                    if top.starts_with(&target) || self.is_skipped(&target) {
                         continue;
                     }
                     pending.push((target, context.enter(&entry.path)));
@@ -338,33 +347,35 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    fn is_left_out(&self, folder: &Path) -> bool {
-        let name = name_key(folder);
+    fn is_skipped(&self, folder: &Path) -> bool {
+        let name = normalized_name(folder);
         // The hidden folders in a home folder hold the state of applications, such as lists of recent files.
-        let is_application_state = name.starts_with('.') && folder.parent() == self.area.user.home.as_deref();
+        let is_application_state = name.starts_with('.') && folder.parent() == self.scope.user_folders.home.as_deref();
 
         is_application_state
-            || UNUSED_FOLDERS.iter().any(|unused| name.starts_with(unused))
-            || self.area.excluded.iter().any(|excluded| excluded == folder)
+            || SKIPPED_FOLDERS.iter().any(|prefix| name.starts_with(prefix))
+            || self.scope.excluded.iter().any(|excluded| excluded == folder)
     }
 
-    /// `has_owner` says that the entry belongs to a media file in its own folder, and so to none elsewhere.
-    fn visit_entry(&mut self, entry: &Entry, has_owner: bool, context: &Context) {
+    /// Records an entry. `has_owner` means that the entry is named after a media file in its own folder, so that it
+    /// cannot be the companion of an image elsewhere.
+    fn visit_entry(&mut self, entry: &Entry, has_owner: bool, context: &FolderContext) {
         let path = entry.path.as_path();
         let is_annotation = context.is_annotation(path);
-        let name = visible_key(path);
+        let name = unhidden_name(path);
 
         match entry.kind {
             EntryKind::Media if is_annotation => {
                 if self.candidates.contains(path) {
-                    self.survey.annotations.insert(path.to_owned());
+                    self.dependencies.annotations.insert(path.to_owned());
                 }
                 self.add_companion(path, names::infixes(&name));
             }
             EntryKind::Media => self.add_image(path, context),
             _ if has_owner => {}
             _ if is_annotation => self.add_companion(path, names::infixes(&name)),
-            // The album `beach` is unrelated to `beach.jpg` elsewhere, but `@eaDir/beach.jpg/` is not.
+            // A folder only counts as a companion if its name has an extension, like `@eaDir/beach.jpg/`. A folder
+            // `beach` is just an album.
             EntryKind::Folder => {
                 let stems = names::prefixes(&name).filter(|stem| name[stem.len()..].starts_with('.'));
                 self.add_companion(path, stems);
@@ -377,7 +388,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn add_image(&mut self, image: &Path, context: &Context) {
+    fn add_image(&mut self, image: &Path, context: &FolderContext) {
         for term in Term::for_file(image) {
             let Some(folders) = self.folders_by_term.get_mut(&term) else {
                 continue;
@@ -389,10 +400,14 @@ impl<'a> Walk<'a> {
             }
 
             if let Term::Stem(stem) = term {
-                self.survey.namesakes.entry(stem).or_default().push(Namesake {
-                    path: image.to_owned(),
-                    is_in_image_folder: context.is_in_image_folder,
-                });
+                self.dependencies
+                    .same_stem_files
+                    .entry(stem)
+                    .or_default()
+                    .push(SameStemFile {
+                        path: image.to_owned(),
+                        is_in_image_folder: context.is_in_image_folder,
+                    });
             }
         }
     }
@@ -408,7 +423,7 @@ impl<'a> Walk<'a> {
     }
 
     /// Searches a file that is not media for the names of the candidates.
-    fn read_document(&mut self, document: &Path, has_owner: bool, context: &Context) {
+    fn read_document(&mut self, document: &Path, has_owner: bool, context: &FolderContext) {
         if is_database(document) {
             self.read_catalog(document);
             return;
@@ -416,12 +431,12 @@ impl<'a> Walk<'a> {
 
         let folder = names::parent(document);
         let is_above_candidate = self.candidate_ancestors.contains(folder);
-        let is_annotation = context.is_annotation(document) || names::is_split(document);
+        let is_annotation = context.is_annotation(document) || names::is_dataset_split(document);
         let is_manifest = !has_owner && (is_above_candidate || is_annotation);
 
-        let is_opaque = is_annotation && OPAQUE_TABLES.contains(&extension(document).as_str());
+        let is_unsearchable = is_annotation && BINARY_TABLE_EXTENSIONS.contains(&extension(document).as_str());
         let terms = match Format::sniff(document) {
-            _ if is_opaque => None,
+            _ if is_unsearchable => None,
             Ok(Format::OmmaReport) => return,
             Ok(Format::Binary) if !is_above_candidate => return,
             Ok(format) => self.scanner.scan(document, format).ok(),
@@ -430,21 +445,24 @@ impl<'a> Walk<'a> {
         let Some(terms) = terms else {
             if is_manifest {
                 let scope = context.dataset.as_deref().unwrap_or(folder);
-                self.survey.unreadable.insert(scope.to_owned(), document.to_owned());
+                self.dependencies
+                    .unreadable
+                    .insert(scope.to_owned(), document.to_owned());
             }
             return;
         };
 
-        let document_name = visible_key(document);
+        let document_name = unhidden_name(document);
         let base_name = document_name.split('.').next().unwrap_or_default();
         for term in terms {
-            let counts = match term {
+            let is_reference = match term {
                 Term::Folder(_) => false,
                 Term::Stem(_) => is_manifest,
-                // A sidecar often names its own image, which says nothing about a namesake of that image.
+                // A sidecar often contains the name of its own image. That is no reference to other images of that
+                // name.
                 Term::Name(name) | Term::Path(name) => !(has_owner && name.contains(base_name)),
             };
-            if counts {
+            if is_reference {
                 self.found
                     .push((term.clone(), Dependent::Document(document.to_owned())));
             }
@@ -455,10 +473,10 @@ impl<'a> Walk<'a> {
         if !self.visited.insert(database.to_owned()) {
             return;
         }
-        // A database that this user cannot read belongs to someone else. If it is above a candidate, the candidate
-        // counts as part of a library anyway.
+        // Ignore an unreadable database, which belongs to another user. If it is in an ancestor folder of a candidate,
+        // the check in `libraries` protects the candidate anyway.
         if let Ok(terms) = self.scanner.scan(database, Format::Binary) {
-            self.survey.catalogs.push(Catalog {
+            self.dependencies.catalogs.push(Catalog {
                 path: database.to_owned(),
                 terms: terms.into_iter().cloned().collect(),
             });
@@ -466,7 +484,7 @@ impl<'a> Walk<'a> {
     }
 
     fn read_catalogs_in(&mut self, folder: &Path) {
-        for database in databases_in(folder) {
+        for database in list_databases(folder) {
             self.read_catalog(&database);
         }
     }
@@ -474,7 +492,7 @@ impl<'a> Walk<'a> {
     /// Reads the tables in the folders above an indexed folder, and the catalogs in the folders next to it.
     fn visit_surroundings(&mut self, root: &Path) {
         for folder in root.ancestors().skip(1).take(LEVELS_ABOVE_ROOT) {
-            if self.area.user.is_general_purpose(folder) {
+            if self.scope.user_folders.is_general_purpose(folder) {
                 break;
             }
             if !self.visited.insert(folder.to_owned()) {
@@ -485,19 +503,20 @@ impl<'a> Walk<'a> {
                 self.read_catalogs_in(&neighbor);
             }
             for entry in listing::list(folder).unwrap_or_default() {
-                let is_table = TEXT_TABLES.contains(&extension(&entry.path).as_str())
+                let is_table = TEXT_TABLE_EXTENSIONS.contains(&extension(&entry.path).as_str())
                     || names::is_annotation(&entry.path)
-                    || names::is_split(&entry.path);
+                    || names::is_dataset_split(&entry.path);
                 if entry.kind == EntryKind::Data && is_table {
-                    self.read_document(&entry.path, false, &Context::default());
+                    let has_owner = false;
+                    self.read_document(&entry.path, has_owner, &FolderContext::default());
                 }
             }
         }
     }
 
-    /// Attributes each dependent to the nearest images of its term.
-    fn finish(self) -> Survey {
-        let mut survey = self.survey;
+    /// Assigns each dependent file to the nearest images that match its term.
+    fn finish(self) -> DependencyScan {
+        let mut dependencies = self.dependencies;
         for (term, dependent) in self.found {
             let (Dependent::Companion(path) | Dependent::Document(path)) = &dependent;
             let Some(folders) = self.folders_by_term.get(&term) else {
@@ -505,13 +524,17 @@ impl<'a> Walk<'a> {
             };
             let nearest = path.ancestors().skip(1).find(|folder| folders.contains(*folder));
             if let Some(folder) = nearest.map(Path::to_owned) {
-                survey.dependents.entry((term, folder)).or_default().push(dependent);
+                dependencies
+                    .dependents
+                    .entry((term, folder))
+                    .or_default()
+                    .push(dependent);
             }
         }
 
-        for namesakes in survey.namesakes.values_mut() {
-            namesakes.sort_by(|a, b| a.path.cmp(&b.path));
+        for same_stem_files in dependencies.same_stem_files.values_mut() {
+            same_stem_files.sort_by(|a, b| a.path.cmp(&b.path));
         }
-        survey
+        dependencies
     }
 }

@@ -1,4 +1,6 @@
 //! A write-ahead journal of uploads, which makes it safe to kill a run at any time.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -11,28 +13,29 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use super::indexed_file::IndexedFile;
-use crate::sources::stamp::Stamp;
+use crate::sources::file_stat::FileStat;
 
 /// Starts each line that describes a replaced image.
 const REPLACED_TAG: &str = "replaced ";
 
-/// The file stamp and the state of an image before its content was replaced.
-type ReplacedImage = (Stamp, Image);
+/// An image as it was before its content was replaced, with the size and modification time of its old file.
+type ReplacedImage = (FileStat, Image);
 
-/// An append-only file next to the index record.
+/// An append-only file next to the sync state.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) file: Option<PathBuf>,
     /// Uploads that got no response, and may or may not have been stored.
     pub(crate) unacknowledged: Vec<(String, IndexedFile)>,
-    /// Replaced images, by content digest. If a file was renamed, its new ID inherits the attributes from here.
+    /// Replaced images, by content digest. If their content turns up under a new ID, the file was renamed, and the new
+    /// image inherits the attributes that are saved here.
     replaced: Mutex<HashMap<Vec<u8>, Vec<ReplacedImage>>>,
 }
 
 impl Journal {
-    /// Reads the journal of a record. Blocks.
-    pub(crate) fn open(record: Option<&Path>) -> Self {
-        let file = record.map(|record| record.with_extension("sent"));
+    /// Reads the journal that belongs to the sync state at `state_path`. Blocks.
+    pub(crate) fn open(state_path: Option<&Path>) -> Self {
+        let file = state_path.map(|state_path| state_path.with_extension("sent"));
         // A killed run may have left an incomplete UTF-8 sequence.
         let bytes = file
             .as_ref()
@@ -66,10 +69,11 @@ impl Journal {
             std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
             options.create(true).append(true).open(file)?.write_all(text.as_bytes())
         };
-        // Ignore errors: saving the record will fail for the same reason, and report it.
+        // Ignore errors: saving the sync state will fail for the same reason, and report it.
         let _ = tokio::task::spawn_blocking(append).await;
     }
 
+    // RENAME: insert_replaced
     fn remember(&self, replaced: ReplacedImage) {
         self.replaced
             .lock()
@@ -79,15 +83,17 @@ impl Journal {
     }
 
     /// Returns the replaced images with this content digest, oldest first.
+    // RENAME: replaced_images
     pub(crate) fn replaced(&self, digest: &blake3::Hash) -> Vec<ReplacedImage> {
         self.replaced.lock().get(digest.as_slice()).cloned().unwrap_or_default()
     }
 
-    /// Drops replaced images, unless `is_needed` accepts the stamp of their file.
-    pub(crate) fn retain_replaced(&mut self, is_needed: impl Fn(Stamp) -> bool) {
+    /// Keeps only the replaced images for which `is_needed` returns `true`, given the old file's size and modification
+    /// time. Images with the same digest are kept or dropped together.
+    pub(crate) fn retain_replaced_images(&mut self, is_needed: impl Fn(FileStat) -> bool) {
         self.replaced
             .get_mut()
-            .retain(|_, images| images.iter().any(|(stamp, _)| is_needed(*stamp)));
+            .retain(|_, images| images.iter().any(|(stat, _)| is_needed(*stat)));
     }
 
     /// Formats the entries that the next run needs. The result is empty if there are none.
@@ -97,9 +103,9 @@ impl Journal {
 }
 
 fn serialize<'a>(uploads: &[(String, IndexedFile)], replaced: impl Iterator<Item = &'a ReplacedImage>) -> String {
-    let line = |(Stamp { bytes, modified }, image): &ReplacedImage| {
+    let line = |(FileStat { bytes, mtime_nanos }, image): &ReplacedImage| {
         format!(
-            "{REPLACED_TAG}{bytes} {modified} {}\n",
+            "{REPLACED_TAG}{bytes} {mtime_nanos} {}\n",
             STANDARD.encode(image.encode_to_vec())
         )
     };
@@ -111,12 +117,12 @@ fn serialize<'a>(uploads: &[(String, IndexedFile)], replaced: impl Iterator<Item
 
 fn parse_replaced(line: &str) -> Option<ReplacedImage> {
     let mut words = line.strip_prefix(REPLACED_TAG)?.split(' ');
-    let stamp = Stamp {
+    let stat = FileStat {
         bytes: words.next()?.parse().ok()?,
-        modified: words.next()?.parse().ok()?,
+        mtime_nanos: words.next()?.parse().ok()?,
     };
     Some((
-        stamp,
+        stat,
         Image::decode(STANDARD.decode(words.next()?).ok()?.as_slice()).ok()?,
     ))
 }
@@ -131,15 +137,18 @@ mod tests {
     #[tokio::test]
     async fn journal_survives_a_killed_run() {
         let folder = tempfile::tempdir().unwrap();
-        let record = folder.path().join("record");
-        std::fs::write(record.with_extension("sent"), b"5 7 half a line \xC3").unwrap();
-        let stamp = Stamp { bytes: 5, modified: 7 };
+        let state_path = folder.path().join("record");
+        std::fs::write(state_path.with_extension("sent"), b"5 7 half a line \xC3").unwrap();
+        let stat = FileStat {
+            bytes: 5,
+            mtime_nanos: 7,
+        };
         let [old, new] = [b"1", b"2"].map(|bytes| blake3::hash(bytes));
         let number = |n| Attributes::from([("n".to_owned(), integer(n))]);
         let image = |id: &str, n| {
             let content_digest = old.as_bytes().to_vec();
             (
-                stamp,
+                stat,
                 Image {
                     id: id.into(),
                     content_digest,
@@ -148,17 +157,17 @@ mod tests {
                 },
             )
         };
-        let uploads = [("a b.jpg".to_owned(), IndexedFile::new(stamp, new))];
-        Journal::open(Some(&record))
+        let uploads = [("a b.jpg".to_owned(), IndexedFile::new(stat, new))];
+        Journal::open(Some(&state_path))
             .append(&uploads, vec![image("a b.jpg", 1), image("copy.jpg", 2)])
             .await;
 
-        let mut journal = Journal::open(Some(&record));
+        let mut journal = Journal::open(Some(&state_path));
         assert_eq!(journal.unacknowledged, uploads);
         assert_eq!(journal.replaced(&old), [image("a b.jpg", 1), image("copy.jpg", 2)]);
         assert_eq!(journal.replaced(&new), []);
         journal.unacknowledged.clear();
-        journal.retain_replaced(|_| false);
+        journal.retain_replaced_images(|_| false);
         assert_eq!(journal.serialize(), "");
     }
 }

@@ -1,0 +1,6 @@
+//! The sync state: a local, crash-safe list of the files that earlier runs have indexed.
+
+pub(crate) mod indexed_file;
+mod journal;
+pub(crate) mod state_files;
+pub(crate) mod sync_state;

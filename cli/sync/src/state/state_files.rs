@@ -1,0 +1,232 @@
+//! Locates and manages the sync state files in the cache folder. There is one for each combination of collection,
+//! indexed folder and ID prefix.
+//!
+//! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
+
+use std::collections::HashSet;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+
+use omma_client::proto::Collection;
+
+use super::indexed_file::IndexedFile;
+use super::sync_state::{FOLDER_TAG, PREFIX_TAG, SyncState, has_valid_checksum};
+use crate::ids::{container_id, path_id};
+use crate::sources::file_stat::FileStat;
+use crate::sources::listing::canonical_parent;
+use crate::sources::source::Source;
+
+/// Returns the folder that holds a collection's sync state files, or `None` if there is no cache folder. Collections
+/// that merely share a name, such as a deleted one and its replacement, get different folders.
+pub(crate) fn state_folder(collection: &Collection) -> Option<PathBuf> {
+    let created = collection.create_time.unwrap_or_default();
+    let key = format!(
+        "{}\n{}\n{}.{}",
+        collection.name, collection.uid, created.seconds, created.nanos
+    );
+    Some(
+        omma_common::cache::folder()?
+            .join("indexed")
+            .join(file_name(key.as_bytes())),
+    )
+}
+
+/// Returns the path of a sync state, or `None` if there is no cache folder.
+pub(crate) fn state_file_path(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
+    let key = [prefix.as_bytes(), b"\n", folder.as_os_str().as_encoded_bytes()].concat();
+    Some(state_folder(collection)?.join(file_name(&key)))
+}
+
+fn file_name(key: &[u8]) -> String {
+    blake3::hash(key).to_hex()[..32].to_owned()
+}
+
+/// Lists the sync states and journals in a folder. Skips the lock and temporary files, whose names start with a dot.
+fn list_state_files(folder: Option<&Path>) -> Vec<PathBuf> {
+    let entries = folder
+        .and_then(|folder| std::fs::read_dir(folder).ok())
+        .into_iter()
+        .flatten()
+        .flatten();
+    entries
+        .filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
+        .map(|entry| entry.path())
+        .collect()
+}
+
+/// Replaces a file atomically, so that a concurrent run never reads half of it. Deletes it if `text` is empty.
+pub(crate) fn write_atomically(file: &Path, text: &str) -> std::io::Result<()> {
+    if text.is_empty() {
+        return if file.exists() {
+            std::fs::remove_file(file)
+        } else {
+            Ok(())
+        };
+    }
+
+    let mut temporary = tempfile::NamedTempFile::new_in(file.parent().unwrap_or(Path::new(".")))?;
+    temporary.write_all(text.as_bytes())?;
+    temporary.as_file().sync_data()?;
+    temporary.persist(file).map(drop).map_err(|error| error.error)
+}
+
+/// Creates a sync state's folder, and locks it against other runs until the returned file is dropped.
+pub(crate) fn lock_state_folder(state_path: &Path) -> std::io::Result<File> {
+    std::fs::create_dir_all(state_path.parent().unwrap_or(Path::new(".")))?;
+    let lock = File::create(state_path.with_file_name(".lock"))?;
+    // Some network drives do not support locks.
+    let _ = lock.lock();
+    Ok(lock)
+}
+
+pub(crate) fn read_stat(file: &Path) -> Option<FileStat> {
+    Some(FileStat::from(&file.metadata().ok()?))
+}
+
+fn read_lines(file: &Path) -> impl Iterator<Item = String> + use<> {
+    let lines = File::open(file)
+        .into_iter()
+        .flat_map(|file| BufReader::new(file).split(b'\n'));
+    lines
+        .map_while(Result::ok)
+        .map(|line| String::from_utf8_lossy(&line).into_owned())
+}
+
+/// Reads the ID prefix and the indexed folder from a sync state.
+fn read_header(state_path: &Path) -> Option<(String, PathBuf)> {
+    // Skip the version line and the collection digest.
+    let mut lines = read_lines(state_path).skip(2);
+    Some((
+        lines.next()?.strip_prefix(PREFIX_TAG)?.to_owned(),
+        lines.next()?.strip_prefix(FOLDER_TAG)?.into(),
+    ))
+}
+
+/// Returns the ID prefix and path of each folder that this machine has indexed into a collection. Blocks.
+pub(crate) fn indexed_folders(collection: &Collection) -> Vec<(String, PathBuf)> {
+    list_state_files(state_folder(collection).as_deref())
+        .iter()
+        .filter_map(|file| read_header(file))
+        .collect()
+}
+
+/// Returns the IDs that start with `prefix`, and their digests, from all of the collection's sync states except
+/// `state_path`. If one of them is damaged, returns its path as the error. Blocks.
+pub(crate) fn images_of_other_folders(
+    state_path: &Path,
+    prefix: &str,
+) -> Result<HashSet<(String, blake3::Hash)>, PathBuf> {
+    let may_overlap = |file: &PathBuf| {
+        file.file_stem() != state_path.file_stem()
+            && read_header(file).is_none_or(|(other, _)| other.starts_with(prefix) || prefix.starts_with(&other))
+    };
+    let others: Vec<_> = list_state_files(state_path.parent())
+        .into_iter()
+        .filter(may_overlap)
+        .collect();
+
+    // Journals have an extension, and no checksum.
+    let is_damaged = |file: &&PathBuf| {
+        file.extension().is_none() && !std::fs::read_to_string(file).is_ok_and(|text| has_valid_checksum(&text))
+    };
+    if let Some(damaged) = others.iter().find(is_damaged) {
+        return Err(damaged.clone());
+    }
+
+    let images = others
+        .iter()
+        .flat_map(|file| read_lines(file))
+        .filter_map(|line| IndexedFile::parse(&line));
+    Ok(images
+        .filter(|(id, _)| id.starts_with(prefix))
+        .map(|(id, file)| (id, file.digest))
+        .collect())
+}
+
+/// Returns the previously indexed folder that contains `source`, so that its files can keep their IDs. Returns `None`
+/// if there is no such folder, or the source has its own sync state. Blocks.
+pub(crate) fn find_base_folder(collection: &Collection, source: &Source, prefix: &str) -> Option<PathBuf> {
+    let folder = source.common_folder()?;
+    let base = SyncState::nearest(collection, &folder, prefix)?;
+    if source.folder().as_ref() == Some(&base) {
+        return None;
+    }
+
+    let sync_state = SyncState::open(collection, Some(&base), prefix);
+    let id_prefix = format!("{}/", path_id(prefix, folder.strip_prefix(&base).ok()?));
+    let was_indexed = match source {
+        Source::Folder(_) => sync_state.indexed.keys().any(|id| id.starts_with(&id_prefix)),
+        _ => !sync_state.indexed.is_empty(),
+    };
+    was_indexed.then_some(base)
+}
+
+/// Returns the ID prefix that earlier runs used for `source` or a parent folder, if it differs from `prefix`. Returns
+/// `None` if `source` has also been indexed with `prefix`. Blocks.
+pub(crate) fn previous_prefix(collection: &Collection, source: &Source, prefix: &str) -> Option<String> {
+    // URLs from the command line have no folder that links them to earlier runs.
+    let folder = source
+        .common_folder()
+        .or_else(|| source.folder().filter(|_| source.has_complete_listing()))?;
+    let state_path = state_file_path(collection, &folder, prefix).filter(|state_path| !state_path.exists())?;
+
+    let to_candidate = |other_path: PathBuf| {
+        let (old_prefix, old_folder) = read_header(&other_path).filter(|(old_prefix, _)| old_prefix != prefix)?;
+        let (covers_source, depth) = if folder.starts_with(&old_folder) {
+            let covers_source =
+                old_folder == folder || find_base_folder(collection, source, &old_prefix)? == old_folder;
+            (covers_source, old_folder.components().count())
+        } else if old_folder.exists() {
+            return None;
+        } else {
+            let old_state = SyncState::open(collection, Some(&old_folder), &old_prefix);
+            (looks_moved_to(&old_state, &old_prefix, &folder), 0)
+        };
+        let modified = other_path.metadata().and_then(|metadata| metadata.modified()).ok();
+        covers_source.then_some((depth, modified, old_prefix))
+    };
+
+    // Prefer the nearest folder, and then the latest run.
+    let (_, _, old_prefix) = list_state_files(state_path.parent())
+        .into_iter()
+        .filter_map(to_candidate)
+        .max()?;
+    Some(old_prefix)
+}
+
+/// Guesses whether an indexed folder was moved to `folder`, by checking that at least half of its files exist there
+/// unchanged.
+///
+/// The guess only selects the ID prefix. The sync state is not transferred, because `folder` could be a partial copy,
+/// and pruning it would then delete the images of all other files.
+fn looks_moved_to(sync_state: &SyncState, prefix: &str, folder: &Path) -> bool {
+    let stat = |id: &str| read_stat(&folder.join(id.strip_prefix(prefix)?));
+    let unchanged = sync_state
+        .indexed
+        .iter()
+        .filter(|(id, file)| stat(id) == Some(file.stat))
+        .count();
+    unchanged > 0
+        && unchanged * 2
+            >= sync_state
+                .indexed
+                .keys()
+                .filter(|id| container_id(id).is_none())
+                .count()
+}
+
+/// Transfers the sync states of the folder `from`, which need not exist, to the folder `to`. Returns whether there were
+/// any. Blocks.
+pub(crate) fn transfer_sync_states(collection: &Collection, from: &Path, to: &Path) -> std::io::Result<bool> {
+    // Resolve only the parent, because `from` may now be a link to the new location.
+    let canonical = std::path::absolute(canonical_parent(from).join(from.file_name().unwrap_or_default()))?;
+    let folders = indexed_folders(collection).into_iter();
+    let mut has_sync_states = false;
+    for (prefix, folder) in folders.filter(|(_, folder)| (folder == from || *folder == canonical) && folder != to) {
+        let old_state = SyncState::open(collection, Some(&folder), &prefix);
+        SyncState::open(collection, Some(to), &prefix).merge(old_state)?;
+        has_sync_states = true;
+    }
+    Ok(has_sync_states)
+}
