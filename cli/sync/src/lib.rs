@@ -47,7 +47,7 @@ use omma_common::shutdown::Shutdown;
 pub use attributes::{Attributes, AttributesById, read_column};
 pub use changes::missing_images::Prune;
 pub use error::{SyncError, is_unavailable};
-use job::Job;
+use job::IndexJob;
 pub use observer::{Event, Observer};
 pub use options::Options;
 pub use pass_results::{ContainerOutcome, KeepReason, MissingImages, Tally};
@@ -74,7 +74,7 @@ pub async fn run(
     observer: Arc<dyn Observer>,
     stop: impl FnOnce() -> Shutdown,
 ) -> Result<(), SyncError> {
-    let (mut job, mut listing, trust) = Job::open(options, client, observer).await?;
+    let (mut job, mut listing, trust) = IndexJob::open(options, client, observer).await?;
     let stop = stop();
     let mut inputs = listing.inputs();
     let mut history = FolderHistory::default();

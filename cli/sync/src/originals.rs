@@ -32,7 +32,7 @@ const MAX_FILE_BYTES: u64 = 512 << 20;
 pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: u32) -> Result<Vec<u8>, String> {
     let page = page_index(&image.id).ok_or("it is a part of a video or an archive")?;
     let bytes = folders.filter_map(|folder| read_original(folder, image)).next();
-    let bytes = bytes.ok_or("no folder of `omma serve --originals` has its file as it was indexed")?;
+    let bytes = bytes.ok_or("its file has changed, or is not in any folder of `omma serve --originals`")?;
 
     let mut renderer = Renderer::default();
     let was_uploaded_unchanged = original_digest(image).is_some_and(|digest| digest == image.content_digest[..]);
@@ -40,7 +40,9 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
         let is_file_cached = false;
         let rendition = renderer.render(&bytes, is_file_cached, page, Limits::default().into());
         if !rendition.is_ok_and(|rendition| blake3::hash(&rendition.jpeg) == image.content_digest[..]) {
-            return Err("it was not made from its file by this version of `omma index`".to_owned());
+            return Err(
+                "the stored copy differs from what this version of `omma index` renders from the file".to_owned(),
+            );
         }
     }
 
@@ -97,7 +99,7 @@ pub(crate) fn original_digest(image: &Image) -> Option<blake3::Hash> {
 pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<PathBuf>>, SyncError> {
     let no_folders_error = |_| {
         SyncError::Usage(format!(
-            "this machine has indexed no folder into {}, so it knows no paths",
+            "this machine has not indexed any folder into {}, so the paths of its files are unknown",
             collection.name
         ))
     };

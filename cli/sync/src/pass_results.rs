@@ -55,7 +55,7 @@ pub struct MissingImages {
     pub kept: BTreeMap<KeepReason, Vec<String>>,
     /// The number of missing files in `ids` whose content does not exist under any other name in the folder.
     pub(crate) lost_file_count: usize,
-    /// The IDs of missing files whose images have expired. Since the files may return, they stay in the sync state
+    /// The IDs of missing files whose images have expired. Since the files may reappear, they stay in the sync state
     /// until `--prune` removes them.
     pub(crate) expired: Vec<String>,
     /// The IDs of the images on which the `missing` file attribute is not set yet.

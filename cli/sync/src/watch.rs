@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use crate::changes::moves::MoveTracker;
 use crate::error::{SyncError, is_unavailable, run_blocking};
-use crate::job::Job;
+use crate::job::IndexJob;
 use crate::observer::Event;
 use crate::pass_results::Tally;
 use crate::send::SyncStateTrust;
@@ -151,7 +151,7 @@ fn file_stats(inputs: &InputFiles) -> HashMap<String, FileStat> {
 
 /// Watches a folder until `stop` fires. `failure_count` starts as the number of failures in the first pass.
 pub(crate) async fn watch(
-    job: &mut Job<'_>,
+    job: &mut IndexJob<'_>,
     interval: Duration,
     mut history: FolderHistory,
     stop: Shutdown,
@@ -224,7 +224,7 @@ pub(crate) async fn watch(
 /// Indexes the changes since the previous listings, and returns `None` if there are none. The inner result is the
 /// outcome of pruning.
 async fn index_changes(
-    job: &mut Job<'_>,
+    job: &mut IndexJob<'_>,
     mut listing: Listing,
     history: &mut FolderHistory,
     last_problem: &mut String,
@@ -250,7 +250,7 @@ async fn index_changes(
     }
 
     let processed = file_stats(&inputs);
-    let (mut results, prune_result) = job.index(listing, inputs, SyncStateTrust::Digests, stop).await;
+    let (mut results, prune_result) = job.index(listing, inputs, SyncStateTrust::DigestsOnly, stop).await;
     if let Some(error) = results.fatal_error.take() {
         return Err(error.into());
     }
@@ -259,7 +259,7 @@ async fn index_changes(
 }
 
 /// Reports a problem, unless it is the same as the last one.
-fn report_once(job: &Job<'_>, last: &mut String, problem: String) {
+fn report_once(job: &IndexJob<'_>, last: &mut String, problem: String) {
     if *last != problem {
         job.observer.note(&problem);
         *last = problem;

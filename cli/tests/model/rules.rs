@@ -1,4 +1,4 @@
-//! The invariants that `omma index` must maintain. They are independent of its index record.
+//! The invariants that `omma index` must maintain. They are independent of its sync state.
 
 use std::collections::{BTreeMap, BTreeSet};
 

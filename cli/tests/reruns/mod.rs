@@ -98,7 +98,7 @@ async fn omitted_prefix_is_reused() {
         let output = run_to_completion(fixture.omma(&["index", "renamed", "--prefix", prefix])).await;
         let stderr = text(&output.stderr);
         assert!(
-            stderr.contains("photos may have its images twice now"),
+            stderr.contains("photos may now contain each image twice"),
             "{prefix}: {stderr}"
         );
         assert_eq!(fixture.ids().len(), count, "{prefix}: {stderr}");

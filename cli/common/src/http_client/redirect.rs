@@ -35,7 +35,7 @@ pub(super) fn follow(from: &Url, space: AddressSpace, location: &[u8]) -> Result
 
 /// Returns the error for a redirect to a blocked address. It omits the URL's credentials and query.
 pub(super) fn blocked_error(to: &Url) -> RequestError {
-    let advice = "name that URL itself if you trust it";
+    let advice = "use that URL directly if you trust it";
     let target = format!("{}://{}", to.scheme(), &to[Position::BeforeHost..Position::AfterPath]);
     permanent_error(format!(
         "the server redirected to {target}, which is on this machine or a private network; {advice}"

@@ -181,7 +181,7 @@ pub(super) fn explain_identifier(cell: &str) -> Option<&'static str> {
         [b'0', b'0'..=b'9', ..] => Some("begins with a zero"),
         // A plus sign and at least seven digits are probably a phone number.
         [_, _, _, _, _, _, _, ..] if all_digits && cell.starts_with('+') => Some("begins with a plus"),
-        _ if all_digits && cell.parse::<i64>().is_err() => Some("has more digits than a number keeps"),
+        _ if all_digits && cell.parse::<i64>().is_err() => Some("has too many digits for a 64-bit integer"),
         _ if has_exponent => Some("has a letter in it"),
         _ => None,
     }

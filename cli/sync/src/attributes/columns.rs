@@ -225,7 +225,7 @@ fn explain_unknown_format(cells: &[(u64, &str)]) -> Option<String> {
     {
         return Some(format!("as {cell:?} is a word: write true or false"));
     }
-    majority_example(&is_mostly_number).map(|cell| format!("as {cell:?} is more than a number"))
+    majority_example(&is_mostly_number).map(|cell| format!("as {cell:?} is not a plain number"))
 }
 
 /// Returns whether a cell starts with a digit, or has at least as many digits as letters.
@@ -324,7 +324,7 @@ mod tests {
                 &["12 pcs", "3 pcs"],
                 b',',
                 CellFormat::String,
-                "as \"12 pcs\" is more than a number",
+                "as \"12 pcs\" is not a plain number",
             ),
             (
                 &["CHF 12.50", "CHF 1'200.00"],
@@ -336,13 +336,13 @@ mod tests {
                 &["Fr. 12.50", "Fr. 7"],
                 b';',
                 CellFormat::String,
-                "as \"Fr. 12.50\" is more than a number",
+                "as \"Fr. 12.50\" is not a plain number",
             ),
             (
                 &["0171/123", "4,5/5"],
                 b';',
                 CellFormat::String,
-                "as \"0171/123\" is more than a number",
+                "as \"0171/123\" is not a plain number",
             ),
             (
                 &["5/13/2024 2:30 PM"],

@@ -92,7 +92,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
                 "the first line must name the columns, such as id,price, but has {name}"
             ));
         }
-        summary += &format!("; {name} names the images");
+        summary += &format!("; {name} is the ID column");
     }
     if rows_without_id.count > 0 {
         summary += &format!(

@@ -178,7 +178,7 @@ pub(crate) async fn mark(
     let ids: Vec<_> = images.ids.iter().chain(kept_ids).filter(needs_flag).collect();
 
     for ids in ids.chunks(MAX_LOOKUP_IMAGES) {
-        // If a file returns, it must be read again to clear the flag.
+        // If a file reappears, it must be read again to clear the flag.
         for id in ids {
             sync_state.force_reread(id);
         }
@@ -268,7 +268,7 @@ fn prune_rejection(prune: Prune, missing_images: &MissingImages, folder_content:
     let lost_file_count = missing_images.lost_file_count;
     let remaining_files = folder_content.remaining_files;
     let question = if folder_content.has_excluded_files {
-        "Does --exclude leave out too much, or is a disk missing?"
+        "Does --exclude match too much, or is a disk missing?"
     } else {
         "Is a disk missing?"
     };
@@ -282,11 +282,11 @@ fn prune_rejection(prune: Prune, missing_images: &MissingImages, folder_content:
         ));
     }
     (prune == Prune::Few && lost_file_count > remaining_files).then(|| {
-        let lost_file_count = count(lost_file_count as u64, "image", "images");
+        let lost_images = count(lost_file_count as u64, "image", "images");
         let remaining = count(remaining_files as u64, "image", "images");
         format!(
-            "nothing was deleted: {lost_file_count} of this folder would go, and only {remaining} would stay. {question} If not, use \
-             --prune=most"
+            "nothing was deleted: {lost_images} of this folder would be deleted, and only {remaining} would remain. \
+             {question} If not, use --prune=most"
         )
     })
 }

@@ -124,7 +124,10 @@ impl Destination {
         let trusted_owners = [uid, file.metadata()?.uid()];
         let metadata = trash.symlink_metadata()?;
         if !metadata.is_dir() || !trusted_owners.contains(&metadata.uid()) {
-            return Err(no_trash_error(format!("{} is not yours", trash.display())));
+            return Err(no_trash_error(format!(
+                "{} is not a folder that you own",
+                trash.display()
+            )));
         }
         Ok(trash)
     }

@@ -56,7 +56,7 @@ impl IndexedFolders {
 
         if roots.is_empty() {
             return Err(SyncError::Usage(format!(
-                "this machine has indexed no folder into {}: name the folder that has its files",
+                "this machine has not indexed any folder into {}: specify the folder that contains the image files",
                 collection.name
             )));
         }

@@ -97,6 +97,7 @@ impl FileSystemChecker {
 
         let mut lost_data = Vec::new();
         for Attachment { path, role } in &checked_attachments.attachments {
+            // Nothing is lost if the attachment also belongs to the kept file, or is just another duplicate.
             let is_shared = kept_path.starts_with(path) || kept_attachments.iter().any(|other| other.path == *path);
             if is_shared || (*role == Role::Variant && is_duplicate(path)) {
                 continue;

@@ -17,7 +17,7 @@ pub struct Skipped {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "the messages explain the variants")]
 pub enum SkipReason {
-    #[error("its file is in no folder that this machine has indexed")]
+    #[error("its file is not in any folder that this machine has indexed")]
     NotFound,
     #[error("its file or a sidecar has changed since it was indexed or checked")]
     Changed,
@@ -27,13 +27,13 @@ pub enum SkipReason {
     KeptFileChanged,
     #[error("the file that would be kept is in {}, which may be emptied at any time", .0.display())]
     KeptInTrashOrCache(PathBuf),
-    #[error("it is the same file as another image's")]
+    #[error("another image refers to the same file")]
     SameFile,
     #[error("it or one of its sidecars is a link, or the target of one")]
     Linked,
     #[error("several folders have a file with its ID: name the folder to clean")]
     InSeveralFolders,
-    #[error("it is only a part of its file")]
+    #[error("it is only one page, frame or archive member of a larger file")]
     PartOfFile,
     #[error("another application manages it (see {}): remove it with that application", .evidence.display())]
     InLibrary { evidence: PathBuf },
@@ -41,19 +41,19 @@ pub enum SkipReason {
     HasCompanion(PathBuf),
     #[error("its path suggests that it is a mask or label in a dataset")]
     IsAnnotation,
-    #[error("its folder seems to be its class in a dataset, and the kept file is not in that class")]
+    #[error("its folder looks like a class label in a dataset, and the kept file is not in that class")]
     InClassFolder,
     #[error("{} refers to it", .0.display())]
     Referenced(PathBuf),
-    #[error("{} may refer to it, and Omma cannot read that", .0.display())]
+    #[error("{} may refer to it, but could not be searched", .0.display())]
     PossiblyReferenced(PathBuf),
     #[error("it needs review: {0}")]
     NeedsReview(String),
-    #[error("at full resolution it may be the original")]
+    #[error("a comparison at full resolution shows that it may be the original")]
     MayBeOriginal,
     #[error("the two images differ at full resolution, near the pixel {x}, {y}")]
     Differs { x: u32, y: u32 },
-    #[error("it has what the kept file lacks: {}", .0.join(", "))]
+    #[error("it has data that the kept file lacks: {}", .0.join(", "))]
     HasExtraData(Vec<String>),
     #[error("a file or folder cannot be read: {0}")]
     Unreadable(String),

@@ -7,7 +7,7 @@
 
 use omma_common::shutdown::Shutdown;
 
-use super::{Job, verify_stored};
+use super::{IndexJob, verify_stored};
 use crate::changes::folder_content::FolderContent;
 use crate::changes::missing_images::{self, Prune};
 use crate::error::SyncError;
@@ -15,7 +15,7 @@ use crate::ids::container_id;
 use crate::pass_results::Tally;
 use crate::send::SyncStateTrust;
 
-impl Job<'_> {
+impl IndexJob<'_> {
     /// Handles images whose files are missing, and saves the sync state. `is_full_pass` means that the pass covered the
     /// whole source.
     // RENAME: finish_pass
@@ -28,7 +28,7 @@ impl Job<'_> {
         stop: &Shutdown,
     ) -> Result<(), SyncError> {
         let is_unchanged =
-            trust == SyncStateTrust::Stored && results.indexed.is_empty() && results.unacknowledged.is_empty();
+            trust == SyncStateTrust::Full && results.indexed.is_empty() && results.unacknowledged.is_empty();
         let is_unchanged = is_unchanged
             && results
                 .containers
@@ -38,11 +38,11 @@ impl Job<'_> {
         self.sync_state.apply_results(results);
 
         let interrupted = results.interrupted;
-        let has_complete_listing = self.source.has_complete_listing();
         let is_complete = results.fatal_error.is_none() && !interrupted;
+        let can_prune = is_complete && self.source.has_complete_listing();
         let prune_result = tokio::select! {
-            prune_result = self.handle_missing_files(folder_content, results), if is_complete && has_complete_listing => prune_result,
-            () = stop.clone().begun(), if interrupted || (is_complete && has_complete_listing) => Err(SyncError::Interrupted),
+            prune_result = self.handle_missing_files(folder_content, results), if can_prune => prune_result,
+            () = stop.clone().begun(), if interrupted || can_prune => Err(SyncError::Interrupted),
             else => Ok(()),
         };
         if is_unchanged && self.sync_state.counts() == counts_before && results.deleted.unwrap_or(0) == 0 {
@@ -75,8 +75,8 @@ impl Job<'_> {
         prune_result
     }
 
-    /// Refreshes the collection, and returns its digest if that is unchanged. A digest that changed cannot be saved,
-    /// because other clients may have written too.
+    /// Refreshes the collection, and returns its digest if that is unchanged. A new digest cannot be saved without
+    /// verification, because the change may include another client's deletions.
     async fn unchanged_digest(&mut self) -> Option<Vec<u8>> {
         let previous_digest = std::mem::take(&mut self.collection.digest);
         self.collection = self.omma.get_collection(&self.collection.name).await.ok()?;
@@ -91,8 +91,9 @@ impl Job<'_> {
         if upload_count * verify_stored::MAX_LOOKUPS_PER_UPLOAD < self.sync_state.indexed.len() as u64 {
             return None;
         }
+        let verification = verify_stored::all_stored(&self.omma, &self.collection.name, &self.sync_state);
         let all_stored = tokio::select! {
-            all_stored = verify_stored::all_stored(&self.omma, &self.collection.name, &self.sync_state) => all_stored.ok()?,
+            all_stored = verification => all_stored.ok()?,
             () = stop.clone().begun() => false,
         };
         if all_stored {

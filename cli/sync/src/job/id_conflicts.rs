@@ -80,8 +80,8 @@ pub(crate) async fn warn_about_mirror(
     if let Some((_, mirror)) = run_blocking("looking for earlier runs", find_mirror).await? {
         let folder = source.folder().unwrap_or_default();
         observer.note(&format!(
-            "another folder, {}, has files with the same IDs, so that both share one image. To find them as duplicates, index this \
-             one with \"--prefix {}/\"",
+            "another folder, {}, has files with the same IDs, so each pair of files is stored as one image. To find \
+             them as duplicates, index this folder with \"--prefix {}/\"",
             mirror.display(),
             folder.file_name().unwrap_or_default().display()
         ));

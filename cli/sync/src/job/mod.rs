@@ -40,7 +40,7 @@ use crate::sources::videos::Ffmpeg;
 use crate::state::sync_state::SyncState;
 
 /// The source, the target collection and the state of one run.
-pub(crate) struct Job<'a> {
+pub(crate) struct IndexJob<'a> {
     options: &'a Options,
     omma: Omma,
     pub(crate) observer: Arc<dyn Observer>,
@@ -53,8 +53,7 @@ pub(crate) struct Job<'a> {
     reader: SourceReader,
     selection: Arc<FileSelection>,
     sync_state: SyncState,
-    // RENAME: attribute_table
-    table: AttributeTable,
+    attribute_table: AttributeTable,
     /// Whether the user allowed replacing the images of other folders.
     may_replace: bool,
     /// Whether the attribute rows that match no file have been reported.
@@ -65,7 +64,7 @@ pub(crate) struct Job<'a> {
     pub(crate) started_at: Instant,
 }
 
-impl<'a> Job<'a> {
+impl<'a> IndexJob<'a> {
     /// Connects to the cluster and lists the source. Asks for confirmation if another folder's images would be
     /// replaced.
     pub(crate) async fn open(
@@ -83,7 +82,7 @@ impl<'a> Job<'a> {
             return Err(SyncError::Usage("--watch needs a folder".into()));
         }
 
-        let mut table = match options.attributes.clone() {
+        let mut attribute_table = match options.attributes.clone() {
             Some(path) => read_table(path, StringColumns::new()).await?,
             None => AttributeTable::default(),
         };
@@ -113,10 +112,10 @@ impl<'a> Job<'a> {
         }
 
         if let Some(path) = options.attributes.clone() {
-            table = reconcile_attribute_types(
+            attribute_table = reconcile_attribute_types(
                 &omma,
                 &collection,
-                table,
+                attribute_table,
                 path,
                 &listing.all(),
                 options.replace_attributes,
@@ -138,7 +137,7 @@ impl<'a> Job<'a> {
             reader,
             selection,
             sync_state,
-            table,
+            attribute_table,
             may_replace,
             has_reported_unmatched: false,
             has_conflicts: false,
@@ -149,11 +148,11 @@ impl<'a> Job<'a> {
 
         let is_current = job.sync_state.is_current(&job.collection.digest);
         let trust = if options.check_all || options.reencode {
-            SyncStateTrust::Nothing
+            SyncStateTrust::Untrusted
         } else if is_current && !options.include_expired && job.last_checked_field.is_none() {
-            SyncStateTrust::Stored
+            SyncStateTrust::Full
         } else {
-            SyncStateTrust::Digests
+            SyncStateTrust::DigestsOnly
         };
         Ok((job, listing, trust))
     }
@@ -302,7 +301,7 @@ impl<'a> Job<'a> {
             if matches!(self.source, Source::Files(_)) || listing.files.is_empty() {
                 listing.fail_videos(
                     videos,
-                    "needs ffmpeg: install it and index again (--no-videos leaves videos out)",
+                    "needs ffmpeg: install it and index again (--no-videos skips videos)",
                 )
             } else {
                 listing.skip_videos(videos, SkipReason::NoFfmpeg)
@@ -345,7 +344,7 @@ impl<'a> Job<'a> {
             results.skipped.0.entry(reason).or_default().add_all(examples);
         }
         // With --watch, only the first pass reports invalid values.
-        results.invalid_values = std::mem::take(&mut self.table.invalid_values);
+        results.invalid_values = std::mem::take(&mut self.attribute_table.invalid_values);
         results.unmatched = unmatched;
         self.has_conflicts |= !results.conflicts.is_empty();
         results.deleted = self.options.prune.map(|_| 0);
@@ -361,13 +360,13 @@ impl<'a> Job<'a> {
     /// Matches the attribute file with the listing, and returns the attributes by ID. If no row matches, also returns
     /// the file names in the rows.
     fn match_attributes(&mut self, listing: &Listing) -> (AttributesById, Examples) {
-        if self.table == AttributeTable::default() {
+        if self.attribute_table == AttributeTable::default() {
             return Default::default();
         }
 
         let files = listing.all();
         let mut unmatched = Examples::default();
-        let matched = self.table.clone().match_files(&files);
+        let matched = self.attribute_table.clone().match_files(&files);
         // With --watch, only warn on the first pass.
         if !self.has_reported_unmatched {
             self.has_reported_unmatched = true;
@@ -386,7 +385,7 @@ impl<'a> Job<'a> {
             if matched.repeated.count > 0 {
                 let rows = matched.repeated.describe("row", "rows");
                 self.observer.note(&format!(
-                    "images that have several rows with different values get the last one: {rows}"
+                    "some images have several rows with different values, so the last row is used: {rows}"
                 ));
             }
         }

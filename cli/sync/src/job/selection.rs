@@ -33,7 +33,7 @@ pub(super) async fn select(
     let mut prefix = options.prefix.clone().unwrap_or_default();
     if prefix.ends_with(char::is_alphanumeric) {
         observer.note(&format!(
-            "IDs begin like {prefix}IMG_0001.jpg; --prefix {prefix}/ makes it a folder"
+            "IDs will look like {prefix}IMG_0001.jpg; use --prefix {prefix}/ to separate the prefix with a slash"
         ));
     }
 
@@ -71,7 +71,7 @@ pub(super) async fn select(
             };
             let name = &collection.name;
             observer.note(&format!(
-                "earlier runs over this folder had {old_flag}: {name} may have its images twice now"
+                "earlier runs over this folder had {old_flag}: {name} may now contain each image twice"
             ));
         }
         None => {}

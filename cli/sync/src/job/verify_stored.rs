@@ -1,5 +1,5 @@
-//! Checks at the end of a large run whether all images of the sync state are stored, so that the next run need not look
-//! them up.
+//! Checks whether all images in the sync state are stored. This is done after a large upload, so that the next run need
+//! not look them up.
 //!
 //! The *sync state* is the local list of the files that earlier runs of `omma index` have indexed.
 

@@ -144,7 +144,7 @@ impl Uploader<'_> {
         if page_id(&file.id, MAX_PAGES).len() > MAX_ID_BYTES {
             return Ok(Some(OpenContainer::failed(
                 file,
-                "has too long a path for the IDs of its additional pages".to_owned(),
+                "has a path that is too long for the IDs of its additional pages".to_owned(),
             )));
         }
 
@@ -247,8 +247,8 @@ impl Uploader<'_> {
     async fn are_parts_stored(&self, file: &SourceFile, parts: &[(String, blake3::Hash)]) -> Result<bool, ClientError> {
         let user_attributes = self.settings.user_attributes.get(&file.id);
         match self.settings.trust {
-            SyncStateTrust::Nothing => return Ok(false),
-            SyncStateTrust::Stored if user_attributes.is_none() => return Ok(true),
+            SyncStateTrust::Untrusted => return Ok(false),
+            SyncStateTrust::Full if user_attributes.is_none() => return Ok(true),
             _ => {}
         }
 

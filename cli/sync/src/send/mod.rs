@@ -89,11 +89,11 @@ pub(crate) enum IfStored {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyncStateTrust {
     /// The files are read again.
-    Nothing,
+    Untrusted,
     /// The recorded digests are trusted, but the images are looked up in the collection.
-    Digests,
+    DigestsOnly,
     /// The images are assumed to be stored, because the collection has not changed.
-    Stored,
+    Full,
 }
 
 /// Uploads the new and changed files in `inputs`, until done or `stop` completes. Errors of individual files are
@@ -250,7 +250,7 @@ pub(crate) async fn store(
         replace: if_stored == IfStored::Update,
         if_stored,
         include_expired: false,
-        trust: SyncStateTrust::Nothing,
+        trust: SyncStateTrust::Untrusted,
         reader: &SourceReader::Disk,
         renames: &RenameDetector::default(),
         ffmpeg,

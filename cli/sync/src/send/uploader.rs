@@ -458,7 +458,7 @@ impl Uploader<'_> {
             ..
         } = self.settings;
         match (sync_state.digest(&file), trust) {
-            (_, SyncStateTrust::Nothing) => self.read(file, None).await,
+            (_, SyncStateTrust::Untrusted) => self.read(file, None).await,
             (None, _) => {
                 let previous = sync_state
                     .indexed
@@ -467,9 +467,7 @@ impl Uploader<'_> {
                     .cloned();
                 self.read(file, previous).await
             }
-            (Some(_), SyncStateTrust::Stored)
-                if !user_attributes.contains_key(&file.id) && file.sidecars.is_empty() =>
-            {
+            (Some(_), SyncStateTrust::Full) if !user_attributes.contains_key(&file.id) && file.sidecars.is_empty() => {
                 let mut results = self.results.lock();
                 if sync_state.has_expired(&file.id) {
                     results.expired.add(&file.id)

@@ -13,7 +13,7 @@ use std::path::Path;
 use flate2::bufread::MultiGzDecoder;
 use sample::Sample;
 
-use super::container::Emit;
+use super::container::ItemSink;
 use super::listing::SourceFile;
 use super::sidecars;
 
@@ -39,7 +39,7 @@ const BOMB_MESSAGE: &str = "it unpacks to over 100 times its size, like a zip bo
 type Visitor<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> io::Result<()>;
 
 /// Passes the images of an archive to `emit`. Blocks, and fails if the archive cannot be read to its end.
-pub(super) fn read(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
+pub(super) fn read(file: &SourceFile, path: &Path, emit: ItemSink<'_>) -> Result<(), String> {
     let budget = file
         .stat
         .bytes

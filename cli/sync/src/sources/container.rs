@@ -64,7 +64,7 @@ pub(crate) enum Item {
 }
 
 /// A callback that receives each item. It fails if the receiver has been dropped.
-pub(super) type Emit<'a> = &'a mut dyn FnMut(Item) -> Result<(), String>;
+pub(super) type ItemSink<'a> = &'a mut dyn FnMut(Item) -> Result<(), String>;
 
 /// An open container. Dropping it stops the reader.
 pub(crate) enum Container {
@@ -174,7 +174,7 @@ pub(crate) fn frame_attributes(id: &str) -> Attributes {
     ])
 }
 
-fn read_pages(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(), String> {
+fn read_pages(file: &SourceFile, path: &Path, emit: ItemSink<'_>) -> Result<(), String> {
     let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
     let mut renderer = Renderer::default();
     let limits = Limits::default().into();
@@ -203,14 +203,17 @@ fn read_pages(file: &SourceFile, path: &Path, emit: Emit<'_>) -> Result<(), Stri
                 })
             }
             Err(_) if consecutive_failures > MAX_CONSECUTIVE_FAILURES => {
-                return Err(format!("is not read from page {} of {pages} on", page + 1));
+                return Err(format!(
+                    "has too many unreadable pages; stopped at page {} of {pages}",
+                    page + 1
+                ));
             }
             Err(reason) => Item::Failed(Failure { id, reason }),
         })?;
     }
 
     if pages > MAX_PAGES {
-        Err(format!("has more than {MAX_PAGES} pages; the others are left out"))
+        Err(format!("has more than {MAX_PAGES} pages; the rest were skipped"))
     } else {
         Ok(())
     }

@@ -218,8 +218,10 @@ impl ExcludePatterns {
     // RENAME: find_skipped_path
     pub(crate) fn reason_within<'a>(&self, name: &'a Path) -> Option<(&'a Path, SkipReason)> {
         let mut parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
-        let skipped_parent = parents.find_map(|folder| Some((folder, self.reason(folder, folder, true)?)));
-        skipped_parent.or_else(|| Some((name, self.reason(name, name, false)?)))
+        let is_folder = true;
+        let skipped_parent = parents.find_map(|folder| Some((folder, self.reason(folder, folder, is_folder)?)));
+        let is_folder = false;
+        skipped_parent.or_else(|| Some((name, self.reason(name, name, is_folder)?)))
     }
 
     /// Returns the reason if a directory entry is skipped. `relative` is its path within the indexed folder, and `path`

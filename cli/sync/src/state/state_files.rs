@@ -126,7 +126,7 @@ pub(crate) fn images_of_other_folders(
         .filter(may_overlap)
         .collect();
 
-    // Journals have an extension, and no checksum.
+    // Only sync state files have a checksum. Journals, which are recognized by their extension, do not.
     let is_damaged = |file: &&PathBuf| {
         file.extension().is_none() && !std::fs::read_to_string(file).is_ok_and(|text| has_valid_checksum(&text))
     };

@@ -5,7 +5,7 @@
 //! collection's images change. If that digest is unchanged since the last run, the sync state is trusted. Otherwise the
 //! images are looked up in the collection. If the sync state is missing or damaged, all files are read again.
 //!
-//! A folder owns an image if its sync state, and no other folder's, lists the image's ID and digest. By default, a run
+//! A folder owns an image if the image's ID and digest are listed only in that folder's sync state. By default, a run
 //! only replaces or deletes images that its folder owns.
 //!
 //! A *container* is a video, an archive or a multi-page file, and the images in it are its *parts*.
@@ -167,8 +167,8 @@ impl SyncState {
         !current_digest.is_empty() && self.collection_digest == current_digest
     }
 
-    /// Returns whether another folder's sync state lists this ID and digest. Also returns `true` if such a sync state
-    /// is damaged.
+    /// Returns whether another folder's sync state lists this ID and digest. To be safe, also returns `true` if any
+    /// other folder's sync state is damaged.
     pub(crate) async fn is_in_other_folder(&self, id: &str, digest: &[u8]) -> bool {
         let Some(path) = &self.file else { return false };
         let Ok(digest) = blake3::Hash::from_slice(digest) else {
@@ -281,8 +281,8 @@ impl SyncState {
         }
     }
 
-    /// Counts all files, renamed files, and files that must be read again. A pass that stores nothing compares these
-    /// counts to decide whether the sync state must be saved.
+    /// Returns the numbers of all files, renamed files, and files that must be read again. A pass that stores nothing
+    /// compares these counts to decide whether the sync state must be saved.
     // RENAME: entry_counts
     pub(crate) fn counts(&self) -> [usize; 3] {
         let count = |predicate: fn(&&IndexedFile) -> bool| self.indexed.values().filter(predicate).count();
@@ -336,7 +336,8 @@ impl SyncState {
             .unacknowledged
             .append(&mut old_state.journal.unacknowledged);
 
-        self.write(Vec::new())?;
+        let unknown_collection_digest = Vec::new();
+        self.write(unknown_collection_digest)?;
 
         for file in old_state.file.iter().chain(&old_state.journal.file) {
             write_atomically(file, "")?;

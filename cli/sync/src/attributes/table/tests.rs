@@ -83,7 +83,7 @@ fn parses_spreadsheet_and_dataframe_exports() {
     let (house, summary) = parse_row("Nr;Datei;Preis\n1;house.png;5\n2;BOAT.JPG;6\n", "house.png");
     assert_eq!(house, attributes(&[("Nr", integer(1)), ("Preis", integer(5))]));
     assert!(
-        summary.ends_with("Preis is integer; Datei names the images"),
+        summary.ends_with("Preis is integer; Datei is the ID column"),
         "{summary}"
     );
 

@@ -7,7 +7,7 @@ use crate::clean::libraries::UserFolders;
 const KEPT: &str = "kept/original.jpg";
 
 /// Checks `image` against `kept`, with `root` as the indexed folder. The fixture is the user's home folder.
-fn clear(
+fn check_movable(
     fixture: &Fixture,
     root: &str,
     image: &str,
@@ -32,7 +32,7 @@ fn clear(
 }
 
 fn skip_reason(fixture: &Fixture, root: &str, image: &str) -> Option<SkipReason> {
-    clear(fixture, root, image, KEPT, Strictness::Lossless).err()
+    check_movable(fixture, root, image, KEPT, Strictness::Lossless).err()
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn anything_named_after_an_image_in_its_folder_keeps_it_in_place() {
 fn a_sidecar_only_moves_if_the_kept_file_has_an_identical_one() {
     let fixture = Fixture::new(&[KEPT, "lib/shoe.jpg"]);
     let moving = |strictness| {
-        let checked_attachments = clear(&fixture, "lib", "lib/shoe.jpg", KEPT, strictness).ok()?;
+        let checked_attachments = check_movable(&fixture, "lib", "lib/shoe.jpg", KEPT, strictness).ok()?;
         Some(checked_attachments.sidecars.len())
     };
     fixture.write("lib/shoe.xmp", "English and German");
@@ -91,7 +91,7 @@ fn a_sidecar_that_a_raw_file_shares_stays_with_it() {
         fixture.write(&format!("{stem}.xmp"), "edits");
     }
 
-    let checked_attachments = clear(&fixture, "lib", "lib/shoe.jpg", KEPT, Strictness::Lossless).unwrap();
+    let checked_attachments = check_movable(&fixture, "lib", "lib/shoe.jpg", KEPT, Strictness::Lossless).unwrap();
 
     assert!(checked_attachments.sidecars.is_empty());
 }
@@ -220,8 +220,8 @@ fn a_stray_copy_of_a_labeled_image_is_cleared() {
     let stray = "lib/Downloads/shoe.jpg";
     let fixture = Fixture::new(&[labeled, stray, "lib/set/labels/shoe.txt", "lib/set/other/shoe.png"]);
 
-    assert!(clear(&fixture, "lib", stray, labeled, Strictness::Lossless).is_ok());
-    assert!(clear(&fixture, "lib", labeled, stray, Strictness::Lossless).is_err());
+    assert!(check_movable(&fixture, "lib", stray, labeled, Strictness::Lossless).is_ok());
+    assert!(check_movable(&fixture, "lib", labeled, stray, Strictness::Lossless).is_err());
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn a_copy_next_to_the_album_of_the_kept_file_is_cleared() {
     let kept = "lib/wedding/1.jpg";
     let fixture = Fixture::new(&[kept, "lib/wedding.jpg"]);
 
-    assert!(clear(&fixture, "lib", "lib/wedding.jpg", kept, Strictness::Lossless).is_ok());
+    assert!(check_movable(&fixture, "lib", "lib/wedding.jpg", kept, Strictness::Lossless).is_ok());
 }
 
 /// Asserts that `image` stays because of `evidence`, whatever the strictness and the indexed folder are.
@@ -237,7 +237,7 @@ fn assert_in_library(fixture: &Fixture, image: &str, evidence: &str) {
     let folder = Path::new(image).parent().unwrap().to_str().unwrap();
     for root in ["lib", folder] {
         for strictness in [Strictness::Lossless, Strictness::EvenIfDifferent] {
-            let reason = clear(fixture, root, image, KEPT, strictness).err();
+            let reason = check_movable(fixture, root, image, KEPT, strictness).err();
             let evidence = fixture.path(evidence);
             assert_eq!(reason, Some(SkipReason::InLibrary { evidence }), "{root}");
         }
@@ -317,7 +317,7 @@ fn links_and_their_targets_stay() {
     std::fs::hard_link(fixture.path("lib/b.jpg"), fixture.path("outside.jpg")).unwrap();
 
     for image in ["lib/a.jpg", "lib/b.jpg", "lib/d.jpg"] {
-        let reason = clear(&fixture, "lib", image, KEPT, Strictness::EvenIfDifferent).err();
+        let reason = check_movable(&fixture, "lib", image, KEPT, Strictness::EvenIfDifferent).err();
         assert_eq!(reason, Some(SkipReason::Linked), "{image}");
     }
 }
@@ -351,15 +351,15 @@ fn a_file_in_a_trash_or_cache_folder_replaces_no_file_outside_of_it() {
         let fixture = Fixture::new(&[image, &kept, &neighbor, "lib/build/CACHEDIR.TAG"]);
 
         for strictness in [Strictness::Lossless, Strictness::EvenIfDifferent] {
-            let reason = clear(&fixture, "lib", image, &kept, strictness).err();
+            let reason = check_movable(&fixture, "lib", image, &kept, strictness).err();
             assert_eq!(reason, Some(SkipReason::KeptInTrashOrCache(fixture.path(&folder))));
         }
         assert!(
-            clear(&fixture, "lib", &kept, image, Strictness::Lossless).is_ok(),
+            check_movable(&fixture, "lib", &kept, image, Strictness::Lossless).is_ok(),
             "{name}"
         );
         assert!(
-            clear(&fixture, "lib", &neighbor, &kept, Strictness::Lossless).is_ok(),
+            check_movable(&fixture, "lib", &neighbor, &kept, Strictness::Lossless).is_ok(),
             "{name}"
         );
     }
@@ -376,7 +376,7 @@ fn an_image_does_not_leave_its_class_in_a_dataset() {
     ] {
         let fixture = Fixture::new(&[kept, image]);
 
-        let reason = clear(&fixture, "lib", image, kept, Strictness::Lossless).err();
+        let reason = check_movable(&fixture, "lib", image, kept, Strictness::Lossless).err();
 
         assert_eq!(reason, expected, "{image}");
     }

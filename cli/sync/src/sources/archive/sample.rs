@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 use crate::attributes::Attributes;
 use crate::ids::member_id;
 use crate::kind::{self, FileKind, extension};
-use crate::sources::container::{Emit, Item, Part};
+use crate::sources::container::{Item, ItemSink, Part};
 use crate::sources::failure::Failure;
 use crate::sources::sidecars;
 use crate::sources::skipped::SkipReason;
@@ -32,7 +32,7 @@ const MAX_LIST_STRING_BYTES: usize = 256;
 
 pub(super) struct Sample<'a> {
     archive: &'a str,
-    emit: Emit<'a>,
+    emit: ItemSink<'a>,
     /// The path that the members share, up to the first dot of the file name.
     key: String,
     images: Vec<(String, Part)>,
@@ -43,7 +43,7 @@ pub(super) struct Sample<'a> {
 }
 
 impl<'a> Sample<'a> {
-    pub(super) fn new(archive: &'a str, sidecars: HashMap<PathBuf, Attributes>, emit: Emit<'a>) -> Self {
+    pub(super) fn new(archive: &'a str, sidecars: HashMap<PathBuf, Attributes>, emit: ItemSink<'a>) -> Self {
         Self {
             archive,
             emit,

@@ -179,7 +179,7 @@ impl Video {
         self.time_left = self.time_left.saturating_sub(started_at.elapsed());
         match read {
             Ok(read) if !self.time_left.is_zero() => read,
-            _ if limit < FRAME_TIMEOUT => Err("takes ffmpeg too long (--video-timeout allows more time)".into()),
+            _ if limit < FRAME_TIMEOUT => Err("takes too long to decode (--video-timeout allows more time)".into()),
             _ => Err(format!(
                 "makes ffmpeg hang: there was no frame for {}",
                 duration(FRAME_TIMEOUT)
