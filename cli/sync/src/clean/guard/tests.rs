@@ -7,32 +7,32 @@ use crate::clean::libraries::UserFolders;
 const KEPT: &str = "kept/original.jpg";
 
 /// Checks `image` against `kept`, with `root` as the indexed folder. The fixture is the user's home folder.
-fn clear(
+fn check_movable(
     fixture: &Fixture,
     root: &str,
     image: &str,
     kept: &str,
     strictness: Strictness,
-) -> Result<Clearance, SkipReason> {
-    let user = UserFolders {
+) -> Result<CheckedAttachments, SkipReason> {
+    let user_folders = UserFolders {
         home: Some(fixture.root.clone()),
         config: Some(fixture.path(".config")),
         data: Some(fixture.path(".local/share")),
     };
-    let area = Area {
+    let scope = ScanScope {
         roots: vec![fixture.path(root)],
         excluded: Vec::new(),
-        user: &user,
+        user_folders: &user_folders,
     };
-    let mut guard = Guard::new(&area, &[fixture.path(image)], strictness).unwrap();
+    let mut file_checker = FileSystemChecker::new(&scope, &[fixture.path(image)], strictness).unwrap();
 
-    let image = guard.snapshot(&fixture.path(image)).unwrap();
-    let kept = guard.snapshot(&fixture.path(kept)).unwrap();
-    guard.clear(&image, &kept, &|path| path.ends_with("shoe_small.jpg"))
+    let image = file_checker.snapshot(&fixture.path(image)).unwrap();
+    let kept = file_checker.snapshot(&fixture.path(kept)).unwrap();
+    file_checker.clear(&image, &kept, &|path| path.ends_with("shoe_small.jpg"))
 }
 
 fn skip_reason(fixture: &Fixture, root: &str, image: &str) -> Option<SkipReason> {
-    clear(fixture, root, image, KEPT, Strictness::Lossless).err()
+    check_movable(fixture, root, image, KEPT, Strictness::Lossless).err()
 }
 
 #[test]
@@ -56,7 +56,10 @@ fn anything_named_after_an_image_in_its_folder_keeps_it_in_place() {
 
         let reason = skip_reason(&fixture, "lib", "lib/shoe.jpg");
 
-        assert!(matches!(reason, Some(SkipReason::HasMore(_))), "{name}: {reason:?}");
+        assert!(
+            matches!(reason, Some(SkipReason::HasExtraData(_))),
+            "{name}: {reason:?}"
+        );
     }
 }
 
@@ -64,8 +67,8 @@ fn anything_named_after_an_image_in_its_folder_keeps_it_in_place() {
 fn a_sidecar_only_moves_if_the_kept_file_has_an_identical_one() {
     let fixture = Fixture::new(&[KEPT, "lib/shoe.jpg"]);
     let moving = |strictness| {
-        let clearance = clear(&fixture, "lib", "lib/shoe.jpg", KEPT, strictness).ok()?;
-        Some(clearance.sidecars.len())
+        let checked_attachments = check_movable(&fixture, "lib", "lib/shoe.jpg", KEPT, strictness).ok()?;
+        Some(checked_attachments.sidecars.len())
     };
     fixture.write("lib/shoe.xmp", "English and German");
 
@@ -88,15 +91,17 @@ fn a_sidecar_that_a_raw_file_shares_stays_with_it() {
         fixture.write(&format!("{stem}.xmp"), "edits");
     }
 
-    let clearance = clear(&fixture, "lib", "lib/shoe.jpg", KEPT, Strictness::Lossless).unwrap();
+    let checked_attachments = check_movable(&fixture, "lib", "lib/shoe.jpg", KEPT, Strictness::Lossless).unwrap();
 
-    assert!(clearance.sidecars.is_empty());
+    assert!(checked_attachments.sidecars.is_empty());
 }
 
 #[test]
 fn the_kept_file_must_have_every_extended_attribute() {
     let fixture = Fixture::new(&[KEPT, "lib/shoe.jpg"]);
-    let lacks_tag = Some(SkipReason::HasMore(vec!["the extended attribute user.any".to_owned()]));
+    let lacks_tag = Some(SkipReason::HasExtraData(vec![
+        "the extended attribute user.any".to_owned(),
+    ]));
 
     fixture.set_xattr("lib/shoe.jpg", "user.any", "red");
     assert_eq!(skip_reason(&fixture, "lib", "lib/shoe.jpg"), lacks_tag);
@@ -215,8 +220,8 @@ fn a_stray_copy_of_a_labeled_image_is_cleared() {
     let stray = "lib/Downloads/shoe.jpg";
     let fixture = Fixture::new(&[labeled, stray, "lib/set/labels/shoe.txt", "lib/set/other/shoe.png"]);
 
-    assert!(clear(&fixture, "lib", stray, labeled, Strictness::Lossless).is_ok());
-    assert!(clear(&fixture, "lib", labeled, stray, Strictness::Lossless).is_err());
+    assert!(check_movable(&fixture, "lib", stray, labeled, Strictness::Lossless).is_ok());
+    assert!(check_movable(&fixture, "lib", labeled, stray, Strictness::Lossless).is_err());
 }
 
 #[test]
@@ -224,7 +229,7 @@ fn a_copy_next_to_the_album_of_the_kept_file_is_cleared() {
     let kept = "lib/wedding/1.jpg";
     let fixture = Fixture::new(&[kept, "lib/wedding.jpg"]);
 
-    assert!(clear(&fixture, "lib", "lib/wedding.jpg", kept, Strictness::Lossless).is_ok());
+    assert!(check_movable(&fixture, "lib", "lib/wedding.jpg", kept, Strictness::Lossless).is_ok());
 }
 
 /// Asserts that `image` stays because of `evidence`, whatever the strictness and the indexed folder are.
@@ -232,7 +237,7 @@ fn assert_in_library(fixture: &Fixture, image: &str, evidence: &str) {
     let folder = Path::new(image).parent().unwrap().to_str().unwrap();
     for root in ["lib", folder] {
         for strictness in [Strictness::Lossless, Strictness::EvenIfDifferent] {
-            let reason = clear(fixture, root, image, KEPT, strictness).err();
+            let reason = check_movable(fixture, root, image, KEPT, strictness).err();
             let evidence = fixture.path(evidence);
             assert_eq!(reason, Some(SkipReason::InLibrary { evidence }), "{root}");
         }
@@ -312,7 +317,7 @@ fn links_and_their_targets_stay() {
     std::fs::hard_link(fixture.path("lib/b.jpg"), fixture.path("outside.jpg")).unwrap();
 
     for image in ["lib/a.jpg", "lib/b.jpg", "lib/d.jpg"] {
-        let reason = clear(&fixture, "lib", image, KEPT, Strictness::EvenIfDifferent).err();
+        let reason = check_movable(&fixture, "lib", image, KEPT, Strictness::EvenIfDifferent).err();
         assert_eq!(reason, Some(SkipReason::Linked), "{image}");
     }
 }
@@ -346,15 +351,15 @@ fn a_file_in_a_trash_or_cache_folder_replaces_no_file_outside_of_it() {
         let fixture = Fixture::new(&[image, &kept, &neighbor, "lib/build/CACHEDIR.TAG"]);
 
         for strictness in [Strictness::Lossless, Strictness::EvenIfDifferent] {
-            let reason = clear(&fixture, "lib", image, &kept, strictness).err();
-            assert_eq!(reason, Some(SkipReason::KeptIsDisposable(fixture.path(&folder))));
+            let reason = check_movable(&fixture, "lib", image, &kept, strictness).err();
+            assert_eq!(reason, Some(SkipReason::KeptInTrashOrCache(fixture.path(&folder))));
         }
         assert!(
-            clear(&fixture, "lib", &kept, image, Strictness::Lossless).is_ok(),
+            check_movable(&fixture, "lib", &kept, image, Strictness::Lossless).is_ok(),
             "{name}"
         );
         assert!(
-            clear(&fixture, "lib", &neighbor, &kept, Strictness::Lossless).is_ok(),
+            check_movable(&fixture, "lib", &neighbor, &kept, Strictness::Lossless).is_ok(),
             "{name}"
         );
     }
@@ -371,7 +376,7 @@ fn an_image_does_not_leave_its_class_in_a_dataset() {
     ] {
         let fixture = Fixture::new(&[kept, image]);
 
-        let reason = clear(&fixture, "lib", image, kept, Strictness::Lossless).err();
+        let reason = check_movable(&fixture, "lib", image, kept, Strictness::Lossless).err();
 
         assert_eq!(reason, expected, "{image}");
     }
