@@ -37,7 +37,7 @@ pub(crate) enum CliError {
     /// Any other error, with a complete message.
     #[error("{0}")]
     Failed(String),
-    /// This number of images or files failed. Their errors have already been printed.
+    /// Some images or files failed. The value is their number; their errors have already been printed.
     #[error("{0} failed")]
     Incomplete(usize),
     /// SIGINT or SIGTERM.
@@ -50,18 +50,24 @@ pub(crate) enum CliError {
 
 impl CliError {
     /// Returns a function for `map_err` that formats an I/O error as "cannot {action}: {error}".
+    // RENAME: io_error
     pub(crate) fn io(action: impl Display) -> impl FnOnce(std::io::Error) -> Self {
         move |error| Self::Failed(format!("cannot {action}: {error}"))
     }
 
+    /// Returns a function for `map_err` that reports a failure to read `path`.
+    // RENAME: read_error
     pub(crate) fn reading(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         Self::io(format!("read {}", path.display()))
     }
 
+    /// Returns a function for `map_err` that reports a failure to write `path`.
+    // RENAME: write_error
     pub(crate) fn writing(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         Self::io(format!("write {}", path.display()))
     }
 
+    // RENAME: from_stdout_error
     pub(crate) fn output(error: std::io::Error) -> Self {
         match error.kind() {
             ErrorKind::BrokenPipe => Self::OutputClosed,
@@ -69,6 +75,7 @@ impl CliError {
         }
     }
 
+    // RENAME: exit_code
     fn code(&self) -> u8 {
         match self {
             Self::Usage(_) => 2,
@@ -102,6 +109,7 @@ impl From<SyncError> for CliError {
 }
 
 /// Runs `work` on the blocking thread pool. If it panics or is cancelled, the error is "{action} was interrupted".
+// RENAME: run_blocking
 pub(crate) async fn blocking<T: Send + 'static>(
     action: &str,
     work: impl FnOnce() -> T + Send + 'static,
@@ -112,6 +120,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
 }
 
 /// Prints `error` unless it has already been reported, and returns its exit code.
+// RENAME: report_error
 pub(crate) fn report(error: &CliError) -> ExitCode {
     if !matches!(error, CliError::OutputClosed | CliError::Incomplete(_)) {
         // If standard error is closed, there is nowhere left to report to.

@@ -1,4 +1,7 @@
 //! Waits for background jobs, and formats their progress and outcome.
+//!
+//! A backfill job computes a field, such as a model's embeddings, for the images that lack it. A backfill that has no
+//! work for now is in the `Waiting` state, and continues when more images are written.
 
 use std::time::Duration;
 
@@ -17,14 +20,15 @@ use crate::text::{count, printable, proto_duration, thousands};
 /// The interval between progress lines when standard error is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum time to wait for a job in the `Waiting` state to pick up recent writes.
-const WAKE_TIMEOUT: Duration = Duration::from_secs(10);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Shows a job's progress until it finishes or has no more work for now. Ctrl-C stops waiting, but not the job.
+// RENAME: follow_job
 pub(crate) async fn follow(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
     let bar = progress::styled(0, "[{bar:32}] {msg}");
     let outcome = tokio::select! {
-        job = wait(omma, job_id, &bar) => job.map_err(CliError::from),
+        job = wait_until_idle(omma, job_id, &bar) => job.map_err(CliError::from),
         () = Shutdown::on_signals().begun() => Err(CliError::Interrupted),
     };
     bar.finish_and_clear();
@@ -36,11 +40,11 @@ pub(crate) async fn follow(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
     outcome
 }
 
-async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, ClientError> {
+async fn wait_until_idle(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, ClientError> {
     let mut last_log_time = Instant::now();
     let mut last_stall_reason = None;
     let mut waiting_since = None;
-    let mut show = |job: &Job| {
+    let mut show_progress = |job: &Job| {
         bar.set_length((job.done_count + job.remaining_count).max(1));
         bar.set_position(job.done_count);
         bar.set_message(printable(&progress_line(job)));
@@ -55,18 +59,19 @@ async fn wait(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<Job, Client
     };
 
     loop {
-        let job = omma.wait_for_job(job_id, &mut show).await?;
-        let is_settled = job.state() != JobState::Waiting
-            || waiting_since.get_or_insert_with(Instant::now).elapsed() >= WAKE_TIMEOUT
+        let job = omma.wait_for_job(job_id, &mut show_progress).await?;
+        let should_stop = job.state() != JobState::Waiting
+            || waiting_since.get_or_insert_with(Instant::now).elapsed() >= CATCH_UP_TIMEOUT
             || is_up_to_date(&job, &omma.get_collection(&job.collection).await?);
-        if is_settled {
+        if should_stop {
             return Ok(job);
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Returns whether a waiting job has processed the latest writes, so that only skipped images are missing its field.
+/// Returns whether a waiting job has processed the latest writes. This is the case if the only images without the
+/// job's field are those that the job has skipped.
 fn is_up_to_date(job: &Job, collection: &Collection) -> bool {
     Schema::from(collection).field_by_name(&job.field).is_none_or(|field| {
         let eligible_count = field
@@ -87,6 +92,7 @@ pub(crate) fn stall_reason(job: &Job) -> Option<String> {
         JobState::Queued if last_error.is_empty() => {
             Some(format!("Job {job_id} is queued behind job {}.", job.blocking_job_id))
         }
+        // For a queued job, `last_error` ends with advice, which this sentence completes.
         JobState::Queued => Some(format!("Job {job_id} is queued: {last_error} with `omma jobs`.")),
         _ if last_error.is_empty() => None,
         _ => Some(format!("Job {job_id} is retrying after an error: {last_error}")),
@@ -120,6 +126,7 @@ fn progress_line(job: &Job) -> String {
 }
 
 /// Formats the job's throughput in images per second, if it is running.
+// RENAME: format_throughput
 pub(crate) fn rate(job: &Job) -> Option<String> {
     match job.images_per_second {
         rate if rate >= 10.0 => Some(format!("{}/s", thousands(rate.round() as u64))),
@@ -128,6 +135,7 @@ pub(crate) fn rate(job: &Job) -> Option<String> {
 }
 
 /// Formats the estimated remaining time, rounded to a single unit.
+// RENAME: format_time_left
 pub(crate) fn time_left(job: &Job) -> Option<String> {
     Some(match proto_duration(Some(job.time_left.as_ref()?)).as_secs().max(1) {
         seconds @ ..100 => format!("{seconds} s"),
@@ -137,6 +145,7 @@ pub(crate) fn time_left(job: &Job) -> Option<String> {
 }
 
 /// Describes the result of a job that is no longer running. Returns an error if it was cancelled or failed.
+// RENAME: describe_job_result
 pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> {
     let done = count(job.done_count, "image", "images");
     match (job.state(), job.kind()) {
@@ -146,8 +155,8 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
         ))),
         (JobState::Failed, _) => Err(CliError::Failed(format!("job {}", describe_failure(job)))),
         (_, JobKind::Backfill) => {
-            // Run a text search to learn which field handles text queries. It fails if no model has a text encoder, or
-            // if the API key lacks permission to search.
+            // Search for an arbitrary word, because the response names the field that text queries use. The search
+            // fails if no model has a text encoder, or if the API key has no permission to search.
             let response = omma
                 .search(&job.collection, query::text("dog", 1), &SearchOptions::default())
                 .await;
@@ -180,21 +189,24 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
 
 /// Summarizes a finished backfill and suggests next steps. `text_query_field` is the field that text queries use.
 fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Option<String>) -> String {
-    let name = &collection.name;
-    let model = &job.field;
-    let default = &collection.default_field;
+    let collection_name = &collection.name;
+    let field_name = &job.field;
+    let default_field = &collection.default_field;
     let schema = Schema::from(collection);
-    let Some(field) = schema.field_by_name(model) else {
-        return format!("Job {} is done, but {name} no longer has {model}.", job.job_id);
+    let Some(field) = schema.field_by_name(field_name) else {
+        return format!(
+            "Job {} is done, but {collection_name} no longer has {field_name}.",
+            job.job_id
+        );
     };
     let total = count(collection.image_count(), "image", "images");
     let mut lines = vec![match collection.image_count().saturating_sub(field.image_count()) {
         0 => format!(
-            "{model} has processed every image in {name} ({}).",
+            "{field_name} has processed every image in {collection_name} ({}).",
             thousands(field.image_count())
         ),
         _ => format!(
-            "{model} has processed {} of {total} in {name}.",
+            "{field_name} has processed {} of {total} in {collection_name}.",
             thousands(field.image_count())
         ),
     }];
@@ -224,30 +236,38 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
 
     let other_models: Vec<_> = schema
         .user_fields()
-        .filter(|other| other.name != *model && other.is_vector() && other.has_model())
+        .filter(|other| other.name != *field_name && other.is_vector() && other.has_model())
         .collect();
-    if default == model && field.base().regions_field().is_none() && schema.user_fields().any(FieldView::is_regions) {
+    if default_field == field_name
+        && field.base().regions_field().is_none()
+        && schema.user_fields().any(FieldView::is_regions)
+    {
         lines.push(format!(
-            "It has no regions yet. Run `omma collection update {name} --regions on` to add them."
+            "It has no regions yet. Run `omma collection update {collection_name} --regions on` to add them."
         ));
     }
 
     lines.push(match other_models.as_slice() {
-        _ if field.is_text() => format!("The recognized text is now searchable, and available to filters as {model}."),
-        _ if field.is_scalar() => format!("You can now filter and sort by {model}."),
+        _ if field.is_text() => {
+            format!("The recognized text is now searchable, and available to filters as {field_name}.")
+        }
+        _ if field.is_scalar() => format!("You can now filter and sort by {field_name}."),
         _ if !field.attributes.is_empty() => format!("You can now filter and sort by {}.", field.attributes.join(", ")),
         _ if field.is_regions() => "Image queries now also find and locate objects inside images.".to_owned(),
-        _ if default != model && field.state() == FieldState::Backfilling => format!(
-            "Until then, {default} stays the default. \
-             Run `omma collection update {name} --default-model {model}` to switch now."
+        _ if default_field != field_name && field.state() == FieldState::Backfilling => format!(
+            "Until then, {default_field} stays the default. \
+             Run `omma collection update {collection_name} --default-model {field_name}` to switch now."
         ),
-        _ if default != model => format!("The default is {default}. Use `omma search --model {model}` for this one."),
-        _ if let Some(other) = text_query_field.filter(|other| other != model) => {
+        _ if default_field != field_name => {
+            format!("The default is {default_field}. Use `omma search --model {field_name}` for this one.")
+        }
+        _ if let Some(other) = text_query_field.filter(|other| other != field_name) => {
             format!("It is the default now. It has no text encoder, so text queries still use {other}.")
         }
         _ if field.projection.is_some() => "It is the default now.".into(),
         [old] if !field.background => format!(
-            "It is the default now. Run `omma collection drop-model {name} {}` to free the old model's space.",
+            "It is the default now. Run `omma collection drop-model {collection_name} {}` to free the old model's \
+             space.",
             old.name
         ),
         _ => "It is the default now.".into(),

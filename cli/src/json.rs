@@ -5,10 +5,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 /// Returns the JSON name of an enum value, such as `catching_up`.
+// RENAME: enum_name
 pub(crate) fn name(value: impl Serialize) -> String {
     json!(value).as_str().unwrap_or_default().to_owned()
 }
 
+// RENAME: error_object
 pub(crate) fn error(error: &ClientError) -> Value {
     json!({
         "code": format!("{:?}", error.code()),

@@ -28,20 +28,21 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
         return upload_folder(omma, &cluster_models, &name_from_folder(&folder), folder, fallback_name).await;
     }
 
-    // Repositories of different owners can share a name, so those that are not recommended are matched by their files.
+    // Look for a cluster model with this name. An arbitrary repository never matches here, because two owners can use
+    // the same model name. `upload_folder` recognizes such a model by its files instead.
     let name = models::recommended(spec).map_or(spec, |model| model.name);
     if let Some(model) = cluster_models.iter().find(|model| model.name == name) {
         if let Some(folder) = cached_folder(name).filter(|_| !model.files.is_empty())
-            && let Ok(local) = read_folder(folder).await
-            && local.files() == model.files
+            && let Ok(local_model) = read_folder(folder).await
+            && local_model.files() == model.files
         {
-            restore_files(omma, &local).await?;
+            reupload_lost_files(omma, &local_model).await?;
         }
         return Ok(model.clone());
     }
 
     if is_built_in(spec) {
-        return load(omma, spec, &[]).await;
+        return load_on_nodes(omma, spec, &[]).await;
     }
     if spec.starts_with(['.', '/']) || path.parent().is_some_and(Path::is_dir) {
         return Err(CliError::Usage(format!("there is no folder {spec}")));
@@ -60,7 +61,7 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
 /// Uploads the model `name` if it is built in or in the local cache. Returns `None` otherwise.
 pub(crate) async fn upload_if_cached(omma: &Omma, name: &str, fallback_name: &str) -> Result<Option<Model>, CliError> {
     if is_built_in(name) {
-        return load(omma, name, &[]).await.map(Some);
+        return load_on_nodes(omma, name, &[]).await.map(Some);
     }
     let Some(folder) = cached_folder(name) else {
         return Ok(None);
@@ -76,7 +77,7 @@ pub(crate) async fn upload_if_cached(omma: &Omma, name: &str, fallback_name: &st
     .map(Some)
 }
 
-/// Returns the folder in the local cache that holds the model whose name in a cluster is `name`.
+/// Returns the model's folder in the local cache. `name` is the name that the model gets in a cluster.
 fn cached_folder(name: &str) -> Option<PathBuf> {
     let list_folder = |folder: PathBuf| {
         std::fs::read_dir(folder)
@@ -121,15 +122,16 @@ async fn upload_folder(
     folder: PathBuf,
     fallback_name: Option<&str>,
 ) -> Result<Model, CliError> {
-    let local = read_folder(folder).await?;
-    if let Some(model) = cluster_models.iter().find(|model| model.files == local.files()) {
-        restore_files(omma, &local).await?;
+    let local_model = read_folder(folder).await?;
+    if let Some(model) = cluster_models.iter().find(|model| model.files == local_model.files()) {
+        reupload_lost_files(omma, &local_model).await?;
         return Ok(model.clone());
     }
 
     let find_by_name = |name: &str| cluster_models.iter().find(|model| model.name == name);
     let name = fallback_name.filter(|_| find_by_name(name).is_some()).unwrap_or(name);
-    // The model that the nodes were started with lists no files, so only the cluster can detect a conflict with it.
+    // The model that the nodes were started with has no file list to compare with. If the name belongs to that model,
+    // continue, and let the cluster report any conflict.
     if find_by_name(name).is_some_and(|model| !model.files.is_empty()) {
         let message = format!("the cluster already has a different model named {name}: choose another name with --as");
         return Err(CliError::Failed(message));
@@ -137,14 +139,14 @@ async fn upload_folder(
 
     note(format!(
         "Uploading {name} to the cluster ({}) …",
-        DecimalBytes(local.size_bytes())
+        DecimalBytes(local_model.size_bytes())
     ));
 
-    let bar = progress::bytes(local.size_bytes());
-    let result = omma.upload_model(&local, |bytes| bar.set_position(bytes)).await;
+    let bar = progress::bytes(local_model.size_bytes());
+    let result = omma.upload_model(&local_model, |bytes| bar.set_position(bytes)).await;
     bar.finish_and_clear();
     result?;
-    load(omma, name, local.files()).await
+    load_on_nodes(omma, name, local_model.files()).await
 }
 
 async fn read_folder(folder: PathBuf) -> Result<ModelFolder, CliError> {
@@ -156,25 +158,29 @@ async fn read_folder(folder: PathBuf) -> Result<ModelFolder, CliError> {
 
 /// Uploads any files of a registered model that the cluster has lost. Permission errors are ignored, because using a
 /// model does not require permission to upload it.
-async fn restore_files(omma: &Omma, local: &ModelFolder) -> Result<(), CliError> {
-    match omma.upload_model(local, drop).await {
+async fn reupload_lost_files(omma: &Omma, local_model: &ModelFolder) -> Result<(), CliError> {
+    match omma.upload_model(local_model, drop).await {
         Err(error) if error.reason() != Some(Reason::PermissionDenied) => Err(error.into()),
         _ => Ok(()),
     }
 }
 
-async fn load(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, CliError> {
+/// Registers a model, and waits until the nodes have loaded it. `files` is empty for a built-in model.
+async fn load_on_nodes(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, CliError> {
     let bar = progress::styled(0, "{spinner} {pos} of {len} nodes have loaded it ({elapsed})");
-    let loading = omma.load_model(name, files, |response| {
+    let load_future = omma.load_model(name, files, |response| {
         bar.set_length(response.node_count.into());
         bar.set_position(response.loaded_count.into());
         bar.tick();
     });
-    let model = loading.await;
+    let result = load_future.await;
     bar.finish_and_clear();
 
-    let Err(error) = model else { return Ok(model?) };
-    // If the cluster already has this vector space under another name, the error contains that name.
+    let error = match result {
+        Ok(model) => return Ok(model),
+        Err(error) => error,
+    };
+    // If the cluster already has an equivalent model under another name, the error contains that name.
     let existing_name = error
         .metadata("model")
         .filter(|existing_name| error.reason() == Some(Reason::ModelExists) && *existing_name != name);
@@ -196,10 +202,14 @@ async fn load(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, Cli
 /// file. The only exception is the Hugging Face cache, whose snapshots link to its blob store.
 fn list_model_files(folder: &Path) -> Result<Vec<String>, CliError> {
     let folder = &folder.canonicalize().map_err(CliError::reading(folder))?;
-    let store = hub_repository(folder).map(|repository| repository.join("blobs"));
+    let blob_folder = hub_repository(folder).map(|repository| repository.join("blobs"));
     let relative_path = |path: PathBuf| {
         let real_path = path.canonicalize().map_err(CliError::reading(&path))?;
-        if !real_path.starts_with(folder) && !store.as_ref().is_some_and(|store| real_path.starts_with(store)) {
+        if !real_path.starts_with(folder)
+            && !blob_folder
+                .as_ref()
+                .is_some_and(|blob_folder| real_path.starts_with(blob_folder))
+        {
             return Err(CliError::Failed(format!(
                 "{} is a link to {}, outside the model's folder: if that file belongs to the model, copy it there",
                 path.display(),

@@ -15,9 +15,9 @@ use crate::text::count;
 
 /// The folders that hold original files, as pairs of a collection name and a canonical path.
 #[derive(Debug)]
-pub(crate) struct NamedFolders(pub(crate) Vec<(String, PathBuf)>);
+pub(crate) struct OriginalsFolders(pub(crate) Vec<(String, PathBuf)>);
 
-impl omma_coordinator::Originals for NamedFolders {
+impl omma_coordinator::Originals for OriginalsFolders {
     fn render(&self, collection: &str, image: &Image, size: u32) -> Result<Vec<u8>, String> {
         let folders = self.0.iter().filter(|(name, _)| name == collection);
         originals::render(folders.map(|(_, folder)| folder.as_path()), image, size)
@@ -25,7 +25,7 @@ impl omma_coordinator::Originals for NamedFolders {
 }
 
 /// Parses a `COLLECTION=FOLDER` argument.
-pub(crate) fn parse_named_folder(text: &str) -> Result<(String, PathBuf), String> {
+pub(crate) fn parse_originals_folder(text: &str) -> Result<(String, PathBuf), String> {
     let (name, folder) = text
         .split_once('=')
         .ok_or("expected COLLECTION=FOLDER, such as photos=~/Pictures")?;

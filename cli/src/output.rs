@@ -16,16 +16,22 @@ pub(crate) struct Output {
 
 impl Output {
     /// Prints the result of a command. Only the closure for the selected format is called.
-    pub(crate) fn result(self, json: impl FnOnce() -> Value, human: impl FnOnce() -> String) -> Result<(), CliError> {
+    // RENAME: print_result
+    pub(crate) fn result(
+        self,
+        render_json: impl FnOnce() -> Value,
+        render_text: impl FnOnce() -> String,
+    ) -> Result<(), CliError> {
         let text = if self.json {
-            format!("{:#}", json())
+            format!("{:#}", render_json())
         } else {
-            printable(&human())
+            printable(&render_text())
         };
         print(&text)
     }
 
     /// Prints a status message. With `--json` it goes to standard error, so that standard output remains valid JSON.
+    // RENAME: print_status
     pub(crate) fn message(self, text: impl Display) -> Result<(), CliError> {
         if self.json {
             note(text);
@@ -36,6 +42,7 @@ impl Output {
 }
 
 /// Prints a line to standard output and flushes it.
+// RENAME: print_line
 pub(crate) fn print(text: &str) -> Result<(), CliError> {
     let mut out = std::io::stdout().lock();
     let end = if text.ends_with('\n') || text.is_empty() {
@@ -49,6 +56,7 @@ pub(crate) fn print(text: &str) -> Result<(), CliError> {
 }
 
 /// Prints a message on standard error.
+// RENAME: print_note
 pub(crate) fn note(text: impl Display) {
     // If standard error is closed, there is nowhere left to report to.
     let _ = writeln!(std::io::stderr(), "{}", printable(&text.to_string()));

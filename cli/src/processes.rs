@@ -21,7 +21,7 @@ pub(crate) fn shard_flags(
     peers: &[String],
     groups: u32,
     encoder: &EncoderArgs,
-    log: &str,
+    log_filter: &str,
 ) -> Vec<OsString> {
     let path_flags = [
         ("--data", &Some(data.to_owned())),
@@ -35,7 +35,7 @@ pub(crate) fn shard_flags(
         format!("--groups={groups}"),
         format!("--replication={}", peers.len()),
         format!("--device={}", encoder.device),
-        format!("--log={log}"),
+        format!("--log={log_filter}"),
         format!("--admin-listen={}", admin::OFF),
     ];
     optional_flags(&path_flags)
@@ -44,11 +44,11 @@ pub(crate) fn shard_flags(
         .collect()
 }
 
-pub(crate) fn coordinator_flags(listen: &str, shard_nodes: &[String], log: &str) -> Vec<OsString> {
+pub(crate) fn coordinator_flags(listen: &str, shard_nodes: &[String], log_filter: &str) -> Vec<OsString> {
     let flags = [
         format!("--listen={listen}"),
         format!("--shard-nodes={}", shard_nodes.join(",")),
-        format!("--log={log}"),
+        format!("--log={log_filter}"),
         format!("--admin-listen={}", admin::OFF),
     ];
     flags.map(OsString::from).into()
@@ -156,7 +156,10 @@ pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliE
         Some(address) => Some(bind(address).await?),
         None => None,
     };
-    run_coordinator(flags, probes, None, None, http, shutdown).await
+    // A standalone coordinator has no shard node in its process, and serves no original files.
+    let in_process = None;
+    let originals = None;
+    run_coordinator(flags, probes, in_process, originals, http, shutdown).await
 }
 
 /// Runs a shard node in this process until `shutdown`. The caller is responsible for the admin port. A coordinator in
@@ -220,6 +223,7 @@ pub(crate) async fn bind(address: &str) -> Result<TcpListener, CliError> {
 }
 
 /// Initializes logging, and tracing if an endpoint is configured. Keep the returned guard until the process exits.
+// RENAME: init_telemetry
 pub(crate) fn telemetry(service: &'static str, args: &TelemetryArgs) -> Result<Telemetry, CliError> {
     args.init(service).map_err(|error| CliError::Usage(error.to_string()))
 }

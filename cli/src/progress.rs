@@ -8,6 +8,7 @@ pub(crate) fn bar(total: u64, label: &'static str) -> ProgressBar {
 }
 
 /// Creates a progress bar for `total` bytes.
+// RENAME: byte_bar
 pub(crate) fn bytes(total: u64) -> ProgressBar {
     styled(
         total,
@@ -16,6 +17,7 @@ pub(crate) fn bytes(total: u64) -> ProgressBar {
 }
 
 /// Creates a progress bar from an indicatif template.
+// RENAME: bar_with_template
 pub(crate) fn styled(total: u64, template: &str) -> ProgressBar {
     let bar = ProgressBar::new(total);
     if let Ok(style) = ProgressStyle::with_template(template) {

@@ -51,8 +51,8 @@ fn find_in_release(program: &Path) -> Option<PathBuf> {
     path.is_file().then_some(path)
 }
 
-/// Finds the library of the Python package `onnxruntime`, which pip installs together with `omma`. `program` is
-/// `bin/omma` of the environment; its packages are in `lib/python3.13/site-packages`.
+/// Finds the library of the Python package `onnxruntime`, which pip installs together with `omma`. If `program` is
+/// `ENV/bin/omma`, the package is in a folder such as `ENV/lib/python3.13/site-packages`.
 fn find_in_python_environment(program: &Path) -> Option<PathBuf> {
     let entries = |folder: &Path| {
         std::fs::read_dir(folder)
@@ -65,8 +65,8 @@ fn find_in_python_environment(program: &Path) -> Option<PathBuf> {
         path.file_name()
             .is_some_and(|name| name.to_string_lossy().starts_with(prefix))
     };
-    let pythons = entries(&program.parent()?.parent()?.join("lib")).filter(|path| has_prefix(path, "python3"));
-    let libraries = pythons.flat_map(|python| entries(&python.join("site-packages/onnxruntime/capi")));
+    let python_folders = entries(&program.parent()?.parent()?.join("lib")).filter(|path| has_prefix(path, "python3"));
+    let libraries = python_folders.flat_map(|python| entries(&python.join("site-packages/onnxruntime/capi")));
     libraries.filter(|path| has_prefix(path, "libonnxruntime.")).max()
 }
 

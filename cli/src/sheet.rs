@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::exit::CliError;
 
-/// A thumbnail as JPEG, with its caption.
+/// One hit on the page: a JPEG thumbnail with its caption and score.
 #[derive(Debug, Clone)]
 pub(crate) struct Tile {
     pub(crate) caption: String,
@@ -39,7 +39,7 @@ pub(crate) struct Row {
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Sheet {
+pub(crate) struct ContactSheet {
     pub(crate) title: String,
     pub(crate) introduction: String,
     pub(crate) rows: Vec<Row>,
@@ -48,15 +48,15 @@ pub(crate) struct Sheet {
 }
 
 const STYLE: &str = "
-:root { color-scheme: light dark; --ink: #1d2328; --soft: #66727d; --paper: #f6f5f2; --card: #fff; --line: #e2dfd8;
+:root { color-scheme: light dark; --text: #1d2328; --muted: #66727d; --page: #f6f5f2; --card: #fff; --line: #e2dfd8;
   --good: #1f7a4d; }
 @media (prefers-color-scheme: dark) {
-  :root { --ink: #e8e6e1; --soft: #98a2ab; --paper: #15181b; --card: #1e2226; --line: #31373d; --good: #5cc493; } }
+  :root { --text: #e8e6e1; --muted: #98a2ab; --page: #15181b; --card: #1e2226; --line: #31373d; --good: #5cc493; } }
 * { box-sizing: border-box; }
-body { margin: 0 auto; max-width: 1180px; padding: 2.5rem 1.5rem 4rem; background: var(--paper); color: var(--ink);
+body { margin: 0 auto; max-width: 1180px; padding: 2.5rem 1.5rem 4rem; background: var(--page); color: var(--text);
   font: 15px/1.5 system-ui, sans-serif; }
 h1 { margin: 0 0 .3rem; font-size: 1.9rem; letter-spacing: -.02em; }
-.lead { margin: 0 0 2rem; color: var(--soft); }
+.lead { margin: 0 0 2rem; color: var(--muted); }
 section { margin: 0 0 1.2rem; padding: 1rem; background: var(--card); border: 1px solid var(--line);
   border-radius: 12px; }
 .row { display: flex; gap: 1rem; }
@@ -64,20 +64,20 @@ section { margin: 0 0 1.2rem; padding: 1rem; background: var(--card); border: 1p
 q { font: 1.35rem/1.3 Georgia, serif; }
 .hits { flex: 1; display: grid; grid-template-columns: repeat(5, 1fr); gap: .8rem; min-width: 0; }
 figure { margin: 0; min-width: 0; }
-img, .none { display: block; width: 100%; aspect-ratio: 4 / 3; object-fit: contain; background: var(--paper);
+img, .none { display: block; width: 100%; aspect-ratio: 4 / 3; object-fit: contain; background: var(--page);
   border-radius: 7px; border: 2px solid transparent; }
-.framed img { border-color: var(--good); }
-figcaption { margin-top: .35rem; font-size: .76rem; color: var(--soft); overflow-wrap: anywhere; }
-.score { float: right; font-variant-numeric: tabular-nums; color: var(--ink); font-weight: 600; }
-.framed .score { color: var(--good); }
+.relevant img { border-color: var(--good); }
+figcaption { margin-top: .35rem; font-size: .76rem; color: var(--muted); overflow-wrap: anywhere; }
+.score { float: right; font-variant-numeric: tabular-nums; color: var(--text); font-weight: 600; }
+.relevant .score { color: var(--good); }
 h2 { margin: 0 0 .7rem; font-size: 1rem; }
-h2 small { font-weight: 400; color: var(--soft); }
+h2 small { font-weight: 400; color: var(--muted); }
 ul { margin: 0; padding-left: 1.2rem; }
 @media (max-width: 760px) { .row { flex-direction: column; } .query { border: 0; flex-basis: auto; }
   .hits { grid-template-columns: repeat(2, 1fr); } }
 ";
 
-impl Sheet {
+impl ContactSheet {
     /// Writes the sheet to a file. Returns its full path.
     pub(crate) fn write(&self, path: &Path) -> Result<PathBuf, CliError> {
         std::fs::write(path, render(self)).map_err(CliError::writing(path))?;
@@ -85,7 +85,7 @@ impl Sheet {
     }
 }
 
-fn render(sheet: &Sheet) -> String {
+fn render(sheet: &ContactSheet) -> String {
     let rows: String = sheet.rows.iter().map(render_row).collect();
     let observations: String = sheet
         .observations
@@ -129,7 +129,7 @@ fn render_row(row: &Row) -> String {
 }
 
 fn render_tile(tile: &Tile) -> String {
-    let class = if tile.is_relevant { " class=\"framed\"" } else { "" };
+    let class = if tile.is_relevant { " class=\"relevant\"" } else { "" };
     format!(
         "<figure{class}>{}<figcaption><span class=\"score\">{:.3}</span>{}</figcaption></figure>\n",
         render_image(tile.thumbnail.as_deref(), &tile.caption),
@@ -138,12 +138,12 @@ fn render_tile(tile: &Tile) -> String {
     )
 }
 
-fn render_image(jpeg: Option<&[u8]>, text: &str) -> String {
+fn render_image(jpeg: Option<&[u8]>, alt_text: &str) -> String {
     match jpeg {
         Some(jpeg) => {
             format!(
                 "<img alt=\"{}\" src=\"data:image/jpeg;base64,{}\">",
-                escape(text),
+                escape(alt_text),
                 STANDARD.encode(jpeg)
             )
         }
@@ -171,7 +171,7 @@ fn escape(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn sheet(id: &str) -> Sheet {
+    fn sheet(id: &str) -> ContactSheet {
         let tile = |is_relevant| Tile {
             caption: id.into(),
             score: 0.98765,
@@ -199,7 +199,7 @@ mod tests {
             hits: Vec::new(),
             ..row.clone()
         };
-        Sheet {
+        ContactSheet {
             title: id.into(),
             introduction: id.into(),
             rows: vec![row, text_row],
@@ -222,6 +222,6 @@ mod tests {
         }
         assert_eq!(html.matches("src=\"data:image/jpeg;base64,").count(), 2);
         assert!(html.contains("0.988") && html.contains("Summary"));
-        assert_eq!(html.matches("<figure class=\"framed\">").count(), 1);
+        assert_eq!(html.matches("<figure class=\"relevant\">").count(), 1);
     }
 }

@@ -21,6 +21,7 @@ impl Table {
     }
 
     /// Adds a row. Missing cells are empty; surplus cells are dropped.
+    // RENAME: add_row
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         let mut row: Vec<String> = cells
             .into_iter()

@@ -1,4 +1,7 @@
 //! Takes a backup of one collection, or of all collections and aliases.
+//!
+//! Each shard group is read from a snapshot. Its images are written to data files called parts, which a manifest lists.
+//! A backup cannot start while slots (hash partitions of the image IDs) are moving between shard groups.
 
 use std::time::Duration;
 
@@ -8,7 +11,9 @@ use omma_client::{ClientError, Omma};
 use omma_common::error::Reason;
 use tokio::time::{Instant, sleep};
 
-use super::manifest::{self, ClusterManifest, FORMAT, GroupManifest, Manifest, RootManifest, collection_or_empty};
+use super::manifest::{
+    self, ClusterManifest, FORMAT_VERSION, GroupManifest, Manifest, RootManifest, collection_or_empty,
+};
 use super::part::{self, SetDigest};
 use super::read::{GroupCopier, check_same_collection};
 use crate::exit::CliError;
@@ -22,8 +27,11 @@ use crate::text::count;
 const SLOT_MOVE_TIMEOUT: Duration = Duration::from_secs(3600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Takes a snapshot of each shard group. Also fetches the fields' weights immediately, because a field could be dropped
-/// while the backup runs.
+/// Takes a snapshot of each shard group of the collection `name`.
+///
+/// Also fetches the weights of fields that have any, such as a learned projection matrix. This cannot wait until the
+/// end, because a field could be dropped while the backup runs.
+// RENAME: take_snapshots
 pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse, CliError> {
     let mut snapshots = retry_while_slots_move(SLOT_MOVE_TIMEOUT, async || omma.begin_backup(name, &[]).await).await?;
     for Collection { name, fields, .. } in snapshots
@@ -120,14 +128,15 @@ pub(super) async fn back_up_collection(
     }
 
     let root_manifest = Manifest {
-        format: FORMAT,
+        format: FORMAT_VERSION,
         metadata: metadata.unwrap_or_default(),
         images: groups.iter().map(|group| group.images).sum(),
         digest: digest.to_hex(),
         groups,
     };
 
-    // --keep trusts any backup that has a manifest, so check that no part was deleted or overwritten in the meantime.
+    // Rotation with --keep assumes that a backup with a manifest is complete. Before writing the manifest, check that
+    // no part was deleted or overwritten while the backup ran.
     for part in root_manifest.parts() {
         part::check_size(store, part).await?;
     }
@@ -167,12 +176,13 @@ pub(super) async fn back_up_all(
         .map(|manifest| (manifest.collection().name.clone(), manifest.digest.clone()))
         .collect();
     let root_manifest = ClusterManifest {
-        format: FORMAT,
+        format: FORMAT_VERSION,
         collections,
         aliases,
     };
 
-    // If an alias's collection was deleted, the alias may now point to a new one, and the backup would contain neither.
+    // A collection that was deleted during the backup may have been replaced by a new collection behind the same
+    // alias. The backup would contain neither collection, so it must fail.
     if let Some((alias, name)) = root_manifest
         .aliases
         .iter()
@@ -203,7 +213,7 @@ async fn back_up_into_subfolder(
         {
             Some(*existing)
         }
-        // It may be the last copy of a collection that was deleted by mistake.
+        // Never overwrite another collection's backup: it may be the last copy of data that was deleted by mistake.
         Some(_) => {
             return Err(CliError::Failed(format!(
                 "{} has a backup of another collection, which may have had this name before: move that backup away, \
@@ -233,11 +243,12 @@ async fn back_up_into_subfolder(
 
 /// Opens one collection's folder within a cluster backup.
 pub(super) async fn open_collection_folder(root: &Store, name: &str, purpose: Purpose) -> Result<Store, CliError> {
-    let invalid = || CliError::Failed(format!("{name:?} is not the name of a collection"));
-    let folder = layout::collection_folder(name).ok_or_else(invalid)?;
+    let invalid_name_error = || CliError::Failed(format!("{name:?} is not the name of a collection"));
+    let folder = layout::collection_folder(name).ok_or_else(invalid_name_error)?;
     Ok(Store::open(root.location.join(&folder), purpose).await?)
 }
 
+/// Returns whether all parts in `manifest` exist and have the right checksum.
 async fn is_intact(store: &Store, manifest: &Manifest) -> Result<bool, CliError> {
     for part in manifest.parts() {
         match part::load(store, part).await {

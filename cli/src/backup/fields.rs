@@ -1,4 +1,7 @@
 //! Provides the models that a backup's fields need, and backfills the values that are missing from the backup.
+//!
+//! A field stores one kind of value for each image, such as an embedding or OCR text. Its values are either computed by
+//! the cluster, usually with a model, or supplied by clients.
 
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
@@ -14,7 +17,7 @@ use crate::output::note;
 /// Returns a copy of `metadata` in which each model has the name that it has in this cluster.
 ///
 /// Models that the cluster lacks are uploaded from the local cache, and it is an error if they are not cached. With
-/// `without_models`, their fields are converted to client-supplied fields instead.
+/// `without_models`, nothing is uploaded, and a field whose model is missing becomes a client-supplied field.
 pub(super) async fn resolve_models(
     omma: &Omma,
     metadata: &BackupMetadata,
@@ -22,8 +25,8 @@ pub(super) async fn resolve_models(
 ) -> Result<BackupMetadata, CliError> {
     let mut cluster_models = omma.list_models().await?.models;
     let mut metadata = metadata.clone();
-    let saved = collection_or_empty(Some(&metadata)).clone();
-    for (saved_field, field) in Schema::from(&saved).user_fields().zip(
+    let saved_collection = collection_or_empty(Some(&metadata)).clone();
+    for (saved_field, field) in Schema::from(&saved_collection).user_fields().zip(
         metadata
             .collection
             .iter_mut()
@@ -92,11 +95,12 @@ async fn resolve_ocr_model(
 async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]) -> Result<Model, CliError> {
     let name = &field.model;
     let vector_space = field.vector_space.clone().unwrap_or_default();
-    let space = &vector_space.id;
-    let reason = match model_upload::upload_if_cached(omma, name, base_space_id(space)).await? {
+    let space_id = &vector_space.id;
+    let reason = match model_upload::upload_if_cached(omma, name, base_space_id(space_id)).await? {
         Some(model) if computes(&model, &vector_space) => return Ok(model),
         Some(other) => {
-            // The vector space is only known after loading, so undo the upload.
+            // The cluster reports a model's vector space only after the upload. This model has the wrong vector space,
+            // so delete it again, unless the cluster already had it before.
             if cluster_models.iter().all(|model| model.name != other.name) {
                 omma.delete_model(&other.name).await?;
             }
@@ -105,10 +109,10 @@ async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]
         None => "this machine has not fetched it",
     };
 
-    let source = if recommended(name).is_some() { name } else { "FOLDER" };
+    let model_arg = if recommended(name).is_some() { name } else { "FOLDER" };
     Err(CliError::Failed(format!(
-        "the backup needs the model {name} with the vector space {space}. The cluster lacks it, and {reason}. Nothing \
-         was restored. Run `omma model add {source}` first, or restore with --without-models"
+        "the backup needs the model {name} with the vector space {space_id}. The cluster lacks it, and {reason}. \
+         Nothing was restored. Run `omma model add {model_arg}` first, or restore with --without-models"
     )))
 }
 
@@ -136,6 +140,7 @@ pub(super) fn warn_about_missing_models(saved: &Collection, restored: &Collectio
 /// Starts a backfill for each computed field that is incomplete. Returns the field names and their job IDs.
 ///
 /// If the job quota is exceeded, the remaining fields stay incomplete, and a warning is printed.
+// RENAME: start_backfills
 pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
     let collection = omma.get_collection(name).await?;
     let mut jobs = Vec::new();
@@ -143,6 +148,7 @@ pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64
         .user_fields()
         .filter(|field| field.is_computed())
     {
+        // A derived field can only have values for the images that have its input field.
         let eligible_count = field
             .computed_from()
             .map_or(collection.image_count(), |input| input.image_count());

@@ -1,5 +1,7 @@
-//! Backup manifests. A shard group's manifest is written after all its parts, and the top-level manifest is written
-//! last, so the presence of a manifest means that everything it lists is complete.
+//! Backup manifests, which list a backup's data files ("parts").
+//!
+//! A shard group's manifest is written after all its parts, and the top-level manifest is written last. If a manifest
+//! exists, everything that it lists is therefore complete.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -14,11 +16,12 @@ use crate::store::Store;
 use crate::store::layout::MANIFEST;
 
 /// The version of the backup format. Manifests with any other version are rejected.
-pub(crate) const FORMAT: u32 = 3;
+pub(crate) const FORMAT_VERSION: u32 = 3;
 
 /// The maximum size of a manifest. A backup of a billion images has about 4,000 parts.
 const MAX_MANIFEST_BYTES: u64 = 64 << 20;
 
+/// The backup of one collection's images in one shard group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupManifest {
     pub(crate) format: u32,
@@ -26,11 +29,12 @@ pub(crate) struct GroupManifest {
     /// The collection's unique ID, which its cluster never reuses.
     pub(crate) collection_uid: u64,
     pub(crate) field_ids: Vec<u32>,
-    /// Epoch of the cluster map that assigned the slots to the groups.
+    /// The version of the cluster map, which decides which images belong to which shard group.
     pub(crate) map_epoch: u64,
     pub(crate) group_id: u32,
-    /// Log index at which the images were read.
+    /// The Raft log index of the snapshot from which the images were read.
     pub(crate) applied_index: u64,
+    /// The number of images.
     pub(crate) images: u64,
     /// The hex-encoded `SetDigest` of the group's images.
     pub(crate) digest: String,
@@ -48,8 +52,9 @@ impl GroupManifest {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
-    /// The collection's settings and subscriptions, including the weights of its fields.
+    /// The collection's settings and subscriptions, including field data such as learned projection matrices.
     pub(crate) metadata: BackupMetadata,
+    /// The number of images.
     pub(crate) images: u64,
     /// The digest of all images, which does not depend on how they are divided into groups.
     pub(crate) digest: String,
@@ -105,6 +110,7 @@ pub(crate) async fn write(store: &Store, name: &str, manifest: &impl Serialize) 
 }
 
 /// Completes a backup by creating its top-level manifest. If two runs share a destination, only the first succeeds.
+// RENAME: finish_backup
 pub(crate) async fn finish(store: &Store, manifest: &impl Serialize) -> Result<(), CliError> {
     if store
         .create(MANIFEST, encode(manifest).map_err(CliError::Failed)?)
@@ -127,7 +133,7 @@ fn encode(manifest: &impl Serialize) -> Result<Vec<u8>, String> {
 /// Verifies and parses a manifest. The caller prefixes the error message with the file name.
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     #[derive(Deserialize)]
-    struct Versioned {
+    struct FormatHeader {
         format: u32,
     }
 
@@ -138,15 +144,19 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     }
 
     let describe_error = |error| format!("is damaged: {error}");
-    match serde_json::from_str::<Versioned>(json).map_err(describe_error)?.format {
-        FORMAT => serde_json::from_str(json).map_err(describe_error),
+    match serde_json::from_str::<FormatHeader>(json)
+        .map_err(describe_error)?
+        .format
+    {
+        FORMAT_VERSION => serde_json::from_str(json).map_err(describe_error),
         other => Err(format!(
-            "has format {other}, and this version reads only {FORMAT}: use the version of Omma that made it"
+            "has format {other}, and this version reads only {FORMAT_VERSION}: use the version of Omma that made it"
         )),
     }
 }
 
-/// Returns the collection in `metadata`. If it is missing, returns an empty collection, which the cluster rejects.
+/// Returns the collection in `metadata`, or `Collection::default()` if there is none. Callers need not check for the
+/// default value, because the cluster rejects it.
 pub(super) fn collection_or_empty(metadata: Option<&BackupMetadata>) -> &Collection {
     static EMPTY: LazyLock<Collection> = LazyLock::new(Collection::default);
     metadata
@@ -178,7 +188,7 @@ mod tests {
         let manifest: Manifest = serde_json::from_value(example()).unwrap();
         let encoded = encode(&manifest).unwrap();
         assert_eq!(decode(&encoded), Ok(RootManifest::Collection(manifest.into())));
-        for offset in 7..encoded.len() {
+        for offset in "blake3 ".len()..encoded.len() {
             let mut flipped = encoded.clone();
             flipped[offset] ^= 1;
             assert!(decode::<RootManifest>(&flipped).is_err(), "byte {offset}");
@@ -214,7 +224,7 @@ mod tests {
 
     #[test]
     fn other_formats_are_rejected() {
-        for format in [FORMAT - 1, FORMAT + 1] {
+        for format in [FORMAT_VERSION - 1, FORMAT_VERSION + 1] {
             let problem =
                 decode::<RootManifest>(&encode(&json!({ "format": format, "collection": "a" })).unwrap()).unwrap_err();
             assert!(problem.contains(&format!("has format {format}")), "{problem}");

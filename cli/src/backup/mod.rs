@@ -1,4 +1,6 @@
 //! `omma backup` and `omma restore`: save collections to a folder or an object store, and load them into any cluster.
+//!
+//! With `--keep`, the destination holds a series of backups in timestamped folders, and the oldest ones are deleted.
 
 mod create;
 mod fields;
@@ -18,7 +20,7 @@ use manifest::Manifest;
 use omma_client::Omma;
 pub(crate) use restore::{RestoreArgs, run as run_restore};
 use serde_json::json;
-use series::Origin;
+use series::BackupOrigin;
 use summary::Summary;
 
 use crate::commands::Context;
@@ -43,8 +45,8 @@ pub(crate) struct BackupArgs {
     to: PathBuf,
     /// Write the backup to a new folder LOCATION/TIMESTAMP, and then delete all but the newest N backups in LOCATION.
     ///
-    /// This only affects backups that were made with --keep, from the same cluster, and of the same collection (or with
-    /// --all). Unfinished backups are deleted after a day without writes.
+    /// Only backups that were made with --keep, of the same cluster and with the same COLLECTION or --all argument, are
+    /// deleted. Unfinished backups are deleted after a day without writes.
     #[arg(long, value_name = "N", value_parser = parse_keep)]
     keep: Option<NonZeroUsize>,
 }
@@ -70,7 +72,8 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         return Err(CliError::Failed(text));
     }
 
-    // A manifest here would block all later backups of the series.
+    // Do not write a single backup into the root folder of a series. Its manifest would make all later runs with
+    // --keep fail the check above.
     if args.keep.is_none()
         && series::newest_finished(&destination)
             .await
@@ -89,9 +92,10 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         None => None,
     };
     let origin = match &snapshots {
-        Some(snapshots) => Origin::collection(snapshots),
-        // This also rejects API keys that are limited to some collections, whose backup would silently omit the rest.
-        None => Origin::cluster(omma.status().await?.cluster_id),
+        Some(snapshots) => BackupOrigin::collection(snapshots),
+        // Reading the cluster status fails if the API key is limited to some collections. This is intended: a backup
+        // with such a key would silently omit the other collections.
+        None => BackupOrigin::cluster(omma.status().await?.cluster_id),
     };
     series::check_origin(&destination, &origin).await?;
 

@@ -26,13 +26,13 @@ pub(crate) struct Part {
     pub(crate) blake3: String,
 }
 
-/// An order-independent digest of a set of images: the wrapping sum of their hashes, truncated to 128 bits.
+/// An order-independent digest of a set of images: the wrapping sum of the first 128 bits of each image's hash.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct SetDigest(u128);
 
 impl SetDigest {
-    pub(crate) fn add(&mut self, encoded: &[u8]) {
-        let hash = blake3::hash(encoded);
+    pub(crate) fn add(&mut self, encoded_image: &[u8]) {
+        let hash = blake3::hash(encoded_image);
         let prefix = hash
             .as_bytes()
             .first_chunk()
@@ -81,9 +81,9 @@ impl PartWriter {
         Ok(())
     }
 
-    pub(crate) async fn add(&mut self, encoded: &[u8]) -> Result<(), CliError> {
-        self.write(&(encoded.len() as u32).to_le_bytes()).await?;
-        self.write(encoded).await?;
+    pub(crate) async fn add(&mut self, encoded_image: &[u8]) -> Result<(), CliError> {
+        self.write(&(encoded_image.len() as u32).to_le_bytes()).await?;
+        self.write(encoded_image).await?;
         self.part.images += 1;
         Ok(())
     }
@@ -101,6 +101,7 @@ impl PartWriter {
 }
 
 /// Reads a whole part and checks it against its manifest.
+// RENAME: load_and_verify
 pub(crate) async fn load(store: &Store, part: &Part) -> Result<Bytes, CliError> {
     let name = store.location.display_path(&part.file);
     let bytes = part.bytes;

@@ -1,4 +1,4 @@
-//! Reads the images of one shard group from the cluster and writes them into parts.
+//! Reads the images of one shard group from the cluster, and writes them to the backup's data files ("parts").
 
 use indicatif::ProgressBar;
 use omma_client::Omma;
@@ -6,7 +6,7 @@ use omma_client::proto::{BeginBackupResponse, Collection, GroupBackup};
 use omma_common::error::Reason;
 use prost::Message;
 
-use super::manifest::{self, FORMAT, GroupManifest, collection_or_empty};
+use super::manifest::{self, FORMAT_VERSION, GroupManifest, collection_or_empty};
 use super::part::{self, PartWriter, SetDigest};
 use crate::exit::CliError;
 use crate::output::note;
@@ -23,13 +23,15 @@ pub(super) struct GroupCopier<'a> {
     pub(super) store: &'a Store,
     pub(super) cluster_id: &'a str,
     pub(super) collection: &'a Collection,
+    /// The version of the cluster map when the backup began. The map decides which images belong to which group.
     pub(super) map_epoch: u64,
     pub(super) bar: &'a ProgressBar,
 }
 
 impl GroupCopier<'_> {
-    /// Returns the manifest of a group that an earlier run finished, if it is of the same collection with the same
-    /// fields, all its parts are intact, and the slots are still assigned to the same groups.
+    /// Returns the group's manifest if an earlier run has backed up the group, and that backup can be reused.
+    ///
+    /// It can be reused if all its parts are intact, and the collection, its fields and the cluster map are unchanged.
     pub(super) async fn find_completed_group(&self, group: u32) -> Result<Option<GroupManifest>, CliError> {
         let is_reusable = |manifest: &GroupManifest| {
             manifest.belongs_to(self.cluster_id, self.collection.uid)
@@ -71,8 +73,8 @@ impl GroupCopier<'_> {
                     self.bar.set_position(start_position);
                     snapshot = self.new_snapshot(snapshot.group_id).await?;
                 }
-                // The collection was deleted. Taking a new snapshot gives a more precise error if it has been
-                // recreated.
+                // The collection was deleted. If another collection now has its name, `new_snapshot` fails with an
+                // error that says so, which is more helpful than "not found".
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::CollectionNotFound) => {
                     self.new_snapshot(snapshot.group_id).await?;
                     return Err(CliError::Client(error));
@@ -158,7 +160,7 @@ impl GroupCopier<'_> {
         }
 
         let group = GroupManifest {
-            format: FORMAT,
+            format: FORMAT_VERSION,
             cluster_id: self.cluster_id.to_owned(),
             collection_uid: self.collection.uid,
             field_ids: field_ids(self.collection),

@@ -109,11 +109,11 @@ async fn restore_collection(
 
     let expired_count = send::restore_images(omma, store, manifest, &target).await?;
     let jobs = fields::backfill(omma, name).await?;
-    let restored = format!("{} restored into {name:?}", count(manifest.images, "image", "images"));
+    let headline = format!("{} restored into {name:?}", count(manifest.images, "image", "images"));
     let mut text = match expired_count {
-        0 => format!("{restored}."),
-        1 => format!("{restored}; 1 of them has expired."),
-        _ => format!("{restored}; {} of them have expired.", thousands(expired_count)),
+        0 => format!("{headline}."),
+        1 => format!("{headline}; 1 of them has expired."),
+        _ => format!("{headline}; {} of them have expired.", thousands(expired_count)),
     };
     for (field, job) in &jobs {
         text += &format!("\n{field} is missing for some of them, so job {job} backfills it. See `omma jobs`.");
@@ -189,7 +189,8 @@ async fn open_collection_backup(root: &Store, name: &str, digest: &str) -> Resul
     }
 }
 
-/// Checks that no alias in the backup is already used for a different collection, as its alias or as its name.
+/// Checks that the backup's aliases can be created. An alias conflicts with a collection of the same name, and with an
+/// existing alias that points to a different collection.
 async fn check_aliases(omma: &Omma, backup_aliases: &BTreeMap<String, String>) -> Result<(), CliError> {
     let aliases = omma
         .list_aliases()
@@ -201,11 +202,14 @@ async fn check_aliases(omma: &Omma, backup_aliases: &BTreeMap<String, String>) -
         .await?
         .into_iter()
         .map(|collection| (collection.name.clone(), collection.name));
-    for (name, current) in aliases.chain(collections) {
-        if let Some(collection) = backup_aliases.get(&name).filter(|collection| **collection != current) {
+    for (name, current_target) in aliases.chain(collections) {
+        if let Some(collection) = backup_aliases
+            .get(&name)
+            .filter(|collection| **collection != current_target)
+        {
             return Err(CliError::Failed(format!(
-                "{name:?} is an alias of {collection:?} in the backup, but names the collection {current:?} here: \
-                 free that name, or restore the collections one by one"
+                "{name:?} is an alias of {collection:?} in the backup, but names the collection {current_target:?} \
+                 here: free that name, or restore the collections one by one"
             )));
         }
     }
@@ -215,7 +219,7 @@ async fn check_aliases(omma: &Omma, backup_aliases: &BTreeMap<String, String>) -
 /// Fails if the collection `name` exists and the backup cannot safely be restored into it.
 async fn check_target(omma: &Omma, name: &str, manifest: &Manifest, resume: bool) -> Result<(), CliError> {
     match omma.get_collection(name).await {
-        Ok(existing) => check_existing(name, &existing, manifest, resume).map_err(|problem| {
+        Ok(existing) => check_existing_collection(name, &existing, manifest, resume).map_err(|problem| {
             CliError::Failed(format!(
                 "{problem}. Use --as to restore a single collection under another name"
             ))
@@ -225,9 +229,16 @@ async fn check_target(omma: &Omma, name: &str, manifest: &Manifest, resume: bool
     }
 }
 
-/// Checks that restoring into the `existing` collection cannot lose images or settings. A partially restored collection
-/// looks like any other, so the user must confirm that case with `resume`.
-fn check_existing(name: &str, existing: &Collection, manifest: &Manifest, resume: bool) -> Result<(), String> {
+/// Checks that restoring into the `existing` collection cannot lose images or settings.
+///
+/// The collection must be empty, unless `resume` is set. An interrupted restore cannot be detected automatically,
+/// because a partially restored collection looks like any other collection.
+fn check_existing_collection(
+    name: &str,
+    existing: &Collection,
+    manifest: &Manifest,
+    resume: bool,
+) -> Result<(), String> {
     if existing.name != name {
         return Err(format!(
             "{name:?} is an alias of the collection {:?}, and a restore does not follow it",
@@ -283,7 +294,7 @@ mod tests {
         };
 
         let check = |image_count, resume| {
-            check_existing(
+            check_existing_collection(
                 "photos",
                 &Collection {
                     image_count: Some(image_count),
@@ -306,7 +317,7 @@ mod tests {
         assert!(check(1_001, true).unwrap_err().contains("more than the backup"));
         for resume in [false, true] {
             assert!(
-                check_existing("live", &empty, &manifest, resume)
+                check_existing_collection("live", &empty, &manifest, resume)
                     .unwrap_err()
                     .contains("is an alias")
             );
@@ -315,7 +326,7 @@ mod tests {
                 ..empty.clone()
             };
             assert!(
-                check_existing("photos", &other, &manifest, resume)
+                check_existing_collection("photos", &other, &manifest, resume)
                     .unwrap_err()
                     .contains("without_thumbnails")
             );
@@ -347,14 +358,14 @@ mod tests {
             subscriptions: Vec::new(),
         };
         let manifest = Manifest {
-            format: manifest::FORMAT,
+            format: manifest::FORMAT_VERSION,
             metadata,
             images: 1,
             digest: String::new(),
             groups: Vec::new(),
         };
         assert_eq!(
-            check_existing("photos", &with_field("own", "s", 2), &manifest, true),
+            check_existing_collection("photos", &with_field("own", "s", 2), &manifest, true),
             Ok(())
         );
 
@@ -364,7 +375,7 @@ mod tests {
             with_field("own", "s", 3),
         ] {
             assert!(
-                check_existing("photos", &other, &manifest, true)
+                check_existing_collection("photos", &other, &manifest, true)
                     .unwrap_err()
                     .contains("its schema"),
                 "{other:?}"

@@ -1,4 +1,6 @@
 //! Uploads the images of a backup into a collection, and verifies the result.
+//!
+//! The backup's data files ("parts") are read one at a time, and their images are sent in batches.
 
 use bytes::Bytes;
 use futures::{TryStreamExt, stream};
@@ -19,6 +21,8 @@ use crate::store::layout::MANIFEST;
 
 const MAX_BATCH_IMAGES: usize = 256;
 const INITIAL_BATCH_BYTES: usize = 4 << 20;
+/// The batch size is divided by this factor whenever the server rejects a request as too large.
+const BATCH_SHRINK_FACTOR: usize = 4;
 const CONCURRENT_REQUESTS: usize = 4;
 
 /// Running totals over the images that have been sent.
@@ -29,7 +33,7 @@ struct Totals {
     expiring_count: u64,
 }
 
-struct Sender<'a> {
+struct ImageUploader<'a> {
     omma: &'a Omma,
     store: &'a Store,
     target: &'a Collection,
@@ -46,7 +50,7 @@ pub(super) async fn restore_images(
     target: &Collection,
 ) -> Result<u64, CliError> {
     let bar = progress::bar(manifest.images, "restore").with_message(target.name.clone());
-    let mut sender = Sender {
+    let mut uploader = ImageUploader {
         omma,
         store,
         target,
@@ -55,10 +59,10 @@ pub(super) async fn restore_images(
     };
     let mut totals = Totals::default();
     for part in manifest.parts() {
-        totals = sender.restore_part(part, totals).await?;
+        totals = uploader.restore_part(part, totals).await?;
     }
 
-    sender.bar.finish_and_clear();
+    uploader.bar.finish_and_clear();
     if totals.digest.to_hex() != manifest.digest {
         let path = store.location.display_path(MANIFEST);
         return Err(CliError::Failed(format!(
@@ -66,8 +70,13 @@ pub(super) async fn restore_images(
         )));
     }
 
-    let stored_count = omma.count_images(&target.name, None, Vec::new(), 0).await?.image_count;
-    // The cluster's clock decides what has expired, so any image with an expiry time may be missing.
+    let max_facet_values = 0;
+    let stored_count = omma
+        .count_images(&target.name, None, Vec::new(), max_facet_values)
+        .await?
+        .image_count;
+    // Expired images are not counted. Only the cluster's clock decides which images have expired, so tolerate as many
+    // missing images as have an expiration time.
     match manifest.images.checked_sub(stored_count) {
         Some(missing_count) if missing_count <= totals.expiring_count => Ok(missing_count),
         _ => Err(CliError::Failed(format!(
@@ -78,7 +87,7 @@ pub(super) async fn restore_images(
     }
 }
 
-impl Sender<'_> {
+impl ImageUploader<'_> {
     /// Sends a part, and returns the updated totals. Retries with smaller batches if the server rejects their size.
     async fn restore_part(&mut self, part: &Part, totals: Totals) -> Result<Totals, CliError> {
         // The whole part is checked before any of its images is stored.
@@ -89,7 +98,7 @@ impl Sender<'_> {
                 Err(CliError::Client(error))
                     if error.reason() == Some(Reason::MessageTooLarge) && self.batch_bytes > 1 =>
                 {
-                    self.batch_bytes = self.batch_bytes.div_ceil(4);
+                    self.batch_bytes = self.batch_bytes.div_ceil(BATCH_SHRINK_FACTOR);
                     self.bar.set_position(position);
                 }
                 result => return result,

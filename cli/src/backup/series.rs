@@ -1,6 +1,7 @@
 //! Backup rotation for `--keep`. Each backup in a series has a folder that is named after its start time.
 //!
-//! Folder names are not trusted: a backup is only deleted if its origin record shows that it belongs to the series.
+//! Each backup has an origin record, a file that names the cluster and collection that were backed up. Rotation only
+//! deletes backups with the same origin as the new backup. A matching folder name is not enough.
 
 use std::num::NonZeroUsize;
 use std::time::{Duration, SystemTime};
@@ -8,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use omma_client::proto::BeginBackupResponse;
 use serde::{Deserialize, Serialize};
 
-use super::manifest::{self, FORMAT, collection_or_empty};
+use super::manifest::{self, FORMAT_VERSION, collection_or_empty};
 use crate::exit::CliError;
 use crate::output::note;
 use crate::store::layout::{self, MANIFEST, ORIGIN};
@@ -17,16 +18,19 @@ use crate::store::{ObjectInfo, Purpose, Store};
 /// An unfinished backup is considered abandoned after this much time without writes.
 const INACTIVITY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// Identifies the cluster and collection that a series backs up. A cluster or collection that is recreated after data
-/// loss has a different origin, so its empty backups never rotate out the ones that are needed for recovery.
+/// Identifies the cluster and collection that a series backs up.
+///
+/// A cluster or collection that is recreated after data loss has a new origin. Backups of the new, empty collection
+/// therefore never displace the old backups, which are needed for recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Origin {
+pub(super) struct BackupOrigin {
     pub(super) cluster_id: String,
     /// `None` for a backup of all collections.
     collection_uid: Option<u64>,
 }
 
-impl Origin {
+impl BackupOrigin {
+    // RENAME: for_cluster
     pub(super) fn cluster(cluster_id: String) -> Self {
         Self {
             cluster_id,
@@ -34,6 +38,7 @@ impl Origin {
         }
     }
 
+    // RENAME: for_collection
     pub(super) fn collection(snapshots: &BeginBackupResponse) -> Self {
         let uid = collection_or_empty(snapshots.metadata.as_ref()).uid;
         Self {
@@ -49,13 +54,14 @@ struct OriginRecord {
     format: u32,
     /// The folder that the backup was written to. A copy under another name is not part of the series.
     folder: String,
-    origin: Origin,
+    origin: BackupOrigin,
 }
 
 /// The backup that is being added to a series.
 pub(super) struct NewBackup {
     pub(super) store: Store,
     record: OriginRecord,
+    /// The number of finished backups to keep, including this one.
     keep: NonZeroUsize,
 }
 
@@ -69,7 +75,7 @@ struct OldBackup {
 
 impl NewBackup {
     /// Creates a new backup folder in `root`.
-    pub(super) async fn begin(root: &Store, origin: &Origin, keep: NonZeroUsize) -> Result<Self, CliError> {
+    pub(super) async fn begin(root: &Store, origin: &BackupOrigin, keep: NonZeroUsize) -> Result<Self, CliError> {
         if origin.cluster_id.is_empty() {
             return Err(CliError::Failed(
                 "the server is too old for --keep: upgrade it, or omit the flag".into(),
@@ -78,7 +84,7 @@ impl NewBackup {
 
         let folder = layout::time_folder(SystemTime::now());
         let record = OriginRecord {
-            format: FORMAT,
+            format: FORMAT_VERSION,
             folder,
             origin: origin.clone(),
         };
@@ -90,8 +96,8 @@ impl NewBackup {
     /// Deletes the earlier backups that are no longer needed. This backup must be finished.
     pub(super) async fn delete_older(&self, root: &Store) -> Result<(), CliError> {
         // Ages are measured by the store's clock, which may differ from this machine's.
-        let now = last_write(&self.store.files().await?);
-        let mut to_keep = self.keep.get() - 1;
+        let now = last_write_nanos(&self.store.files().await?);
+        let mut remaining_to_keep = self.keep.get() - 1;
         for folder in list_backup_folders(root)
             .await?
             .iter()
@@ -100,7 +106,7 @@ impl NewBackup {
             let report_kept = |reason: &str| note(format!("{} is kept: {reason}.", root.location.display_path(folder)));
             match self.open_older(root, folder).await {
                 Ok(None) => report_kept("it is not a backup that --keep made of the same collections"),
-                Ok(Some(backup)) if backup.is_finished && to_keep > 0 => to_keep -= 1,
+                Ok(Some(backup)) if backup.is_finished && remaining_to_keep > 0 => remaining_to_keep -= 1,
                 Ok(Some(backup)) if backup.is_finished || backup.is_abandoned(now) => backup.delete().await?,
                 Ok(Some(_)) => report_kept("it is unfinished, and may still be running"),
                 Err(CliError::Failed(error)) => report_kept(&error),
@@ -139,7 +145,7 @@ impl NewBackup {
 impl OldBackup {
     /// Returns whether the backup has had no recent writes. `now` is in nanoseconds since the Unix epoch.
     fn is_abandoned(&self, now: u64) -> bool {
-        Duration::from_nanos(now.saturating_sub(last_write(&self.files))) > INACTIVITY_TIMEOUT
+        Duration::from_nanos(now.saturating_sub(last_write_nanos(&self.files))) > INACTIVITY_TIMEOUT
     }
 
     async fn delete(mut self) -> Result<(), CliError> {
@@ -163,7 +169,7 @@ fn deletion_rank(path: &str) -> u8 {
     }
 }
 
-fn last_write(files: &[ObjectInfo]) -> u64 {
+fn last_write_nanos(files: &[ObjectInfo]) -> u64 {
     files.iter().map(|file| file.modified).max().unwrap_or_default()
 }
 
@@ -179,8 +185,9 @@ async fn list_backup_folders(root: &Store) -> Result<Vec<String>, CliError> {
     Ok(folders)
 }
 
-/// Checks that `root` is not an unfinished backup in another series, whose rotation would delete the new backup.
-pub(super) async fn check_origin(root: &Store, origin: &Origin) -> Result<(), CliError> {
+/// Fails if `root` holds an unfinished backup with a different origin. That folder belongs to another series, so the
+/// rotation of that series would eventually delete anything written there.
+pub(super) async fn check_origin(root: &Store, origin: &BackupOrigin) -> Result<(), CliError> {
     if manifest::read::<OriginRecord>(root, ORIGIN)
         .await?
         .is_none_or(|record| record.origin == *origin)
@@ -195,6 +202,7 @@ pub(super) async fn check_origin(root: &Store, origin: &Origin) -> Result<(), Cl
 }
 
 /// Returns the location of the newest finished backup in the series at `root`, if there is one.
+// RENAME: newest_finished_backup
 pub(super) async fn newest_finished(root: &Store) -> Result<Option<String>, CliError> {
     for folder in list_backup_folders(root).await? {
         if root.size(&format!("{folder}/{MANIFEST}")).await?.is_some() {

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::Context;
 use crate::exit::CliError;
 
-const AUTHORITY_LIFETIME_DAYS: u64 = 3650;
+const CA_LIFETIME_DAYS: u64 = 3650;
 /// The Unix file mode for private keys.
 const KEY_FILE_MODE: u32 = 0o600;
 /// The Unix file mode for certificates.
@@ -39,7 +39,7 @@ pub(crate) struct CertsArgs {
 pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     let to_cli_error = |error: IssueError| CliError::Failed(error.to_string());
     std::fs::create_dir_all(&args.folder).map_err(CliError::writing(&args.folder))?;
-    let authority = open_or_create_authority(&args.folder)?;
+    let ca = open_or_create_ca(&args.folder)?;
     let kinds = [
         ("shard", Some(PeerKind::Shard)),
         ("coordinator", Some(PeerKind::Coordinator)),
@@ -48,13 +48,14 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     ];
     let lifetime = Duration::from_hours(24 * args.days);
     for (name, kind) in kinds {
-        // Encoder nodes accept no connections, and must not be able to impersonate the public endpoint.
+        // An encoder node's certificate lists no hosts. These nodes accept no connections, and a certificate with host
+        // names would let them impersonate the public endpoint.
         let hosts = if kind == Some(PeerKind::Encoder) {
             &[][..]
         } else {
             &args.hosts
         };
-        let identity = authority
+        let identity = ca
             .issue(name, kind, hosts, SystemTime::now(), lifetime)
             .map_err(to_cli_error)?;
         // The key is written first: a server that watches the files sees a new certificate only after its key.
@@ -77,7 +78,7 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     )
 }
 
-fn open_or_create_authority(folder: &Path) -> Result<Authority, CliError> {
+fn open_or_create_ca(folder: &Path) -> Result<Authority, CliError> {
     let to_cli_error = |error: IssueError| CliError::Failed(error.to_string());
     let cert = folder.join("ca.pem");
     let key = folder.join("ca.key");
@@ -87,10 +88,10 @@ fn open_or_create_authority(folder: &Path) -> Result<Authority, CliError> {
             Authority::open(read(&cert)?, &read(&key)?).map_err(to_cli_error)
         }
         (false, false) => {
-            let authority = Authority::new(Duration::from_hours(24 * AUTHORITY_LIFETIME_DAYS)).map_err(to_cli_error)?;
-            write_atomically(&key, &authority.key(), KEY_FILE_MODE)?;
-            write_atomically(&cert, authority.cert(), CERT_FILE_MODE)?;
-            Ok(authority)
+            let ca = Authority::new(Duration::from_hours(24 * CA_LIFETIME_DAYS)).map_err(to_cli_error)?;
+            write_atomically(&key, &ca.key(), KEY_FILE_MODE)?;
+            write_atomically(&cert, ca.cert(), CERT_FILE_MODE)?;
+            Ok(ca)
         }
         _ => {
             let text = "has only one of ca.pem and ca.key: restore the other, or choose another folder";
@@ -124,7 +125,7 @@ mod tests {
     use crate::output::Output;
 
     #[test]
-    fn servers_accept_the_files_and_the_authority_is_kept() {
+    fn servers_accept_the_files_and_the_ca_is_reused() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         let global = <crate::command_line::Cli as clap::Parser>::parse_from(["omma", "status"]).global;
@@ -140,10 +141,10 @@ mod tests {
         run(&context, args()).unwrap();
 
         let ca = std::fs::read_to_string(path("ca.pem")).unwrap();
-        let first = std::fs::read_to_string(path("shard.pem")).unwrap();
+        let first_shard_cert = std::fs::read_to_string(path("shard.pem")).unwrap();
         run(&context, args()).unwrap();
         assert_eq!(std::fs::read_to_string(path("ca.pem")).unwrap(), ca);
-        assert_ne!(std::fs::read_to_string(path("shard.pem")).unwrap(), first);
+        assert_ne!(std::fs::read_to_string(path("shard.pem")).unwrap(), first_shard_cert);
         for name in ["shard", "coordinator"] {
             let cert = path(&format!("{name}.pem"));
             let key = path(&format!("{name}.key"));

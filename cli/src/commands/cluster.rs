@@ -1,4 +1,7 @@
 //! `omma cluster`: manages nodes, shard groups and rebalancing.
+//!
+//! Image IDs are hashed into 4,096 slots, and each slot belongs to one shard group (a Raft group). Rebalancing moves
+//! replicas between nodes, and slots between shard groups.
 
 use std::time::Duration;
 
@@ -17,6 +20,8 @@ use crate::text::{count, duration, proto_duration, thousands};
 
 /// Interval between two status requests while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The ID of the Raft group that stores the cluster's metadata. It owns no slots.
+const METADATA_GROUP_ID: u32 = 0;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
@@ -66,7 +71,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
                 let text = || format!("{node} is being drained; `omma cluster moves` shows the progress.");
                 return output.result(|| node_json(id, NodeState::Draining), text);
             }
-            wait(|| drain_progress(&omma, id)).await?;
+            poll_until_done(|| drain_progress(&omma, id)).await?;
             let text = || format!("{node} is drained and can be stopped.");
             output.result(|| node_json(id, NodeState::Drained), text)
         }
@@ -85,7 +90,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
         ClusterCommand::Groups { groups, no_wait } => {
             omma.set_group_count(groups).await?;
             if !no_wait {
-                wait(|| reshard_progress(&omma, groups)).await?;
+                poll_until_done(|| reshard_progress(&omma, groups)).await?;
             }
             let text = || {
                 if no_wait {
@@ -133,15 +138,15 @@ fn node_json(id: u64, state: NodeState) -> Value {
 
 /// Polls `progress` until it returns `None`, and prints each change. Failed requests are retried, because the operation
 /// continues in the cluster regardless.
-async fn wait(progress: impl AsyncFn() -> Result<Option<String>, CliError>) -> Result<(), CliError> {
-    let mut last = String::new();
+async fn poll_until_done(progress: impl AsyncFn() -> Result<Option<String>, CliError>) -> Result<(), CliError> {
+    let mut last_printed = String::new();
     loop {
         match progress().await {
             Ok(None) => return Ok(()),
-            Ok(Some(text)) if text == last => {}
+            Ok(Some(text)) if text == last_printed => {}
             Ok(Some(text)) => {
                 note(&text);
-                last = text;
+                last_printed = text;
             }
             Err(CliError::Client(error)) => note(format!("omma: {error}; trying again")),
             Err(error) => return Err(error),
@@ -196,15 +201,15 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
         )));
     }
 
-    let slots: Vec<u32> = status
+    let slot_counts: Vec<u32> = status
         .groups
         .iter()
-        .filter(|group| group.group_id != 0)
+        .filter(|group| group.group_id != METADATA_GROUP_ID)
         .map(|group| group.slot_count)
         .collect();
-    let is_balanced = slots.iter().max().unwrap_or(&0) - slots.iter().min().unwrap_or(&0) <= 1;
+    let is_balanced = slot_counts.iter().max().unwrap_or(&0) - slot_counts.iter().min().unwrap_or(&0) <= 1;
     let moves = omma.slot_moves().await?;
-    if slots.len() == groups as usize && is_balanced && moves.is_empty() {
+    if slot_counts.len() == groups as usize && is_balanced && moves.is_empty() {
         return Ok(None);
     }
 
@@ -221,7 +226,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
 
     let summary = format!(
         "{} of {groups}",
-        count(slots.len() as u64, "shard group", "shard groups")
+        count(slot_counts.len() as u64, "shard group", "shard groups")
     );
     Ok(Some(progress_line(summary, moves, status.moves_paused)))
 }

@@ -31,7 +31,7 @@ pub(crate) struct DeleteArgs {
 pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
     let collection = &args.scope.collection;
-    let (deleted_count, missing_count) = if let Some(filter) = args.filter {
+    let (deleted_count, not_found_count) = if let Some(filter) = args.filter {
         let response = omma.delete_matching_images(collection, filter.clone()).await?;
         missing_counts::print_warnings(&response.missing_counts);
         let mut job = response.job.unwrap_or_default();
@@ -41,7 +41,7 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
         }
         let deleted_count = job.done_count;
         if deleted_count == 0 {
-            // Ignore errors: this is only a hint, and a key with write permission may lack read permission.
+            // Ignore errors: the hint is optional, and an API key with write permission may lack read permission.
             let _ = print_attribute_hint(&omma, collection, required_attributes(&filter)).await;
         }
         (deleted_count, 0)
@@ -51,12 +51,12 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
         (deleted_count, requested_count.saturating_sub(deleted_count))
     };
 
-    let missing_note = if missing_count > 0 {
-        format!("; {missing_count} did not exist")
+    let not_found_note = if not_found_count > 0 {
+        format!("; {not_found_count} did not exist")
     } else {
         String::new()
     };
-    let render_text = || format!("Deleted {}{missing_note}.", count(deleted_count, "image", "images"));
+    let render_text = || format!("Deleted {}{not_found_note}.", count(deleted_count, "image", "images"));
     context
         .output
         .result(|| json!({ "deleted_count": deleted_count }), render_text)

@@ -95,6 +95,7 @@ fn describe_file_metadata(images: &[Image]) -> String {
         .collect()
 }
 
+// RENAME: image_table
 pub(super) fn table(images: &[Image]) -> String {
     let mut table = Table::new(&["id", "BLAKE3", "attributes"]);
     for image in images {

@@ -9,11 +9,13 @@ use crate::table::Table;
 /// Renders the hits, omitting the columns for which no hit has a value.
 pub(super) fn hit_table(hits: &[Hit]) -> String {
     let has_relevance = hits.iter().any(|hit| hit.relevance.is_some());
+    // In recommendations, a hit's seed is the liked image that led to the hit.
     let has_seeds = hits.iter().any(|hit| !hit.seed_id.is_empty());
     let has_boxes = hits.iter().any(|hit| hit.r#box.is_some());
     let has_matches = hits.iter().any(|hit| !hit.matches.is_empty());
     let has_attributes = hits.iter().any(|hit| !hit.attributes.is_empty());
 
+    // A leading '>' right-aligns the column.
     let columns: Vec<_> = [
         (">rank", true),
         (">score", true),
@@ -62,8 +64,11 @@ fn format_matches(hit: &Hit) -> String {
 }
 
 /// Formats a hit's bounding box in the syntax of `--box`. Coordinates are rounded down to stay inside the image.
+///
+/// The box is labeled "exactly" if geometric verification has located the match, and "around" otherwise.
 fn format_box(hit: &Hit) -> String {
     let Some(region) = hit.r#box else { return String::new() };
+    // Adding 0.01 keeps floating-point error from turning a value such as 0.29 into 0.28.
     let coordinates = boxes::to_array(region)
         .map(|value| format!("{:.2}", (value * 100.0 + 0.01).floor() / 100.0))
         .join(",");

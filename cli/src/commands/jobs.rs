@@ -52,13 +52,14 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
                 if jobs.is_empty() {
                     "There are no jobs.".into()
                 } else {
-                    table(&jobs)
+                    job_table(&jobs)
                 }
             };
             return context.output.result(|| json!({ "jobs": jobs }), render_text);
         }
         Some(JobCommand::Wait(JobId { job })) => {
-            // Check that the job exists first. On any error, `follow` reports that the job is still running.
+            // Check first that the job exists. If `follow_job` failed on an unknown ID, it would wrongly tell the user
+            // that the job continues in the background.
             let job = follow(&omma, omma.get_job(job).await?.job_id).await?;
             let text = outcome(&omma, &job).await?;
             return context.output.result(|| json!(job), || text);
@@ -70,11 +71,12 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
     };
     context
         .output
-        .result(|| json!(job), || table(std::slice::from_ref(&job)))
+        .result(|| json!(job), || job_table(std::slice::from_ref(&job)))
 }
 
 async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(), CliError> {
-    let mut page = omma.list_skipped_images(job_id, "").await?;
+    let first_page_token = "";
+    let mut page = omma.list_skipped_images(job_id, first_page_token).await?;
     let mut images = page.images;
     while !page.next_page_token.is_empty() {
         page = omma.list_skipped_images(job_id, &page.next_page_token).await?;
@@ -96,7 +98,7 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
 }
 
 /// Renders one row per job, followed by notes about jobs that are stalled or have failed.
-fn table(jobs: &[Job]) -> String {
+fn job_table(jobs: &[Job]) -> String {
     let mut table = Table::new(&[
         ">job",
         "collection",

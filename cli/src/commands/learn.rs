@@ -1,4 +1,7 @@
 //! `omma learn`: trains a projection from labels to improve a collection's search results.
+//!
+//! The projection is a linear map that brings the embeddings of images with the same class closer together. The
+//! projected embeddings are stored in a new field of the collection.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -71,7 +74,8 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
 
     let omma = context.connect().await?;
     let response = omma.learn_projection(request).await?;
-    context.output.message(report(&response))?;
+    context.output.message(render_report(&response))?;
+    // A job ID of 0 means that no field was added.
     let message = match response.job_id {
         0 if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
         0 => "Nothing was added.".to_owned(),
@@ -84,7 +88,7 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
     context.output.result(|| json!(response), || message)
 }
 
-/// Samples the labels evenly across classes if there are more than fit in one request.
+/// Returns all labels if they fit in one request, and an even sample across the classes otherwise.
 fn subsample(labels: HashMap<String, String>) -> BTreeMap<String, String> {
     /// Labels are sampled in chunks of this size, so that small classes are not reduced to single images.
     const CHUNK_SIZE: usize = 10;
@@ -94,12 +98,12 @@ fn subsample(labels: HashMap<String, String>) -> BTreeMap<String, String> {
             "Using one in {step} labels, because more would make little difference."
         ));
     }
-    let mut by_class: Vec<_> = labels.into_iter().collect();
-    by_class.sort_by(|a, b| (&a.1, &a.0).cmp(&(&b.1, &b.0)));
+    let mut by_class: Vec<(String, String)> = labels.into_iter().collect();
+    by_class.sort_by(|(id_a, class_a), (id_b, class_b)| (class_a, id_a).cmp(&(class_b, id_b)));
     by_class.chunks(CHUNK_SIZE).step_by(step).flatten().cloned().collect()
 }
 
-fn report(response: &LearnProjectionResponse) -> String {
+fn render_report(response: &LearnProjectionResponse) -> String {
     let images = count(response.image_count.into(), "image", "images");
     let classes = count(response.class_count.into(), "class", "classes");
     let mut out = format!("Learned from {images} in {classes}, with {}.\n", response.input);

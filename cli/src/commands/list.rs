@@ -17,7 +17,7 @@ use crate::output::note;
 use crate::table::Table;
 
 /// The maximum number of distinct values that the server returns per attribute.
-const MAX_VALUES: u32 = 1000;
+const MAX_FACET_VALUES: u32 = 1000;
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArgs {
@@ -65,7 +65,7 @@ pub(crate) struct CountArgs {
     per: Option<String>,
     /// With --by, the maximum number of values to show, most frequent first.
     #[arg(short = 'n', long, value_name = "VALUES", default_value_t = 100, requires = "by",
-          value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_VALUES)))]
+          value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_FACET_VALUES)))]
     limit: u32,
 }
 
@@ -98,6 +98,7 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
         filter: args.filter,
         id_prefix: args.prefix,
         order: args.order_by.or((by_create_time || shuffled).then_some(built_in_order)),
+        // Request one extra image to find out whether there are more than `limit`.
         page_size: limit.saturating_add(1).min(MAX_IDS) as u32,
         ..ListOptions::default()
     };
@@ -119,13 +120,13 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     images.truncate(limit);
 
     if images.is_empty() {
-        let order = options.order.iter().filter(|order| !order.attribute.is_empty());
-        // Without a filter, an empty result means that the sort attribute is missing or has an unsortable type.
-        // Comparing it with a number produces the hint for the second case.
-        let number = options.filter.is_none().then(|| omma_client::attributes::integer(0));
-        let order = order.map(|order| (order.attribute.as_str(), number.as_ref()));
-        let filter = options.filter.iter().flat_map(required_attributes);
-        print_attribute_hint(&omma, collection, order.chain(filter).collect()).await?;
+        let attribute_order = options.order.iter().filter(|order| !order.attribute.is_empty());
+        // Without a filter, the result is empty if no image has the sort attribute, or if its type cannot be sorted.
+        // Pairing the attribute with an arbitrary number makes `print_attribute_hint` check the type as well.
+        let any_number = options.filter.is_none().then(|| omma_client::attributes::integer(0));
+        let sort_attribute = attribute_order.map(|order| (order.attribute.as_str(), any_number.as_ref()));
+        let filter_attributes = options.filter.iter().flat_map(required_attributes);
+        print_attribute_hint(&omma, collection, sort_attribute.chain(filter_attributes).collect()).await?;
     }
 
     if args.paths {
@@ -167,8 +168,8 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
     for facet in counts.attributes.iter().filter(|facet| facet.truncated) {
         let attribute = &facet.attribute;
         let value_count = facet.values.len();
-        let hint = if value_count < MAX_VALUES as usize {
-            format!(" (-n {MAX_VALUES} shows more)")
+        let hint = if value_count < MAX_FACET_VALUES as usize {
+            format!(" (-n {MAX_FACET_VALUES} shows more)")
         } else {
             String::new()
         };
@@ -192,7 +193,8 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
 /// Renders the image count for each value of an attribute. Time periods are sorted chronologically.
 fn value_table(counts: &AttributeCounts, period: Period) -> String {
     let mut table = Table::new(&["value", ">images"]);
-    let name = |value: &ValueCount| match (value.value.as_ref().and_then(|value| value.kind.as_ref()), period) {
+    // Timestamps are truncated to YYYY-MM-DD, YYYY-MM or YYYY.
+    let format_value = |value: &ValueCount| match (value.value.as_ref().and_then(|value| value.kind.as_ref()), period) {
         (Some(Kind::TimestampValue(time)), Period::Day) => format!("{:.10}", time.to_string()),
         (Some(Kind::TimestampValue(time)), Period::Month) => format!("{:.7}", time.to_string()),
         (Some(Kind::TimestampValue(time)), Period::Year) => format!("{:.4}", time.to_string()),
@@ -201,7 +203,7 @@ fn value_table(counts: &AttributeCounts, period: Period) -> String {
     let mut rows: Vec<_> = counts
         .values
         .iter()
-        .map(|value| [name(value), value.image_count.to_string()])
+        .map(|value| [format_value(value), value.image_count.to_string()])
         .collect();
     if period != Period::Unspecified {
         rows.sort();

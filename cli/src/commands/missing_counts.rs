@@ -1,11 +1,11 @@
-//! Warns that a result may be incomplete, because some images have no value for a field that it depends on.
+//! Warns that a result may be incomplete, because the request uses a field that some images have no value for yet.
 
 use std::collections::BTreeMap;
 
 use crate::output::note;
 use crate::text::count;
 
-/// Returns one warning for each entry of a response's `missing_counts`.
+/// Returns one warning for each entry of `missing_counts`, which maps a field to the number of images that lack it.
 pub(super) fn warnings(missing_counts: &BTreeMap<String, u64>) -> impl Iterator<Item = String> {
     missing_counts.iter().map(|(field, image_count)| {
         let images = count(*image_count, "image", "images");

@@ -45,6 +45,7 @@ impl Context {
     }
 
     /// Returns a client builder that is configured from the global options.
+    // RENAME: client_builder
     fn client(&self) -> Builder {
         let mut builder = Omma::builder(&self.global.endpoint).timeout(self.global.timeout);
         if let Some(ca) = &self.global.ca {

@@ -10,13 +10,13 @@ use serde_json::json;
 
 use super::Context;
 use crate::exit::{CliError, blocking};
-use crate::hub::{self, Record, Repository, ocr};
+use crate::hub::{self, DownloadRecord, Repository, ocr};
 use crate::model_upload::{self, MODEL_HELP};
 use crate::output::note;
 use crate::table::Table;
 use crate::text::thousands;
 
-const OTHER_MODELS: &str =
+const OTHER_MODELS_HINT: &str =
     "For other variants of SigLIP, SigLIP 2, CLIP or DINOv2, use the repository name, OWNER/NAME";
 
 /// The time after which `omma model list` gives up on the cluster, and only lists the recommended models.
@@ -37,7 +37,8 @@ pub(crate) enum ModelCommand {
     Test(super::model_test::TestArgs),
     /// Upload a model to the cluster without adding it to a collection
     ///
-    /// Collection admins can then add it to their collections, and backups that need it can be restored.
+    /// Collection admins can then add the model to their collections. Restoring a backup that uses the model also
+    /// requires it to be in the cluster.
     Add {
         #[arg(help = MODEL_HELP)]
         model: String,
@@ -87,8 +88,10 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
     }
 }
 
-/// Downloads the model named by `--model` if it is a recommended model that is not cached yet. Other repositories
-/// require `omma model get`, because a mistyped folder path looks like a repository name.
+/// Downloads the model named by `--model`, if it is one of the recommended models and is not cached yet.
+///
+/// Other models must be downloaded with `omma model get`. Downloading them automatically would turn a mistyped folder
+/// path into a request for a repository, because both have the form `a/b`.
 pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
     // A cached model is not verified here, because that happens when it is loaded.
     if let Some(name) = model.to_str()
@@ -102,6 +105,7 @@ pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
 }
 
 /// Downloads a model with the default options of `omma model get`, and returns its folder.
+// RENAME: fetch_model_by_name
 pub(crate) async fn fetch_named(name: &str) -> Result<PathBuf, CliError> {
     let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
     let args = GetArgs {
@@ -133,12 +137,12 @@ async fn fetch_ocr(args: &GetArgs) -> Result<PathBuf, CliError> {
 }
 
 /// Downloads the model, or verifies its files if it is already present. Returns its folder and its download record.
-async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
+async fn fetch(args: &GetArgs) -> Result<(PathBuf, DownloadRecord), CliError> {
     let name = args.name.as_str();
     let repository = models::repository(name).ok_or_else(|| {
         let names = RECOMMENDED.map(|model| model.name).join(", ");
         CliError::Usage(format!(
-            "there is no model {name:?}; `omma model list` shows {names} and more. {OTHER_MODELS}"
+            "there is no model {name:?}; `omma model list` shows {names} and more. {OTHER_MODELS_HINT}"
         ))
     })?;
     let folder = args
@@ -146,10 +150,10 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
         .clone()
         .or_else(|| models::folder(name))
         .ok_or_else(no_cache_error)?;
-    let hub = || Repository::new(&args.hub, repository, hub::cache_folder().as_deref());
+    let open_repository = || Repository::new(&args.hub, repository, hub::cache_folder().as_deref());
 
-    // Some recommended models are another model with a different input size.
-    if let Some(side) = models::recommended(name)
+    // Some recommended models, such as siglip2-160, use another model's weights with a smaller input size.
+    if let Some(input_size) = models::recommended(name)
         .and_then(|model| model.side)
         .filter(|_| !folder.exists())
     {
@@ -159,7 +163,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
             ..args.clone()
         };
         let (original, record) = Box::pin(fetch(&original)).await?;
-        return hub::create_resized(&original, record, side, &folder)
+        return hub::create_resized(&original, record, input_size, &folder)
             .await
             .map(|record| (folder, record));
     }
@@ -169,20 +173,21 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
             .revision
             .as_deref()
             .or(models::recommended(name).map(|model| model.commit));
-        let record = hub()?.fetch(revision.unwrap_or("main"), &folder).await?;
+        let record = open_repository()?.fetch(revision.unwrap_or("main"), &folder).await?;
         return Ok((folder, record));
     }
 
     let commit = match &args.revision {
-        Some(revision) => Some(hub()?.commit(revision).await?),
+        Some(revision) => Some(open_repository()?.commit(revision).await?),
         None => None,
     };
-    let record = check_existing(Record::read(&folder), repository, commit.as_deref()).map_err(|content| {
-        CliError::Usage(format!(
-            "{} already exists and contains {content}; choose a new folder with --to",
-            folder.display()
-        ))
-    })?;
+    let record =
+        check_existing_folder(DownloadRecord::read(&folder), repository, commit.as_deref()).map_err(|content| {
+            CliError::Usage(format!(
+                "{} already exists and contains {content}; choose a new folder with --to",
+                folder.display()
+            ))
+        })?;
     note(format!("Checking the files of {name} …"));
 
     let check = move || match omma_encoder::check_fetched_model(&folder) {
@@ -192,9 +197,13 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, Record), CliError> {
     blocking("checking the model's files", check).await?
 }
 
-/// Returns a folder's record if it matches the requested model, and a description of its contents otherwise. An
-/// existing folder is never overwritten, because a cluster may depend on its weights.
-fn check_existing(record: Option<Record>, repository: &str, revision: Option<&str>) -> Result<Record, String> {
+/// Checks that an existing folder holds the requested model, and returns the folder's download record. The error
+/// describes what the folder holds instead. The folder is never overwritten, because a cluster may use its weights.
+fn check_existing_folder(
+    record: Option<DownloadRecord>,
+    repository: &str,
+    revision: Option<&str>,
+) -> Result<DownloadRecord, String> {
     let record = record.ok_or("no model that Omma has fetched")?;
     if record.repository != repository || revision.is_some_and(|revision| revision != record.revision) {
         return Err(format!("{} at commit {}", record.repository, record.revision));
@@ -213,7 +222,7 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
     }
 
     let (folder, record) = fetch(&args).await?;
-    let Record {
+    let DownloadRecord {
         repository, revision, ..
     } = record;
     let name = &args.name;
@@ -230,10 +239,10 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
 
     let render_text = || {
         let path = folder.display().to_string();
-        let value = if args.to.is_some() { &path } else { name };
+        let model_arg = if args.to.is_some() { &path } else { name };
         format!(
             "{repository} at commit {revision} is in {path}.\nLicense: {}.\n\n\
-             To add it to a collection:\n  omma collection add-model COLLECTION {value}",
+             To add it to a collection:\n  omma collection add-model COLLECTION {model_arg}",
             license.unwrap_or("see the repository")
         )
     };
@@ -305,7 +314,7 @@ async fn list(context: &Context) -> Result<(), CliError> {
         };
         let hint = "`omma collection add-model COLLECTION NAME` adds a model to a collection.";
         format!(
-            "{}\n{OTHER_MODELS}.\n{built_in}\n{hint}{cluster_models}",
+            "{}\n{OTHER_MODELS_HINT}.\n{built_in}\n{hint}{cluster_models}",
             table.render()
         )
     };
@@ -340,13 +349,15 @@ mod tests {
 
     #[test]
     fn folder_with_a_different_model_is_rejected() {
-        let record = Record {
+        let record = DownloadRecord {
             repository: "a/b".into(),
             revision: "c0".into(),
             files: Default::default(),
         };
-        let accepts = |repository, revision| check_existing(Some(record.clone()), repository, revision).is_ok();
+        let accepts = |repository, revision| check_existing_folder(Some(record.clone()), repository, revision).is_ok();
         assert!(accepts("a/b", None) && accepts("a/b", Some("c0")));
-        assert!(!accepts("a/x", None) && !accepts("a/b", Some("c1")) && check_existing(None, "a/b", None).is_err());
+        assert!(
+            !accepts("a/x", None) && !accepts("a/b", Some("c1")) && check_existing_folder(None, "a/b", None).is_err()
+        );
     }
 }

@@ -21,6 +21,8 @@ const BENCHMARK_DURATION: Duration = Duration::from_secs(3);
 const IMAGE_WIDTH: u32 = 640;
 const IMAGE_HEIGHT: u32 = 480;
 const DRIVER_FOLDER: &str = "/proc/driver/nvidia";
+/// The maximum number of images in flight during the benchmark.
+const MAX_CONCURRENCY: usize = 256;
 
 #[derive(Debug, Args)]
 pub(crate) struct TestArgs {
@@ -49,6 +51,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     let model = args.model.map(ModelSource::resolve).unwrap_or_default();
     let driver = describe_driver(Path::new(DRIVER_FOLDER));
     let precision = args.model_precision;
+    // A maximum of 0 selects the device's default batch size.
     let max_batch = args.max_batch.map_or(0, usize::from);
     let config = EncoderConfig {
         model,
@@ -60,7 +63,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     };
 
     let to_cli_error = |error: ApiError| {
-        let advice = advice(&error.message).filter(|_| error.message.contains("cannot run on"));
+        let advice = suggest_gpu_fix(&error.message).filter(|_| error.message.contains("cannot run on"));
         CliError::Failed(format!(
             "{}{}",
             error.message,
@@ -70,16 +73,16 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
     let encoder = blocking("loading the model", || Encoder::start(config))
         .await?
         .map_err(to_cli_error)?;
-    let rate = measure_throughput(&encoder, test_image()?)
+    let throughput = measure_throughput(&encoder, test_image()?)
         .await
         .map_err(to_cli_error)?;
     let info = encoder.default_model().info();
     let device = encoder.default_model().device();
-    let gpu = encoder
+    let gpu_result = encoder
         .default_model()
         .gpu_failure()
         .map_or_else(|| info.gpu.clone(), Err);
-    if let Err(error) = &gpu
+    if let Err(error) = &gpu_result
         && let Device::Cuda(_) = args.device
     {
         return Err(CliError::Failed(format!(
@@ -97,8 +100,8 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             "precision": test.and_then(|test| test.precision).map(|precision| precision.to_string()),
             "agreement": test.map(|test| test.min_similarity),
             "batch": test.map(|test| test.batch),
-            "gpu_error": gpu.as_ref().err(),
-            "images_per_second": rate,
+            "gpu_error": gpu_result.as_ref().err(),
+            "images_per_second": throughput,
         })
     };
 
@@ -108,12 +111,12 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             "model      {}\nlibrary    {}\ndriver     {driver_text}",
             info.model, info.runtime
         );
-        let speed = format!("speed      {rate:.1} images/s at {IMAGE_WIDTH} × {IMAGE_HEIGHT} pixels");
-        match &gpu {
+        let speed = format!("speed      {throughput:.1} images/s at {IMAGE_WIDTH} × {IMAGE_HEIGHT} pixels");
+        match &gpu_result {
             Ok(test) => format!("{header}\n{}\n{speed}", describe_gpu(device, test)),
             Err(_) if args.device == Device::Cpu => format!("{header}\ndevice     cpu\n{speed}"),
             Err(error) => {
-                let advice = advice(error).map_or(String::new(), |text| format!("\n{text}"));
+                let advice = suggest_gpu_fix(error).map_or(String::new(), |text| format!("\n{text}"));
                 format!(
                     "{header}\ndevice     cpu\n{speed}\n\nNo GPU is used: {}.{advice}",
                     error.trim_end_matches('.')
@@ -128,16 +131,16 @@ fn describe_gpu(
     device: Device,
     GpuTest {
         precision,
-        min_similarity: agreement,
+        min_similarity,
         batch,
     }: &GpuTest,
 ) -> String {
     let precision = precision.map_or(String::new(), |precision| format!(", in {precision}"));
-    format!("device     {device}{precision}, batch size {batch}\nagreement  cosine {agreement:.5} to the CPU")
+    format!("device     {device}{precision}, batch size {batch}\nagreement  cosine {min_similarity:.5} to the CPU")
 }
 
 /// Suggests a fix for common GPU errors.
-fn advice(error: &str) -> Option<&'static str> {
+fn suggest_gpu_fix(error: &str) -> Option<&'static str> {
     // Check the device files, because containers see `DRIVER_FOLDER` even without GPU access. WSL uses /dev/dxg.
     let has_driver = ["/dev/nvidiactl", "/dev/dxg"]
         .iter()
@@ -195,13 +198,14 @@ fn test_image() -> Result<Bytes, CliError> {
 /// Returns the throughput in images per second, including decoding, with enough concurrency to saturate the device.
 async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiError> {
     let models = [encoder.default_model().with_framing(Framing::Whole)];
+    let create_thumbnail = false;
     let encode = || {
         encoder.encode(
             image.clone(),
             &models,
             Flow::COMMON,
             Deadline::after(Duration::from_mins(5)),
-            false,
+            create_thumbnail,
         )
     };
 
@@ -209,9 +213,9 @@ async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiE
     encode().await?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let start = Instant::now();
-    let concurrency = (2 * cores)
-        .max(models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.batch))
-        .min(256);
+    // Keep two images per core in flight, or three batches on a GPU.
+    let gpu_concurrency = models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.batch);
+    let concurrency = (2 * cores).max(gpu_concurrency).min(MAX_CONCURRENCY);
     let worker = async |_| {
         let mut count = 0;
         while start.elapsed() < BENCHMARK_DURATION {

@@ -17,19 +17,25 @@ const MAX_ATTRIBUTES: usize = 8;
 const SAMPLE_SIZE: u32 = 100;
 
 /// Returns a sentence that explains why `query` has no hits. Falls back to a generic one if the diagnosis fails.
+// RENAME: explain_empty_result
 pub(super) async fn reason(omma: &Omma, collection: &str, query: &Query, options: &SearchOptions) -> String {
-    let explanation = explain(omma, collection, query, options).await;
+    let explanation = diagnose_query(omma, collection, query, options).await;
     explanation.unwrap_or_else(|_| "No image is similar enough, or none satisfies the filter.".into())
 }
 
-async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchOptions) -> Result<String, ClientError> {
+async fn diagnose_query(
+    omma: &Omma,
+    collection: &str,
+    query: &Query,
+    options: &SearchOptions,
+) -> Result<String, ClientError> {
     if omma.get_collection(collection).await?.image_count() == 0 {
         return Ok(format!(
             "The collection {collection} is empty. Use `omma index` to add images."
         ));
     }
 
-    let search = async |k: u32, filter: Option<Filter>| {
+    let search_without_thresholds = async |k: u32, filter: Option<Filter>| {
         let query = Query {
             k,
             filter,
@@ -43,7 +49,7 @@ async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchO
             .map(|response| response.hits)
     };
     if (query.min_score.is_some() || query.min_relevance.is_some())
-        && let Some(nearest) = search(1, query.filter.clone()).await?.first()
+        && let Some(nearest) = search_without_thresholds(1, query.filter.clone()).await?.first()
     {
         let (metric, actual, minimum) = match nearest.relevance.zip(query.min_relevance) {
             Some((relevance, minimum)) if relevance < minimum => ("relevance", relevance, minimum),
@@ -68,23 +74,25 @@ async fn explain(omma: &Omma, collection: &str, query: &Query, options: &SearchO
     Ok(hint.unwrap_or_else(|| "No other image satisfies the filter.".into()))
 }
 
-/// Prints a hint if one of the attributes does not exist, or has a different type than the value paired with it.
+/// Prints a hint if no image has one of the `attributes`, or if an attribute has an unexpected type.
+///
+/// Each entry is an attribute name, with the value that the request compares the attribute to, if any.
 pub(super) async fn print_attribute_hint(
     omma: &Omma,
     collection: &str,
-    names: Vec<(&str, Option<&AttributeValue>)>,
+    attributes: Vec<(&str, Option<&AttributeValue>)>,
 ) -> Result<(), CliError> {
-    if let Some(hint) = diagnose_attributes(omma, collection, names).await? {
+    if let Some(hint) = diagnose_attributes(omma, collection, attributes).await? {
         note(format!("omma: {hint}"));
     }
     Ok(())
 }
 
-/// Describes the first attribute that no image has, or whose type differs from the value that it is compared with.
+/// Returns the hint for [`print_attribute_hint`], about the first of the `attributes` that has a problem.
 async fn diagnose_attributes(
     omma: &Omma,
     collection: &str,
-    names: Vec<(&str, Option<&AttributeValue>)>,
+    attributes: Vec<(&str, Option<&AttributeValue>)>,
 ) -> Result<Option<String>, ClientError> {
     let sample_images = async |filter: Option<Filter>| {
         let options = ListOptions {
@@ -92,9 +100,12 @@ async fn diagnose_attributes(
             page_size: SAMPLE_SIZE,
             ..ListOptions::default()
         };
-        omma.list_images(collection, &options, "").await.map(|page| page.images)
+        let first_page_token = "";
+        omma.list_images(collection, &options, first_page_token)
+            .await
+            .map(|page| page.images)
     };
-    for (attribute, value) in names.into_iter().take(MAX_ATTRIBUTES) {
+    for (attribute, value) in attributes.into_iter().take(MAX_ATTRIBUTES) {
         let images = sample_images(Some(filter::exists(attribute))).await?;
         if images.is_empty() {
             let collection_info = omma.get_collection(collection).await?;
@@ -115,7 +126,8 @@ async fn diagnose_attributes(
 /// An attribute that every image with a GPS location has.
 const LOCATION_ATTRIBUTE: &str = "place.latitude";
 
-/// Returns the attributes that `filter` requires, each with a value that it is compared with, if there is one.
+/// Returns the attributes that `filter` tests outside of negations, each with an optional comparison value. For
+/// example, `price < 10` yields `("price", Some(10))`, and `exists(size)` yields `("size", None)`.
 pub(super) fn required_attributes(filter: &Filter) -> Vec<(&str, Option<&AttributeValue>)> {
     match &filter.condition {
         Some(Condition::Equals(condition)) => vec![(&condition.attribute, condition.value.as_ref())],

@@ -1,8 +1,8 @@
-//! Explains the date and the negation that the server found in the text of a query.
+//! Tells the user how the server interpreted dates ("in March 2022") and negations ("without people") in a text query.
 
 use omma_client::proto::ParsedQuery;
 
-/// Returns one paragraph for a date and one for a negation, each after a blank line.
+/// Returns a note about the query's date and a note about its negation, if it has them. Each starts with a blank line.
 pub(super) fn explain(parsed_query: &ParsedQuery) -> String {
     let ParsedQuery {
         date, filter, negated, ..

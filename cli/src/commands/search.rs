@@ -1,4 +1,7 @@
 //! `omma search`: finds similar images.
+//!
+//! A query has one or more weighted targets: the images, texts or embeddings to search with. A target with a negative
+//! weight pushes similar images down the ranking.
 
 use std::path::{Path, PathBuf};
 
@@ -24,6 +27,9 @@ use crate::exit::CliError;
 use crate::originals::print_paths;
 use crate::text::{duration, proto_duration};
 
+/// The weight of every target that is not negative.
+const POSITIVE_WEIGHT: f32 = 1.0;
+
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("target").required(true).multiple(true), after_long_help = filter_help())]
 pub(crate) struct SearchArgs {
@@ -47,7 +53,7 @@ pub(crate) struct SearchArgs {
     /// 0.5,0,0.5,0.5 is the top right quarter.
     #[arg(long = "box", value_name = "LEFT,TOP,WIDTH,HEIGHT", value_parser = parse_box)]
     crop: Option<BoundingBox>,
-    /// Compare only whole images, even if the collection has regions.
+    /// Compare only whole images, even if the collection also has embeddings for regions within images.
     #[arg(long)]
     without_regions: bool,
     /// Weight of keyword search relative to semantic search, from 0 to 100. Defaults to 1. With 0, matches in file
@@ -139,7 +145,7 @@ pub(super) struct PageArgs {
     pub(super) thumbnails: bool,
 }
 
-/// The targets of a search: image files, text, stored images or embeddings. Multiple targets are summed.
+/// The targets of a search: image files, text, stored images or embeddings. Several targets form a weighted sum.
 #[derive(Debug, Args)]
 struct TargetArgs {
     /// Image file to search with: JPEG, PNG, GIF, WebP, BMP, TIFF, HEIC or camera raw.
@@ -179,7 +185,7 @@ pub(super) fn consistency_parser() -> impl TypedValueParser<Value = Consistency>
         ),
         (
             "session",
-            "Sees the writes of this session. A single command has none, so this is the same as `any`",
+            "Sees the session's own writes. A CLI command has no earlier writes, so this is the same as `any`",
         ),
         (
             "linearizable",
@@ -287,15 +293,16 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
     )
 }
 
-/// Builds the query for `targets`. If `crop` is set, exactly one positive target must be an image, to which it applies.
+/// Builds the query for `targets`. `crop` applies to the query image, so it requires exactly one image with a positive
+/// weight among the targets.
 fn build_query(targets: Vec<(Target, f32)>, crop: Option<BoundingBox>, k: u32) -> Result<Query, CliError> {
     let is_positive_image =
         |(target, weight): &(Target, f32)| *weight > 0.0 && matches!(target, Target::Image(_) | Target::ImageId(_));
-    let positions: Vec<_> = (0..targets.len())
+    let image_indexes: Vec<_> = (0..targets.len())
         .filter(|index| is_positive_image(&targets[*index]))
         .collect();
     let mut query = query::targets(targets, k);
-    match &positions[..] {
+    match &image_indexes[..] {
         _ if crop.is_none() => {}
         [index] if !query.targets.is_empty() => query.targets[*index].r#box = crop,
         [_] => query.r#box = crop,
@@ -311,7 +318,7 @@ pub(super) fn parse_box(text: &str) -> Result<BoundingBox, String> {
 async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> {
     let negative_weight = -args.negative_weight;
     let mut targets = Vec::new();
-    let positive_files = args.image.iter().map(|path| (path, 1.0));
+    let positive_files = args.image.iter().map(|path| (path, POSITIVE_WEIGHT));
     let negative_files = args.negative.iter().map(|path| (path, negative_weight));
     for (path, weight) in positive_files.chain(negative_files) {
         let bytes = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
@@ -323,12 +330,12 @@ async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> 
             Target::Embedding(Embedding {
                 values: parse_embedding(&text, path)?,
             }),
-            1.0,
+            POSITIVE_WEIGHT,
         ));
     }
 
-    targets.extend(args.text.into_iter().map(|text| (Target::Text(text), 1.0)));
-    targets.extend(args.id.into_iter().map(|id| (Target::ImageId(id), 1.0)));
+    targets.extend(args.text.into_iter().map(|text| (Target::Text(text), POSITIVE_WEIGHT)));
+    targets.extend(args.id.into_iter().map(|id| (Target::ImageId(id), POSITIVE_WEIGHT)));
     targets.extend(
         args.negative_text
             .into_iter()

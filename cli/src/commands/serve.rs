@@ -24,13 +24,15 @@ use super::Context;
 use super::model::fetch_if_recommended;
 use crate::args::EncoderArgs;
 use crate::exit::CliError;
-use crate::originals::{NamedFolders, parse_named_folder};
+use crate::originals::{OriginalsFolders, parse_originals_folder};
 use crate::output::{Output, note};
 use crate::processes::{bind, coordinator_flags, optional_flags, run_coordinator, run_shard, shard_flags, telemetry};
 use crate::runtime_library;
 
 /// A warning is printed if the server is not ready after this time.
 const SLOW_START_THRESHOLD: Duration = Duration::from_secs(30);
+const READINESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const READINESS_REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 const DEFAULT_HTTP_ADDRESS: &str = "127.0.0.1:8080";
 
@@ -55,7 +57,7 @@ pub(crate) struct ServeArgs {
     ///
     /// Anyone with permission to read an image can view its file. No other files are exposed. COLLECTION must not be an
     /// alias.
-    #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = parse_named_folder)]
+    #[arg(long, value_name = "COLLECTION=FOLDER", value_parser = parse_originals_folder)]
     originals: Vec<(String, PathBuf)>,
     /// Address of the embedded shard node. It must stay the same across restarts.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7701")]
@@ -189,7 +191,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     let (stop_coordinator, coordinator_shutdown) = shutdown::channel();
     let (stop_shard, shard_shutdown) = shutdown::channel();
     let in_process = InProcess::at(&args.shard_listen);
-    let originals = Some(Arc::new(NamedFolders(args.originals)) as Arc<_>);
+    let originals = Some(Arc::new(OriginalsFolders(args.originals)) as Arc<_>);
     let servers = async {
         // If either server exits, stop the other one. On a signal, the coordinator stops first, because its in-flight
         // requests need the shard node.
@@ -222,7 +224,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         note("omma: stopping …");
         stop_coordinator.fire();
     };
-    let announcement = async {
+    let ready_message = async {
         let scheme = args.security.public_tls.scheme();
         let web_ui = http_address
             .map(|address| format!(", with the web UI at {scheme}://{address}"))
@@ -232,11 +234,11 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
             args.listen,
             args.data.display()
         );
-        announce(context.output, &text, &dialer, &args.shard_listen, &shard_probes).await;
+        print_when_ready(context.output, &text, &dialer, &args.shard_listen, &shard_probes).await;
     };
 
     // The background tasks never complete, so the command runs until the servers have stopped.
-    let background_tasks = async { tokio::join!(signals, announcement, std::future::pending::<()>()) };
+    let background_tasks = async { tokio::join!(signals, ready_message, std::future::pending::<()>()) };
     tokio::select! {
         result = servers => result,
         _ = background_tasks => Ok(()),
@@ -271,6 +273,7 @@ async fn bind_http(address: Option<&str>) -> Result<Option<TcpListener>, CliErro
     }
 }
 
+/// Runs `server`, and fires `stop` when it exits.
 async fn trigger_on_exit(
     server: impl Future<Output = Result<(), CliError>>,
     stop: &shutdown::Trigger,
@@ -281,13 +284,14 @@ async fn trigger_on_exit(
 }
 
 /// Prints `text` once the cluster is ready. Polls the shard node, because that does not require an API key.
-async fn announce(output: Output, text: &str, dialer: &Dialer, shard: &str, probes: &Probes) {
+async fn print_when_ready(output: Output, text: &str, dialer: &Dialer, shard: &str, probes: &Probes) {
     let start = Instant::now();
     let mut has_warned = false;
     let Ok(endpoint) = dialer.endpoint(shard) else { return };
     let mut node = MetadataServiceClient::new(endpoint.connect_with_connector_lazy(dialer.clone()));
     loop {
-        let request = Deadline::after(Duration::from_secs(2)).request(GetMetadataRequest::default());
+        let request = Deadline::after(READINESS_REQUEST_TIMEOUT).request(GetMetadataRequest::default());
+        // Wait until the metadata group and at least one shard group exist, and all have a leader (0 means none).
         if let Ok(response) = node.get_metadata(request).await
             && let leaders = response.into_inner().leaders
             && leaders.len() > 1
@@ -305,6 +309,6 @@ async fn announce(output: Output, text: &str, dialer: &Dialer, shard: &str, prob
                 .unwrap_or_else(|| "the log above may say why".to_owned());
             note(format!("omma: not ready after {SLOW_START_THRESHOLD:?}; {reason}"));
         }
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        tokio::time::sleep(READINESS_POLL_INTERVAL).await;
     }
 }

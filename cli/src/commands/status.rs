@@ -1,4 +1,7 @@
 //! `omma status`: shows nodes, models and shard groups.
+//!
+//! A shard group is a Raft group that owns some of the slots into which image IDs are hashed. Shard nodes host its
+//! replicas. Encoder nodes store nothing, and only compute embeddings.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,6 +23,12 @@ use crate::text::{duration, hex, proto_duration, thousands};
 const MAX_COLLECTIONS: usize = 20;
 /// The timeout for fetching collections. It is short, because `omma status` must also work on an unhealthy cluster.
 const COLLECTIONS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The number of bytes to show of the digest of a replica's data.
+const DIGEST_PREFIX_BYTES: usize = 6;
+/// The ID of the Raft group that stores the cluster's metadata.
+const METADATA_GROUP_ID: u32 = 0;
+/// The `leader_node_id` of a group without a leader.
+const NO_LEADER: u64 = 0;
 
 pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     let omma = context.connect().await?;
@@ -94,8 +103,8 @@ fn wrong_model_warnings(status: &GetClusterStatusResponse) -> String {
     status.nodes.iter().filter_map(line).collect()
 }
 
-/// Describes the nodes' text encoders, if any. If they differ, a text query's results depend on the node that embeds
-/// it.
+/// Describes the nodes' text encoders, if any. Warns if they differ, because the results of a text query then depend
+/// on which node embeds the text.
 fn describe_text_encoders(nodes: &[NodeStatus]) -> String {
     let encoders = nodes.iter().filter_map(|node| node.encoder.as_ref());
     let names: BTreeSet<&str> = encoders
@@ -126,7 +135,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
     }
 
     let mut table = Table::new(&columns);
-    let default = status.nodes.iter().find_map(default_model).map(|model| &model.name);
+    let default_model_name = status.nodes.iter().find_map(default_model).map(|model| &model.name);
     for node in &status.nodes {
         let replicas = status.groups.iter().flat_map(|group| &group.replicas);
         let thumbnail_bytes = replicas
@@ -164,7 +173,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
         let model = node
             .models
             .iter()
-            .find(|model| Some(&model.name) == default)
+            .find(|model| Some(&model.name) == default_model_name)
             .cloned()
             .unwrap_or_default();
         let encoded_count = thousands(
@@ -203,7 +212,8 @@ fn format_throughput(model: &ModelStatus) -> String {
     }
 }
 
-/// Renders one row per model and node. Returns an empty string if every node has just its default model, loaded.
+/// Renders one row per model and node. Returns an empty string if no node has several models and all models are
+/// loaded, because the node table already shows everything in that case.
 fn model_table(status: &GetClusterStatusResponse) -> String {
     let shard_nodes = status.nodes.iter().map(|node| (&node.address, &node.models));
     let encoder_nodes = status.encoder_nodes.iter().map(|node| (&node.name, &node.models));
@@ -255,7 +265,7 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
         "digest",
     ]);
     for group in &status.groups {
-        let name = if group.group_id == 0 {
+        let name = if group.group_id == METADATA_GROUP_ID {
             "metadata".into()
         } else {
             group.group_id.to_string()
@@ -272,7 +282,7 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
                     thousands(replica.image_count),
                     thousands(replica.graph_count),
                     thousands(replica.unindexed_count),
-                    hex(&replica.digest[..replica.digest.len().min(6)]),
+                    hex(&replica.digest[..replica.digest.len().min(DIGEST_PREFIX_BYTES)]),
                 ]);
             } else {
                 row.push("unreachable".into());
@@ -285,7 +295,7 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
 
 fn describe_sync_state(group: &GroupStatus) -> String {
     match json::name(group.sync_state()).as_str() {
-        _ if group.leader_node_id == 0 => "NO LEADER".into(),
+        _ if group.leader_node_id == NO_LEADER => "NO LEADER".into(),
         "diverged" => "DIVERGED".into(),
         other => other.replace('_', " "),
     }
@@ -301,6 +311,7 @@ fn describe_node_state(node: &NodeStatus) -> String {
 }
 
 /// Returns a node's address, or its shortened ID if the node is not in `status`.
+// RENAME: node_address
 pub(super) fn address(status: &GetClusterStatusResponse, node_id: u64) -> String {
     let node = status.nodes.iter().find(|node| node.node_id == node_id);
     node.map_or_else(|| short_id(node_id), |node| node.address.clone())

@@ -109,6 +109,7 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
             let name = &subscription.name;
             let min_score = subscription.min_score;
             let hint = format!("Run `omma subscription follow {name} -c {collection}` to stream its events");
+            // A subscription without a field compares no embeddings, and only has a filter.
             let criterion = if subscription.field.is_empty() {
                 "that satisfy the filter".to_owned()
             } else {
@@ -123,7 +124,7 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
                 if subscriptions.is_empty() {
                     format!("{} has no subscriptions.", scope.collection)
                 } else {
-                    table(&subscriptions)
+                    subscription_table(&subscriptions)
                 }
             };
             context
@@ -163,7 +164,7 @@ async fn build_create_request(args: CreateArgs) -> Result<CreateSubscriptionRequ
     })
 }
 
-fn table(subscriptions: &[Subscription]) -> String {
+fn subscription_table(subscriptions: &[Subscription]) -> String {
     let mut table = Table::new(&["subscription", "query", "field", ">min score", "retention", "filter"]);
     for subscription in subscriptions {
         let target = match (subscription.text.as_str(), subscription.image_id.as_str()) {

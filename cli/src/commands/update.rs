@@ -36,7 +36,7 @@ pub(crate) struct UpdateArgs {
     /// Remove an attribute that you have set. File metadata, such as a caption, cannot be removed. May be repeated.
     #[arg(long, group = "change", value_name = "NAME")]
     remove: Vec<String>,
-    /// Only update the listed images that match this filter. The others are reported as failed.
+    /// Update each of the given IDs only if its image matches this filter. Images that do not match count as failed.
     #[arg(long = "if", value_name = "FILTER", value_parser = filter::parse, conflicts_with_all = ["filter", "all"])]
     condition: Option<Filter>,
     /// Only update the image if it still has this ETag, as shown by `omma get --json`.
@@ -136,7 +136,7 @@ async fn update_by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> R
     if job.done_count == 0
         && let Some(filter) = args.filter
     {
-        // Ignore errors: this is only a hint, and a key with write permission may lack read permission.
+        // Ignore errors: the hint is optional, and an API key with write permission may lack read permission.
         let _ = print_attribute_hint(omma, &args.scope.collection, required_attributes(&filter)).await;
     }
 

@@ -77,6 +77,7 @@ impl ServerProcess {
     }
 
     /// Returns an error with the last lines of the log if the process has exited.
+    // RENAME: check_running
     pub(super) fn check(&mut self) -> Result<(), CliError> {
         let Some(status) = self.child.as_mut().and_then(|child| child.try_wait().ok().flatten()) else {
             return Ok(());
@@ -88,6 +89,7 @@ impl ServerProcess {
         )))
     }
 
+    // RENAME: log_tail
     pub(super) fn tail(&self) -> String {
         match std::fs::read(&self.log) {
             Ok(text) => last_lines(&String::from_utf8_lossy(&text), TAIL_LINES),

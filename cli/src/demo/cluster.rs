@@ -15,8 +15,8 @@ use crate::args::EncoderArgs;
 use crate::exit::CliError;
 use crate::processes::{coordinator_flags, shard_flags};
 
-pub(super) const NODES: usize = 3;
-pub(super) const GROUPS: u32 = 3;
+pub(super) const NODE_COUNT: usize = 3;
+pub(super) const GROUP_COUNT: u32 = 3;
 /// Interval between two status requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -31,16 +31,19 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Starts the processes without waiting until they are ready. Their data and logs go into `folder`.
     pub(super) fn start(folder: &Path, encoder: &EncoderArgs, timeout: Duration) -> Result<Self, CliError> {
-        let addresses: Vec<String> = free_ports(NODES + 2)?
+        // One port for each shard node, plus the coordinator's gRPC and HTTP ports.
+        let addresses: Vec<String> = free_ports(NODE_COUNT + 2)?
             .iter()
             .map(|port| format!("127.0.0.1:{port}"))
             .collect();
-        let (public, peers) = addresses.split_at(2);
+        let grpc_address = &addresses[0];
+        let http_address = &addresses[1];
+        let peers = &addresses[2..];
         let mut servers = Vec::new();
         for (i, address) in (1..).zip(peers) {
             let name = format!("shard node {i}");
             let data = folder.join(format!("shard-{i}"));
-            let flags = shard_flags(&data, address, peers, GROUPS, encoder, DEFAULT_FILTER);
+            let flags = shard_flags(&data, address, peers, GROUP_COUNT, encoder, DEFAULT_FILTER);
             servers.push(ServerProcess::new(
                 name,
                 address,
@@ -50,12 +53,12 @@ impl Cluster {
             ));
         }
 
-        let mut flags = coordinator_flags(&public[0], peers, DEFAULT_FILTER);
-        flags.extend(["--http", &public[1]].map(OsString::from));
+        let mut flags = coordinator_flags(grpc_address, peers, DEFAULT_FILTER);
+        flags.extend(["--http", http_address.as_str()].map(OsString::from));
         let log = folder.join("coordinator.log");
         servers.push(ServerProcess::new(
             "the coordinator".into(),
-            &public[0],
+            grpc_address,
             "coordinator",
             flags,
             log,
@@ -64,13 +67,13 @@ impl Cluster {
             server.start()?;
         }
 
-        let endpoint = format!("http://{}", public[0]);
+        let endpoint = format!("http://{grpc_address}");
         let omma = Omma::builder(&endpoint).timeout(timeout).connect_lazily()?;
         Ok(Self {
             servers,
             omma,
             endpoint,
-            web_ui_url: format!("http://{}", public[1]),
+            web_ui_url: format!("http://{http_address}"),
         })
     }
 
@@ -117,10 +120,10 @@ impl Cluster {
     }
 }
 
-/// Returns whether all nodes are reachable, and all groups exist and have a leader.
+/// Returns whether all nodes are reachable, and the shard groups and the metadata group all exist and have a leader.
 pub(super) fn is_ready(status: &GetClusterStatusResponse) -> bool {
-    status.nodes.iter().filter(|node| node.reachable).count() == NODES
-        && status.groups.len() == GROUPS as usize + 1
+    status.nodes.iter().filter(|node| node.reachable).count() == NODE_COUNT
+        && status.groups.len() == GROUP_COUNT as usize + 1
         && has_leaders(status)
 }
 
@@ -138,7 +141,7 @@ pub(super) fn has_leaders(status: &GetClusterStatusResponse) -> bool {
 pub(super) fn all_in_sync(status: &GetClusterStatusResponse) -> bool {
     is_ready(status)
         && status.groups.iter().all(|group| {
-            group.replicas.len() == NODES
+            group.replicas.len() == NODE_COUNT
                 && group.replicas.iter().all(|replica| replica.reachable)
                 && group.sync_state() == SyncState::InSync
         })
@@ -200,7 +203,7 @@ mod tests {
         };
         GetClusterStatusResponse {
             nodes: (1..=3).map(node).collect(),
-            groups: (0..=GROUPS).map(group).collect(),
+            groups: (0..=GROUP_COUNT).map(group).collect(),
             ..Default::default()
         }
     }

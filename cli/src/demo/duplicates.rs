@@ -13,7 +13,9 @@ use crate::output::Output;
 
 const MAX_PRINTED_GROUPS: usize = 12;
 
-/// Stores the copies, finds duplicates, and prints the groups. Returns the groups and a one-sentence summary.
+/// Stores altered copies of some images, runs duplicate detection, and prints the duplicate groups. Returns the groups
+/// and a one-sentence summary.
+// RENAME: detect_altered_copies
 pub(super) async fn find(
     omma: &Omma,
     collection: &str,

@@ -14,10 +14,11 @@ use crate::table::Table;
 use crate::text::{duration, proto_duration};
 
 /// The number of hits to show for each query.
-pub(super) const K: u32 = 5;
+pub(super) const TOP_K: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct SearchResults {
+    /// One row for each query in the contact sheet, the demo's HTML report.
     pub(super) rows: Vec<Row>,
     pub(super) json: Vec<Value>,
     /// The number of queries whose top hit was the original image.
@@ -45,7 +46,7 @@ pub(super) async fn search_altered_copies(
             continue;
         };
         let response = omma
-            .search(collection, query::image(query, K), &SearchOptions::default())
+            .search(collection, query::image(query, TOP_K), &SearchOptions::default())
             .await?;
         let rank = response
             .hits
@@ -55,7 +56,7 @@ pub(super) async fn search_altered_copies(
         results.top_rank_count += usize::from(rank == Some(1));
         let timings = response.timings.as_ref().map(format_timings).unwrap_or_default();
         let title = format!("{}, {}", original.id, transform.label);
-        output.message(format!("\n{title}: {}  {timings}", describe(rank, &response)))?;
+        output.message(format!("\n{title}: {}  {timings}", describe_rank(rank, &response)))?;
         results.json.push(json!({
             "original": original.id,
             "transform": transform.label,
@@ -75,7 +76,7 @@ pub(super) async fn search_altered_copies(
     Ok(results)
 }
 
-/// Returns up to `limit` evenly spaced indexes in `0..count`.
+/// Divides `0..count` into up to `limit` equal ranges, and returns the index in the middle of each.
 pub(super) fn evenly_spaced_indexes(count: usize, limit: usize) -> Vec<usize> {
     let n = limit.min(count);
     (0..n).map(|i| (2 * i + 1) * count / (2 * n)).collect()
@@ -93,6 +94,7 @@ pub(super) async fn alter_image(original: &SourceFile, transform: &'static Trans
 }
 
 /// Builds the contact sheet's tiles for the hits. The hit whose ID is `original` is highlighted.
+// RENAME: build_hit_tiles
 pub(super) async fn tiles(response: &SearchResponse, original: Option<&str>, stored_files: &[SourceFile]) -> Vec<Tile> {
     let mut tiles = Vec::new();
     for hit in &response.hits {
@@ -111,12 +113,12 @@ pub(super) async fn tiles(response: &SearchResponse, original: Option<&str>, sto
     tiles
 }
 
-fn describe(rank: Option<usize>, response: &SearchResponse) -> String {
+fn describe_rank(rank: Option<usize>, response: &SearchResponse) -> String {
     let total = proto_duration(response.timings.as_ref().and_then(|timings| timings.total.as_ref()));
     let verdict = match rank {
         Some(1) => format!("found at rank 1 in {}", duration(total)),
         Some(rank) => format!("found at rank {rank} in {}", duration(total)),
-        None => format!("not among the first {K}, in {}", duration(total)),
+        None => format!("not among the first {TOP_K}, in {}", duration(total)),
     };
     format!("{verdict}\n{}", hits_table(response))
 }

@@ -1,4 +1,4 @@
-//! Demonstrates the embedding map.
+//! Demonstrates the map: a two-dimensional layout of the embeddings, in which similar images form named clusters.
 
 use omma_client::Omma;
 use omma_client::proto::Field;
@@ -8,6 +8,7 @@ use crate::exit::CliError;
 use crate::output::Output;
 
 /// Adds a map field, waits until it is computed, and prints the names of its clusters.
+// RENAME: compute_and_print
 pub(super) async fn draw(omma: &Omma, collection: &str, output: Output) -> Result<(), CliError> {
     let response = omma
         .add_field(

@@ -1,4 +1,5 @@
-//! `omma demo`: runs a local cluster, and demonstrates ingestion, search, failover, duplicate detection and the map.
+//! `omma demo`: runs a local cluster, and demonstrates ingestion, search, failover, duplicate detection and a 2D map of
+//! the embeddings. The search results are also written to a contact sheet, an HTML page of thumbnails.
 
 mod attributes;
 mod child;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 use attributes::attributes;
 use clap::Args;
-use cluster::{Cluster, GROUPS, NODES, is_ready};
+use cluster::{Cluster, GROUP_COUNT, NODE_COUNT, is_ready};
 use image_search::search_altered_copies;
 use omma_common::shutdown::Shutdown;
 use omma_sync::{AttributesById, Failure, SourceFile, Tally, list_image_files};
@@ -32,7 +33,7 @@ use crate::commands::Context;
 use crate::exit::{CliError, blocking};
 use crate::progress;
 use crate::samples::{DemoImages, download_samples};
-use crate::sheet::Sheet;
+use crate::sheet::ContactSheet;
 use crate::text::{count, duration};
 
 const COLLECTION: &str = "photos";
@@ -116,19 +117,19 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
         .and_then(|node| node.encoder.clone())
         .unwrap_or_default();
     output.message(format!(
-        "Started 1 coordinator ({}) and {NODES} shard nodes with {GROUPS} shard groups, replication 3: ready in {}. \
-         Encoder: {} on {}.",
+        "Started 1 coordinator ({}) and {NODE_COUNT} shard nodes with {GROUP_COUNT} shard groups, \
+         replication 3: ready in {}. Encoder: {} on {}.",
         cluster.endpoint,
         duration(startup_time),
         encoder.model,
         encoder.device
     ))?;
 
-    let (mut stored_files, held_back) = hold_back(files);
-    let tally = ingest(&cluster, stored_files.clone()).await?;
-    let ingest_summary = describe_ingest(&tally);
+    let (mut stored_files, held_back) = split_off_outage_files(files);
+    let ingest_results = ingest(&cluster, stored_files.clone()).await?;
+    let ingest_summary = describe_ingest(&ingest_results);
     output.message(&ingest_summary)?;
-    stored_files.retain(|file| !tally.failures.iter().any(|failure| failure.id == file.id));
+    stored_files.retain(|file| !ingest_results.failures.iter().any(|failure| failure.id == file.id));
 
     let query_file = stored_files
         .first()
@@ -157,7 +158,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
         .chain([duplicates_summary])
         .collect();
     let rows = text_results.rows.into_iter().chain(image_results.rows).collect();
-    let sheet = Sheet {
+    let sheet = ContactSheet {
         title: "Omma: contact sheet".into(),
         introduction: introduction(has_text_encoder, &success_rate),
         rows,
@@ -166,7 +167,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
     let sheet = sheet.write(&args.sheet)?;
     let summary = || {
         json!({
-            "ingest": ingest_json(&tally),
+            "ingest": ingest_json(&ingest_results),
             "text_searches": text_results.json,
             "searches": image_results.json,
             "outage": outage.json,
@@ -212,48 +213,49 @@ fn find_images(folder: Option<PathBuf>) -> Result<(Vec<SourceFile>, DemoImages),
 }
 
 /// Splits `files` into those to ingest now and those to write during the outage.
-fn hold_back(files: Vec<SourceFile>) -> (Vec<SourceFile>, Vec<SourceFile>) {
-    let mut now = Vec::new();
-    let mut later = Vec::new();
+fn split_off_outage_files(files: Vec<SourceFile>) -> (Vec<SourceFile>, Vec<SourceFile>) {
+    let mut initial_files = Vec::new();
+    let mut outage_files = Vec::new();
     for (i, file) in files.into_iter().enumerate() {
         if i % HOLD_BACK_STRIDE == HOLD_BACK_STRIDE - 1 {
-            later.push(file)
+            outage_files.push(file)
         } else {
-            now.push(file)
+            initial_files.push(file)
         }
     }
-    (now, later)
+    (initial_files, outage_files)
 }
 
 async fn ingest(cluster: &Cluster, files: Vec<SourceFile>) -> Result<Tally, CliError> {
     cluster.omma.create_collection(COLLECTION, None).await?;
     let bar = progress::bar(files.len() as u64, "ingest");
     let attributes_by_id: AttributesById = files.iter().map(|file| (file.id.clone(), attributes(file))).collect();
-    let tally = omma_sync::store_image_files(&cluster.omma, COLLECTION, files, &attributes_by_id, &bar).await;
+    let ingest_results = omma_sync::store_image_files(&cluster.omma, COLLECTION, files, &attributes_by_id, &bar).await;
     bar.finish_and_clear();
-    Ok(tally?)
+    Ok(ingest_results?)
 }
 
-fn ingest_json(tally: &Tally) -> Value {
+fn ingest_json(ingest_results: &Tally) -> Value {
     let failure_json = |failure: &Failure| json!({ "id": failure.id, "reason": failure.reason });
     json!({
-        "images": tally.stored(),
-        "bytes": tally.bytes_sent,
-        "seconds": tally.elapsed.as_secs_f64(),
-        "failed": tally.failures.iter().map(failure_json).collect::<Vec<_>>(),
+        "images": ingest_results.stored(),
+        "bytes": ingest_results.bytes_sent,
+        "seconds": ingest_results.elapsed.as_secs_f64(),
+        "failed": ingest_results.failures.iter().map(failure_json).collect::<Vec<_>>(),
     })
 }
 
-fn describe_ingest(tally: &Tally) -> String {
-    let seconds = tally.elapsed.as_secs_f64().max(1e-6);
+fn describe_ingest(ingest_results: &Tally) -> String {
+    // The lower bound prevents division by zero.
+    let seconds = ingest_results.elapsed.as_secs_f64().max(1e-6);
     let mut text = format!(
         "Ingested {} in {}: {:.1} images/s, {:.1} MB/s. Each is searchable, and durable on at least two nodes.",
-        count(tally.stored(), "image", "images"),
-        duration(tally.elapsed),
-        tally.stored() as f64 / seconds,
-        tally.bytes_sent as f64 / 1e6 / seconds,
+        count(ingest_results.stored(), "image", "images"),
+        duration(ingest_results.elapsed),
+        ingest_results.stored() as f64 / seconds,
+        ingest_results.bytes_sent as f64 / 1e6 / seconds,
     );
-    for failure in &tally.failures {
+    for failure in &ingest_results.failures {
         text.push_str(&format!("\nRejected: {}: {}", failure.id, failure.reason));
     }
     text
@@ -290,9 +292,9 @@ mod tests {
                 })
                 .collect()
         };
-        let (now, later) = hold_back(files(153));
-        assert_eq!((now.len(), later.len()), (123, 30));
-        let (now, later) = hold_back(files(1));
-        assert_eq!((now.len(), later.len()), (1, 0));
+        let (initial_files, outage_files) = split_off_outage_files(files(153));
+        assert_eq!((initial_files.len(), outage_files.len()), (123, 30));
+        let (initial_files, outage_files) = split_off_outage_files(files(1));
+        assert_eq!((initial_files.len(), outage_files.len()), (1, 0));
     }
 }

@@ -156,7 +156,9 @@ pub(super) async fn simulate_outage(
 /// The behavior of searches and writes during the failover.
 struct Measurements {
     election_time: Duration,
+    /// The searches with the consistency level `Any`.
     any: ProbeStats,
+    /// The searches with the consistency level `Linearizable`.
     linearizable: ProbeStats,
     writes: WriteStats,
 }
@@ -170,7 +172,7 @@ async fn kill_and_measure(
     files: Vec<SourceFile>,
     output: Output,
 ) -> Result<Measurements, CliError> {
-    // Without retries, so that the results show the cluster's behavior and not the client's.
+    // Searches are not retried, because retries would hide the failures that the demo measures.
     let searcher = Omma::builder(&cluster.endpoint)
         .retries(0)
         .timeout(SEARCH_TIMEOUT)
@@ -204,7 +206,7 @@ async fn kill_and_measure(
 
     let outage = async {
         let result = tokio::try_join!(kill, async {
-            Ok::<_, CliError>(write(&writer, collection, files, start_signal).await)
+            Ok::<_, CliError>(upsert_files(&writer, collection, files, start_signal).await)
         });
         stop.fire();
         result
@@ -223,18 +225,19 @@ async fn kill_and_measure(
 
 #[derive(Debug, Default)]
 struct WriteStats {
+    /// The IDs of the images whose writes were acknowledged.
     ids: Vec<String>,
     errors: Vec<String>,
     max_latency: Duration,
 }
 
 /// Waits for `start_signal`, and then upserts the files one at a time.
-async fn write(omma: &Omma, collection: &str, files: Vec<SourceFile>, start_signal: Shutdown) -> WriteStats {
+async fn upsert_files(omma: &Omma, collection: &str, files: Vec<SourceFile>, start_signal: Shutdown) -> WriteStats {
     start_signal.begun().await;
     let mut writes = WriteStats::default();
     for file in files {
         let start = Instant::now();
-        match write_one(omma, collection, &file).await {
+        match upsert_file(omma, collection, &file).await {
             Ok(_) => writes.ids.push(file.id),
             Err(reason) => writes.errors.push(format!("{}: {reason}", file.id)),
         }
@@ -243,7 +246,7 @@ async fn write(omma: &Omma, collection: &str, files: Vec<SourceFile>, start_sign
     writes
 }
 
-async fn write_one(omma: &Omma, collection: &str, file: &SourceFile) -> Result<WriteEffect, String> {
+async fn upsert_file(omma: &Omma, collection: &str, file: &SourceFile) -> Result<WriteEffect, String> {
     let bytes = tokio::fs::read(&file.path).await.map_err(|error| error.to_string())?;
     let mut image = image_from_content(file.id.clone(), bytes);
     image.attributes = attributes(file);
@@ -274,7 +277,7 @@ async fn find_missing(omma: &Omma, collection: &str, ids: &[String]) -> Result<V
 
 impl Measurements {
     fn describe(&self) -> Vec<String> {
-        let searches = |name: &str, stats: &ProbeStats| {
+        let describe_searches = |name: &str, stats: &ProbeStats| {
             format!(
                 "{name} searches: {} succeeded, {} failed; the longest gap between responses was {}.",
                 stats.successes,
@@ -286,8 +289,8 @@ impl Measurements {
         let election_time = duration(self.election_time);
         let mut lines = vec![
             format!("The status showed a leader for every group {election_time} after the kill."),
-            searches("ANY", &self.any),
-            searches("LINEARIZABLE", &self.linearizable),
+            describe_searches("ANY", &self.any),
+            describe_searches("LINEARIZABLE", &self.linearizable),
         ];
         if !writes.ids.is_empty() || !writes.errors.is_empty() {
             lines.push(format!(

@@ -61,6 +61,7 @@ impl ProbeStats {
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// The delay after a successful search.
 const PROBE_INTERVAL: Duration = Duration::from_millis(2);
+const HITS_PER_SEARCH: u32 = 5;
 
 /// Repeats a search until `stop`.
 pub(super) async fn probe(
@@ -77,7 +78,7 @@ pub(super) async fn probe(
     let mut stats = ProbeStats::new(Instant::now());
     while !stop.has_begun() {
         let delay = match omma
-            .search(collection, query::embedding(vector.to_vec(), 5), &options)
+            .search(collection, query::embedding(vector.to_vec(), HITS_PER_SEARCH), &options)
             .await
         {
             Ok(_) => {

@@ -4,7 +4,7 @@ use omma_client::{Omma, SearchOptions, query};
 use omma_sync::SourceFile;
 use serde_json::json;
 
-use super::image_search::{K, SearchResults, hits_table, tiles};
+use super::image_search::{SearchResults, TOP_K, hits_table, tiles};
 use crate::commands::search::format_timings;
 use crate::exit::CliError;
 use crate::output::Output;
@@ -47,14 +47,14 @@ pub(super) async fn search_by_text(
     let mut results = SearchResults::default();
     for &(text, title) in queries {
         let response = omma
-            .search(collection, query::text(text, K), &SearchOptions::default())
+            .search(collection, query::text(text, TOP_K), &SearchOptions::default())
             .await?;
         let timings = response.timings.as_ref().map(format_timings).unwrap_or_default();
         let has_match = response
             .hits
             .first()
             .and_then(|best| best.relevance)
-            .is_none_or(|relevance| relevance >= 0.5);
+            .is_none_or(|relevance| relevance >= query::MIN_MATCH_RELEVANCE);
         let title = &format!(
             "{title}{}",
             if has_match {

@@ -57,6 +57,7 @@ fn crop(image: &DynamicImage, percent: u32, offset: fn(u32, u32) -> u32) -> Dyna
 }
 
 impl Transform {
+    // RENAME: apply_and_encode
     pub(super) fn encode(&self, image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
         encode_jpeg(&(self.alter)(image), self.quality)
     }
@@ -67,6 +68,7 @@ pub(super) fn thumbnail(image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
 }
 
 /// Decodes a file and applies its EXIF orientation.
+// RENAME: open_image
 pub(super) fn open(path: &Path) -> image::ImageResult<DynamicImage> {
     let mut decoder = ImageReader::open(path)?.with_guessed_format()?.into_decoder()?;
     let orientation = decoder.orientation()?;

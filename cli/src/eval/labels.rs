@@ -1,4 +1,4 @@
-//! Reads the class of each image, from a table or from an attribute.
+//! Reads the class of each image, from a CSV or TSV table or from an attribute.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -49,7 +49,7 @@ pub(super) async fn from_attribute(omma: &Omma, collection: &str, attribute: &st
         } else {
             skipped_count += 1;
         }
-        true
+        true // Continue with the next image.
     };
     omma.for_each_image(collection, &options, collect_label).await?;
     if labels.is_empty() {

@@ -16,8 +16,10 @@ pub(super) struct Quality {
     pub(super) average_precision: f64,
 }
 
-/// Scores the `ranking` for a query whose class has `relevant_count` other images, or returns `None` if there are none.
-/// Unlabeled hits are ignored, because their relevance is unknown.
+/// Scores the `ranking` (image IDs, best first) that a query image of the given `class` has returned.
+///
+/// `relevant_count` is the number of other images in that class. If it is 0, the result is `None`. Unlabeled hits are
+/// ignored, because their relevance is unknown.
 pub(super) fn score_ranking<'a>(
     class: &str,
     ranking: impl Iterator<Item = &'a str>,
@@ -74,19 +76,20 @@ impl Metrics {
     }
 }
 
+/// Returns the number of `qualities` and their mean.
 fn mean<'a>(qualities: impl IntoIterator<Item = &'a Quality>) -> (usize, Quality) {
     let qualities: Vec<&Quality> = qualities.into_iter().collect();
-    let mean = |metric: fn(&Quality) -> f64| {
+    let mean_metric = |metric: fn(&Quality) -> f64| {
         qualities.iter().map(|quality| metric(quality)).sum::<f64>() / qualities.len().max(1) as f64
     };
-    let precision = mean(|quality| quality.precision);
-    let recall = mean(|quality| quality.recall);
+    let precision = mean_metric(|quality| quality.precision);
+    let recall = mean_metric(|quality| quality.recall);
     (
         qualities.len(),
         Quality {
             precision,
             recall,
-            average_precision: mean(|quality| quality.average_precision),
+            average_precision: mean_metric(|quality| quality.average_precision),
         },
     )
 }
@@ -103,12 +106,15 @@ mod tests {
         // "x" has no class.
         let ranking = ["x", "a", "c", "d"];
         let quality = score_ranking("cat", ranking.into_iter(), &labels, 3, 2).unwrap();
-        let close = |a: f64, b: f64| (a - b).abs() < 1e-9;
+        let is_close = |a: f64, b: f64| (a - b).abs() < 1e-9;
         assert!(
-            close(quality.precision, 0.5) && close(quality.recall, 1.0 / 3.0),
+            is_close(quality.precision, 0.5) && is_close(quality.recall, 1.0 / 3.0),
             "{quality:?}"
         );
-        assert!(close(quality.average_precision, (1.0 + 2.0 / 3.0) / 3.0), "{quality:?}");
+        assert!(
+            is_close(quality.average_precision, (1.0 + 2.0 / 3.0) / 3.0),
+            "{quality:?}"
+        );
         assert_eq!(score_ranking("dog", ranking.into_iter(), &labels, 0, 2), None);
 
         let mut metrics = Metrics::default();
@@ -131,7 +137,7 @@ mod tests {
         );
 
         let (queries, overall) = metrics.overall();
-        assert!(queries == 3 && close(overall.precision, 0.5), "{overall:?}");
+        assert!(queries == 3 && is_close(overall.precision, 0.5), "{overall:?}");
         assert_eq!(
             metrics.by_class().map(|(class, (n, _))| (class, n)).collect::<Vec<_>>(),
             [("cat", 2), ("dog", 1)]

@@ -1,4 +1,7 @@
 //! `omma eval`: measures how well a collection finds images of the same class.
+//!
+//! Each labeled image is used as a query. One run can compare several variants: search configurations that differ in
+//! the model, collection, server or accuracy.
 
 mod labels;
 mod measure;
@@ -12,10 +15,10 @@ use std::path::PathBuf;
 use clap::Args;
 pub(crate) use labels::read_labels;
 use measure::Labels;
-use models::Combination;
+use models::FieldCombination;
 use omma_common::limits::MAX_K;
 use report::{render_json, render_table};
-use run::{Outcome, Variant};
+use run::{Variant, VariantResult};
 use serde_json::json;
 
 use crate::args::CollectionArg;
@@ -52,9 +55,10 @@ pub(crate) struct EvalArgs {
     accuracy: Option<f32>,
     /// Also evaluate this combination of models, as in "siglip2,dinov2-small:2". May be repeated.
     ///
-    /// Each of the collection's models is always evaluated individually. With any --against flag, only the default is.
-    #[arg(long = "model", value_name = "NAME[:WEIGHT],…", value_parser = Combination::parse)]
-    combinations: Vec<Combination>,
+    /// By default, each of the collection's models is evaluated individually, too. With an --against flag, only the
+    /// default model is evaluated individually.
+    #[arg(long = "model", value_name = "NAME[:WEIGHT],…", value_parser = FieldCombination::parse)]
+    combinations: Vec<FieldCombination>,
     /// Compare with this collection. It must have the same IDs.
     #[arg(long, value_name = "NAME")]
     against: Option<String>,
@@ -81,13 +85,14 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
         }
     };
     let k = args.k as usize;
-    let queries = args.queries as usize;
+    let max_queries = args.queries as usize;
     let variants = build_variants(context, &args).await?;
-    let mut outcomes = Vec::new();
+    let mut variant_results = Vec::new();
     for (index, variant) in variants.iter().enumerate() {
-        let worst = if index == 0 { usize::from(args.worst) } else { 0 };
-        let outcome = variant.measure(&labels, k, queries, worst).await?;
-        if outcome.image_count == 0 {
+        // The HTML report only shows the worst queries of the first variant.
+        let worst_query_count = if index == 0 { usize::from(args.worst) } else { 0 };
+        let variant_result = variant.measure(&labels, k, max_queries, worst_query_count).await?;
+        if variant_result.image_count == 0 {
             let example = labels.keys().min().map(String::as_str).unwrap_or_default();
             return Err(CliError::Failed(format!(
                 "{} has none of the {}, such as {example:?}: index them, or pass the --prefix of their IDs",
@@ -95,27 +100,28 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
                 count(labels.len() as u64, "labeled image", "labeled images")
             )));
         }
-        if outcome.metrics.overall().0 == 0 {
+        let (query_count, _) = variant_result.metrics.overall();
+        if query_count == 0 {
             return Err(CliError::Failed(format!(
                 "{}: there is nothing to measure, as each labeled image is the only one of its class; is --label the \
                  right column?",
                 variant.name
             )));
         }
-        warn_about_labels(&labels, variant, &outcome, outcomes.last());
-        outcomes.push(outcome);
+        warn_about_labels(&labels, variant, &variant_result, variant_results.last());
+        variant_results.push(variant_result);
     }
 
     let sheet = match args.worst {
         0 => None,
-        _ => Some(worst::write(&variants[0], &outcomes[0], &labels, &args.sheet).await?),
+        _ => Some(worst::write(&variants[0], &variant_results[0], &labels, &args.sheet).await?),
     };
     context.output.result(
         || {
             let runs: Vec<_> = variants
                 .iter()
-                .zip(&outcomes)
-                .map(|(variant, outcome)| render_json(variant, outcome))
+                .zip(&variant_results)
+                .map(|(variant, variant_result)| render_json(variant, variant_result))
                 .collect();
             json!({ "k": k, "runs": runs, "contact_sheet": sheet.as_ref().map(|path| path.display().to_string()) })
         },
@@ -123,7 +129,11 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
             let sheet = sheet
                 .as_ref()
                 .map(|path| format!("\nThe worst queries: {}\n", path.display()));
-            format!("{}{}", render_table(&variants, &outcomes, k), sheet.unwrap_or_default())
+            format!(
+                "{}{}",
+                render_table(&variants, &variant_results, k),
+                sheet.unwrap_or_default()
+            )
         },
     )
 }
@@ -140,7 +150,7 @@ async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Varian
         note(format!("omma: {warning}"));
     }
 
-    let to_variant = |Combination { name, fields }| {
+    let to_variant = |FieldCombination { name, fields }| {
         let name = if has_comparison {
             format!("{}: {name}", baseline.name)
         } else {
@@ -193,9 +203,14 @@ async fn connect_variant(
 }
 
 /// Warns about missing or unusable labels, without repeating the warnings for the `previous` variant.
-fn warn_about_labels(labels: &Labels, variant: &Variant, outcome: &Outcome, previous: Option<&Outcome>) {
-    let missing = labels.len() - outcome.image_count;
-    if missing > 0 && previous.is_none_or(|previous| previous.image_count != outcome.image_count) {
+fn warn_about_labels(
+    labels: &Labels,
+    variant: &Variant,
+    variant_result: &VariantResult,
+    previous: Option<&VariantResult>,
+) {
+    let missing = labels.len() - variant_result.image_count;
+    if missing > 0 && previous.is_none_or(|previous| previous.image_count != variant_result.image_count) {
         let name = if variant.fields.is_empty() {
             &variant.name
         } else {
@@ -207,18 +222,18 @@ fn warn_about_labels(labels: &Labels, variant: &Variant, outcome: &Outcome, prev
         ));
     }
 
-    if outcome.singleton_count > 0
-        && previous.is_none_or(|previous| previous.singleton_count != outcome.singleton_count)
+    if variant_result.singleton_count > 0
+        && previous.is_none_or(|previous| previous.singleton_count != variant_result.singleton_count)
     {
         note(format!(
             "omma: {} skipped, because no other image has the same class",
-            count(outcome.singleton_count as u64, "image was", "images were")
+            count(variant_result.singleton_count as u64, "image was", "images were")
         ));
     }
-    if outcome.mostly_unlabeled_count > 0 {
+    if variant_result.mostly_unlabeled_count > 0 {
         note(format!(
             "omma: the metrics are underestimated: for {}, nearly all of the top {MAX_K} hits have no label",
-            count(outcome.mostly_unlabeled_count as u64, "query", "queries")
+            count(variant_result.mostly_unlabeled_count as u64, "query", "queries")
         ));
     }
 }

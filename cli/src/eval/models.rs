@@ -1,4 +1,4 @@
-//! Selects the models and model combinations to evaluate.
+//! Selects the models and model combinations to evaluate. A collection stores each model's embeddings in a field.
 
 use omma_client::proto::{Collection, FieldState, WeightedField};
 use omma_common::schema::{FieldView, Schema};
@@ -8,13 +8,13 @@ use crate::text::thousands;
 
 /// One or more weighted fields that are searched together.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Combination {
+pub(super) struct FieldCombination {
     /// The combination in the syntax of `--model`.
     pub(super) name: String,
     pub(super) fields: Vec<WeightedField>,
 }
 
-impl Combination {
+impl FieldCombination {
     /// Parses `NAME[:WEIGHT],…`.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         Ok(Self {
@@ -34,13 +34,16 @@ impl Combination {
     }
 }
 
-/// Returns the combinations to evaluate: the default field, all other ready fields if `include_all` is set, and then
-/// the `requested` ones. Also returns a warning for each field that is missing for some images.
+/// Returns the combinations to evaluate, and a warning for each field that is missing for some images.
+///
+/// The default field comes first. If `include_all` is set, all other fully backfilled fields follow. The `requested`
+/// combinations come last.
+// RENAME: choose_combinations
 pub(super) fn choose(
     collection: &Collection,
     include_all: bool,
-    requested: &[Combination],
-) -> Result<(Vec<Combination>, Vec<String>), String> {
+    requested: &[FieldCombination],
+) -> Result<(Vec<FieldCombination>, Vec<String>), String> {
     let mut names = requested
         .iter()
         .flat_map(|combination| &combination.fields)
@@ -59,14 +62,15 @@ pub(super) fn choose(
         .filter(|field| field.is_vector())
         .partition(|field| field.name == collection.default_field);
     let is_usable = |field: &FieldView| {
-        // A query image that lacks the field can be embedded on demand, but only if the field has a model.
+        // Every query image needs an embedding. A field with a model computes missing embeddings on demand, but any
+        // other field must already have a value for every image.
         let min_count = if field.has_model() { 1 } else { collection.image_count() };
         include_all && field.state() == FieldState::Ready && field.image_count() >= min_count
     };
     let mut combinations: Vec<_> = default
         .into_iter()
         .chain(others.into_iter().filter(is_usable))
-        .map(Combination::from_field)
+        .map(FieldCombination::from_field)
         .collect();
     for combination in requested {
         if !combinations.contains(combination) {
@@ -104,12 +108,12 @@ pub(super) fn choose(
 
 /// Returns the names of the `fields` that were trained on labels. An empty slice selects the default field.
 pub(super) fn learned_fields(collection: &Collection, fields: &[WeightedField]) -> Vec<String> {
-    let is_compared = |name: &str| match fields {
+    let is_searched = |name: &str| match fields {
         [] => name == collection.default_field,
         _ => fields.iter().any(|field| field.name == name),
     };
     let is_learned =
-        |field: &FieldView| field.is_vector() && field.computed_from().is_some() && is_compared(&field.name);
+        |field: &FieldView| field.is_vector() && field.computed_from().is_some() && is_searched(&field.name);
     Schema::from(collection)
         .user_fields()
         .filter(is_learned)
@@ -146,8 +150,11 @@ mod tests {
             ..Collection::default()
         };
 
-        let choose = |include_all, requested: &[&str]| {
-            let requested: Vec<_> = requested.iter().map(|text| Combination::parse(text).unwrap()).collect();
+        let chosen_names = |include_all, requested: &[&str]| {
+            let requested: Vec<_> = requested
+                .iter()
+                .map(|text| FieldCombination::parse(text).unwrap())
+                .collect();
             let (combinations, warnings) = choose(&collection, include_all, &requested)?;
             Ok::<_, String>(
                 combinations
@@ -157,13 +164,13 @@ mod tests {
                     .collect::<Vec<_>>(),
             )
         };
-        assert_eq!(choose(false, &[]).unwrap(), ["new"]);
+        assert_eq!(chosen_names(false, &[]).unwrap(), ["new"]);
         assert_eq!(
-            choose(true, &["old"]).unwrap(),
+            chosen_names(true, &["old"]).unwrap(),
             ["new", "old", "next has only 4 of 9 images, so it is skipped"]
         );
 
-        let both = choose(false, &["old,next:2"]).unwrap();
+        let both = chosen_names(false, &["old,next:2"]).unwrap();
         assert_eq!(
             both,
             [
@@ -173,7 +180,7 @@ mod tests {
             ]
         );
         assert!(
-            choose(true, &["old,nxt"])
+            chosen_names(true, &["old,nxt"])
                 .unwrap_err()
                 .contains("no model nxt; it has old, new, next")
         );

@@ -1,17 +1,17 @@
-//! Formats the results of an evaluation.
+//! Formats the results of `omma eval`. A variant is one of the search configurations that are compared.
 
 use omma_client::proto::WeightedField;
 use serde_json::{Map, Value, json};
 
 use super::measure::Quality;
-use super::run::{Outcome, QueryResult, Variant};
+use super::run::{QueryResult, Variant, VariantResult};
 use crate::table::Table;
 
 const TRAINING_SET_WARNING: &str = "This field was learned from labels, so its metrics are inflated on its training \
     images.\nEvaluate it on other images, or run `omma learn --dry-run`, which uses a held-out set.";
 
-pub(super) fn render_json(variant: &Variant, outcome: &Outcome) -> Value {
-    let quality = |(queries, quality): (usize, Quality)| {
+pub(super) fn render_json(variant: &Variant, variant_result: &VariantResult) -> Value {
+    let quality_json = |(queries, quality): (usize, Quality)| {
         json!({
             "queries": queries,
             "precision": quality.precision,
@@ -19,13 +19,13 @@ pub(super) fn render_json(variant: &Variant, outcome: &Outcome) -> Value {
             "mean_average_precision": quality.average_precision,
         })
     };
-    let classes: Map<_, _> = outcome
+    let classes: Map<_, _> = variant_result
         .metrics
         .by_class()
-        .map(|(class, metrics)| (class.to_owned(), quality(metrics)))
+        .map(|(class, metrics)| (class.to_owned(), quality_json(metrics)))
         .collect();
 
-    let worst = |result: &QueryResult| {
+    let query_json = |result: &QueryResult| {
         let average_precision = result.quality.average_precision;
         json!({ "id": result.id, "class": result.class, "average_precision": average_precision })
     };
@@ -33,18 +33,18 @@ pub(super) fn render_json(variant: &Variant, outcome: &Outcome) -> Value {
     json!({
         "collection": variant.collection,
         "fields": variant.fields.iter().map(field).collect::<Vec<_>>(),
-        "learned_fields": outcome.learned_fields,
-        "warning": (!outcome.learned_fields.is_empty()).then_some(TRAINING_SET_WARNING),
+        "learned_fields": variant_result.learned_fields,
+        "warning": (!variant_result.learned_fields.is_empty()).then_some(TRAINING_SET_WARNING),
         "accuracy": variant.accuracy,
-        "images": outcome.image_count,
-        "all": quality(outcome.metrics.overall()),
+        "images": variant_result.image_count,
+        "all": quality_json(variant_result.metrics.overall()),
         "classes": classes,
-        "worst": outcome.worst.iter().map(worst).collect::<Vec<_>>(),
+        "worst": variant_result.worst.iter().map(query_json).collect::<Vec<_>>(),
     })
 }
 
 /// Renders one row per class and variant, worst class first, followed by the means over all classes.
-pub(super) fn render_table(variants: &[Variant], outcomes: &[Outcome], k: usize) -> String {
+pub(super) fn render_table(variants: &[Variant], variant_results: &[VariantResult], k: usize) -> String {
     let mut table = Table::new(&[
         "class",
         "variant",
@@ -53,17 +53,18 @@ pub(super) fn render_table(variants: &[Variant], outcomes: &[Outcome], k: usize)
         ">recall",
         ">average precision",
     ]);
-    let mut classes: Vec<_> = outcomes[0].metrics.by_class().collect();
+    let mut classes: Vec<_> = variant_results[0].metrics.by_class().collect();
     classes.sort_by(|(_, (_, a)), (_, (_, b))| a.average_precision.total_cmp(&b.average_precision));
+    // The final `None` stands for the mean over all classes.
     for class in classes.into_iter().map(|(class, _)| Some(class)).chain([None]) {
         for (
             variant,
-            Outcome {
+            VariantResult {
                 metrics,
                 learned_fields,
                 ..
             },
-        ) in variants.iter().zip(outcomes)
+        ) in variants.iter().zip(variant_results)
         {
             let mean = class.map_or_else(|| Some(metrics.overall()), |class| metrics.for_class(class));
             let (queries, quality) = mean.unwrap_or_default();
@@ -90,9 +91,9 @@ pub(super) fn render_table(variants: &[Variant], outcomes: &[Outcome], k: usize)
         }
     }
 
-    let warning = outcomes
+    let warning = variant_results
         .iter()
-        .any(|outcome| !outcome.learned_fields.is_empty())
+        .any(|variant_result| !variant_result.learned_fields.is_empty())
         .then(|| format!("\n(!) {TRAINING_SET_WARNING}\n"));
     format!(
         "Precision and recall are computed over the top {k} hits.\n{}{}",

@@ -38,10 +38,12 @@ pub(super) struct QueryResult {
     pub(super) hits: Vec<(String, f32)>,
 }
 
+/// The results of evaluating one [`Variant`].
 #[derive(Debug, Default)]
-pub(super) struct Outcome {
+pub(super) struct VariantResult {
     pub(super) metrics: Metrics,
     /// The queries with the lowest average precision, worst first.
+    // RENAME: worst_queries
     pub(super) worst: Vec<QueryResult>,
     /// The number of labeled images that exist in the collection.
     pub(super) image_count: usize,
@@ -49,8 +51,8 @@ pub(super) struct Outcome {
     pub(super) singleton_count: usize,
     /// The number of queries with so many unlabeled hits that their metrics are underestimated.
     pub(super) mostly_unlabeled_count: usize,
-    /// The searched fields that were trained on labels. Their training set is not recorded, so it may include the
-    /// queries.
+    /// The searched fields that `omma learn` has trained on labels. Their metrics may be inflated, because the query
+    /// images may have been in the training set.
     pub(super) learned_fields: Vec<String>,
 }
 
@@ -81,7 +83,7 @@ impl Variant {
         k: usize,
         max_queries: usize,
         worst_count: usize,
-    ) -> Result<Outcome, CliError> {
+    ) -> Result<VariantResult, CliError> {
         let labels = &self.existing_labels(labels).await?;
         let mut class_sizes = HashMap::<&str, usize>::new();
         for class in labels.values() {
@@ -119,10 +121,10 @@ impl Variant {
         bar.finish_and_clear();
 
         let learned_fields = models::learned_fields(&self.omma.get_collection(&self.collection).await?, &self.fields);
-        let mut outcome = Outcome {
+        let mut variant_result = VariantResult {
             image_count: labels.len(),
             learned_fields,
-            ..Outcome::default()
+            ..VariantResult::default()
         };
         let mut results = Vec::new();
         for ((id, class), response) in responses.into_iter().flatten() {
@@ -139,14 +141,16 @@ impl Variant {
                 .saturating_sub(1);
             let Some(quality) = score_ranking(class, hits.iter().map(|hit| hit.id.as_str()), labels, relevant_count, k)
             else {
-                outcome.singleton_count += 1;
+                variant_result.singleton_count += 1;
                 continue;
             };
             let labeled_count = hits.iter().filter(|hit| labels.contains_key(&hit.id)).count();
-            // The image itself is not among the hits.
-            outcome.mostly_unlabeled_count +=
-                usize::from(hits.len() + 1 >= MAX_K as usize && labeled_count < relevant_count.min(k));
-            outcome.metrics.add(class, quality);
+            // Add 1 for the query image, which is excluded from its own hits.
+            let is_truncated = hits.len() + 1 >= MAX_K as usize;
+            if is_truncated && labeled_count < relevant_count.min(k) {
+                variant_result.mostly_unlabeled_count += 1;
+            }
+            variant_result.metrics.add(class, quality);
             let hits = hits.into_iter().take(k).map(|hit| (hit.id, hit.score)).collect();
             results.push(QueryResult {
                 id: (*id).clone(),
@@ -163,8 +167,8 @@ impl Variant {
                 .then(a.id.cmp(&b.id))
         });
         results.truncate(worst_count);
-        outcome.worst = results;
-        Ok(outcome)
+        variant_result.worst = results;
+        Ok(variant_result)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The contact sheet of the worst queries.
+//! Writes a contact sheet (an HTML page of thumbnails) of the queries with the lowest average precision.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -6,32 +6,34 @@ use std::path::{Path, PathBuf};
 use omma_client::ReadOptions;
 
 use super::measure::Labels;
-use super::run::{Outcome, QueryResult, Variant};
+use super::run::{QueryResult, Variant, VariantResult};
 use crate::exit::CliError;
-use crate::sheet::{Query, Row, Sheet, Tile};
+use crate::sheet::{ContactSheet, Query, Row, Tile};
 
 const MAX_HITS_PER_QUERY: usize = 10;
 
 /// Writes the sheet. Returns its full path.
+// RENAME: write_contact_sheet
 pub(super) async fn write(
     variant: &Variant,
-    outcome: &Outcome,
+    variant_result: &VariantResult,
     labels: &Labels,
     path: &Path,
 ) -> Result<PathBuf, CliError> {
     let mut rows = Vec::new();
-    for result in &outcome.worst {
+    for result in &variant_result.worst {
         rows.push(build_row(variant, result, labels).await?);
     }
 
+    let (query_count, _) = variant_result.metrics.overall();
     let introduction = format!(
         "The worst {} of {} queries in {}. Left: a stored image. Right: its nearest images and their scores, with \
          those of the same class highlighted.",
         rows.len(),
-        outcome.metrics.overall().0,
+        query_count,
         variant.name
     );
-    Sheet {
+    ContactSheet {
         title: "Omma: the worst queries".into(),
         introduction,
         rows,
@@ -59,7 +61,7 @@ async fn build_row(variant: &Variant, result: &QueryResult, labels: &Labels) -> 
         .filter(|image| !image.thumbnail.is_empty())
         .map(|image| (image.id, image.thumbnail))
         .collect();
-    let query = thumbnails.get(&result.id).cloned();
+    let query_thumbnail = thumbnails.get(&result.id).cloned();
     let tile = |(id, score): &(String, f32)| {
         let class = labels.get(id).map(|class| format!("{class}: ")).unwrap_or_default();
         Tile {
@@ -75,7 +77,7 @@ async fn build_row(variant: &Variant, result: &QueryResult, labels: &Labels) -> 
         note: format!("average precision {:.3}", result.quality.average_precision),
         query: Query::Image {
             caption: result.id.clone(),
-            thumbnail: query,
+            thumbnail: query_thumbnail,
         },
         hits: hits.iter().map(tile).collect(),
     })

@@ -13,7 +13,7 @@ use tokio::fs;
 use super::listing::{HubFile, is_digest};
 
 /// Locates the cache from the same environment variables as the Hugging Face tools. The folder may not exist.
-pub(super) fn folder(variable: impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
+pub(super) fn folder(get_env: impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
     let candidates = [
         ("HF_HUB_CACHE", ""),
         ("HF_HOME", "hub"),
@@ -21,7 +21,7 @@ pub(super) fn folder(variable: impl Fn(&str) -> Option<OsString>) -> Option<Path
         ("HOME", ".cache/huggingface/hub"),
     ];
     let resolve = |(name, path)| {
-        variable(name)
+        get_env(name)
             .filter(|value| !value.is_empty())
             .map(|value| Path::new(&value).join(path))
     };
@@ -43,6 +43,7 @@ impl CachedRepository {
     }
 
     /// Returns the commit that a branch or tag pointed to when it was last fetched.
+    // RENAME: resolve_commit
     pub(super) fn commit(&self, revision: &str) -> Option<String> {
         std::fs::read_to_string(self.folder.join("refs").join(revision))
             .ok()
@@ -50,6 +51,7 @@ impl CachedRepository {
     }
 
     /// Lists the cached files of `commit`. The list may be incomplete.
+    // RENAME: list_files
     pub(super) fn listing(&self, commit: &str) -> Vec<HubFile> {
         let file = |link: PathBuf| {
             let blob = link.read_link().ok()?;
@@ -67,6 +69,7 @@ impl CachedRepository {
     }
 
     /// Returns the path of the cached copy of `file`, if there is one with the right size. Its content is not verified.
+    // RENAME: blob_path
     pub(super) fn blob(&self, file: &HubFile) -> Option<PathBuf> {
         let blob = self.folder.join("blobs").join(&file.digest).canonicalize().ok()?;
         (blob.metadata().ok()?.len() == file.size).then_some(blob)
@@ -87,7 +90,7 @@ impl CachedRepository {
 
 /// Makes `to` a hard link to `from`, or a copy if they are on different file systems.
 pub(super) async fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
-    // An earlier run may have left a link to `from`, which a copy would truncate.
+    // An earlier run may have left `to` as a hard link to `from`. Copying onto that link would truncate `from`, too.
     if fs::try_exists(to).await? {
         fs::remove_file(to).await?;
     }

@@ -40,7 +40,7 @@ pub(super) async fn download(
     let partial_path = to.with_added_extension(format!("{}.part", file.short_digest()));
     let mut backoff = INITIAL_BACKOFF;
     for attempt in 1.. {
-        match resume(client, url, file, &partial_path, start_position, progress).await {
+        match resume_download(client, url, file, &partial_path, start_position, progress).await {
             Ok(()) => break,
             Err(CliError::Unavailable(_)) if attempt < MAX_ATTEMPTS => {
                 tokio::time::sleep(backoff).await;
@@ -52,8 +52,9 @@ pub(super) async fn download(
     std::fs::rename(&partial_path, to).map_err(CliError::writing(to))
 }
 
-/// Appends the missing bytes to `part`, and checks the whole file.
-async fn resume(
+/// Appends the missing bytes to `partial_path`, and verifies the whole file. `start_position` is the position of the
+/// progress bar before this file.
+async fn resume_download(
     client: &HttpClient,
     url: &str,
     file: &HubFile,
@@ -70,7 +71,7 @@ async fn resume(
     if bytes_written < file.size {
         let mut response = get(client, url, bytes_written).await?;
         if bytes_written > 0 && response.status() != StatusCode::PARTIAL_CONTENT {
-            // The server sends the whole file again.
+            // The server has ignored the Range header, and sends the whole file.
             hasher = file.hasher();
             bytes_written = 0;
         }

@@ -1,4 +1,4 @@
-//! Lists the files of a repository, with their digests.
+//! Lists the files of a repository on the Hugging Face Hub, with their digests.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
@@ -10,7 +10,7 @@ use crate::exit::CliError;
 use crate::http_client::HttpClient;
 use crate::text::hex;
 
-/// The characters to percent-encode in a revision, so that one such as `refs/pr/3` stays a single URL segment.
+/// The characters to percent-encode so that a revision such as `refs/pr/3` stays a single URL segment.
 const SEGMENT_ENCODE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 #[derive(Debug, Clone)]
@@ -89,6 +89,7 @@ struct Blob {
 }
 
 /// Resolves the branch or tag `revision` to a commit hash.
+// RENAME: resolve_commit
 pub(super) async fn commit(
     client: &HttpClient,
     hub: &str,
@@ -110,6 +111,7 @@ pub(super) async fn commit(
 }
 
 /// Lists the files in the root folder of `repository`.
+// RENAME: list_files
 pub(super) async fn files(
     client: &HttpClient,
     hub: &str,
@@ -118,22 +120,21 @@ pub(super) async fn files(
 ) -> Result<Vec<HubFile>, CliError> {
     let url = format!("{hub}/api/models/{repository}/tree/{commit}");
     let tree: Vec<Entry> = get_json(client, &url).await?;
-    let file = |Entry {
-                    path, git_blob, lfs, ..
-                }: Entry| {
-        let Blob { oid, size } = lfs.unwrap_or(git_blob);
-        let invalid = || {
+    let to_hub_file = |entry: Entry| {
+        let path = entry.path;
+        let Blob { oid, size } = entry.lfs.unwrap_or(entry.git_blob);
+        let invalid_digest_error = || {
             protocol_error(
                 &url,
                 format!("its listing is not valid, since {path:?} has no hexadecimal digest"),
             )
         };
-        HubFile::new(&path, size, &oid).ok_or_else(invalid)
+        HubFile::new(&path, size, &oid).ok_or_else(invalid_digest_error)
     };
 
     tree.into_iter()
         .filter(|entry| entry.kind == "file")
-        .map(file)
+        .map(to_hub_file)
         .collect()
 }
 

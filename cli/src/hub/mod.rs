@@ -1,7 +1,7 @@
 //! Downloads models from the Hugging Face Hub or a mirror, reusing files from the local Hugging Face cache. Each file
 //! is verified against the Hub's digest, and interrupted downloads are resumed.
 //!
-//! The `hf-hub` crate is not used, because its HTTP client would bypass our rules for TLS, proxies and redirects.
+//! The `hf-hub` crate is not used, because it would bypass the TLS, proxy and redirect handling of [`HttpClient`].
 
 mod cache;
 mod download;
@@ -22,7 +22,7 @@ use crate::progress;
 use crate::text::thousands;
 use cache::CachedRepository;
 use listing::HubFile;
-pub(crate) use record::Record;
+pub(crate) use record::DownloadRecord;
 pub(crate) use resized::create_resized;
 
 pub(crate) const DEFAULT_URL: &str = "https://huggingface.co";
@@ -66,7 +66,7 @@ impl<'a> Repository<'a> {
 
     /// Downloads the model at `revision` (a branch, tag or commit) into `folder`, which is created atomically at the
     /// end. Unsupported models are rejected before anything is written.
-    pub(crate) async fn fetch(&self, revision: &str, folder: &Path) -> Result<Record, CliError> {
+    pub(crate) async fn fetch(&self, revision: &str, folder: &Path) -> Result<DownloadRecord, CliError> {
         // Resolve the commit first, so that all files come from the same one.
         let commit = self.commit(revision).await?;
         let files = self.files(&commit).await?;
@@ -78,7 +78,7 @@ impl<'a> Repository<'a> {
             .iter()
             .map(|file| (file.path.clone(), file.prefixed_digest()))
             .collect();
-        let record = Record {
+        let record = DownloadRecord {
             repository: self.name.to_owned(),
             revision: commit,
             files,
@@ -90,6 +90,7 @@ impl<'a> Repository<'a> {
     }
 
     /// Resolves `revision` to a commit hash. Falls back to the cache if the request fails.
+    // RENAME: resolve_commit
     pub(crate) async fn commit(&self, revision: &str) -> Result<String, CliError> {
         if listing::is_digest(revision) {
             return Ok(revision.to_owned());
@@ -103,7 +104,9 @@ impl<'a> Repository<'a> {
         })
     }
 
-    /// Lists the model's files. Prefers the Hub to the cache, because a cached file could be truncated.
+    /// Lists the files that the model needs. The cache is only used if the request to the Hub fails, because the cache
+    /// cannot tell whether a file is truncated.
+    // RENAME: list_model_files
     async fn files(&self, commit: &str) -> Result<Vec<HubFile>, CliError> {
         match listing::files(&self.client, self.hub, self.name, commit).await {
             Ok(listing) => self.select(commit, &listing).await,
@@ -119,6 +122,7 @@ impl<'a> Repository<'a> {
     }
 
     /// Selects the files that the model needs from `listing`.
+    // RENAME: select_files
     async fn select(&self, commit: &str, listing: &[HubFile]) -> Result<Vec<HubFile>, CliError> {
         let to_cli_error = |reason| CliError::Failed(format!("{} cannot be used: {reason}", self.name));
         if !self.paths.is_empty() {
@@ -132,17 +136,18 @@ impl<'a> Repository<'a> {
         let config = self
             .read(
                 commit,
-                selection::find(listing, selection::CONFIG).map_err(to_cli_error)?,
+                selection::find(listing, selection::CONFIG_FILE).map_err(to_cli_error)?,
             )
             .await?;
-        let index = match selection::index(listing) {
-            Some(index) => Some(self.read(commit, index).await?),
+        let weights_index = match selection::index(listing) {
+            Some(weights_index) => Some(self.read(commit, weights_index).await?),
             None => None,
         };
-        selection::select(listing, &config, index.as_deref()).map_err(to_cli_error)
+        selection::select(listing, &config, weights_index.as_deref()).map_err(to_cli_error)
     }
 
     /// Reads a small text file, from the cache if it has an intact copy.
+    // RENAME: read_text_file
     async fn read(&self, commit: &str, file: &HubFile) -> Result<String, CliError> {
         let blob = self.blob(file).filter(|_| file.size <= request::MAX_BODY_BYTES as u64);
         let bytes = match blob
@@ -186,6 +191,7 @@ impl<'a> Repository<'a> {
         Ok(())
     }
 
+    // RENAME: cached_blob_path
     fn blob(&self, file: &HubFile) -> Option<PathBuf> {
         self.cached.as_ref()?.blob(file)
     }
@@ -200,6 +206,7 @@ fn total_size<'a>(files: impl Iterator<Item = &'a HubFile>) -> u64 {
 }
 
 /// Creates `folder` and locks it against concurrent downloads, until the returned file is dropped.
+// RENAME: create_and_lock_folder
 fn lock(folder: &Path) -> Result<File, CliError> {
     let file = std::fs::create_dir_all(folder)
         .and_then(|()| File::open(folder))
@@ -215,7 +222,7 @@ fn lock(folder: &Path) -> Result<File, CliError> {
 }
 
 /// Removes files that an interrupted download of another commit has left behind.
-fn remove_stale_files(folder: &Path, record: &Record) -> std::io::Result<()> {
+fn remove_stale_files(folder: &Path, record: &DownloadRecord) -> std::io::Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
         if entry.file_type()?.is_file() && !record.files.contains_key(&*entry.file_name().to_string_lossy()) {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::exit::CliError;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Record {
+pub(crate) struct DownloadRecord {
     pub(crate) repository: String,
     /// The commit hash.
     pub(crate) revision: String,
@@ -17,7 +17,7 @@ pub(crate) struct Record {
     pub(crate) files: BTreeMap<String, String>,
 }
 
-impl Record {
+impl DownloadRecord {
     /// Returns `None` if `folder` has no valid record.
     pub(crate) fn read(folder: &Path) -> Option<Self> {
         serde_json::from_slice(&std::fs::read(folder.join(MODEL_RECORD)).ok()?).ok()

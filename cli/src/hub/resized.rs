@@ -1,21 +1,24 @@
-//! Derives a model with a smaller input size from a downloaded one. The two share their weights through hard links.
+//! Derives a model with a smaller input size from a downloaded model. Both share the weight files through hard links.
 
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{Record, cache, lock};
+use super::{DownloadRecord, cache, lock};
 use crate::exit::CliError;
 
 const PREPROCESSOR_CONFIG: &str = "preprocessor_config.json";
 
 /// Creates `folder` as a copy of the model in `original`, with an input size of `side` × `side` pixels.
+///
+/// `record` lists the original's files and their digests. Returns the record of the copy, which omits the modified
+/// preprocessor configuration.
 pub(crate) async fn create_resized(
     original: &Path,
-    mut record: Record,
+    mut record: DownloadRecord,
     side: u32,
     folder: &Path,
-) -> Result<Record, CliError> {
+) -> Result<DownloadRecord, CliError> {
     let staging_folder = folder.with_added_extension("unfinished");
     let _lock = lock(&staging_folder)?;
     record.files.remove(PREPROCESSOR_CONFIG);

@@ -1,4 +1,4 @@
-//! Selects the files of a repository that Omma needs.
+//! Selects the files of a Hugging Face model repository that Omma needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use super::listing::HubFile;
 
-pub(super) const CONFIG: &str = "config.json";
-const WEIGHTS: &str = "model.safetensors";
-const INDEX: &str = "model.safetensors.index.json";
+pub(super) const CONFIG_FILE: &str = "config.json";
+const WEIGHTS_FILE: &str = "model.safetensors";
+const INDEX_FILE: &str = "model.safetensors.index.json";
 
 #[derive(Deserialize)]
 struct Index {
@@ -18,6 +18,7 @@ struct Index {
     weight_map: BTreeMap<String, String>,
 }
 
+// RENAME: find_file
 pub(super) fn find<'a>(listing: &'a [HubFile], path: &str) -> Result<&'a HubFile, String> {
     listing
         .iter()
@@ -26,22 +27,27 @@ pub(super) fn find<'a>(listing: &'a [HubFile], path: &str) -> Result<&'a HubFile
 }
 
 /// Returns the safetensors index file, if the weights are split into several files.
+// RENAME: find_weights_index
 pub(super) fn index(listing: &[HubFile]) -> Option<&HubFile> {
-    find(listing, INDEX).ok().filter(|_| find(listing, WEIGHTS).is_err())
+    find(listing, INDEX_FILE)
+        .ok()
+        .filter(|_| find(listing, WEIGHTS_FILE).is_err())
 }
 
-/// Returns the files that the model needs, with the weights last, or the reason why the model is unsupported. `config`
-/// and `index` are the contents of [`CONFIG`] and of the file that [`index`] returns.
+/// Returns the files that the model needs, with the weights last. The error says why the model is unsupported.
+///
+/// `config` is the content of `config.json`. `index` is the content of the safetensors index, if the model has one.
+// RENAME: select_model_files
 pub(super) fn select(listing: &[HubFile], config: &str, index: Option<&str>) -> Result<Vec<HubFile>, String> {
     omma_encoder::check_architecture(config)?;
-    let mut paths = vec![CONFIG, "preprocessor_config.json"];
+    let mut paths = vec![CONFIG_FILE, "preprocessor_config.json"];
     if serde_json::from_str::<Value>(config).is_ok_and(|config| config.get("text_config").is_some()) {
         paths.extend(["tokenizer_config.json", "tokenizer.json"]);
     }
-    let parts = index.map(weight_files).transpose()?;
-    match &parts {
-        Some(parts) => paths.extend([INDEX].into_iter().chain(parts.iter().map(String::as_str))),
-        None => paths.push(WEIGHTS),
+    let weight_paths = index.map(weight_files).transpose()?;
+    match &weight_paths {
+        Some(weight_paths) => paths.extend([INDEX_FILE].into_iter().chain(weight_paths.iter().map(String::as_str))),
+        None => paths.push(WEIGHTS_FILE),
     }
     paths.into_iter().map(|path| find(listing, path).cloned()).collect()
 }
@@ -49,16 +55,16 @@ pub(super) fn select(listing: &[HubFile], config: &str, index: Option<&str>) -> 
 /// Returns the names of the weight files in `index`. They are untrusted and are used as paths, so they are validated.
 fn weight_files(index: &str) -> Result<BTreeSet<String>, String> {
     let Index { weight_map } =
-        serde_json::from_str(index).map_err(|error| format!("its {INDEX} is not valid: {error}"))?;
-    let parts: BTreeSet<String> = weight_map.into_values().collect();
-    match parts
+        serde_json::from_str(index).map_err(|error| format!("its {INDEX_FILE} is not valid: {error}"))?;
+    let weight_paths: BTreeSet<String> = weight_map.into_values().collect();
+    match weight_paths
         .iter()
-        .find(|part| !is_safe_segment(part) || !part.ends_with(".safetensors"))
+        .find(|path| !is_safe_segment(path) || !path.ends_with(".safetensors"))
     {
-        Some(part) => Err(format!(
-            "its {INDEX} names {part:?}, which is not a weight file in the same folder"
+        Some(path) => Err(format!(
+            "its {INDEX_FILE} names {path:?}, which is not a weight file in the same folder"
         )),
-        None if parts.is_empty() => Err(format!("its {INDEX} names no weights")),
-        None => Ok(parts),
+        None if weight_paths.is_empty() => Err(format!("its {INDEX_FILE} names no weights")),
+        None => Ok(weight_paths),
     }
 }

@@ -49,7 +49,7 @@ fn sharded_model(second: &'static str) -> Files {
 }
 
 /// Downloads into `home/model`, using `home/cache` as the Hugging Face cache if it exists.
-async fn fetch(hub: &str, revision: &str, home: &TempDir) -> Result<Record, CliError> {
+async fn fetch(hub: &str, revision: &str, home: &TempDir) -> Result<DownloadRecord, CliError> {
     let repository = Repository::new(hub, REPOSITORY, Some(&home.path().join("cache")))?;
     repository.fetch(revision, &home.path().join("model")).await
 }
@@ -68,7 +68,7 @@ fn assert_fetched(home: &TempDir, files: &Files) {
         files.len() + 1,
         "the record must be the only extra file"
     );
-    assert_eq!(Record::read(&folder).unwrap().revision, COMMIT);
+    assert_eq!(DownloadRecord::read(&folder).unwrap().revision, COMMIT);
     assert!(!home.path().join("model.unfinished").exists());
 }
 

@@ -51,7 +51,7 @@ const STARTUP_MODULES: &[(&str, &str)] = embed![
     "viewer.js",
 ];
 
-/// The name and content of the style sheets, and of the modules that are loaded when a view is first opened.
+/// The name and content of the style sheets, and of the modules that are imported on demand, such as the timeline.
 const OTHER_FILES: &[(&str, &str)] = embed![
     "duplicate_cards.js",
     "duplicate_cleanup.js",

@@ -31,8 +31,9 @@ struct LatencyBucket {
     count: u64,
 }
 
+// RENAME: status_endpoint
 pub(crate) fn status() -> Endpoint {
-    Endpoint::new::<ClusterStatus>("", |call| Box::pin(serve_status(call)))
+    Endpoint::new::<ClusterStatus>(|call| Box::pin(serve_status(call)))
 }
 
 async fn serve_status(call: RestCall) -> RestResult {

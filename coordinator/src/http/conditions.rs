@@ -5,7 +5,8 @@ use axum::http::{HeaderMap, Method, header};
 use omma_common::error::ApiError;
 use omma_proto::v1::NewImage;
 
-/// Rejects a write with repeated precondition headers, or with ones that its route does not support.
+/// Rejects a write that repeats a precondition header, or has a precondition header that its route does not support.
+// RENAME: check_preconditions_supported
 pub(super) fn check(method: &Method, route_path: &str, headers: &HeaderMap) -> Result<(), ApiError> {
     if method == Method::GET {
         return Ok(());
@@ -28,7 +29,7 @@ pub(super) fn check(method: &Method, route_path: &str, headers: &HeaderMap) -> R
     Ok(())
 }
 
-/// Parses a single ETag, with or without quotation marks. `field` names it in errors.
+/// Parses a single ETag, with or without quotation marks. `field` is the header or JSON field to name in errors.
 pub(super) fn parse_etag(field: &str, text: &str) -> Result<String, ApiError> {
     let etag = text.trim_matches('"');
     if etag.is_empty() || !etag.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
@@ -60,7 +61,8 @@ pub(super) fn apply_preconditions(image: &mut NewImage, headers: &HeaderMap) -> 
     apply_if_match(&mut image.if_match, headers)?;
     match headers.get(header::IF_NONE_MATCH) {
         Some(value) if value != "*" => return Err(ApiError::field("If-None-Match", "must be *")),
-        value => image.if_absent |= value.is_some(),
+        Some(_) => image.if_absent = true,
+        None => {}
     }
     Ok(())
 }

@@ -38,18 +38,22 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesReque
     Ok(request)
 }
 
+/// Returns the endpoint for GET requests, which name a stored image in the query string.
+// RENAME: get_endpoint
 pub(crate) fn by_parameters() -> Endpoint {
-    let endpoint =
-        Endpoint::new::<pb::SearchDuplicatesResponse>("SearchDuplicatesOfImage", |call| Box::pin(serve(call)));
+    let endpoint = Endpoint::new::<pb::SearchDuplicatesResponse>(|call| Box::pin(serve(call)))
+        .with_operation_id("SearchDuplicatesOfImage");
     Endpoint {
-        takes_fields: true,
+        has_fields_in_query: true,
         ..endpoint
     }
 }
 
+/// Returns the endpoint for POST requests, which have the image or its ID in the body.
+// RENAME: post_endpoint
 pub(crate) fn by_body() -> Endpoint {
     Endpoint {
-        name: "",
+        operation_id: None,
         body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<DuplicateQuery>),
         ..by_parameters()
     }

@@ -40,16 +40,16 @@ pub(super) enum BodyKind {
 /// A route's handler, with the formats of its request and response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Endpoint {
-    /// The OpenAPI operation ID. If empty, the name of the RPC is used.
-    pub(super) name: &'static str,
+    /// The OpenAPI operation ID. Defaults to the name of the RPC.
+    pub(super) operation_id: Option<&'static str>,
     /// The OpenAPI description. Defaults to the RPC's comment in its proto file.
     pub(super) description: Option<&'static str>,
-    /// Whether the query string takes the fields of the RPC's request, besides [`COMMON_PARAMETERS`].
-    pub(super) takes_fields: bool,
+    /// Whether all fields of the RPC's request may be set in the query string. [`COMMON_PARAMETERS`] always may.
+    pub(super) has_fields_in_query: bool,
     /// The schema of additional query parameters.
     pub(super) extra_parameters: Option<SchemaFn>,
     /// Whether unknown query parameters are stored as attributes instead of being rejected.
-    pub(super) takes_attributes: bool,
+    pub(super) has_attributes_in_query: bool,
     pub(super) body: BodyKind,
     /// The name of the multipart form part that holds the image file.
     pub(super) file_part: &'static str,
@@ -62,21 +62,26 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Creates an endpoint that takes no parameters and no body, and responds with a `Res`.
-    pub(super) fn new<Res: JsonSchema>(
-        name: &'static str,
-        serve: fn(RestCall) -> BoxFuture<'static, RestResult>,
-    ) -> Self {
+    pub(super) fn new<Res: JsonSchema>(serve: fn(RestCall) -> BoxFuture<'static, RestResult>) -> Self {
         Self {
-            name,
+            operation_id: None,
             description: None,
-            takes_fields: false,
+            has_fields_in_query: false,
             extra_parameters: None,
-            takes_attributes: false,
+            has_attributes_in_query: false,
             is_stream: false,
             body: BodyKind::Empty,
             file_part: QUERY_FILE_PART,
             response_schema: Some(SchemaGenerator::subschema_for::<Res>),
             serve,
+        }
+    }
+
+    /// Sets the OpenAPI operation ID, which distinguishes several routes to the same RPC.
+    pub(super) fn with_operation_id(self, operation_id: &'static str) -> Self {
+        Self {
+            operation_id: Some(operation_id),
+            ..self
         }
     }
 
@@ -96,12 +101,12 @@ impl Endpoint {
     {
         match *method {
             Method::GET | Method::DELETE => Self {
-                takes_fields: true,
-                ..Self::new::<Res>("", |call| Box::pin(serve::<Req, Res>(call, RestRequest::parameters)))
+                has_fields_in_query: true,
+                ..Self::new::<Res>(|call| Box::pin(serve::<Req, Res>(call, RestRequest::parameters)))
             },
             _ => Self {
                 body: BodyKind::Request,
-                ..Self::new::<Res>("", |call| Box::pin(serve::<Req, Res>(call, parse_message)))
+                ..Self::new::<Res>(|call| Box::pin(serve::<Req, Res>(call, parse_message)))
             },
         }
     }
@@ -145,6 +150,7 @@ pub(crate) struct Route {
     pub(super) description: &'static str,
     pub(super) is_read: bool,
     /// The schema of the RPC's request.
+    // RENAME: request_schema
     pub(super) request: SchemaFn,
     pub(super) endpoint: Endpoint,
 }
@@ -186,6 +192,7 @@ impl Route {
     }
 
     /// Returns the schemas of the request fields that come from neither the path nor the headers.
+    // RENAME: field_schemas
     fn fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let mut fields = properties((self.request)(generator));
         for name in self.path_parameters() {
@@ -196,6 +203,7 @@ impl Route {
     }
 
     /// Returns the schemas of the fields of a [`BodyKind::Request`] body.
+    // RENAME: body_schemas
     pub(super) fn body_fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let mut fields = self.fields(generator);
         fields.retain(|name, _| !COMMON_PARAMETERS.contains(&name.as_str()));
@@ -203,9 +211,10 @@ impl Route {
     }
 
     /// Returns the schemas of the query parameters.
+    // RENAME: query_schemas
     pub(super) fn parameters(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
         let mut schemas = self.fields(generator);
-        schemas.retain(|name, _| self.endpoint.takes_fields || COMMON_PARAMETERS.contains(&name.as_str()));
+        schemas.retain(|name, _| self.endpoint.has_fields_in_query || COMMON_PARAMETERS.contains(&name.as_str()));
         if let Some(schema) = self.endpoint.extra_parameters {
             schemas.extend(properties(schema(generator)));
         }
@@ -222,6 +231,8 @@ impl Route {
     }
 }
 
+/// Returns the `properties` of an object's JSON schema: the schema of each field, by name.
+// RENAME: schema_properties
 pub(super) fn properties(schema: Schema) -> Map<String, Value> {
     schema
         .get("properties")

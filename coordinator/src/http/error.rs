@@ -23,7 +23,7 @@ pub(super) struct Error {
 #[derive(Debug)]
 pub(super) struct RestError {
     rpc_status: RpcStatus,
-    /// Whether the error came from an RPC, in which case its field paths must be translated to their JSON names.
+    /// Whether the error came from an RPC. Such errors use protobuf field paths, which are translated to JSON names.
     is_from_rpc: bool,
     /// Overrides the HTTP status that is derived from the gRPC code.
     status: Option<StatusCode>,
@@ -61,11 +61,12 @@ impl From<ApiError> for RestError {
 }
 
 pub(super) fn not_found(message: &str) -> Response<Body> {
-    RestError::http(StatusCode::NOT_FOUND, Code::NotFound, message).to_response("")
+    RestError::http(StatusCode::NOT_FOUND, Code::NotFound, message).to_response()
 }
 
 impl RestError {
     /// Creates an error with an explicit HTTP status.
+    // RENAME: with_http_status
     pub(super) fn http(status: StatusCode, code: Code, message: impl Into<String>) -> Self {
         Self {
             status: Some(status),
@@ -73,8 +74,14 @@ impl RestError {
         }
     }
 
-    /// Converts the error to its JSON form, removing `field_prefix` from field paths.
-    pub(super) fn to_json(&self, field_prefix: &str) -> Failure {
+    /// Converts the error to its JSON form.
+    pub(super) fn to_json(&self) -> Failure {
+        self.to_json_without_prefix("")
+    }
+
+    /// Converts the error to its JSON form, removing `field_prefix` from field paths. For example, a route that wraps
+    /// a single image in a batch request reports `images[0].content` as `content`.
+    pub(super) fn to_json_without_prefix(&self, field_prefix: &str) -> Failure {
         let failure = Failure::from(&self.rpc_status);
         if self.is_from_rpc {
             failure.with_json_names().without_path_prefix(field_prefix)
@@ -83,13 +90,17 @@ impl RestError {
         }
     }
 
+    /// Converts the error to an HTTP response.
+    pub(super) fn to_response(&self) -> Response<Body> {
+        self.to_response_without_prefix("")
+    }
+
     /// Converts the error to an HTTP response, removing `field_prefix` from field paths.
-    pub(super) fn to_response(&self, field_prefix: &str) -> Response<Body> {
-        let error = self.to_json(field_prefix);
+    pub(super) fn to_response_without_prefix(&self, field_prefix: &str) -> Response<Body> {
+        let error = self.to_json_without_prefix(field_prefix);
         let code = Code::from(self.rpc_status.code);
-        let is_too_large = [Reason::MessageTooLarge, Reason::ImageTooLarge]
-            .map(Reason::name)
-            .contains(&&*error.reason);
+        let is_too_large =
+            error.reason == Reason::MessageTooLarge.name() || error.reason == Reason::ImageTooLarge.name();
 
         let mut response = json_response(&Error { error });
         *response.status_mut() = if is_too_large {
@@ -103,7 +114,7 @@ impl RestError {
             .get_details_retry_info()
             .and_then(|retry| retry.retry_delay)
         {
-            // The header only takes whole seconds.
+            // The header only takes whole seconds, so round up.
             let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
             response
                 .headers_mut()
@@ -147,7 +158,7 @@ mod tests {
     #[test]
     fn status_indicates_whether_to_retry() {
         for reason in Reason::ALL {
-            let response = RestError::from(ApiError::new(*reason, "x")).to_response("");
+            let response = RestError::from(ApiError::new(*reason, "x")).to_response();
             let retry_signals = [
                 matches!(response.status().as_u16(), 429 | 503),
                 response.headers().contains_key(header::RETRY_AFTER),
@@ -160,9 +171,9 @@ mod tests {
     fn error_response_has_details_and_retry_after() {
         let api_error = ApiError::bad_field(Reason::InvalidImage, "images[0].content", "is damaged");
         let failure = RestError::from(api_error.to_rpc_status());
-        let error = json!(failure.to_json("images[0]."));
+        let error = json!(failure.to_json_without_prefix("images[0]."));
         assert_eq!(
-            (failure.to_response("").status().as_u16(), &error["code"]),
+            (failure.to_response().status().as_u16(), &error["code"]),
             (400, &json!("INVALID_ARGUMENT"))
         );
         assert_eq!(
@@ -182,7 +193,7 @@ mod tests {
             (Reason::VectorSpaceMismatch, 412, None),
             (Reason::GroupUnavailable, 503, Some("1")),
         ] {
-            let response = RestError::from(ApiError::new(reason, "x")).to_response("");
+            let response = RestError::from(ApiError::new(reason, "x")).to_response();
             let retry_after = response
                 .headers()
                 .get(header::RETRY_AFTER)

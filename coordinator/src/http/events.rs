@@ -1,4 +1,5 @@
-//! The route that streams the events of a subscription as server-sent events.
+//! The route that streams the events of a subscription as server-sent events. A subscription is a saved query, which
+//! emits an event for each new or updated image that matches.
 
 use std::convert::Infallible;
 
@@ -18,11 +19,12 @@ pub(super) const EVENT_STREAM: &str = "text/event-stream";
 /// The header in which a reconnecting browser sends the last event ID that it received.
 const LAST_EVENT_ID: &str = "last-event-id";
 
+// RENAME: stream_endpoint
 pub(crate) fn stream() -> Endpoint {
     Endpoint {
-        takes_fields: true,
+        has_fields_in_query: true,
         is_stream: true,
-        ..Endpoint::new::<pb::Event>("", |call| Box::pin(serve(call)))
+        ..Endpoint::new::<pb::Event>(|call| Box::pin(serve(call)))
     }
 }
 
@@ -48,7 +50,7 @@ async fn serve(call: RestCall) -> RestResult {
         // The event name "error" is taken: `EventSource` uses it for connection errors.
         Err(status) => Ok(format!(
             "event: failure\ndata: {}\n\n",
-            json!(RestError::from(status).to_json(""))
+            json!(RestError::from(status).to_json())
         )),
     });
 
@@ -63,6 +65,7 @@ async fn serve(call: RestCall) -> RestResult {
 fn format_events(page: &pb::FollowEventsResponse) -> String {
     let mut text = String::new();
     if page.missed {
+        // Some events expired before the client read them.
         text.push_str("event: missed\ndata: {}\n\n");
     }
     for event in &page.events {

@@ -40,6 +40,8 @@ const FORWARDED_HEADERS: [&str; 4] = ["authorization", TIMEOUT_HEADER, "tracepar
 const MAX_INLINE_BODY_BYTES: usize = 32 << 10;
 /// The approximate ratio of a response's size in memory to its encoded size.
 const DECODED_SIZE_FACTOR: usize = 4;
+/// A response's reservation is capped at the memory budget divided by this number, so that huge responses still fit.
+const RESPONSE_BUDGET_DIVISOR: usize = 4;
 
 /// Forwards REST requests to the gRPC services, and applies the per-client memory and CPU limits to their bodies.
 #[derive(Debug, Clone)]
@@ -72,9 +74,11 @@ impl Gateway {
         }
     }
 
-    pub(super) fn too_large(&self, subject: &str) -> ApiError {
+    /// Returns the error for an input that exceeds the size limit. `input_name` is a phrase such as "the body".
+    // RENAME: too_large_error
+    pub(super) fn too_large(&self, input_name: &str) -> ApiError {
         let message = format!(
-            "{subject} is larger than {} bytes: split it into smaller requests",
+            "{input_name} is larger than {} bytes: split it into smaller requests",
             self.max_bytes
         );
         ApiError::new(Reason::MessageTooLarge, message).with_limit("body bytes", self.max_bytes)
@@ -90,6 +94,7 @@ impl Gateway {
     }
 
     /// Reserves `bytes` of the request memory budget for `client`.
+    // RENAME: reserve_memory
     pub(super) fn reserve(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
         self.limits
             .memory
@@ -98,17 +103,20 @@ impl Gateway {
     }
 
     /// Counts the response body against the client's memory budget until the body has been sent.
+    // RENAME: reserve_memory_until_sent
     pub(super) fn reserve_until_sent(
         &self,
         client: ClientId,
         response: http::Response<Body>,
     ) -> Result<http::Response<Body>, ApiError> {
         let body_bytes = response.body().size_hint().lower() as usize;
-        let memory = self.reserve(client, body_bytes.min(self.limits.memory.total() / 4))?;
+        let max_reserved_bytes = self.limits.memory.total() / RESPONSE_BUDGET_DIVISOR;
+        let memory = self.reserve(client, body_bytes.min(max_reserved_bytes))?;
         Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
     }
 
     /// Runs `parse` on an input of size `bytes`. Large inputs are parsed on another thread, to keep async workers free.
+    // RENAME: run_parser
     pub(super) async fn parse<T: Send + 'static>(
         &self,
         client: ClientId,
@@ -118,15 +126,17 @@ impl Gateway {
         if bytes > MAX_INLINE_BODY_BYTES {
             return self.limits.compute(client, parse).await;
         }
-        // Parsing needs a separate permit, because an invalid body never reaches the RPC's concurrency limit.
+        // Parsing has its own concurrency limit. Otherwise a client could send any number of invalid bodies, because
+        // they are rejected before the RPC's limit applies.
         Ok(self
             .limits
             .scheduler
-            .run(client.0, Work::Parsing, || async { parse() })
+            .run(client.0, WorkKind::Parsing, || async { parse() })
             .await)
     }
 
-    /// Reads and decompresses the entire body. Returns it with a memory reservation of `copies` times its size.
+    /// Reads and decompresses the entire body, and reserves memory for it. `copies` is the number of copies of the body
+    /// that will be in memory at the same time.
     async fn read_body(
         &self,
         client: ClientId,
@@ -273,12 +283,13 @@ impl RestCall {
             return Ok(json_response(&response));
         }
 
-        // A write has already been applied at this point. The client can retry it to get the saved response.
+        // If memory runs out now, a write has already been applied, so the error must not claim that it was rejected.
+        // Report an unknown outcome instead. Retrying with the same idempotency key returns the original response.
         let map_error = |error| if is_read { error } else { outcome_unknown(error) };
         let reservation = gateway
             .reserve(
                 client,
-                (DECODED_SIZE_FACTOR * bytes).min(gateway.limits.memory.total() / 4),
+                (DECODED_SIZE_FACTOR * bytes).min(gateway.limits.memory.total() / RESPONSE_BUDGET_DIVISOR),
             )
             .map_err(map_error)?;
         let response = gateway.limits.compute(client, move || json_response(&response)).await?;
@@ -329,7 +340,7 @@ impl RestCall {
             .client_streaming(request, PathAndQuery::from_static(rpc), codec)
             .await;
 
-        // Prefer the body's error: gRPC saw only an empty stream.
+        // If the body was invalid, the RPC failed only because it received no message. Report the real cause.
         match body_error.lock().take() {
             Some(error) => Err(error.into()),
             None => Ok(response?.into_inner()),

@@ -23,7 +23,7 @@ use super::endpoint::{BodyKind, Endpoint};
 use super::error::RestError;
 use super::form::{Form, FormFile, UPLOAD_FILE_PART};
 use super::gateway::RestCall;
-use super::request::{COMMON_PARAMETERS, RestRequest, repeated_parameter_error};
+use super::request::{COMMON_PARAMETERS, NO_PATH_PREFIX, RestRequest, repeated_parameter_error};
 use super::response::{RestResult, cached_response, json_response};
 
 /// An image to store, given as an image file or as precomputed embeddings.
@@ -43,9 +43,9 @@ pub(super) struct NewImage {
     /// The names of the client-supplied fields to update. If set, the rest of the stored image is left unchanged.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_FIELDS>")]
     update_mask: Vec<String>,
-    /// Allows embeddings to overwrite an image that was stored from a file. This deletes its thumbnail.
+    /// Allows an embeddings-only upsert to overwrite an image that was uploaded as a file. This deletes its thumbnail.
     drop_content: bool,
-    /// To rename an image, pass the `rename_token` that it had under its old ID.
+    /// To rename an image, read its `rename_token` under the old ID, and pass the token here with the new ID.
     #[schemars(with = "json::Base64")]
     rename_token: String,
     /// The image's attributes, which replace all existing ones.
@@ -62,7 +62,7 @@ pub(super) struct NewImage {
     if_absent: bool,
     /// Returns the image's existing duplicates. Also accepted as a query parameter or form field.
     find_duplicates: bool,
-    /// Up to 16 bounding boxes of objects, which are indexed as the image's regions instead of the default grid.
+    /// Up to 16 bounding boxes of objects, which get their own embeddings. They replace the default grid of regions.
     #[serde(deserialize_with = "json::list_of::<_, _, MAX_BOXES>")]
     boxes: Vec<JsonBox>,
 }
@@ -159,7 +159,7 @@ const WRITE_OPTIONS: [&str; 15] = [
 
 /// Rejects an attribute name that looks like a write option, including other spellings and typos of one.
 fn check_not_an_option(name: &str) -> Result<(), ApiError> {
-    /// Shorter names are one typo away from ordinary words.
+    /// Typos are only detected in options of at least this length. Otherwise "foxes" would count as a typo of "boxes".
     const MIN_LENGTH_FOR_TYPOS: usize = 7;
     let normalize = |name: &str| name.to_lowercase().replace(['_', '-'], "");
 
@@ -181,8 +181,8 @@ fn check_not_an_option(name: &str) -> Result<(), ApiError> {
         _ => "send it in a JSON body",
     };
     let message = format!(
-        "would be stored as an parse_attribute. If you mean the option {option}: {advice}. If you mean an parse_attribute, send it as \
-         attributes={{{name:?}: …}}"
+        "would be stored as an attribute. If you mean the option {option}: {advice}. If you mean an attribute, send \
+         it as attributes={{{name:?}: …}}"
     );
     Err(ApiError::field(name, message))
 }
@@ -198,7 +198,8 @@ fn add_attributes<'a>(
     let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in parameters {
         let invalid_json = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
-        match (name.as_str(), text.trim_start().starts_with('{')) {
+        let is_json_object = text.trim_start().starts_with('{');
+        match (name.as_str(), is_json_object) {
             ("find_duplicates", _) => {
                 image.find_duplicates = text
                     .parse()
@@ -236,9 +237,9 @@ fn add_attributes<'a>(
 /// form's text fields become attributes.
 fn parse_image(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
     let mut image = match &rest_request.form {
-        Some(form) => image_from_file("", form.single_file()?),
-        None if rest_request.is_json() => rest_request.json::<NewImage>()?.into_proto("")?,
-        None => image_from_file("", rest_request.body.clone()),
+        Some(form) => image_from_file(&rest_request.id(), form.single_file()?),
+        None if rest_request.is_json() => rest_request.json::<NewImage>()?.into_proto(NO_PATH_PREFIX)?,
+        None => image_from_file(&rest_request.id(), rest_request.body.clone()),
     };
     if !image.id.is_empty() && image.id != rest_request.id() {
         return Err(ApiError::field("id", "differs from the ID in the path: omit it"));
@@ -264,7 +265,8 @@ fn images_from_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
         ));
     }
 
-    // Check the size now, because the attributes are cloned for each file before the RPC validates them.
+    // The attributes are cloned for each file before the RPC validates them, so reject oversized attributes now. The
+    // factor of 2 leaves room for the overhead of the protobuf encoding.
     let list_lengths = template.attributes.values().map(|value| match &value.kind {
         Some(Kind::StringListValue(list)) => list.values.len(),
         _ => 0,
@@ -292,11 +294,13 @@ pub(super) struct UpsertImageResponse {
     session_token: Option<pb::SessionToken>,
 }
 
+// RENAME: upsert_endpoint
 pub(crate) fn upsert() -> Endpoint {
-    let endpoint = Endpoint::new::<UpsertImageResponse>("UpsertImage", |call| Box::pin(serve_upsert(call)))
+    let endpoint = Endpoint::new::<UpsertImageResponse>(|call| Box::pin(serve_upsert(call)))
+        .with_operation_id("UpsertImage")
         .with_description("Stores one image, replacing any existing image with the same ID.");
     Endpoint {
-        takes_attributes: true,
+        has_attributes_in_query: true,
         file_part: UPLOAD_FILE_PART,
         body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<NewImage>),
         ..endpoint
@@ -334,7 +338,7 @@ pub(super) fn single_write_response(
     });
     match outcome {
         Ok(body) => Ok(json_response(&body)),
-        Err(error) => Ok(error.to_response(field_prefix)),
+        Err(error) => Ok(error.to_response_without_prefix(field_prefix)),
     }
 }
 
@@ -345,8 +349,9 @@ struct NewImages {
     images: Vec<NewImage>,
 }
 
+// RENAME: upsert_many_endpoint
 pub(crate) fn upsert_many() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::UpsertImagesResponse>("", |call| Box::pin(serve_upsert_many(call)));
+    let endpoint = Endpoint::new::<pb::UpsertImagesResponse>(|call| Box::pin(serve_upsert_many(call)));
     Endpoint {
         file_part: UPLOAD_FILE_PART,
         body: BodyKind::ImageFiles(SchemaGenerator::subschema_for::<NewImages>),
@@ -373,10 +378,11 @@ async fn serve_upsert_many(call: RestCall) -> RestResult {
     call.respond_json::<_, pb::UpsertImagesResponse>(build_message).await
 }
 
+// RENAME: thumbnail_endpoint
 pub(crate) fn thumbnail() -> Endpoint {
     Endpoint {
         response_schema: None,
-        ..Endpoint::new::<()>("GetThumbnail", |call| Box::pin(serve_thumbnail(call)))
+        ..Endpoint::new::<()>(|call| Box::pin(serve_thumbnail(call))).with_operation_id("GetThumbnail")
     }
     .with_description("Returns the thumbnail of an image, as a JPEG.")
 }
@@ -404,8 +410,10 @@ async fn serve_thumbnail(call: RestCall) -> RestResult {
     ))
 }
 
+// RENAME: delete_endpoint
 pub(crate) fn delete() -> Endpoint {
-    Endpoint::new::<pb::DeleteImagesResponse>("DeleteImage", |call| Box::pin(serve_delete(call)))
+    Endpoint::new::<pb::DeleteImagesResponse>(|call| Box::pin(serve_delete(call)))
+        .with_operation_id("DeleteImage")
         .with_description("Deletes one image.")
 }
 

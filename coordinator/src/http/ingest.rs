@@ -21,9 +21,14 @@ use super::endpoint::{BodyKind, Endpoint};
 use super::error::RestError;
 use super::gateway::{Gateway, RestCall, next_chunk};
 use super::images::NewImage;
-use super::request::check_json_complexity;
+use super::request::{NO_PATH_PREFIX, check_json_complexity};
 use super::response::RestResult;
 use crate::access::ClientId;
+
+/// The number of line errors that can be queued before reading the request body pauses.
+const ERROR_QUEUE_CAPACITY: usize = 16;
+/// The length of a line's request ID.
+const REQUEST_ID_HEX_DIGITS: usize = 32;
 
 /// Reads an NDJSON body, and converts each line to an ingest request.
 struct LineReader {
@@ -36,7 +41,7 @@ struct LineReader {
     memory: Option<QuotaGuard>,
     line_number: u64,
     is_eof: bool,
-    /// The request fields that all lines share. Its request ID is the `Idempotency-Key` header.
+    /// The request fields that all lines share. The template's `request_id` holds the `Idempotency-Key` header.
     template: pb::IngestImagesRequest,
     /// Sends read and parse errors to the response stream.
     errors: mpsc::Sender<IngestResult>,
@@ -64,7 +69,7 @@ struct IngestResult {
 impl IngestResult {
     fn from_error(error: impl Into<RestError>) -> Self {
         Self {
-            error: Some(error.into().to_json("image.")),
+            error: Some(error.into().to_json_without_prefix("image.")),
             ..Self::default()
         }
     }
@@ -117,6 +122,7 @@ impl LineReader {
                 None => self.is_eof = true,
                 Some(_) if scanned_bytes > self.gateway.max_bytes => return Err(self.gateway.too_large("a line")),
                 Some(data) => {
+                    // Release the old reservation first, so that the buffered bytes are not counted twice.
                     self.memory = None;
                     self.memory = Some(self.gateway.reserve(self.client, scanned_bytes + data.len())?);
                     self.buffer.extend_from_slice(&data);
@@ -176,7 +182,7 @@ fn parse_line(line: &[u8]) -> Result<pb::NewImage, (String, ApiError)> {
     check_json_complexity("line", line).map_err(|error| (String::new(), error))?;
     serde_json::from_slice::<NewImage>(line)
         .map_err(|e| ApiError::field("line", format!("is not valid JSON for an image: {e}")))
-        .and_then(|image| image.into_proto(""))
+        .and_then(|image| image.into_proto(NO_PATH_PREFIX))
         .map_err(|error| (serde_json::from_slice::<LineId>(line).unwrap_or_default().id, error))
 }
 
@@ -189,14 +195,15 @@ fn line_request_id(key: &str, line: u64) -> String {
         .update(&line.to_le_bytes())
         .update(key.as_bytes())
         .finalize()
-        .to_hex()[..32]
+        .to_hex()[..REQUEST_ID_HEX_DIGITS]
         .to_owned()
 }
 
+// RENAME: ingest_endpoint
 pub(crate) fn ingest() -> Endpoint {
-    let endpoint = Endpoint::new::<IngestResult>("", |call| Box::pin(serve(call)));
+    let endpoint = Endpoint::new::<IngestResult>(|call| Box::pin(serve(call)));
     Endpoint {
-        takes_fields: true,
+        has_fields_in_query: true,
         body: BodyKind::Ndjson(SchemaGenerator::subschema_for::<NewImage>),
         ..endpoint
     }
@@ -214,7 +221,7 @@ async fn serve(call: RestCall) -> RestResult {
     let template: pb::IngestImagesRequest = rest_request.parameters()?;
     check_request_id(&template.request_id).map_err(|error| ApiError::field("Idempotency-Key", error))?;
 
-    let (errors, error_receiver) = mpsc::channel(16);
+    let (errors, error_receiver) = mpsc::channel(ERROR_QUEUE_CAPACITY);
     let reader = LineReader {
         gateway: gateway.clone(),
         client: gateway.client_id(&rest_request.headers, connection.as_ref()),

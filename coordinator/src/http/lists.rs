@@ -85,8 +85,10 @@ fn build_request(request: &RestRequest, query: ListQuery) -> Result<pb::ListImag
     })
 }
 
+/// Returns the endpoint for GET requests, which take a [`ListQuery`] from the query string.
+// RENAME: get_endpoint
 pub(crate) fn by_parameters() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::ListImagesResponse>("", |call| {
+    let endpoint = Endpoint::new::<pb::ListImagesResponse>(|call| {
         Box::pin(
             call.respond_json::<_, pb::ListImagesResponse>(|request| build_request(request, request.parameters()?)),
         )
@@ -97,19 +99,21 @@ pub(crate) fn by_parameters() -> Endpoint {
     }
 }
 
+/// Returns the endpoint for POST requests, which take a [`ListQuery`] from the body.
+// RENAME: post_endpoint
 pub(crate) fn by_body() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::ListImagesResponse>("ListImagesByBody", |call| {
+    let endpoint = Endpoint::new::<pb::ListImagesResponse>(|call| {
         Box::pin(call.respond_json::<_, pb::ListImagesResponse>(|request| build_request(request, request.json()?)))
-    });
+    })
+    .with_operation_id("ListImagesByBody");
     Endpoint {
         body: BodyKind::Json(SchemaGenerator::subschema_for::<ListQuery>),
         ..endpoint
     }
 }
 
+// RENAME: count_post_endpoint
 pub(crate) fn count_by_body() -> Endpoint {
-    Endpoint {
-        name: "CountImagesByBody",
-        ..Endpoint::from_rpc::<pb::CountImagesRequest, pb::CountImagesResponse>(&Method::POST)
-    }
+    Endpoint::from_rpc::<pb::CountImagesRequest, pb::CountImagesResponse>(&Method::POST)
+        .with_operation_id("CountImagesByBody")
 }

@@ -27,9 +27,11 @@ pub(super) fn document(routes: &[Route]) -> Value {
         paths[route.path][route.method.as_str().to_lowercase()] = operation(route, &mut generator);
     }
 
-    let mut schemas = generator.take_definitions(true);
+    let apply_transforms = true;
+    let mut schemas = generator.take_definitions(apply_transforms);
     schemas.values_mut().for_each(flatten_enum);
-    // Client generators support recursive schemas only if the recursion goes through a named object.
+    // A `Filter` is a string, or an object that can contain more filters. Give that object its own named schema,
+    // because client generators only support recursion through named objects.
     if let Some(object) = schemas
         .get_mut("Filter")
         .and_then(|filter| filter.pointer_mut("/anyOf/1"))
@@ -38,7 +40,8 @@ pub(super) fn document(routes: &[Route]) -> Value {
         schemas.insert("FilterObject".into(), object);
     }
 
-    // `Failure` does not reference this enum, because generated clients would reject reasons that newer servers add.
+    // List the error reasons for documentation only. `Failure.reason` stays a plain string, because a client that was
+    // generated with this enum would reject any reason that a newer server adds.
     let reasons: Vec<_> = Reason::ALL.iter().map(|reason| reason.name()).collect();
     let description = "The values of `reason` in a `Failure`. Later versions may add more.";
     schemas.insert(
@@ -67,6 +70,7 @@ fn remove_nulls(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(remove_nulls),
         Value::Object(schema) => {
             schema.retain(|_, value| !value.is_null());
+            // Replace a type such as ["string", "null"] with "string".
             if let Some(kind) = schema.get_mut("type").filter(|kind| kind[1] == "null") {
                 *kind = kind[0].take();
             }
@@ -117,7 +121,7 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let error = json!({ JSON: { "schema": generator.subschema_for::<Error>() } });
 
     let mut operation = json!({
-        "operationId": if endpoint.name.is_empty() { route.rpc.rsplit('/').next() } else { Some(endpoint.name) },
+        "operationId": endpoint.operation_id.or_else(|| route.rpc.rsplit('/').next()),
         "description": endpoint.description.unwrap_or(route.description),
         "tags": [route.rpc.split(['.', '/']).find_map(|part| part.strip_suffix("Service"))],
         "parameters": parameters(route, generator),
@@ -126,7 +130,7 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
             "default": { "description": "Error.", "content": error },
         },
     });
-    if let Some(content) = body(route, generator) {
+    if let Some(content) = request_body(route, generator) {
         operation["requestBody"] = json!({ "content": content });
     }
     operation
@@ -174,7 +178,7 @@ fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
     in_path.chain(in_query).chain(in_headers).collect()
 }
 
-fn body(route: &Route, generator: &mut SchemaGenerator) -> Option<Value> {
+fn request_body(route: &Route, generator: &mut SchemaGenerator) -> Option<Value> {
     let file_part = route.endpoint.file_part;
     let form = |schema: Value| json!({ "schema": { "type": "object", "properties": { file_part: schema } } });
     Some(match route.endpoint.body {

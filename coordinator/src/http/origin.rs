@@ -10,7 +10,7 @@ use tonic::Code;
 use super::error::RestError;
 use crate::config::HttpArgs;
 
-/// The error for a cross-origin request. The web UI also gets it if a proxy rewrites `Host`.
+/// The error for a cross-origin request. The web UI's own requests also fail with it if a proxy rewrites `Host`.
 const CROSS_ORIGIN_MESSAGE: &str = "cross-origin requests are not allowed without --http-origin; a reverse proxy must \
                                     forward the Host header";
 
@@ -30,12 +30,13 @@ const CORS_HEADERS: [(HeaderName, &str); 5] = [
          omma-session-token, traceparent, tracestate",
     ),
     (header::ACCESS_CONTROL_EXPOSE_HEADERS, "omma-session-token, retry-after"),
-    // The default caches a preflight for only five seconds. Longer is safe, because every request is checked.
+    // Cache preflights for ten minutes instead of the default five seconds. This is safe, because the server checks the
+    // origin of every request again.
     (header::ACCESS_CONTROL_MAX_AGE, "600"),
     (RESOURCE_POLICY, "cross-origin"),
 ];
 
-/// Makes the response readable by `origin`, as returned by [`check`], and by no other site.
+/// Makes the response readable by `origin`, which [`check_host_and_origin`] has allowed, and by no other site.
 pub(super) fn add_cors_headers(response: &mut Response<Body>, origin: Option<HeaderValue>) {
     let headers = response.headers_mut();
     headers.insert(header::VARY, HeaderValue::from_static("origin"));
@@ -48,6 +49,7 @@ pub(super) fn add_cors_headers(response: &mut Response<Body>, origin: Option<Hea
 }
 
 /// Rejects a request whose `Host` or `Origin` is not allowed. Returns the origin of an allowed cross-origin request.
+// RENAME: check_host_and_origin
 pub(super) fn check(headers: &HeaderMap, config: &HttpArgs) -> Result<Option<HeaderValue>, RestError> {
     let header_value = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let reject = |status, message: String| Err(RestError::http(status, Code::PermissionDenied, message));

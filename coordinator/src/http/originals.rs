@@ -1,4 +1,6 @@
-//! The route that serves original images. It calls `GetImage` first, so it requires the same permissions as that RPC.
+//! The route that renders an image from its original file on disk, at a higher resolution than the stored thumbnail.
+//!
+//! The route calls `GetImage` first, so it requires the same permissions as that RPC.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,18 +20,23 @@ use super::response::RestResult;
 use crate::cluster_map::ClusterMap;
 use crate::originals::Originals;
 
-const SIZE_RANGE: std::ops::RangeInclusive<u32> = 256..=4096;
-const DEFAULT_SIZE: u32 = 2048;
+/// The allowed lengths of the rendered image's longer side.
+const SIZE_RANGE_PIXELS: std::ops::RangeInclusive<u32> = 256..=4096;
+const DEFAULT_SIZE_PIXELS: u32 = 2048;
 
-/// The source of [`Originals`], and the cluster map that resolves collection aliases for it.
+/// Renders original files through [`Originals`]. Requests may use a collection's alias, which is resolved with the
+/// cluster map (the coordinator's copy of the cluster metadata).
 pub(crate) struct OriginalRenderer {
     originals: Arc<dyn Originals>,
-    maps: watch::Receiver<Option<Arc<ClusterMap>>>,
+    cluster_map: watch::Receiver<Option<Arc<ClusterMap>>>,
 }
 
 impl OriginalRenderer {
-    pub(crate) fn new(originals: Arc<dyn Originals>, maps: watch::Receiver<Option<Arc<ClusterMap>>>) -> Arc<Self> {
-        Arc::new(Self { originals, maps })
+    pub(crate) fn new(
+        originals: Arc<dyn Originals>,
+        cluster_map: watch::Receiver<Option<Arc<ClusterMap>>>,
+    ) -> Arc<Self> {
+        Arc::new(Self { originals, cluster_map })
     }
 }
 
@@ -46,8 +53,9 @@ struct OriginalParameters {
     size: Option<u32>,
 }
 
+// RENAME: original_endpoint
 pub(crate) fn original() -> Endpoint {
-    let endpoint = Endpoint::new::<()>("GetOriginal", |call| Box::pin(serve(call)));
+    let endpoint = Endpoint::new::<()>(|call| Box::pin(serve(call))).with_operation_id("GetOriginal");
     Endpoint {
         response_schema: None,
         extra_parameters: Some(OriginalParameters::json_schema),
@@ -60,7 +68,7 @@ async fn serve(call: RestCall) -> RestResult {
     let gateway = call.gateway.clone();
     let request = &call.rest_request;
     let client = gateway.client_id(&request.headers, call.connection.as_ref());
-    let name = request.path.get("collection").cloned();
+    let collection_or_alias = request.path.get("collection").cloned();
     let if_none_match = request.headers.get(header::IF_NONE_MATCH).cloned();
     let parameters = request.parameters::<OriginalParameters>();
 
@@ -68,22 +76,27 @@ async fn serve(call: RestCall) -> RestResult {
         .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parameters)
         .await?
         .image;
-    let name = name.unwrap_or_default();
+    let collection_or_alias = collection_or_alias.unwrap_or_default();
     let image = image.unwrap_or_default();
-    let size = parameters?.size.unwrap_or(DEFAULT_SIZE);
-    if !SIZE_RANGE.contains(&size) {
+    let size = parameters?.size.unwrap_or(DEFAULT_SIZE_PIXELS);
+    if !SIZE_RANGE_PIXELS.contains(&size) {
         return Err(ApiError::field(
             "size",
-            format!("is {size}; {} to {} are allowed", SIZE_RANGE.start(), SIZE_RANGE.end()),
+            format!(
+                "is {size}; {} to {} are allowed",
+                SIZE_RANGE_PIXELS.start(),
+                SIZE_RANGE_PIXELS.end()
+            ),
         )
         .into());
     }
 
-    let unavailable = |cause: &str| ApiError::new(Reason::ImageNotFound, format!("no original is available: {cause}"));
+    let unavailable_error =
+        |cause: &str| ApiError::new(Reason::ImageNotFound, format!("no original is available: {cause}"));
     let renderer = gateway
         .original_renderer
         .as_ref()
-        .ok_or_else(|| unavailable("start `omma serve` with --originals"))?;
+        .ok_or_else(|| unavailable_error("start `omma serve` with --originals"))?;
     let etag = format!("\"{}-{size}\"", blake3::hash(&image.content_digest).to_hex());
     let headers = [
         (header::CONTENT_TYPE, "image/jpeg"),
@@ -107,10 +120,10 @@ async fn serve(call: RestCall) -> RestResult {
         .await
         .ok_or_else(overloaded_error)?;
     let collection = renderer
-        .maps
+        .cluster_map
         .borrow()
         .as_ref()
-        .map_or(&*name, |map| map.resolve(&name))
+        .map_or(&*collection_or_alias, |map| map.resolve(&collection_or_alias))
         .to_owned();
     let originals = renderer.originals.clone();
     let render_task = tokio::task::spawn_blocking(move || {
@@ -121,6 +134,6 @@ async fn serve(call: RestCall) -> RestResult {
     let jpeg = render_task
         .await
         .map_err(|error| ApiError::new(Reason::Internal, error.to_string()))?
-        .map_err(|cause| unavailable(&cause))?;
+        .map_err(|cause| unavailable_error(&cause))?;
     Ok(gateway.reserve_until_sent(client, (headers, jpeg).into_response())?)
 }

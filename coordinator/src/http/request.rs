@@ -12,10 +12,12 @@ use serde_json::{Map, Number, Value, json};
 
 use super::form::Form;
 
-/// The header for base64-encoded session tokens. Writes return it, and reads accept it.
+/// The header for base64-encoded session tokens. Writes return a token, and a read that passes it sees those writes.
 pub(super) const SESSION_HEADER: &str = "omma-session-token";
 /// Query parameters that every route accepts, even if its RPC ignores them.
 pub(super) const COMMON_PARAMETERS: [&str; 2] = ["consistency", "allow_partial"];
+/// The prefix of field paths in errors, for an object at the top level of the body.
+pub(super) const NO_PATH_PREFIX: &str = "";
 
 /// The JSON schemas of a route's path parameters, query parameters and body fields, by name.
 #[derive(Debug, Default)]
@@ -44,6 +46,7 @@ pub(super) struct RestRequest {
 
 impl RestRequest {
     /// Returns the image ID from the path.
+    // RENAME: image_id
     pub(super) fn id(&self) -> String {
         self.path.get("id").cloned().unwrap_or_default()
     }
@@ -74,7 +77,8 @@ impl RestRequest {
         ))
     }
 
-    /// Deserializes a `T` from the path, the parameters and the headers. Values that `T` has no field for are skipped.
+    /// Deserializes a `T` from the path, the parameters and the headers. Values without a matching field are ignored.
+    // RENAME: parse_parameters
     pub(super) fn parameters<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
         for (name, text) in self
@@ -97,8 +101,9 @@ impl RestRequest {
             add_field::<T>(&mut fields, name, value)?;
         }
 
-        // Keep non-ASCII and repeated values, so that validation rejects an invalid key instead of ignoring it.
-        let header = |name| {
+        // Join repeated headers, and convert invalid bytes lossily. Dropping such values would silently disable a
+        // malformed idempotency key, whereas this makes validation reject it.
+        let header_value = |name| {
             self.headers
                 .get_all(name)
                 .iter()
@@ -106,10 +111,10 @@ impl RestRequest {
                 .collect::<Vec<_>>()
                 .join(", ")
         };
-        let key = header("idempotency-key");
-        let tokens = header(SESSION_HEADER);
-        if !key.is_empty() {
-            add_field::<T>(&mut fields, "request_id", json!(key))?;
+        let idempotency_key = header_value("idempotency-key");
+        let tokens = header_value(SESSION_HEADER);
+        if !idempotency_key.is_empty() {
+            add_field::<T>(&mut fields, "request_id", json!(idempotency_key))?;
         }
         if !tokens.is_empty() {
             add_field::<T>(
@@ -141,6 +146,7 @@ impl RestRequest {
     }
 
     /// Parses the body as JSON; an empty body counts as `{}`.
+    // RENAME: parse_json_body
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         if self.form.is_some() {
             return Err(ApiError::field("body", "is a form; this route takes JSON"));
@@ -155,34 +161,44 @@ impl RestRequest {
 /// Rejects JSON with more strings and objects than a valid request can have. This runs before parsing, because a parsed
 /// value takes many times its encoded size in memory.
 pub(super) fn check_json_complexity(path: &str, json: &[u8]) -> Result<(), ApiError> {
-    /// Each field counts twice: once for its name and once for its value.
-    const MAX_PARTS: usize = 2 * MAX_FIELDS;
+    /// The maximum number of strings and objects. Each field can have two: its name and its value.
+    const MAX_ELEMENTS: usize = 2 * MAX_FIELDS;
 
     // Each string or object takes at least two bytes.
-    if json.len() <= 2 * MAX_PARTS {
+    if json.len() <= 2 * MAX_ELEMENTS {
         return Ok(());
     }
 
-    let mut parts = 0;
+    let mut element_count = 0;
     let mut in_string = false;
     let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
         match byte {
-            b'\\' => _ = bytes.next(),
+            b'\\' => {
+                // Skip the escaped character.
+                bytes.next();
+            }
             b'"' if in_string => {
-                parts += 1;
+                element_count += 1;
                 in_string = false;
             }
             b'"' => in_string = true,
-            b'{' if !in_string => parts += 1,
+            b'{' if !in_string => element_count += 1,
             _ => {}
         }
     }
-    crate::validate::at_most(path, ["has", "strings and objects"], parts, "JSON parts", MAX_PARTS)
+    crate::validate::at_most(
+        path,
+        ["has", "strings and objects"],
+        element_count,
+        "JSON parts",
+        MAX_ELEMENTS,
+    )
 }
 
 /// Converts the values of a parameter to the JSON type that its schema specifies.
 fn parse_parameter(name: &str, values: &[&str], schema: &Value) -> Result<Value, ApiError> {
+    // The type of an optional field is a list, such as ["integer", "null"].
     let has_type = |kind: &str| schema["type"] == kind || schema["type"][0] == kind;
     let value = match values {
         values if has_type("array") => Some(json!(values)),

@@ -35,7 +35,7 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, web_ui_config:
         });
         let handler = async move |request| {
             let result = handle_request(route, schema.clone(), gateway.clone(), request).await;
-            result.unwrap_or_else(|error| error.to_response(""))
+            result.unwrap_or_else(|error| error.to_response())
         };
         // The conversion fails only for nonstandard methods, which no route uses.
         let method = MethodFilter::try_from(route.method.clone()).unwrap_or(MethodFilter::GET);
@@ -57,7 +57,7 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, web_ui_config:
         })
         .method_not_allowed_fallback(async || {
             let message = "this path does not allow the method: /v1/openapi.json lists all routes";
-            RestError::http(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message).to_response("")
+            RestError::http(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message).to_response()
         })
 }
 
@@ -88,7 +88,7 @@ async fn handle_request(
         headers: parts.headers,
         ..Default::default()
     };
-    if !route.endpoint.takes_attributes {
+    if !route.endpoint.has_attributes_in_query {
         rest_request.check_parameter_names()?;
     }
 

@@ -1,4 +1,7 @@
 //! The search routes.
+//!
+//! A query's target is the image, embedding or text to search with. A field holds one model's embeddings of the
+//! stored images. Regions are parts of an image that have their own embeddings.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +16,7 @@ use super::boxes::JsonBox;
 use super::endpoint::{BodyKind, Endpoint, properties};
 use super::gateway::RestCall;
 use super::images::decode_base64;
-use super::request::{RestRequest, repeated_parameter_error};
+use super::request::{NO_PATH_PREFIX, RestRequest, repeated_parameter_error};
 use super::response::RestResult;
 
 /// A search query. Set exactly one of `image`, `embedding`, `image_id`, `text` and `targets`.
@@ -26,7 +29,7 @@ struct JsonQuery {
     embedding: Option<Vec<f32>>,
     /// The ID of a stored image to search with. The image itself is excluded from the hits.
     image_id: Option<String>,
-    /// Text that describes the images, appears in them, or matches their names.
+    /// A text query. It is matched against the images' content, the text recognized in them, and their names.
     text: Option<String>,
     /// Searches with only this region of the query image.
     r#box: Option<JsonBox>,
@@ -50,7 +53,7 @@ struct JsonQuery {
     diversity: Option<f32>,
     /// The weight of keyword matches in hybrid search: 0 to 100, default 1.
     text_weight: Option<f32>,
-    /// Turns a date in the query text, such as "in March 2022", into a filter on `taken`.
+    /// Turns a date in the query text, such as "in March 2022", into a filter on the capture time (`taken`).
     parse_dates: bool,
     /// The attribute to group by. Each of its values gets at most `group_size` hits.
     group_by: Option<String>,
@@ -106,7 +109,7 @@ struct FieldParameters {
 }
 
 /// Returns the schema of the search routes' query parameters.
-fn parameters(generator: &mut SchemaGenerator) -> Schema {
+fn parameter_schema(generator: &mut SchemaGenerator) -> Schema {
     let mut schemas = properties(JsonQuery::json_schema(generator));
     schemas.extend(properties(FieldParameters::json_schema(generator)));
     json_schema!({ "properties": schemas })
@@ -281,7 +284,7 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
         page_token: json_query.page_token.take().unwrap_or_default(),
         ..rest_request.parameters()?
     };
-    let mut query = json_query.into_proto("")?;
+    let mut query = json_query.into_proto(NO_PATH_PREFIX)?;
 
     let image = match &rest_request.form {
         Some(form) if !form.files.is_empty() => Some(form.single_file()?),
@@ -308,17 +311,21 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
 }
 
 /// Returns the endpoint for GET searches, which take the query from the query string.
+// RENAME: get_endpoint
 pub(crate) fn by_parameters() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::SearchResponse>("SearchByParameters", |call| Box::pin(serve_search(call)));
+    let endpoint = Endpoint::new::<pb::SearchResponse>(|call| Box::pin(serve_search(call)))
+        .with_operation_id("SearchByParameters");
     Endpoint {
-        extra_parameters: Some(parameters),
+        extra_parameters: Some(parameter_schema),
         ..endpoint
     }
 }
 
+/// Returns the endpoint for POST searches, which also accept a body.
+// RENAME: post_endpoint
 pub(crate) fn by_body() -> Endpoint {
     Endpoint {
-        name: "",
+        operation_id: None,
         body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<JsonQuery>),
         ..by_parameters()
     }
@@ -326,7 +333,7 @@ pub(crate) fn by_body() -> Endpoint {
 
 async fn serve_search(call: RestCall) -> RestResult {
     let result = call.respond_json::<_, pb::SearchResponse>(build_request).await;
-    Ok(result.unwrap_or_else(|error| error.to_response("query.")))
+    Ok(result.unwrap_or_else(|error| error.to_response_without_prefix("query.")))
 }
 
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -336,8 +343,9 @@ struct Queries {
     queries: Vec<JsonQuery>,
 }
 
+// RENAME: batch_endpoint
 pub(crate) fn batch() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::BatchSearchResponse>("", |call| Box::pin(serve_batch(call)));
+    let endpoint = Endpoint::new::<pb::BatchSearchResponse>(|call| Box::pin(serve_batch(call)));
     Endpoint {
         body: BodyKind::Json(SchemaGenerator::subschema_for::<Queries>),
         ..endpoint

@@ -58,7 +58,8 @@ pub(crate) async fn serve(
 /// Serves all requests of one connection.
 async fn serve_connection(connection: Connection, router: Router, config: Arc<HttpArgs>, shutdown: Shutdown) {
     let info = connection.connect_info();
-    let retired = info.retired();
+    // Completes when the server wants to close this connection gracefully.
+    let drain_signal = info.retired();
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(info.clone());
         let router = router.clone();
@@ -74,7 +75,7 @@ async fn serve_connection(connection: Connection, router: Router, config: Arc<Ht
     // Errors are caused by the client: it disconnected, or did not speak HTTP.
     tokio::select! {
         _ = connection_future.as_mut() => return,
-        () = retired => {}
+        () = drain_signal => {}
         () = shutdown.begun() => {}
     }
     connection_future.as_mut().graceful_shutdown();
@@ -91,7 +92,7 @@ async fn handle_request(mut request: Request<Body>, router: Router, config: &Htt
             .oneshot(request)
             .await
             .unwrap_or_else(|never: Infallible| match never {}),
-        Err(error) => web_ui::for_rejected_origin(error.to_response(""), &request),
+        Err(error) => web_ui::for_rejected_origin(error.to_response(), &request),
     };
     web_ui::add_security_headers(&mut response);
     origin::add_cors_headers(&mut response, origin.ok().flatten());

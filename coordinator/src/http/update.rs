@@ -11,8 +11,10 @@ use super::images::{UpsertImageResponse, single_write_response};
 use super::request::RestRequest;
 use super::response::RestResult;
 
+// RENAME: update_endpoint
 pub(crate) fn update_image() -> Endpoint {
-    let endpoint = Endpoint::new::<UpsertImageResponse>("UpdateImage", |call| Box::pin(serve(call)))
+    let endpoint = Endpoint::new::<UpsertImageResponse>(|call| Box::pin(serve(call)))
+        .with_operation_id("UpdateImage")
         .with_description("Sets and removes attributes of one image.");
     Endpoint {
         body: BodyKind::Json(SchemaGenerator::subschema_for::<pb::AttributeUpdate>),

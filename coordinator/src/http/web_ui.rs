@@ -16,12 +16,12 @@ const TEMPLATE: &str = include_str!("web_ui/index.html");
 
 /// The content security policy, which allows only this origin. It ends with `img-src`, so that image hosts can be
 /// appended.
-const POLICY: &str =
+const BASE_POLICY: &str =
     "default-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'; img-src 'self' blob: data:";
 /// The maximum number of image hosts in the policy.
 const MAX_IMAGE_SOURCES: usize = 100;
 const SECURITY_HEADERS: [(HeaderName, &str); 3] = [
-    (header::CONTENT_SECURITY_POLICY, POLICY),
+    (header::CONTENT_SECURITY_POLICY, BASE_POLICY),
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     (header::REFERRER_POLICY, "no-referrer"),
 ];
@@ -41,12 +41,14 @@ pub(super) fn add_security_headers(response: &mut Response<Body>) {
 pub(crate) struct WebUiConfig {
     /// The URL of the gRPC port, for the commands that the web UI shows.
     pub(crate) endpoint: String,
-    /// The current cluster map. Its collections may name the hosts of their original images.
+    /// The current cluster metadata. It has each collection's `image_url`, the URL template for its original images.
+    // RENAME: cluster_map
     pub(crate) maps: watch::Receiver<Option<Arc<ClusterMap>>>,
 }
 
 impl WebUiConfig {
-    /// Returns the HTML page. Its policy allows images from the hosts that collections name, and from no others.
+    /// Returns the HTML page. Its content security policy allows external images only from the hosts in the
+    /// collections' `image_url` templates.
     pub(super) fn index_page(&self) -> Response<Body> {
         let map = self.maps.borrow().clone();
         let image_sources: BTreeSet<String> = map
@@ -54,7 +56,7 @@ impl WebUiConfig {
             .flat_map(|map| map.collections.values())
             .filter_map(|collection| policy_source(&collection.entry.image_url))
             .collect();
-        let mut policy = POLICY.to_owned();
+        let mut policy = BASE_POLICY.to_owned();
         for source in image_sources.iter().take(MAX_IMAGE_SOURCES) {
             policy.push(' ');
             policy.push_str(source);
@@ -86,8 +88,11 @@ fn policy_source(template: &str) -> Option<String> {
     is_safe.then(|| format!("{scheme}://{host}{port}"))
 }
 
-/// Returns the response to a request that was rejected for its `Host` or `Origin`. A browser still gets the files of
-/// the web UI, which are the same on every server, so that the UI can explain which setting is missing.
+/// Returns the response to a request that was rejected for its `Host` or `Origin`.
+///
+/// This is normally `rejection`. The static files of the web UI are still served, so that the UI can tell the user
+/// which flag is missing. They reveal nothing, because they are the same on every server.
+// RENAME: rejected_origin_response
 pub(super) fn for_rejected_origin(rejection: Response<Body>, request: &Request<Body>) -> Response<Body> {
     let accepted_types = request
         .headers()
@@ -96,6 +101,7 @@ pub(super) fn for_rejected_origin(rejection: Response<Body>, request: &Request<B
         .unwrap_or_default();
     match (request.method(), request.uri().path()) {
         (&Method::GET, "/") if accepted_types.contains("text/html") => {
+            // Do not disclose the gRPC endpoint.
             let mut page = render("");
             *page.status_mut() = rejection.status();
             page
@@ -112,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn images_may_come_from_the_hosts_that_collections_name() {
+    fn url_templates_become_policy_sources() {
         for (template, allowed) in [
             ("https://images.example/a/{id}?b=c", Some("https://images.example")),
             ("http://me:secret@[::1]:8000/{id}", Some("http://[::1]:8000")),
@@ -131,7 +137,7 @@ mod tests {
             maps: watch::channel(None).1,
         };
         let page = config.index_page();
-        assert_eq!(page.headers()[header::CONTENT_SECURITY_POLICY], POLICY);
+        assert_eq!(page.headers()[header::CONTENT_SECURITY_POLICY], BASE_POLICY);
 
         let html = axum::body::to_bytes(page.into_body(), usize::MAX).await.unwrap();
         let html = String::from_utf8_lossy(&html);

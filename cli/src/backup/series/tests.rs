@@ -12,8 +12,8 @@ struct Destination {
     store: Store,
 }
 
-fn our_origin() -> Origin {
-    Origin::cluster("ours".into())
+fn our_origin() -> BackupOrigin {
+    BackupOrigin::cluster("ours".into())
 }
 
 impl Destination {
@@ -26,7 +26,7 @@ impl Destination {
     }
 
     /// Writes an unfinished backup.
-    async fn begin(&self, origin: &Origin, keep: usize) -> (NewBackup, PathBuf) {
+    async fn begin(&self, origin: &BackupOrigin, keep: usize) -> (NewBackup, PathBuf) {
         let backup = NewBackup::begin(&self.store, origin, keep.try_into().unwrap())
             .await
             .unwrap();
@@ -39,10 +39,10 @@ impl Destination {
     }
 
     /// Writes a finished backup, and deletes older ones.
-    async fn back_up(&self, origin: &Origin, keep: usize) -> PathBuf {
+    async fn back_up(&self, origin: &BackupOrigin, keep: usize) -> PathBuf {
         let (backup, folder) = self.begin(origin, keep).await;
         let cluster_manifest = ClusterManifest {
-            format: FORMAT,
+            format: FORMAT_VERSION,
             collections: BTreeMap::new(),
             aliases: BTreeMap::new(),
         };
@@ -98,10 +98,10 @@ async fn rotation_keeps_unrelated_files_and_backups() {
     let destination = Destination::new().await;
     let elsewhere = tempfile::tempdir().unwrap();
     let root = destination.dir.path();
-    destination.back_up(&Origin::cluster("theirs".into()), 9).await;
+    destination.back_up(&BackupOrigin::cluster("theirs".into()), 9).await;
     destination
         .back_up(
-            &Origin {
+            &BackupOrigin {
                 collection_uid: Some(1),
                 ..our_origin()
             },
@@ -120,7 +120,7 @@ async fn rotation_keeps_unrelated_files_and_backups() {
     fs::rename(destination.back_up(&our_origin(), 9).await, &future).unwrap();
 
     let record = OriginRecord {
-        format: FORMAT,
+        format: FORMAT_VERSION,
         folder: "2999-01-01T000000.000000Z".into(),
         origin: our_origin(),
     };

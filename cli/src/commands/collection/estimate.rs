@@ -1,4 +1,4 @@
-//! Estimates how long it will take to backfill a model.
+//! Estimates how long a newly added model will take to embed the existing images of a collection.
 
 use omma_client::proto::GetClusterStatusResponse;
 
@@ -24,7 +24,7 @@ pub(super) fn describe_backfill_time(status: &GetClusterStatusResponse, model: &
     let advice = if seconds < SLOW_BACKFILL_SECONDS {
         ""
     } else if instances.iter().any(|instance| instance.device != "cpu") {
-        " With a GPU, decoding may take longer than that."
+        " The estimate covers only inference on the GPU; decoding the images may take longer."
     } else if model == "siglip2" {
         " To speed this up, add a GPU with `omma encoder`, or use siglip2-160, which is twice as fast."
     } else {
@@ -38,14 +38,15 @@ pub(super) fn describe_backfill_time(status: &GetClusterStatusResponse, model: &
     ))
 }
 
+/// Formats a duration in one unit: seconds up to 90 s, minutes up to 90 min, hours up to 48 h, and days above that.
 fn format_rounded(seconds: f64) -> String {
-    let (unit, singular, plural) = match seconds {
+    let (unit_seconds, singular, plural) = match seconds {
         ..90.0 => (1.0, "second", "seconds"),
         ..5400.0 => (60.0, "minute", "minutes"),
         ..172_800.0 => (3600.0, "hour", "hours"),
         _ => (86_400.0, "day", "days"),
     };
-    count((seconds / unit).round() as u64, singular, plural)
+    count((seconds / unit_seconds).round() as u64, singular, plural)
 }
 
 #[cfg(test)]

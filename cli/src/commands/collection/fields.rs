@@ -1,4 +1,7 @@
 //! Adds and drops a collection's models and other fields.
+//!
+//! A field stores one kind of value for each image, such as a model's embedding, OCR text or tags. A computed field's
+//! source names the algorithm that generates its values.
 
 use clap::Args;
 use omma_client::Omma;
@@ -24,8 +27,8 @@ pub(crate) struct AddModelArgs {
     collection: String,
     #[arg(help = MODEL_HELP)]
     model: String,
-    /// Name of the new field. Defaults to the model's name. If the cluster already has a different model with the
-    /// model's name, the model is also registered under this name.
+    /// Name of the new field. Defaults to the model's name. If another model in the cluster already has the model's
+    /// name, NAME is used for the uploaded model, too.
     #[arg(long = "as", value_name = "NAME", value_parser = parse_field_name)]
     name: Option<String>,
     /// Compute embeddings in a background job instead of during writes. Searches report how many images are still
@@ -52,7 +55,8 @@ pub(crate) struct AddFieldArgs {
     /// Name of the field, as used in filters, upserts and searches.
     #[arg(value_parser = parse_field_name)]
     name: String,
-    /// Source that computes the field's values. Defaults to the field name. An unknown source prints the valid ones.
+    /// Algorithm that computes the field's values, such as tags. Defaults to the field name. If the source is unknown,
+    /// the error lists all valid sources.
     #[arg(long, conflicts_with = "dimension")]
     source: Option<String>,
     /// For the source `tags`: the candidate tags, such as dog,cat,bird.
@@ -61,7 +65,7 @@ pub(crate) struct AddFieldArgs {
     /// For the source `map`: the words from which to choose cluster names. The default is a list of everyday words.
     #[arg(long, value_name = "WORD,…", value_delimiter = ',', conflicts_with = "dimension")]
     cluster_names: Vec<String>,
-    /// For tags: the minimum score for a tag to apply, from -1 to 1. With -1, every image gets a tag.
+    /// For the source `tags`: the minimum score for a tag to apply, from -1 to 1. With -1, every image gets a tag.
     #[arg(
         long,
         value_name = "SCORE",
@@ -70,11 +74,11 @@ pub(crate) struct AddFieldArgs {
         value_parser = float_in_range(-1.0, 1.0)
     )]
     min_score: Option<f32>,
-    /// For mislabeled: the attribute that holds the labels, such as folder.
+    /// For the source `mislabeled`: the attribute that holds the labels, such as folder.
     #[arg(long, value_name = "ATTRIBUTE", conflicts_with = "dimension")]
     labels: Option<String>,
-    /// For tags, map, outlier and mislabeled: the model or field whose embeddings to use. Defaults to the default
-    /// field.
+    /// For the sources `tags`, `map`, `outlier` and `mislabeled`: the model or field whose embeddings to use. Defaults
+    /// to the collection's default field.
     #[arg(long, visible_alias = "model", value_name = "FIELD", conflicts_with = "dimension")]
     input: Option<String>,
     /// Compute the values in a background job instead of during writes.
@@ -84,7 +88,7 @@ pub(crate) struct AddFieldArgs {
     #[arg(long, conflicts_with = "dimension")]
     no_wait: bool,
     /// Create a field for precomputed embeddings of this dimension.
-    #[arg(long, value_name = "N", value_parser = super::dimension())]
+    #[arg(long, value_name = "N", value_parser = super::dimension_parser())]
     dimension: Option<u32>,
     /// Vector space ID for precomputed embeddings, such as your model's name and version. Defaults to the field name.
     #[arg(long, value_name = "ID", requires = "dimension")]
@@ -120,14 +124,16 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
         return add_computed_field(context, omma, &collection.name, field, args.no_wait).await;
     }
 
-    let published_space = model.vector_space.clone().unwrap_or_default();
+    // By default, Omma embeds the whole image instead of the model's usual center crop. The resulting embeddings
+    // belong to a different vector space.
+    let native_space = model.vector_space.clone().unwrap_or_default();
     let space = if args.as_published {
-        published_space
+        native_space
     } else {
-        whole_space(&published_space)
+        whole_space(&native_space)
     };
 
-    // If the field already exists, resume its backfill, even if --background is not repeated.
+    // Adding an existing field resumes its backfill. The field keeps its background mode, even without --background.
     let existing_field = Schema::from(&collection)
         .user_fields()
         .find(|field| field.is_vector() && field.vector_space.as_ref() == Some(&space));
@@ -136,7 +142,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
         .image_count()
         .saturating_sub(existing_field.map_or(0, |field| field.image_count()));
 
-    // A key that only administers this collection cannot read the cluster status. In that case there is no estimate.
+    // Reading the cluster status fails if the API key is limited to this collection. The estimate is then omitted.
     let status = omma.status().await.unwrap_or_default();
     if let Some(message) = estimate::describe_backfill_time(&status, &model.name, missing_count) {
         note(message);
@@ -257,7 +263,7 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
 
     context.output.result(
         || json!(response),
-        || describe(&response.collection.clone().unwrap_or_default(), 0),
+        || describe(&response.collection.clone().unwrap_or_default()),
     )
 }
 

@@ -1,4 +1,6 @@
 //! `omma collection`: creates, shows, changes and deletes collections.
+//!
+//! A collection has fields, each of which stores one kind of value for every image, such as a model's embedding.
 
 mod estimate;
 mod fields;
@@ -11,9 +13,9 @@ use clap::{Args, Subcommand};
 use omma_client::proto::{Field, Quantization, VectorSpace};
 use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::limits::MAX_DIMENSION;
-use regions::Regions;
+use regions::RegionsMode;
 use serde_json::json;
-use show::{count_expired, describe, table};
+use show::{count_expired, describe, describe_with_expired_count, table};
 
 use super::Context;
 use crate::exit::CliError;
@@ -41,8 +43,8 @@ pub(crate) enum CollectionCommand {
     /// Measure the recall of approximate search
     ///
     /// Runs each query as both an approximate and an exact search, and compares the results. An exact search takes 0.1
-    /// to 0.3 s per million images. Stored images are easier queries than unseen ones. For the recall on unseen images,
-    /// see `omma collection show`.
+    /// to 0.3 s per million images. The queries are stored images, which tend to have a higher recall than images from
+    /// outside the collection. `omma collection show` reports the recall for outside images.
     Recall(recall::RecallArgs),
     /// Add a model to a collection without downtime
     ///
@@ -76,11 +78,11 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "ID", requires = "dimension")]
     vector_space: Option<String>,
     /// Dimension of the embeddings in that vector space.
-    #[arg(long, value_name = "N", requires = "vector_space", value_parser = dimension())]
+    #[arg(long, value_name = "N", requires = "vector_space", value_parser = dimension_parser())]
     dimension: Option<u32>,
     /// Precision of the vectors in the index. Defaults to the shard nodes' setting, normally i16. i8 uses half the
     /// memory, but has lower recall if many images are nearly identical.
-    #[arg(long, value_name = "KIND", value_parser = quantization())]
+    #[arg(long, value_name = "KIND", value_parser = quantization_parser())]
     quantization: Option<Quantization>,
     /// Do not store thumbnails (about 14 KB each). The web UI and `omma get --thumbnail` then cannot show images, and
     /// adding a model later requires uploading all files again.
@@ -90,7 +92,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, alias = "keep-places")]
     keep_gps: bool,
     #[arg(long, value_name = "WHEN", default_value = "off", help = regions::HELP, conflicts_with = "vector_space")]
-    regions: Regions,
+    regions: RegionsMode,
     /// URL template for the original files, where {id} is the image ID: https://example.org/photos/{id}.
     #[arg(long, value_name = "URL")]
     image_url: Option<String>,
@@ -104,8 +106,8 @@ pub(crate) struct CreateArgs {
     /// Target recall@10 of approximate search, from 0.5 to 0.999. Defaults to 0.97.
     #[arg(long, value_name = "SHARE")]
     target_recall: Option<f64>,
-    /// Tenant to charge the collection to. Defaults to your API key's tenant. Requires admin permission for all
-    /// collections.
+    /// Tenant whose quotas the collection counts against. Defaults to your API key's tenant. Requires admin permission
+    /// for all collections.
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
 }
@@ -126,7 +128,7 @@ pub(crate) struct UpdateArgs {
     /// Start storing GPS locations. This cannot be undone. Run `omma index --reencode` to add them to existing images.
     #[arg(long)]
     keep_gps: bool,
-    /// Default model or field for searches. Searches miss some images until its backfill has finished.
+    /// Default model or field for searches. If the field is still being backfilled, searches miss the remaining images.
     #[arg(long, visible_alias = "default-field", value_name = "NAME")]
     default_model: Option<String>,
     /// Additional attributes to include in keyword search, or "" for none. Applies to all images immediately.
@@ -139,18 +141,18 @@ pub(crate) struct UpdateArgs {
     #[arg(long, value_name = "NAME")]
     tenant: Option<String>,
     #[arg(long, value_name = "WHEN", help = regions::HELP)]
-    regions: Option<Regions>,
+    regions: Option<RegionsMode>,
     /// With --regions, return as soon as the job has started. Use `omma jobs` to check its progress.
     #[arg(long, requires = "regions")]
     no_wait: bool,
 }
 
-fn dimension() -> impl TypedValueParser<Value = u32> {
+fn dimension_parser() -> impl TypedValueParser<Value = u32> {
     clap::value_parser!(u32).range(1..=i64::from(MAX_DIMENSION))
 }
 
 /// Returns the parser for `--quantization`, which only affects the HNSW graphs. Hits are ranked by exact embeddings.
-fn quantization() -> impl TypedValueParser<Value = Quantization> {
+fn quantization_parser() -> impl TypedValueParser<Value = Quantization> {
     let kinds = [
         ("i16", "2 bytes per dimension"),
         ("i8", "1 byte per dimension: the least memory"),
@@ -173,7 +175,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             };
             context
                 .output
-                .result(render_json, || describe(&collection, expired_count))
+                .result(render_json, || describe_with_expired_count(&collection, expired_count))
         }
         CollectionCommand::List => {
             let collections = omma.list_collections().await?;
@@ -203,7 +205,7 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             let collection = omma.update_collection(&name, changes).await?;
             match regions {
                 Some(regions) => regions::set(context, &omma, collection, regions, no_wait).await,
-                None => context.output.result(|| json!(collection), || describe(&collection, 0)),
+                None => context.output.result(|| json!(collection), || describe(&collection)),
             }
         }
         CollectionCommand::Recall(args) => recall::run(context, &omma, args).await,
@@ -238,7 +240,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
             ..Field::default()
         });
     }
-    if args.regions != Regions::Off {
+    if args.regions != RegionsMode::Off {
         fields.push(args.regions.field());
     }
 
@@ -258,7 +260,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         target_recall: args.target_recall,
     };
     let collection = omma.create_collection_with(&args.name, options).await?;
-    context.output.result(|| json!(collection), || describe(&collection, 0))
+    context.output.result(|| json!(collection), || describe(&collection))
 }
 
 /// Trims, sorts and deduplicates the items of a comma-separated list, and drops empty ones.

@@ -20,7 +20,8 @@ const MAX_PAGES: usize = 2_000;
 pub(crate) struct RecallArgs {
     /// Name of the collection.
     name: String,
-    /// Number of queries. They are sampled from the first two million stored images, and treated as unseen images.
+    /// Number of queries. They are sampled from the first two million stored images. Each search runs as if its query
+    /// image were not in the index.
     #[arg(long, default_value_t = 400, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     queries: u16,
     /// Read text queries from this file, one per line, instead of sampling images.
@@ -93,17 +94,18 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
         })));
     }
 
-    let n = recalls.len() as f64;
+    let sample_size = recalls.len() as f64;
     let target = target.unwrap_or(DEFAULT_TARGET_RECALL);
-    let mean = recalls.iter().sum::<f64>() / n;
-    let error = recalls.iter().map(|recall| (recall - mean).powi(2)).sum::<f64>().sqrt() / n;
+    let mean = recalls.iter().sum::<f64>() / sample_size;
+    let sum_of_squares: f64 = recalls.iter().map(|recall| (recall - mean).powi(2)).sum();
+    let standard_error = sum_of_squares.sqrt() / sample_size;
     let k = args.k;
     let searches = count(recalls.len() as u64, "search", "searches");
     context.output.result(
         || {
             json!({
                 "recall": mean,
-                "standard_error": error,
+                "standard_error": standard_error,
                 "k": k,
                 "queries": recalls.len(),
                 "target_recall": target,
@@ -111,7 +113,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
         },
         || {
             format!(
-                "The recall@{k} of {searches} is {mean:.3}, with a standard error of {error:.3}. \
+                "The recall@{k} of {searches} is {mean:.3}, with a standard error of {standard_error:.3}. \
                  The target is {target}."
             )
         },

@@ -1,4 +1,5 @@
-//! Turns the regions of a collection on and off.
+//! The `--regions` option. Regions are rectangular parts of an image that get their own embeddings, so that searches
+//! can find small objects. These embeddings are stored in a separate field of the collection.
 
 use clap::ValueEnum;
 use omma_client::Omma;
@@ -15,7 +16,7 @@ pub(super) const HELP: &str = "Also embed regions of each image, so that searche
                                takes about five times as long, and the index uses ten times as much memory";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Regions {
+pub(super) enum RegionsMode {
     /// Embed regions with the default model during writes, and backfill existing images
     On,
     /// Embed regions in a background job instead of during writes
@@ -24,8 +25,9 @@ pub(super) enum Regions {
     Off,
 }
 
-impl Regions {
+impl RegionsMode {
     /// Returns the definition of a regions field with this setting.
+    // RENAME: to_field
     pub(super) fn field(self) -> Field {
         Field {
             source: source::REGIONS.to_owned(),
@@ -35,21 +37,23 @@ impl Regions {
     }
 }
 
+/// Adds a regions field for the default model, or drops all regions fields if `setting` is `Off`.
+// RENAME: set_mode
 pub(super) async fn set(
     context: &Context,
     omma: &Omma,
     mut collection: Collection,
-    setting: Regions,
+    setting: RegionsMode,
     no_wait: bool,
 ) -> Result<(), CliError> {
-    if setting == Regions::Off {
+    if setting == RegionsMode::Off {
         for field in Schema::from(&collection.clone())
             .user_fields()
             .filter(|field| field.is_regions())
         {
             collection = omma.drop_field(&collection.name, &field.name).await?;
         }
-        return context.output.result(|| json!(collection), || describe(&collection, 0));
+        return context.output.result(|| json!(collection), || describe(&collection));
     }
 
     let existing_field = Schema::from(&collection)

@@ -1,4 +1,4 @@
-//! Describes collections and their fields.
+//! Formats collections and their fields as text. A field stores one kind of value for each image, such as an embedding.
 
 use indicatif::DecimalBytes;
 use omma_client::Omma;
@@ -11,8 +11,21 @@ use crate::json;
 use crate::table::Table;
 use crate::text::{count, thousands};
 
+/// Whether a table of fields starts with a column for the collection's name.
+#[derive(Clone, Copy)]
+enum CollectionColumn {
+    Show,
+    Hide,
+}
+
+/// Describes one collection, without mentioning expired images.
+// RENAME: describe_collection
+pub(super) fn describe(collection: &Collection) -> String {
+    describe_with_expired_count(collection, 0)
+}
+
 /// Describes one collection. `expired_count` is the number of images that have expired but are not deleted yet.
-pub(super) fn describe(collection: &Collection, expired_count: u64) -> String {
+pub(super) fn describe_with_expired_count(collection: &Collection, expired_count: u64) -> String {
     let images = collection
         .image_count
         .map(|n| format!(", with {}", count(n, "image", "images")));
@@ -34,7 +47,7 @@ pub(super) fn describe(collection: &Collection, expired_count: u64) -> String {
         collection.name,
         create_time.unwrap_or_default(),
         images.unwrap_or_default(),
-        render_fields(std::slice::from_ref(collection), false),
+        render_fields(std::slice::from_ref(collection), CollectionColumn::Hide),
         describe_expiry(collection, expired_count),
         if collection.keep_gps {
             "\nGPS locations are stored."
@@ -54,7 +67,7 @@ fn describe_recall(collection: &Collection) -> String {
             format!("{recall:.3}")
         }
     };
-    let measured = collection
+    let measured_recalls = collection
         .recalls
         .iter()
         .map(format_recall)
@@ -64,17 +77,17 @@ fn describe_recall(collection: &Collection) -> String {
     let target = collection.target_recall.unwrap_or(DEFAULT_TARGET_RECALL);
     match collection.target_recall {
         None if collection.recalls.values().all(|recall| *recall == 1.0) => String::new(),
-        _ if measured.is_empty() => format!("\nThe target recall is {target}."),
-        _ => format!("\nThe measured recall is {measured}; the target is {target}."),
+        _ if measured_recalls.is_empty() => format!("\nThe target recall is {target}."),
+        _ => format!("\nThe measured recall is {measured_recalls}; the target is {target}."),
     }
 }
 
 /// Renders a table with one row for each field of each collection.
 pub(in crate::commands) fn table(collections: &[Collection]) -> String {
-    render_fields(collections, true)
+    render_fields(collections, CollectionColumn::Show)
 }
 
-fn render_fields(collections: &[Collection], show_collection: bool) -> String {
+fn render_fields(collections: &[Collection], collection_column: CollectionColumn) -> String {
     let has_counts = collections.iter().any(|collection| collection.image_count.is_some());
     let columns = [
         "collection",
@@ -87,7 +100,11 @@ fn render_fields(collections: &[Collection], show_collection: bool) -> String {
         ">memory",
     ];
 
-    let first_column = usize::from(!show_collection);
+    let first_column = match collection_column {
+        CollectionColumn::Show => 0,
+        CollectionColumn::Hide => 1,
+    };
+    // The last two columns, images and memory, are omitted if the server has sent no counts.
     let end_column = if has_counts { columns.len() } else { columns.len() - 2 };
     let visible_columns = first_column..end_column;
     let mut table = Table::new(&columns[visible_columns.clone()]);
@@ -144,7 +161,11 @@ pub(super) async fn count_expired(omma: &Omma, collection: &Collection) -> Resul
     if collection.expiry_attribute.is_empty() {
         return Ok(0);
     }
-    let live_count = omma.count_images(&collection.name, None, vec![], 0).await?.image_count;
+    let max_facet_values = 0;
+    let live_count = omma
+        .count_images(&collection.name, None, vec![], max_facet_values)
+        .await?
+        .image_count;
     Ok(collection.image_count().saturating_sub(live_count))
 }
 

@@ -1,4 +1,7 @@
 //! `omma duplicates clean`: shows which files would be moved, asks for confirmation, and has `omma-sync` move them.
+//!
+//! The command removes the files of redundant duplicates. Each redundant image is paired with its kept copy, the
+//! duplicate that stays on disk. Sidecar files, such as XMP metadata, move together with their image file.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -13,7 +16,7 @@ use omma_sync::clean::{self, Options, Outcome, Pair, Plan, PlannedFile, Skipped,
 use serde_json::{Value, json};
 
 use super::display;
-use super::groups::for_each_group;
+use super::groups::{FramesAndPages, for_each_group};
 use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
@@ -23,8 +26,8 @@ use crate::progress;
 use crate::table::Table;
 use crate::text::{count, size};
 
-/// The most files that are listed before the confirmation prompt.
-const MAX_LISTED: usize = 20;
+/// The maximum number of files to list before the confirmation prompt.
+const MAX_LISTED_FILES: usize = 20;
 
 #[derive(Debug, Args)]
 pub(super) struct CleanArgs {
@@ -37,8 +40,8 @@ pub(super) struct CleanArgs {
     /// Only move the images that you have hidden, with `omma duplicates hide` or in the web UI.
     #[arg(long, conflicts_with = "undo")]
     hidden: bool,
-    /// Also move hidden files that have something that the kept file lacks, such as edits, attributes or labels.
-    /// Links and files in the library of another application still stay.
+    /// Move a hidden image's file even if it has edits, attributes or labels that the kept copy lacks. Links, and
+    /// files in another application's photo library, are never moved.
     #[arg(long, requires = "hidden")]
     even_if_different: bool,
     /// List all files that would be moved, and move none.
@@ -47,7 +50,7 @@ pub(super) struct CleanArgs {
     /// Do not ask for confirmation.
     #[arg(short, long)]
     yes: bool,
-    /// Move the files of the latest run back, even if it was interrupted, and store their images again.
+    /// Undo the most recent run, even if it was interrupted: move its files back, and index them again.
     #[arg(long)]
     undo: bool,
     #[command(flatten)]
@@ -109,7 +112,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
 
     context
         .output
-        .message(describe_plan(&files, &plan.skipped, &args, MAX_LISTED))?;
+        .message(describe_plan(&files, &plan.skipped, &args, MAX_LISTED_FILES))?;
     if !args.yes && !context.output.confirm("Move them?") {
         return Err(CliError::Failed(
             "nothing was moved; pass --yes to move the files without confirmation".to_owned(),
@@ -127,11 +130,12 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
         || describe_outcome(&outcome, &args),
     )?;
     refresh_groups(omma, &collection).await;
-    fail_if_any(skipped.iter().filter(|file| file.reason.is_failure()).count())
+    ensure_no_failures(skipped.iter().filter(|file| file.reason.is_failure()).count())
 }
 
-/// Returns the images whose files are proposed for removal, in order of ID.
+/// Returns the images whose files should be removed, each paired with its kept copy, in order of ID.
 async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<Vec<Pair>, CliError> {
+    // `Unspecified` selects all kinds of duplicates except similar shots.
     let mut kinds = vec![DuplicateKind::Unspecified];
     if args.hidden {
         kinds.push(DuplicateKind::SimilarShot);
@@ -143,24 +147,26 @@ async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<V
             let ids: HashSet<String> = group.images.iter().map(|image| image.id.clone()).collect();
             let ids = Arc::new(ids);
             for image in &group.images {
-                if let Some(pair) = propose(image, &ids, args) {
+                if let Some(pair) = pair_with_kept_copy(image, &ids, args) {
                     pairs.insert(image.id.clone(), pair);
                 }
             }
         };
-        for_each_group(omma, collection, kind, false, add_group).await?;
+        for_each_group(omma, collection, kind, FramesAndPages::Exclude, add_group).await?;
     }
     Ok(pairs.into_values().collect())
 }
 
-/// Returns the pair for `image` if the arguments select it. `group` has the IDs of all images in its group.
-fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &CleanArgs) -> Option<Pair> {
+/// Pairs `image` with its kept copy, or returns `None` if `args` does not select the image for removal. `group` has
+/// the IDs of all images in the same duplicate group.
+fn pair_with_kept_copy(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &CleanArgs) -> Option<Pair> {
     let is_redundant = image.verdict() == Verdict::Redundant;
     let is_selected = if args.hidden {
         image.decision() == Decision::Hidden
     } else {
         is_redundant
     };
+    // A multi-page file is represented by its first page.
     if !is_selected || File(&image.file_attributes).is_later_page() {
         return None;
     }
@@ -173,6 +179,7 @@ fn propose(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &CleanArg
     Some(Pair {
         redundant_id: image.id.clone(),
         kept_id: kept_id.clone(),
+        // `FirstId` means that the copies are equally good, and the tie was broken by ID.
         is_interchangeable: !args.hidden && image.reason() == KeepReason::FirstId,
         review_reason: (!is_redundant).then(|| display::explain_verdict(image)),
         group: Arc::clone(group),
@@ -185,7 +192,7 @@ fn summarize(files: &[PlannedFile]) -> String {
     format!("{} ({})", count(files.len() as u64, "file", "files"), size(bytes))
 }
 
-/// Describes a plan, with at most `limit` files that would be moved, and as many that stay.
+/// Describes a plan. Lists up to `limit` files that would be moved, and up to `limit` skipped files.
 fn describe_plan(files: &[PlannedFile], skipped: &[Skipped], args: &CleanArgs, limit: usize) -> String {
     let reasons = describe_skipped(skipped, limit);
     if files.is_empty() {
@@ -232,7 +239,7 @@ fn describe_outcome(outcome: &Outcome, args: &CleanArgs) -> String {
     )
 }
 
-/// Returns one line for each of the first `limit` files that stay.
+/// Returns one line for each of the first `limit` skipped files, with the reason why it is not moved.
 fn describe_skipped(skipped: &[Skipped], limit: usize) -> String {
     let mut lines: String = skipped
         .iter()
@@ -265,7 +272,7 @@ fn file_json(file: &PlannedFile) -> Value {
         "id": file.id,
         "path": file.path.display().to_string(),
         "kept": file.kept.display().to_string(),
-    "sidecars": path_strings(&file.sidecars),
+        "sidecars": path_strings(&file.sidecars),
         "bytes": file.bytes,
     })
 }
@@ -307,17 +314,17 @@ async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result
         || format!("Brought back {}.", count(outcome.restored, "file", "files")),
     )?;
     refresh_groups(omma, collection).await;
-    fail_if_any(outcome.missing.len() + outcome.failures.len())
+    ensure_no_failures(outcome.missing.len() + outcome.failures.len())
 }
 
-fn fail_if_any(failure_count: usize) -> Result<(), CliError> {
+fn ensure_no_failures(failure_count: usize) -> Result<(), CliError> {
     if failure_count > 0 {
         return Err(CliError::Incomplete(failure_count));
     }
     Ok(())
 }
 
-/// Recomputes the groups of duplicates. A failure is only a warning, because the files are already in place.
+/// Recomputes the groups of duplicates. A failure is only a warning, because the files have already been moved.
 async fn refresh_groups(omma: &Omma, collection: &Collection) {
     let job = async { follow(omma, omma.find_duplicates(&collection.name).await?.job_id).await };
     if let Err(error) = job.await {

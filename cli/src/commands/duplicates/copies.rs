@@ -25,6 +25,7 @@ pub(in crate::commands) async fn search_duplicates(
     collection: &str,
     targets: Vec<(Target, f32)>,
 ) -> Result<(), CliError> {
+    // Exactly one target is allowed, and it must be positive (weight 1).
     let response = match &targets[..] {
         [(Target::Image(content), 1.0)] => {
             context
@@ -79,27 +80,27 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     };
 
     let mut images = Vec::<DuplicatesOfImage>::new();
-    let mut token = Some(String::new());
+    let mut next_page_token = Some(String::new());
     let mut checked_count = 0;
-    let mut skipped_count = 0;
-    while let Some(next) = token {
-        let mut page = omma.compare_collections(collection, reference, next).await?;
+    let mut incomplete_count = 0;
+    while let Some(page_token) = next_page_token {
+        let mut page = omma.compare_collections(collection, reference, page_token).await?;
         for image in &mut page.images {
             image.duplicates.retain(matches_kind);
         }
         images.extend(page.images.into_iter().filter(|image| !image.duplicates.is_empty()));
         checked_count += u64::from(page.checked_count);
-        skipped_count += u64::from(page.skipped_count);
+        incomplete_count += u64::from(page.skipped_count);
         bar.set_position(checked_count);
-        token = Some(page.next_page_token).filter(|token| !token.is_empty());
+        next_page_token = Some(page.next_page_token).filter(|token| !token.is_empty());
     }
 
     bar.finish_and_clear();
-    if skipped_count > 0 {
+    if incomplete_count > 0 {
         note(format!(
             "Copies may be missing: {} could not be compared with all similar images of {reference}. \
              {INCOMPLETE_CAUSES}",
-            count(skipped_count, "image", "images")
+            count(incomplete_count, "image", "images")
         ));
     }
 
@@ -147,7 +148,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
         json!({
             "images": images,
             "checked_count": checked_count,
-            "skipped_count": skipped_count,
+            "skipped_count": incomplete_count,
             "more": match_count > limit,
         })
     };

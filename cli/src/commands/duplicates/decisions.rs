@@ -1,4 +1,7 @@
 //! Records the user's decisions about duplicates: keep, hide, unhide, separate and reset.
+//!
+//! A hidden duplicate is excluded from search results. It refers to its kept copy, the duplicate that stays visible.
+//! The server suggests a verdict for each image (keep, redundant or review), and the user's decision overrides it.
 
 use clap::Args;
 use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds, Verdict};
@@ -29,7 +32,8 @@ pub(super) struct SelectionArgs {
     /// IDs of the images.
     #[arg(group = "image_selection")]
     ids: Vec<String>,
-    /// Select all images of this kind except the best one of each group, whether or not they are redundant.
+    /// Select all duplicates of this kind, even if they are not marked as redundant. The best copy in each group is not
+    /// selected.
     #[arg(long, group = "image_selection")]
     kind: Option<Kind>,
     /// Select all redundant copies.
@@ -47,9 +51,11 @@ fn new_request(scope: &CollectionArg) -> DecideDuplicatesRequest {
 }
 
 /// Prints the result of a decision. The "{}" in `template` is replaced with a count such as "3 images".
-fn report(context: &Context, images: usize, template: &str) -> Result<(), CliError> {
-    let render_text = || template.replace("{}", &count(images as u64, "image", "images"));
-    context.output.result(|| json!({ "image_count": images }), render_text)
+fn print_outcome(context: &Context, image_count: usize, template: &str) -> Result<(), CliError> {
+    let render_text = || template.replace("{}", &count(image_count as u64, "image", "images"));
+    context
+        .output
+        .result(|| json!({ "image_count": image_count }), render_text)
 }
 
 pub(super) async fn keep(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
@@ -58,7 +64,7 @@ pub(super) async fn keep(context: &Context, omma: &Omma, IdArgs { ids, scope }: 
         ..new_request(&scope)
     })
     .await?;
-    report(context, ids.len(), "Keeping {}.")
+    print_outcome(context, ids.len(), "Keeping {}.")
 }
 
 pub(super) async fn separate(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
@@ -68,7 +74,7 @@ pub(super) async fn separate(context: &Context, omma: &Omma, IdArgs { ids, scope
         ..new_request(&scope)
     })
     .await?;
-    report(context, ids.len(), "Marked {} as not duplicates of each other.")
+    print_outcome(context, ids.len(), "Marked {} as not duplicates of each other.")
 }
 
 pub(super) async fn reset(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
@@ -77,19 +83,28 @@ pub(super) async fn reset(context: &Context, omma: &Omma, IdArgs { ids, scope }:
         ..new_request(&scope)
     })
     .await?;
-    report(
+    print_outcome(
         context,
         ids.len(),
         "Reset the decisions for {}. Separated images are regrouped by the next `omma duplicates`.",
     )
 }
 
-pub(super) async fn set_hidden(
+/// The change that [`set_visibility`] makes to the selected images.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Visibility {
+    Hide,
+    Unhide,
+}
+
+/// Hides the selected images from search results, or makes them visible again.
+pub(super) async fn set_visibility(
     context: &Context,
     omma: &Omma,
     selection: SelectionArgs,
-    should_hide: bool,
+    visibility: Visibility,
 ) -> Result<(), CliError> {
+    let should_hide = visibility == Visibility::Hide;
     let SelectionArgs {
         mut ids,
         kind,
@@ -97,7 +112,8 @@ pub(super) async fn set_hidden(
         scope,
     } = selection;
     if all && !should_hide {
-        // List by attribute, to include hidden images whose kept copy was deleted or that are in no listed group.
+        // Every hidden image has the `KEPT_COPY` attribute. Listing the duplicate groups instead would miss some hidden
+        // images, such as those whose kept copy has been deleted.
         let options = ListOptions {
             filter: Some(filter::exists(KEPT_COPY)),
             page_size: MAX_IDS as u32,
@@ -105,7 +121,7 @@ pub(super) async fn set_hidden(
         };
         let collect_id = |image: Image| {
             ids.push(image.id);
-            true
+            true // Continue with the next image.
         };
         omma.for_each_image(&scope.collection, &options, collect_id).await?;
     } else if all || kind.is_some() {
@@ -141,12 +157,13 @@ pub(super) async fn set_hidden(
     } else {
         "Restored {} to search results."
     };
-    report(context, ids.len(), template)
+    print_outcome(context, ids.len(), template)
 }
 
 /// Returns whether `--all` or `--kind` selects `image` for hiding or unhiding.
 fn is_selected(image: &DuplicateImage, group: &DuplicateGroup, kind: Option<Kind>, should_hide: bool) -> bool {
-    // A group's representative has no relation, so use the relation of the copy that the user kept instead of it.
+    // An image's `relation` describes how it differs from the group's representative image, so the representative
+    // itself has none. For the representative, use the relation of a copy that the user has chosen to keep.
     let mut kept_relations = group
         .images
         .iter()

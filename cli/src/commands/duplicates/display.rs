@@ -1,4 +1,7 @@
 //! Formats duplicate relations and verdicts for display.
+//!
+//! A relation says how two duplicates differ. A verdict says whether an image should be kept, is redundant, or needs
+//! review. The kept copy is the duplicate that is preferred over the image.
 
 use omma_client::proto::{BoundingBox, DuplicateImage, DuplicateKind, KeepReason, Relation, ReviewReason};
 use serde::Serialize;
@@ -11,15 +14,17 @@ pub(super) fn enum_label(value: impl Serialize) -> String {
 }
 
 /// Describes how an image relates to another one, such as "same image (mirrored, grayscale)".
+// RENAME: format_relation
 pub(super) fn describe(relation: &Relation) -> String {
-    let percent = relation
+    let area_percent = relation
         .r#box
         .map(|region| (region.width * region.height * 100.0).round());
-    let kind = match (relation.kind(), percent) {
-        (DuplicateKind::PartOf, Some(percent)) if relation.is_whole => {
-            format!("contains it, on {percent} % of its area")
+    let kind = match (relation.kind(), area_percent) {
+        // One image is a crop of the other. `is_whole` is set if this image is the uncropped one.
+        (DuplicateKind::PartOf, Some(area_percent)) if relation.is_whole => {
+            format!("contains it, on {area_percent} % of its area")
         }
-        (DuplicateKind::PartOf, Some(percent)) => format!("part of it, {percent} %"),
+        (DuplicateKind::PartOf, Some(area_percent)) => format!("part of it, {area_percent} %"),
         (kind, _) => enum_label(kind),
     };
 
@@ -33,10 +38,12 @@ pub(super) fn describe(relation: &Relation) -> String {
 
 /// Explains why an image is redundant or needs review.
 pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
+    // `reason` says why the kept copy is preferred. For example, `NotCropped` means that `image` is the cropped one.
     let explanation = match (image.review_reason(), image.reason()) {
         (ReviewReason::ExtraData, KeepReason::NotUpscaled) => "it has more pixels, but seems to be upscaled",
         (ReviewReason::ExtraData, _) if image.extras == ["pixels"] => "it has more pixels, and may have more detail",
         (ReviewReason::ExtraData, _) => {
+            // `extras` names the data that only this image has. The attribute `taken` is the capture date.
             return format!(
                 "the kept copy lacks its {}",
                 image.extras.join(", ").replace('_', " ").replace("taken", "date")
@@ -63,6 +70,7 @@ pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
 }
 
 /// Returns the values of the CSV columns `kind`, `is_whole`, `box` and `differences`.
+// RENAME: relation_csv_cells
 pub(super) fn csv_cells(relation: Option<&Relation>) -> [String; 4] {
     let Some(relation) = relation else {
         return Default::default();

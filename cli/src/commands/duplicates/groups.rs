@@ -1,4 +1,7 @@
 //! Lists groups of duplicates.
+//!
+//! Each image in a group has a verdict, which is the server's suggestion: keep, redundant or review. It may also have a
+//! decision, which is the user's choice and overrides the verdict.
 
 use omma_client::Omma;
 use omma_client::proto::{
@@ -35,6 +38,13 @@ const CSV_COLUMNS: [&str; 16] = [
     "extras",
 ];
 
+/// Whether to list the duplicate groups of video frames and document pages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FramesAndPages {
+    Include,
+    Exclude,
+}
+
 /// The groups to display, and totals over all groups.
 #[derive(Default)]
 struct Listing {
@@ -53,7 +63,10 @@ pub(crate) async fn list_groups(
     kind: DuplicateKind,
 ) -> Result<Vec<DuplicateGroup>, CliError> {
     let mut groups = Vec::new();
-    for_each_group(omma, collection, kind, true, |group| groups.push(group)).await?;
+    for_each_group(omma, collection, kind, FramesAndPages::Include, |group| {
+        groups.push(group)
+    })
+    .await?;
     Ok(groups)
 }
 
@@ -62,7 +75,7 @@ pub(super) async fn for_each_group(
     omma: &Omma,
     collection: &str,
     kind: DuplicateKind,
-    include_parts: bool,
+    frames_and_pages: FramesAndPages,
     mut visit: impl FnMut(DuplicateGroup),
 ) -> Result<Vec<DuplicateKindCount>, CliError> {
     let collection = collection.to_owned();
@@ -71,7 +84,7 @@ pub(super) async fn for_each_group(
     let mut request = ListDuplicatesRequest {
         collection,
         kind,
-        include_parts,
+        include_parts: frames_and_pages == FramesAndPages::Include,
         page_size: 200,
         ..Default::default()
     };
@@ -94,6 +107,7 @@ impl Listing {
     fn add(&mut self, group: DuplicateGroup, limit: usize) {
         for image in &group.images {
             let file = File(&image.file_attributes);
+            // Count a multi-page file only once, and skip files that are no longer on disk.
             if image.verdict() == Verdict::Redundant && !file.is_later_page() && !file.flag(MISSING) {
                 self.redundant_files += 1;
                 self.redundant_bytes = self
@@ -116,7 +130,8 @@ impl Listing {
 pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Result<(), CliError> {
     let mut listing = Listing::default();
     let limit = args.limit(context);
-    listing.counts = for_each_group(omma, &args.scope.collection, to_proto_kind(args.kind), false, |group| {
+    let kind = to_proto_kind(args.kind);
+    listing.counts = for_each_group(omma, &args.scope.collection, kind, FramesAndPages::Exclude, |group| {
         listing.add(group, limit)
     })
     .await?;
@@ -199,7 +214,8 @@ pub(crate) fn group_table(groups: &[DuplicateGroup]) -> String {
     let mut table = Table::new(&["", "id", ">pixels", "relation", "reason"]);
     for (index, group) in groups.iter().enumerate() {
         if index > 0 {
-            table.row(vec![String::new(); 5]);
+            // An empty row separates the groups.
+            table.row(Vec::<String>::new());
         }
         for image in &group.images {
             table.row(table_row(image));

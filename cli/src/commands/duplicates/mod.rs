@@ -10,12 +10,16 @@ use clap::{Args, Subcommand, ValueEnum};
 use omma_client::proto::DuplicateKind;
 
 pub(super) use self::copies::search_duplicates;
+use self::decisions::{Visibility, set_visibility};
 pub(crate) use self::groups::{group_table, list_groups};
 use super::Context;
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::job_progress::{follow, outcome};
 use crate::output::note;
+
+/// The default for `--limit` when the output is a table.
+const DEFAULT_TABLE_LIMIT: usize = 20;
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -42,7 +46,7 @@ enum DuplicatesCommand {
     Hide(decisions::SelectionArgs),
     /// Restore hidden duplicates to search results
     Unhide(decisions::SelectionArgs),
-    /// Mark these images as not duplicates of each other, also for later scans
+    /// Mark these images as not duplicates of each other, so that later scans do not group them either
     Separate(decisions::IdArgs),
     /// Reset all decisions about these images
     Reset(decisions::IdArgs),
@@ -93,7 +97,7 @@ impl ListArgs {
     /// Returns the maximum number of entries to list.
     fn limit(&self, context: &Context) -> usize {
         match self.limit {
-            None if !self.csv && !context.output.json => 20,
+            None if !self.csv && !context.output.json => DEFAULT_TABLE_LIMIT,
             None | Some(0) => usize::MAX,
             Some(limit) => limit,
         }
@@ -113,8 +117,12 @@ pub(crate) async fn run(context: &Context, args: DuplicatesArgs) -> Result<(), C
         (Some(DuplicatesCommand::List(list)), _) => groups::list(context, omma, &list).await,
         (Some(DuplicatesCommand::Clean(args)), _) => clean::run(context, omma, args).await,
         (Some(DuplicatesCommand::Keep(ids)), _) => decisions::keep(context, omma, ids).await,
-        (Some(DuplicatesCommand::Hide(selection)), _) => decisions::set_hidden(context, omma, selection, true).await,
-        (Some(DuplicatesCommand::Unhide(selection)), _) => decisions::set_hidden(context, omma, selection, false).await,
+        (Some(DuplicatesCommand::Hide(selection)), _) => {
+            set_visibility(context, omma, selection, Visibility::Hide).await
+        }
+        (Some(DuplicatesCommand::Unhide(selection)), _) => {
+            set_visibility(context, omma, selection, Visibility::Unhide).await
+        }
         (Some(DuplicatesCommand::Separate(ids)), _) => decisions::separate(context, omma, ids).await,
         (Some(DuplicatesCommand::Reset(ids)), _) => decisions::reset(context, omma, ids).await,
     }

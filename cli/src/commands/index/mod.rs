@@ -1,4 +1,4 @@
-//! `omma index`: runs `omma-sync`, and prints what it reports.
+//! `omma index`: indexes image files with the `omma-sync` crate, and prints the events that it reports.
 
 mod report;
 
@@ -39,13 +39,13 @@ impl Observer for Output {
             Event::Indexed { collection, tally } => report::show(*self, collection, tally)?,
             Event::Watching => self.message("Watching the folder. Press Ctrl-C to stop.")?,
             Event::WatchStopped {
-                elapsed: took,
+                elapsed,
                 created,
                 replaced,
                 deleted,
                 failed,
             } => {
-                let elapsed = duration(took);
+                let elapsed = duration(elapsed);
                 let added = count(created, "image was", "images were");
                 let replaced = thousands(replaced);
                 let deleted = thousands(deleted);

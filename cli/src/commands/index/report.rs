@@ -1,4 +1,7 @@
 //! The report that `omma index` prints when it finishes.
+//!
+//! A container is a file that yields several images, called its parts: the frames of a video, the members of an
+//! archive, or the pages of a multi-page file. An [`Examples`] is a count of files or images, with one example ID.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,13 +16,16 @@ use crate::text::{count, duration, thousands};
 /// The maximum number of distinct failure reasons in the text report. The JSON report lists every failed file.
 const MAX_FAILURE_REASONS: usize = 20;
 const PRUNE_HINT: &str = " (--prune deletes them)";
+/// A lower bound for the elapsed time, which prevents division by zero in throughput figures.
+const MIN_ELAPSED_SECONDS: f64 = 1e-6;
 
-pub(super) fn show(output: Output, collection: &str, tally: &Tally) -> Result<(), CliError> {
-    output.result(|| render_json(collection, tally), || render_text(collection, tally))
+// RENAME: print_report
+pub(super) fn show(output: Output, collection: &str, results: &Tally) -> Result<(), CliError> {
+    output.result(|| render_json(collection, results), || render_text(collection, results))
 }
 
-fn render_json(collection: &str, tally: &Tally) -> Value {
-    let seconds = tally.elapsed.as_secs_f64().max(1e-6);
+fn render_json(collection: &str, results: &Tally) -> Value {
+    let seconds = results.elapsed.as_secs_f64().max(MIN_ELAPSED_SECONDS);
     let skipped_json = |(reason, files): (&SkipReason, &Examples)| {
         json!({
             "reason": reason,
@@ -27,71 +33,71 @@ fn render_json(collection: &str, tally: &Tally) -> Value {
             "example": files.example,
         })
     };
-    let skipped: Vec<_> = tally.skipped.0.iter().map(skipped_json).collect();
-    let failed: Vec<_> = tally
+    let skipped: Vec<_> = results.skipped.0.iter().map(skipped_json).collect();
+    let failed: Vec<_> = results
         .failures
         .iter()
         .map(|failure| json!({ "id": failure.id, "reason": failure.reason }))
         .collect();
 
-    let unreadable: Vec<_> = tally
+    let unreadable: Vec<_> = results
         .unreadable
         .iter()
         .map(|file| json!({ "id": file.id, "format": file.format }))
         .collect();
-    let dropped_fields: BTreeMap<_, _> = tally
+    let dropped_fields: BTreeMap<_, _> = results
         .dropped_fields
         .iter()
         .map(|(field, images)| (field, images.count))
         .collect();
 
-    let (videos, frames) = count_containers(tally, ContainerKind::Video);
-    let (archives, members) = count_containers(tally, ContainerKind::Archive);
-    let (_, extra_pages) = count_containers(tally, ContainerKind::Pages);
+    let (videos, frames) = count_containers(results, ContainerKind::Video);
+    let (archives, members) = count_containers(results, ContainerKind::Archive);
+    let (_, extra_pages) = count_containers(results, ContainerKind::Pages);
 
     json!({
         "collection": collection,
-        "images": tally.total,
-        "created": tally.created,
-        "replaced": tally.replaced.count,
+        "images": results.total,
+        "created": results.created,
+        "replaced": results.replaced.count,
         "dropped_fields": dropped_fields,
-        "updated": tally.updated.count,
-        "reencoded": tally.reencoded,
-        "unchanged": tally.unchanged,
-        "expired": tally.expired.count,
+        "updated": results.updated.count,
+        "reencoded": results.reencoded,
+        "unchanged": results.unchanged,
+        "expired": results.expired.count,
         "failed": failed,
         "unreadable": unreadable,
-        "non_images": tally.skipped.count(SkipReason::NotAnImage),
+        "non_images": results.skipped.count(SkipReason::NotAnImage),
         "skipped": skipped,
-        "scaled_down": tally.scaled.len(),
+        "scaled_down": results.scaled.len(),
         "videos": videos.count,
         "frames": frames,
         "archives": archives.count,
         "members": members,
-        "missing_members": tally.missing_members.count,
+        "missing_members": results.missing_members.count,
         "extra_pages": extra_pages,
-        "missing": tally.missing_images.ids,
-        "kept": tally.missing_images.kept_count(),
-        "conflicts": tally.conflicts,
-        "deleted": tally.deleted.unwrap_or(0),
-        "old_frames": tally.deleted_parts.len(),
-        "invalid_values": tally.invalid_values.count,
-        "unmatched": tally.unmatched.count,
-        "interrupted": tally.interrupted,
-        "bytes_sent": tally.bytes_sent,
+        "missing": results.missing_images.ids,
+        "kept": results.missing_images.kept_count(),
+        "conflicts": results.conflicts,
+        "deleted": results.deleted.unwrap_or(0),
+        "old_frames": results.deleted_parts.len(),
+        "invalid_values": results.invalid_values.count,
+        "unmatched": results.unmatched.count,
+        "interrupted": results.interrupted,
+        "bytes_sent": results.bytes_sent,
         "seconds": seconds,
-        "images_per_second": tally.stored() as f64 / seconds,
-        "megabytes_per_second": tally.bytes_sent as f64 / 1e6 / seconds,
-        "error": tally.fatal_error.as_ref().map(json::error),
+        "images_per_second": results.stored() as f64 / seconds,
+        "megabytes_per_second": results.bytes_sent as f64 / 1e6 / seconds,
+        "error": results.fatal_error.as_ref().map(json::error),
     })
 }
 
-/// Returns the container files of one kind, and the total number of their frames, members or extra pages. Files with a
-/// single page are not counted.
-fn count_containers(tally: &Tally, kind: ContainerKind) -> (Examples, u64) {
+/// Returns the container files of one kind, and the total number of their parts. For multi-page files, only the pages
+/// after the first count as parts, and files with a single page are left out.
+fn count_containers(results: &Tally, kind: ContainerKind) -> (Examples, u64) {
     let mut files = Examples::default();
     let mut part_count = 0;
-    for (id, container) in &tally.containers {
+    for (id, container) in &results.containers {
         let is_single_page = kind == ContainerKind::Pages && container.parts == 0;
         if container.kind == kind && !is_single_page {
             files.add(id);
@@ -102,7 +108,7 @@ fn count_containers(tally: &Tally, kind: ContainerKind) -> (Examples, u64) {
 }
 
 /// Counts `ids`, and keeps the first one as an example.
-fn examples<'a>(mut ids: impl ExactSizeIterator<Item = &'a String>) -> Examples {
+fn count_with_example<'a>(mut ids: impl ExactSizeIterator<Item = &'a String>) -> Examples {
     Examples {
         count: ids.len() as u64,
         example: ids.next().cloned().unwrap_or_default(),
@@ -124,30 +130,30 @@ impl Report {
     }
 
     /// Reports the files and attributes that could not be used.
-    fn add_skipped(&mut self, tally: &Tally) {
+    fn add_skipped(&mut self, results: &Tally) {
         let mut files_by_format: BTreeMap<&str, Examples> = BTreeMap::new();
-        for file in &tally.unreadable {
+        for file in &results.unreadable {
             files_by_format.entry(file.format).or_default().add(&file.id);
         }
         for (format, files) in &files_by_format {
             self.add("unsupported format:", files, &format!("{format} image"), "");
         }
 
-        self.lines.extend(tally.skipped.lines());
-        self.add("skipped:", &tally.invalid_values, "attribute", "");
-        self.add("failed: attributes for", &tally.unmatched, "ID", ": no such image");
+        self.lines.extend(results.skipped.lines());
+        self.add("skipped:", &results.invalid_values, "attribute", "");
+        self.add("failed: attributes for", &results.unmatched, "ID", ": no such image");
     }
 
     /// Reports the images that were scaled down, replaced or updated.
-    fn add_changes(&mut self, tally: &Tally) {
+    fn add_changes(&mut self, results: &Tally) {
         self.add(
             "scaled down before sending:",
-            &examples(tally.scaled.iter()),
+            &count_with_example(results.scaled.iter()),
             "large image",
             "",
         );
-        self.add("replaced:", &tally.replaced, "image", "");
-        for (field, images) in &tally.dropped_fields {
+        self.add("replaced:", &results.replaced, "image", "");
+        for (field, images) in &results.dropped_fields {
             self.add(
                 &format!("lost the field {field} because the file changed:"),
                 images,
@@ -155,98 +161,103 @@ impl Report {
                 "",
             );
         }
-        self.add("new attributes:", &tally.updated, "image", "");
+        self.add("new attributes:", &results.updated, "image", "");
     }
 
     /// Reports videos, archives and multi-page files.
-    fn add_containers(&mut self, tally: &Tally) {
-        let (videos, frames) = count_containers(tally, ContainerKind::Video);
+    fn add_containers(&mut self, results: &Tally) {
+        let (videos, frames) = count_containers(results, ContainerKind::Video);
         let label = format!("videos: {} of", count(frames, "frame", "frames"));
         self.add(&label, &videos, "video", "");
 
-        let (archives, members) = count_containers(tally, ContainerKind::Archive);
+        let (archives, members) = count_containers(results, ContainerKind::Archive);
         let label = format!("archives: {} in", count(members, "image", "images"));
         self.add(&label, &archives, "archive", "");
 
-        let (documents, extra_pages) = count_containers(tally, ContainerKind::Pages);
+        let (documents, extra_pages) = count_containers(results, ContainerKind::Pages);
         let label = format!("pages: {} of", count(extra_pages + documents.count, "page", "pages"));
         self.add(&label, &documents, "file", "");
 
         let label = "deleted, because their file no longer has them:";
-        self.add(label, &examples(tally.deleted_parts.iter()), "image", "");
+        self.add(label, &count_with_example(results.deleted_parts.iter()), "image", "");
         let label = "no longer in their archives, but still stored:";
-        self.add(label, &tally.missing_members, "image", PRUNE_HINT);
+        self.add(label, &results.missing_members, "image", PRUNE_HINT);
     }
 
     /// Reports the files that were not uploaded because their images have expired or their IDs are in use.
-    fn add_not_stored(&mut self, collection: &str, tally: &Tally) {
+    fn add_not_stored(&mut self, collection: &str, results: &Tally) {
         let hint = " (use --include-expired, or --attributes with a later time, to restore them)";
         self.add(
             "expired or deleted, and not stored again:",
-            &tally.expired,
+            &results.expired,
             "image",
             hint,
         );
 
         let label = format!("not stored, because {collection} has different images with the same IDs:");
         let hint = " (--prefix keeps both, --replace replaces them; use --moved-from if this folder had another path)";
-        self.add(&label, &examples(tally.conflicts.iter()), "file", hint);
+        self.add(&label, &count_with_example(results.conflicts.iter()), "file", hint);
     }
 
     /// Reports the stored images whose files are missing.
-    fn add_missing(&mut self, collection: &str, tally: &Tally) {
-        for (reason, ids) in &tally.missing_images.kept {
-            let (explanation, hint) = explain(*reason);
+    fn add_missing(&mut self, collection: &str, results: &Tally) {
+        for (reason, ids) in &results.missing_images.kept {
+            let (explanation, hint) = explain_keep_reason(*reason);
             let label = format!("still in {collection}, because {explanation}:");
-            self.add(&label, &examples(ids.iter()), "image", hint);
+            self.add(&label, &count_with_example(ids.iter()), "image", hint);
         }
 
-        if let Some(deleted_count @ 1..) = tally.deleted {
+        if let Some(deleted_count @ 1..) = results.deleted {
             let images = count(deleted_count, "image", "images");
             self.lines
                 .push(format!("deleted, because their files are missing or skipped: {images}"));
         } else {
             let label = format!("missing from the folder or skipped, but still in {collection}:");
-            let hint = if tally.deleted.is_some() { "" } else { PRUNE_HINT };
-            self.add(&label, &examples(tally.missing_images.ids.iter()), "image", hint);
+            let hint = if results.deleted.is_some() { "" } else { PRUNE_HINT };
+            self.add(
+                &label,
+                &count_with_example(results.missing_images.ids.iter()),
+                "image",
+                hint,
+            );
         }
     }
 }
 
 /// Renders the text report. The summary comes last, so that it stays visible in the terminal.
-fn render_text(collection: &str, tally: &Tally) -> String {
+fn render_text(collection: &str, results: &Tally) -> String {
     let mut report = Report {
-        lines: describe_failures(&tally.failures),
+        lines: describe_failures(&results.failures),
     };
-    report.add_skipped(tally);
-    report.add_changes(tally);
-    report.add_containers(tally);
-    report.add_not_stored(collection, tally);
-    report.add_missing(collection, tally);
-    report.lines.push(summary(collection, tally));
+    report.add_skipped(results);
+    report.add_changes(results);
+    report.add_containers(results);
+    report.add_not_stored(collection, results);
+    report.add_missing(collection, results);
+    report.lines.push(summary(collection, results));
     report.lines.join("\n")
 }
 
 /// Returns why images were kept although their files are missing, and a hint on how to delete them.
-fn explain(reason: KeepReason) -> (&'static str, &'static str) {
+fn explain_keep_reason(reason: KeepReason) -> (&'static str, &'static str) {
     match reason {
-        ReviewReason::EmptyFolder => (
+        KeepReason::EmptyFolder => (
             "their folder exists but has no images",
             " (is a disk missing? If not, delete the folder or name it in --exclude)",
         ),
-        ReviewReason::Renamed => (
+        KeepReason::Renamed => (
             "their files may have new names that are not stored yet",
             " (--prune keeps them until then)",
         ),
-        ReviewReason::PartialListing => (
+        KeepReason::PartialListing => (
             "they have attributes, and their files may be in a folder that this run could not see",
             " (index the whole folder; make each subfolder readable, or name it in --exclude)",
         ),
-        ReviewReason::UniqueAttributes => (
+        KeepReason::UniqueAttributes => (
             "they have attributes that other copies of the same files lack",
             " (give those files attributes with --attributes, or delete the images with `omma delete`)",
         ),
-        ReviewReason::OtherFolder => (
+        KeepReason::OtherFolder => (
             "another folder has them, too",
             " (--prune=all deletes them; use --moved-from if this folder had another path)",
         ),
@@ -281,27 +292,27 @@ fn describe_failures(failures: &[Failure]) -> Vec<String> {
     lines
 }
 
-fn summary(collection: &str, tally: &Tally) -> String {
-    let present_count = tally.stored() + tally.unchanged;
-    let images = count(tally.total, "image", "images");
-    let headline = match (present_count, tally.total) {
-        _ if tally.interrupted => {
+fn summary(collection: &str, results: &Tally) -> String {
+    let present_count = results.stored() + results.unchanged;
+    let images = count(results.total, "image", "images");
+    let headline = match (present_count, results.total) {
+        _ if results.interrupted => {
             format!(
                 "Interrupted: {} of {images} are known to be in {collection}",
                 thousands(present_count)
             )
         }
         // The count is a lower bound, because earlier runs may have stored more.
-        _ if tally.fatal_error.is_some() => {
+        _ if results.fatal_error.is_some() => {
             format!(
                 "Stopped: {} of {images} are known to be in {collection}",
                 thousands(present_count)
             )
         }
-        (0, 0) if tally.skipped.count(SkipReason::JustChanged) > 0 => {
+        (0, 0) if results.skipped.count(SkipReason::JustChanged) > 0 => {
             return format!("Nothing was added to {collection} yet.");
         }
-        (0, 0) if tally.deleted > Some(0) => return format!("Nothing was added to {collection}."),
+        (0, 0) if results.deleted > Some(0) => return format!("Nothing was added to {collection}."),
         (0, 0) => return format!("There are no images to add to {collection}."),
         (1, 1) => format!("The image is in {collection}"),
         (0, 1) => format!("The image is not in {collection}"),
@@ -310,48 +321,48 @@ fn summary(collection: &str, tally: &Tally) -> String {
         _ => format!("{} of {images} are in {collection}", thousands(present_count)),
     };
 
-    let parts = [
-        (tally.created, "new"),
-        (tally.replaced.count, "replaced"),
-        (tally.updated.count, "with new attributes"),
-        (tally.reencoded, "with new embeddings"),
-        (tally.unchanged, "unchanged"),
-        (tally.expired.count, "expired"),
-        (tally.conflicts.len() as u64, "in conflict"),
-        (tally.failures.len() as u64, "failed"),
-        (tally.unreadable.len() as u64, "cannot be read"),
+    let breakdown = [
+        (results.created, "new"),
+        (results.replaced.count, "replaced"),
+        (results.updated.count, "with new attributes"),
+        (results.reencoded, "with new embeddings"),
+        (results.unchanged, "unchanged"),
+        (results.expired.count, "expired"),
+        (results.conflicts.len() as u64, "in conflict"),
+        (results.failures.len() as u64, "failed"),
+        (results.unreadable.len() as u64, "cannot be read"),
     ];
-    let parts: Vec<_> = parts
+    let breakdown: Vec<_> = breakdown
         .iter()
         .filter(|(n, _)| *n > 0)
         .map(|(n, label)| format!("{} {label}", thousands(*n)))
         .collect();
-    let parts = if parts.is_empty() {
+    let breakdown = if breakdown.is_empty() {
         String::new()
     } else {
-        format!(": {}", parts.join(", "))
+        format!(": {}", breakdown.join(", "))
     };
 
-    let throughput = match tally.stored() {
+    let throughput = match results.stored() {
         0 => String::new(),
         stored => {
-            let seconds = tally.elapsed.as_secs_f64().max(1e-6);
+            let seconds = results.elapsed.as_secs_f64().max(MIN_ELAPSED_SECONDS);
             format!(
                 ", {:.1} images/s, {:.1} MB/s",
                 stored as f64 / seconds,
-                tally.bytes_sent as f64 / 1e6 / seconds
+                results.bytes_sent as f64 / 1e6 / seconds
             )
         }
     };
 
-    let hint = if tally.interrupted || tally.fatal_error.is_some() {
+    let hint = if results.interrupted || results.fatal_error.is_some() {
         " Run the command again to resume."
     } else {
         ""
     };
     format!(
-        "{headline}{parts}. It took {}{throughput}.{hint}",
-        duration(tally.elapsed)
+        "{headline}{breakdown}. It took {}{throughput}.{hint}",
+        duration(results.elapsed)
     )
 }
 
@@ -361,11 +372,11 @@ mod tests {
 
     use super::*;
 
-    fn summarize(mut tally: Tally, total: u64, interrupted: bool) -> String {
-        tally.elapsed = Duration::from_secs(2);
-        tally.interrupted = interrupted;
-        tally.total = total;
-        summary("photos", &tally)
+    fn summarize(mut results: Tally, total: u64, interrupted: bool) -> String {
+        results.elapsed = Duration::from_secs(2);
+        results.interrupted = interrupted;
+        results.total = total;
+        summary("photos", &results)
     }
 
     #[test]
@@ -387,25 +398,25 @@ mod tests {
 
     #[test]
     fn summary_starts_with_the_number_of_stored_images() {
-        let tally = |created, unchanged| {
-            let mut tally = Tally::default();
-            tally.created = created;
-            tally.unchanged = unchanged;
-            tally.bytes_sent = 4_000_000;
-            tally
+        let results = |created, unchanged| {
+            let mut results = Tally::default();
+            results.created = created;
+            results.unchanged = unchanged;
+            results.bytes_sent = 4_000_000;
+            results
         };
         let expected =
             "All 1,300 images are in photos: 100 new, 1,200 unchanged. It took 2.0 s, 50.0 images/s, 2.0 MB/s.";
-        assert_eq!(summarize(tally(100, 1200), 1300, false), expected);
-        assert!(summarize(tally(0, 1), 1, false).starts_with("The image is in photos: 1 unchanged. It took 2.0 s."));
-        assert!(summarize(tally(3, 0), 4, false).starts_with("3 of 4 images are in photos: 3 new."));
-        assert!(summarize(tally(0, 0), 4, false).starts_with("None of 4 images is in photos. It"));
+        assert_eq!(summarize(results(100, 1200), 1300, false), expected);
+        assert!(summarize(results(0, 1), 1, false).starts_with("The image is in photos: 1 unchanged. It took 2.0 s."));
+        assert!(summarize(results(3, 0), 4, false).starts_with("3 of 4 images are in photos: 3 new."));
+        assert!(summarize(results(0, 0), 4, false).starts_with("None of 4 images is in photos. It"));
         assert_eq!(
-            summarize(tally(0, 0), 0, false),
+            summarize(results(0, 0), 0, false),
             "There are no images to add to photos."
         );
 
-        let stopped = summarize(tally(3, 0), 4, true);
+        let stopped = summarize(results(3, 0), 4, true);
         assert!(
             stopped.starts_with("Interrupted: 3 of 4") && stopped.ends_with("Run the command again to resume."),
             "{stopped}"
