@@ -92,7 +92,7 @@ pub(crate) fn stall_reason(job: &Job) -> Option<String> {
         JobState::Queued if last_error.is_empty() => {
             Some(format!("Job {job_id} is queued behind job {}.", job.blocking_job_id))
         }
-        // For a queued job, `last_error` ends with advice, which this sentence completes.
+        // For a queued job, `last_error` names the blocking job, and ends with "resume or cancel it".
         JobState::Queued => Some(format!("Job {job_id} is queued: {last_error} with `omma jobs`.")),
         _ if last_error.is_empty() => None,
         _ => Some(format!("Job {job_id} is retrying after an error: {last_error}")),

@@ -83,6 +83,7 @@ fn describe_recall(collection: &Collection) -> String {
 }
 
 /// Renders a table with one row for each field of each collection.
+// RENAME: field_table
 pub(in crate::commands) fn table(collections: &[Collection]) -> String {
     render_fields(collections, CollectionColumn::Show)
 }

@@ -36,7 +36,10 @@ impl Observer for Output {
                     serde_json::json!(example)
                 ));
             }
-            Event::Indexed { collection, tally } => report::show(*self, collection, tally)?,
+            Event::Indexed {
+                collection,
+                tally: results,
+            } => report::show(*self, collection, results)?,
             Event::Watching => self.message("Watching the folder. Press Ctrl-C to stop.")?,
             Event::WatchStopped {
                 elapsed,

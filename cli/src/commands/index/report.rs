@@ -1,7 +1,7 @@
 //! The report that `omma index` prints when it finishes.
 //!
 //! A container is a file that yields several images, called its parts: the frames of a video, the members of an
-//! archive, or the pages of a multi-page file. An [`Examples`] is a count of files or images, with one example ID.
+//! archive, or the pages of a multi-page file. Most lines of the report give a count and one example ID.
 
 use std::collections::{BTreeMap, HashMap};
 
