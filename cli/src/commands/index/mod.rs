@@ -1,4 +1,4 @@
-//! `omma index`: runs `omma-sync`, and prints what it reports.
+//! `omma index`: indexes image files with the `omma-sync` crate, and prints the events that it reports.
 
 mod report;
 
@@ -36,16 +36,19 @@ impl Observer for Output {
                     serde_json::json!(example)
                 ));
             }
-            Event::Indexed { collection, tally } => report::show(*self, collection, tally)?,
+            Event::Indexed {
+                collection,
+                tally: results,
+            } => report::show(*self, collection, results)?,
             Event::Watching => self.message("Watching the folder. Press Ctrl-C to stop.")?,
             Event::WatchStopped {
-                elapsed: took,
+                elapsed,
                 created,
                 replaced,
                 deleted,
                 failed,
             } => {
-                let elapsed = duration(took);
+                let elapsed = duration(elapsed);
                 let added = count(created, "image was", "images were");
                 let replaced = thousands(replaced);
                 let deleted = thousands(deleted);
