@@ -13,19 +13,19 @@ pub const MAX_FIELDS: usize = 16;
 /// The maximum number of fields with embeddings per collection.
 pub const MAX_VECTOR_FIELDS: usize = 8;
 /// The maximum input dimension of a projection.
-pub const MAX_PROJECTED_DIMENSION: usize = 2048;
+pub const MAX_PROJECTION_INPUT_DIMENSION: usize = 2048;
 /// Maximum size of the weights of all projections in a cluster, in bytes. Each shard node keeps them in memory.
 pub const MAX_PROJECTION_BYTES: u64 = 128 << 20;
 /// The maximum size of the projection matrices of one collection. A restore sends them in one message, together with
 /// the collection's subscriptions.
-pub const MAX_PROJECTION_BYTES_OF_COLLECTION: u64 = 24 << 20;
+pub const MAX_PROJECTION_BYTES_PER_COLLECTION: u64 = 24 << 20;
 /// The maximum number of tags in a field, or of clusters in a 2D embedding map. It is low because every request to a
 /// shard group includes their names.
 pub const MAX_CLASS_NAMES: usize = 256;
 /// The maximum length of the name of a tag or a map cluster, in bytes.
 pub const MAX_CLASS_NAME_BYTES: usize = 64;
 /// The number of principal components to which a 2D embedding map reduces the embeddings.
-pub const MAP_ROWS: usize = 64;
+pub const MAP_PCA_DIMENSION: usize = 64;
 /// The maximum number of labels per request.
 pub const MAX_LABELS: usize = 50_000;
 /// The maximum number of subscriptions per collection.
@@ -54,7 +54,7 @@ pub const MAX_MODEL_PATH_BYTES: usize = 256;
 /// The maximum size of a model file.
 pub const MAX_MODEL_FILE_BYTES: u64 = 16 << 30;
 /// The maximum size of the chunk of a model file that one message carries.
-pub const MAX_MODEL_PART_BYTES: usize = 4 << 20;
+pub const MAX_MODEL_CHUNK_BYTES: usize = 4 << 20;
 /// The maximum number of attributes per image.
 pub const MAX_ATTRIBUTES: usize = 64;
 /// The maximum length of an attribute name.
@@ -73,9 +73,9 @@ pub const MAX_UPSERT_IMAGES: usize = 256;
 /// The maximum number of IDs in a request that gets, updates or deletes images.
 pub const MAX_IDS: usize = 1000;
 /// The maximum number of duplicates that are returned or stored for one image.
-pub const MAX_COPIES: usize = 16;
+pub const MAX_DUPLICATES_PER_IMAGE: usize = 16;
 /// The maximum size of a duplicate group. Additional images form another group.
-pub const MAX_GROUP_IMAGES: usize = 1000;
+pub const MAX_DUPLICATE_GROUP_SIZE: usize = 1000;
 /// The maximum number of separations per image. A separation is a user's decision that images are not duplicates.
 pub const MAX_SEPARATIONS: usize = 256;
 /// The maximum number of queries per batch.
@@ -95,7 +95,7 @@ pub const MAX_TEXT_ATTRIBUTES: usize = 8;
 /// The maximum length of the name of an additional keyword search attribute, in bytes.
 pub const MAX_TEXT_ATTRIBUTE_NAME_BYTES: usize = 64;
 /// The valid range of a collection's target recall.
-pub const TARGET_RECALLS: std::ops::RangeInclusive<f64> = 0.5..=0.999;
+pub const TARGET_RECALL_RANGE: std::ops::RangeInclusive<f64> = 0.5..=0.999;
 /// The default target recall of a collection.
 pub const DEFAULT_TARGET_RECALL: f64 = 0.97;
 /// The highest search accuracy, which selects an exact search.

@@ -3,7 +3,7 @@
 use omma_proto::v1::{ModelFile, UploadModelFileRequest};
 
 use crate::error::ApiError;
-use crate::limits::{MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODEL_PART_BYTES, MAX_MODEL_PATH_BYTES};
+use crate::limits::{MAX_MODEL_CHUNK_BYTES, MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODEL_PATH_BYTES};
 use crate::models::is_safe_segment;
 
 /// The BLAKE3-256 digest of a file.
@@ -28,7 +28,7 @@ pub fn digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
 // RENAME: check_upload_chunk
 pub fn check_part(chunk: &UploadModelFileRequest) -> Result<Digest, ApiError> {
     let length = chunk.data.len() as u64;
-    check_limit("data", length, "model part bytes", MAX_MODEL_PART_BYTES as u64)?;
+    check_limit("data", length, "model part bytes", MAX_MODEL_CHUNK_BYTES as u64)?;
     check_limit("size_bytes", chunk.size_bytes, "model file bytes", MAX_MODEL_FILE_BYTES)?;
     if chunk.offset.saturating_add(length) > chunk.size_bytes {
         return Err(ApiError::field("offset", "and the data reach beyond size_bytes"));

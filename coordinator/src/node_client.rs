@@ -160,7 +160,7 @@ requests! {
         Write prepare_model(PrepareModelRequest) -> PrepareModelResponse;
         Read project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse;
         Read read_weights(ReadWeightsRequest) -> ReadWeightsResponse;
-        Write announce(AnnounceRequest.header) -> AnnounceResponse;
+        Write announce_schema(AnnounceSchemaRequest.header) -> AnnounceSchemaResponse;
         Lookup list_group_events(ListGroupEventsRequest.header) -> ListGroupEventsResponse;
         Lookup poll_events(PollEventsRequest.header) -> PollEventsResponse;
         Read get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse;

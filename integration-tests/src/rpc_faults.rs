@@ -18,7 +18,7 @@ use crate::client::channel;
 
 const SHARD_SERVICE: &str = "/omma.internal.v1.ShardService/";
 /// Methods that servers call periodically, independently of any client.
-const BACKGROUND_METHODS: [&str; 4] = ["Announce", "GetDigests", "GetNodeStatus", "PollEvents"];
+const BACKGROUND_METHODS: [&str; 4] = ["AnnounceSchema", "GetDigests", "GetNodeStatus", "PollEvents"];
 
 /// Which requests fail, in addition to the n-th one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use omma_common::tls::issue::{Authority, Issued};
-use omma_common::tls::{Dialer, PeerKind, PeerTls, ServerTrust};
+use omma_common::tls::{Dialer, PeerRole, PeerTls, ServerTrust};
 use omma_coordinator::access::Role;
 use omma_coordinator::access::keys::new_key;
 use tonic::transport::Channel;
@@ -37,13 +37,13 @@ impl Secrets {
         std::fs::write(secrets.file("ca.pem"), secrets.authority.cert())?;
         std::fs::write(secrets.file("keys"), format!("{}\n{}\n", main_key.line, other_key.line))?;
         for (name, kind) in [
-            ("shard", Some(PeerKind::Shard)),
-            ("coordinator", Some(PeerKind::Coordinator)),
+            ("shard", Some(PeerRole::Shard)),
+            ("coordinator", Some(PeerRole::Coordinator)),
             ("public", None),
         ] {
             secrets.issue(name, kind)?;
         }
-        secrets.issue("encoder", Some(PeerKind::Encoder))?;
+        secrets.issue("encoder", Some(PeerRole::Encoder))?;
         Ok(secrets)
     }
 
@@ -63,7 +63,7 @@ impl Secrets {
     }
 
     /// Writes a new certificate for loopback as `NAME.pem` and `NAME.key`.
-    pub fn issue(&self, name: &str, kind: Option<PeerKind>) -> Result<()> {
+    pub fn issue(&self, name: &str, kind: Option<PeerRole>) -> Result<()> {
         self.issue_for(name, kind, "127.0.0.1", SystemTime::now())
     }
 
@@ -79,7 +79,7 @@ impl Secrets {
     }
 
     /// Writes a new certificate for loopback that is signed by `authority`.
-    pub fn issue_by(&self, authority: &Authority, name: &str, kind: Option<PeerKind>) -> Result<()> {
+    pub fn issue_by(&self, authority: &Authority, name: &str, kind: Option<PeerRole>) -> Result<()> {
         self.write(
             name,
             &authority.issue(name, kind, &["127.0.0.1".to_owned()], SystemTime::now(), DAY)?,
@@ -103,7 +103,7 @@ impl Secrets {
     }
 
     /// Writes a new certificate for `host` that is valid for one day from `not_before`.
-    pub fn issue_for(&self, name: &str, kind: Option<PeerKind>, host: &str, not_before: SystemTime) -> Result<()> {
+    pub fn issue_for(&self, name: &str, kind: Option<PeerRole>, host: &str, not_before: SystemTime) -> Result<()> {
         self.write(
             name,
             &self.authority.issue(name, kind, &[host.to_owned()], not_before, DAY)?,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use omma_common::tls::PeerKind;
+use omma_common::tls::PeerRole;
 use omma_common::tls::issue::{Authority, IssueError};
 use serde_json::json;
 
@@ -41,16 +41,16 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     std::fs::create_dir_all(&args.folder).map_err(CliError::writing(&args.folder))?;
     let ca = open_or_create_ca(&args.folder)?;
     let kinds = [
-        ("shard", Some(PeerKind::Shard)),
-        ("coordinator", Some(PeerKind::Coordinator)),
-        ("encoder", Some(PeerKind::Encoder)),
+        ("shard", Some(PeerRole::Shard)),
+        ("coordinator", Some(PeerRole::Coordinator)),
+        ("encoder", Some(PeerRole::Encoder)),
         ("public", None),
     ];
     let lifetime = Duration::from_hours(24 * args.days);
     for (name, kind) in kinds {
         // An encoder node's certificate lists no hosts. These nodes accept no connections, and a certificate with host
         // names would let them impersonate the public endpoint.
-        let hosts = if kind == Some(PeerKind::Encoder) {
+        let hosts = if kind == Some(PeerRole::Encoder) {
             &[][..]
         } else {
             &args.hosts

@@ -274,7 +274,7 @@ mod tests {
             id: "met/seas/1.webp".into(),
             ..SourceFile::default()
         };
-        file.stamp.bytes = 14_200;
+        file.stat.bytes = 14_200;
         let folder = ("folder".to_owned(), string("seas"));
         let size = ("kilobytes".to_owned(), integer(14));
         assert_eq!(attributes(&file), Attributes::from([folder, size.clone()]));

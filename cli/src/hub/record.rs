@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use omma_encoder::MODEL_RECORD;
+use omma_encoder::MODEL_MANIFEST_FILE;
 use serde::{Deserialize, Serialize};
 
 use crate::exit::CliError;
@@ -20,11 +20,11 @@ pub(crate) struct DownloadRecord {
 impl DownloadRecord {
     /// Returns `None` if `folder` has no valid record.
     pub(crate) fn read(folder: &Path) -> Option<Self> {
-        serde_json::from_slice(&std::fs::read(folder.join(MODEL_RECORD)).ok()?).ok()
+        serde_json::from_slice(&std::fs::read(folder.join(MODEL_MANIFEST_FILE)).ok()?).ok()
     }
 
     pub(super) fn write(&self, folder: &Path) -> Result<(), CliError> {
-        let path = folder.join(MODEL_RECORD);
+        let path = folder.join(MODEL_MANIFEST_FILE);
         std::fs::write(&path, format!("{:#}\n", serde_json::json!(self))).map_err(CliError::writing(&path))
     }
 }

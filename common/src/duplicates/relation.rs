@@ -20,7 +20,7 @@ pub fn is_copy(kind: DuplicateKind) -> bool {
 }
 
 /// Whether two images differ only in size and compression.
-pub fn is_plain_copy(relation: &Relation) -> bool {
+pub fn is_unedited_copy(relation: &Relation) -> bool {
     // The precision of thumbnail alignment, as a fraction of the image size.
     const TOLERANCE: f32 = 0.015;
     let is_aligned = relation

@@ -41,7 +41,7 @@ pub const MATCHED: &str = "omma.duplicates.matched";
 pub const SKIPPED: &str = "omma.duplicates.skipped";
 
 /// The maximum length of `Membership.unedited_copies`.
-pub const MAX_PLAIN_COPIES: usize = 8;
+pub const MAX_UNEDITED_COPIES: usize = 8;
 
 /// Whether an attribute holds a result of the last duplicates job. Such results may refer to deleted images.
 pub fn is_job_result(attribute: &str) -> bool {

@@ -21,9 +21,9 @@ pub fn unpack(packed: &[u8]) -> &[Fingerprint] {
 
 /// The set of images that were returned on earlier pages.
 #[derive(Debug)]
-pub struct ShownIds(HashSet<Fingerprint>);
+pub struct PreviousPageIds(HashSet<Fingerprint>);
 
-impl ShownIds {
+impl PreviousPageIds {
     /// Creates the set. `previous_pages` is `None` for the first page.
     pub fn new(previous_pages: Option<&PreviousPages>) -> Self {
         let fingerprints = previous_pages.iter().flat_map(|pages| unpack(&pages.ids));

@@ -9,7 +9,7 @@ use omma_proto::internal::v1::Origin;
 use omma_proto::v1::{Field, FieldKind, FieldState};
 
 use super::built_in;
-use crate::limits::MAP_ROWS;
+use crate::limits::MAP_PCA_DIMENSION;
 use crate::models::has_views;
 
 /// The values of `Field.source` that need special handling outside the shard node's source registry.
@@ -86,8 +86,8 @@ impl<'a> FieldView<'a> {
             source::TAGS => float_count == input_dimension * (1 + self.class_names().len()),
             source::MAP => {
                 // The PCA matrix is followed by the sampled images (landmarks). Each has its PCA values, x, y and a cluster.
-                let landmark_floats = float_count.saturating_sub(input_dimension * (1 + MAP_ROWS));
-                landmark_floats > 0 && landmark_floats.is_multiple_of(MAP_ROWS + 3)
+                let landmark_floats = float_count.saturating_sub(input_dimension * (1 + MAP_PCA_DIMENSION));
+                landmark_floats > 0 && landmark_floats.is_multiple_of(MAP_PCA_DIMENSION + 3)
             }
             _ => float_count == input_dimension * (1 + self.dimension()),
         }

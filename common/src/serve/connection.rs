@@ -14,7 +14,7 @@ use tonic::transport::server::Connected;
 
 use super::connection_table::{RunningRequest, Usage};
 use super::limits::ConnectionLimits;
-use crate::tls::{MaybeTlsStream, PeerKind};
+use crate::tls::{MaybeTlsStream, PeerRole};
 
 /// Delay between telling the client to reconnect and ending its streams, so that they restart on the new connection.
 const DRAIN_DELAY: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ pub struct ConnectInfo {
     pub address: SocketAddr,
     /// The role in the client's certificate, or `None` if the port does not require client certificates.
     // RENAME: peer_role
-    pub kind: Option<PeerKind>,
+    pub kind: Option<PeerRole>,
     /// When the connection stops accepting new requests.
     drains_at: Instant,
     usage: Arc<Usage>,
@@ -58,7 +58,7 @@ impl Connection {
     pub(super) fn new(
         stream: MaybeTlsStream,
         address: SocketAddr,
-        peer_role: Option<PeerKind>,
+        peer_role: Option<PeerRole>,
         usage: Arc<Usage>,
         limits: &ConnectionLimits,
     ) -> Self {

@@ -17,7 +17,7 @@ use super::connection::Connection;
 use super::connection_table::ConnectionTable;
 use super::limits::ConnectionLimits;
 use crate::log_limit::{LogLimit, LogPermit};
-use crate::tls::{MaybeTlsStream, PeerConfigs, PeerKind, Reloadable};
+use crate::tls::{MaybeTlsStream, PeerConfigs, PeerRole, Reloadable};
 
 /// Delay after a failed accept. The usual cause is a lack of file descriptors, which closing connections will free.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -146,7 +146,7 @@ async fn establish(
     address: SocketAddr,
     config: Option<Arc<ServerConfig>>,
     timeout: Duration,
-) -> Option<(MaybeTlsStream, Option<PeerKind>)> {
+) -> Option<(MaybeTlsStream, Option<PeerRole>)> {
     let Some(config) = config else {
         return Some((Box::new(tcp), None));
     };
@@ -169,7 +169,7 @@ async fn establish(
     };
 
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let peer_role = certificate.and_then(PeerKind::from_certificate);
+    let peer_role = certificate.and_then(PeerRole::from_certificate);
     Some((Box::new(stream), peer_role))
 }
 

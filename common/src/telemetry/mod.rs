@@ -13,7 +13,7 @@ mod propagation;
 
 #[cfg(feature = "server")]
 pub use args::{DEFAULT_FILTER, Telemetry, TelemetryArgs, TelemetryError};
-pub use parent_span::TracePoint;
+pub use parent_span::ParentSpan;
 pub use propagation::{child, follow, inject, is_traced, link, trace_id};
 
 /// Name of the instrumentation library.

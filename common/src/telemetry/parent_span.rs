@@ -12,9 +12,9 @@ use super::TRACER;
 /// A handle to a request's span, to which timed intervals can be added as children. It is empty if the request is not
 /// sampled, as most are not. Cheap to clone and to send to other threads.
 #[derive(Debug, Clone, Default)]
-pub struct TracePoint(Option<Context>);
+pub struct ParentSpan(Option<Context>);
 
-impl TracePoint {
+impl ParentSpan {
     /// Captures the current span.
     // RENAME: current
     pub fn here() -> Self {

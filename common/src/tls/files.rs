@@ -12,7 +12,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig, version};
 
 use super::reload_failure::ReloadedFiles;
 use super::reloadable::Reloadable;
-use super::role::PeerKind;
+use super::role::PeerRole;
 use super::verify::{PeerClientVerifier, ShardServerVerifier};
 use super::{SecurityError, alpn, provider};
 
@@ -88,9 +88,9 @@ impl PeerTls {
     }
 
     fn load(&self) -> Result<PeerConfigs, SecurityError> {
-        let roots = Arc::new(load_authorities(&self.ca)?);
+        let roots = Arc::new(load_ca_certificates(&self.ca)?);
         let (certificates, key) = load_certificate_and_key(&self.cert, &self.key)?;
-        if certificates.first().and_then(PeerKind::from_certificate).is_none() {
+        if certificates.first().and_then(PeerRole::from_certificate).is_none() {
             return Err(SecurityError(format!(
                 "the certificate in {} has no peer role: add exactly one of these URIs as a subject alternative name: \
                  omma://shard, omma://coordinator or omma://encoder",
@@ -149,7 +149,7 @@ impl ServerTrust {
 
     fn load(&self, alpn: Vec<Vec<u8>>) -> Result<ClientConfig, SecurityError> {
         let roots = match &self.ca {
-            Some(ca) => load_authorities(ca)?,
+            Some(ca) => load_ca_certificates(ca)?,
             None => system_roots()?,
         };
         client_config(roots, alpn)
@@ -160,7 +160,7 @@ impl ServerTrust {
 ///
 /// # Errors
 /// Fails if the cryptography provider supports no TLS version.
-pub fn config_without_authorities() -> Result<ClientConfig, SecurityError> {
+pub fn config_with_empty_trust_store() -> Result<ClientConfig, SecurityError> {
     client_config(RootCertStore::empty(), Vec::new())
 }
 
@@ -206,7 +206,7 @@ pub(super) fn load_certificate_and_key(
     Ok((chain, private_key))
 }
 
-pub(super) fn load_authorities(path: &Path) -> Result<RootCertStore, SecurityError> {
+pub(super) fn load_ca_certificates(path: &Path) -> Result<RootCertStore, SecurityError> {
     let mut roots = RootCertStore::empty();
     for certificate in load_certificates(path)? {
         roots.add(certificate).map_err(invalid_file(path))?;

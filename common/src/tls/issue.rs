@@ -7,7 +7,7 @@ use rcgen::{
     SanType,
 };
 
-use super::role::PeerKind;
+use super::role::PeerRole;
 
 /// How far certificates are backdated, to tolerate clock skew.
 const CLOCK_SKEW_MARGIN: Duration = Duration::from_secs(3600);
@@ -80,7 +80,7 @@ impl Authority {
     pub fn issue(
         &self,
         name: &str,
-        role: Option<PeerKind>,
+        role: Option<PeerRole>,
         hosts: &[String],
         valid_from: SystemTime,
         lifetime: Duration,

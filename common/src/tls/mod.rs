@@ -1,7 +1,7 @@
 //! TLS for incoming and outgoing connections, with certificates that are reloaded when their files change.
 //!
 //! The public port uses a server certificate ([`PublicTls`]). Connections between coordinators and shard nodes use
-//! mutual TLS ([`PeerTls`]), and each certificate states the role of its process ([`PeerKind`]). Without certificates,
+//! mutual TLS ([`PeerTls`]), and each certificate states the role of its process ([`PeerRole`]). Without certificates,
 //! connections are restricted to loopback unless the deployment explicitly allows plaintext ([`PlaintextPolicy`]).
 
 #[cfg(feature = "server")]
@@ -21,13 +21,13 @@ use std::sync::Arc;
 use rustls::crypto::CryptoProvider;
 
 pub use dial::{DialError, Dialer, InvalidAddress, Io, MaybeTlsStream};
-pub use files::{PeerConfigs, PeerTls, PublicTls, ServerTrust, config_without_authorities};
+pub use files::{PeerConfigs, PeerTls, PublicTls, ServerTrust, config_with_empty_trust_store};
 pub use plaintext::Plaintext;
 pub use reload_failure::ReloadedFiles;
 #[cfg(feature = "server")]
 pub(crate) use reload_failure::init as register_reload_metrics;
 pub use reloadable::Reloadable;
-pub use role::PeerKind;
+pub use role::PeerRole;
 
 /// Why a port or a connection cannot be secured, and what to do about it.
 #[derive(Debug, thiserror::Error)]

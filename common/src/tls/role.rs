@@ -4,7 +4,7 @@ use rustls::pki_types::CertificateDer;
 
 /// The role of a process in the cluster. It determines which internal RPCs the process may call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum PeerKind {
+pub enum PeerRole {
     /// A shard node. It may use all internal RPCs, including Raft's.
     Shard,
     /// A coordinator. It may read and write data, but not join a Raft group.
@@ -13,13 +13,13 @@ pub enum PeerKind {
     Encoder,
 }
 
-impl PeerKind {
+impl PeerRole {
     /// Returns the URI that identifies this role in a certificate.
     pub fn uri(self) -> &'static str {
         match self {
-            PeerKind::Shard => "omma://shard",
-            PeerKind::Coordinator => "omma://coordinator",
-            PeerKind::Encoder => "omma://encoder",
+            PeerRole::Shard => "omma://shard",
+            PeerRole::Coordinator => "omma://coordinator",
+            PeerRole::Encoder => "omma://encoder",
         }
     }
 

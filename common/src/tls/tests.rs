@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::issue::{Authority, Issued};
-use super::{PeerKind, PeerTls, PublicTls};
+use super::{PeerRole, PeerTls, PublicTls};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -40,7 +40,7 @@ impl TempFolder {
     }
 }
 
-fn issue(ca: &Authority, kind: Option<PeerKind>, host: &str) -> Issued {
+fn issue(ca: &Authority, kind: Option<PeerRole>, host: &str) -> Issued {
     ca.issue("x", kind, &[host.into()], SystemTime::now(), DAY).unwrap()
 }
 
@@ -84,8 +84,8 @@ async fn peers_are_verified_by_authority_host_and_kind() {
     let ca = Authority::new(DAY).unwrap();
     let other_ca = Authority::new(DAY).unwrap();
     let issue_valid = |kind| issue(&ca, Some(kind), "127.0.0.1");
-    let shard = folder.peer("shard", &ca, &issue_valid(PeerKind::Shard));
-    let coordinator = folder.peer("coordinator", &ca, &issue_valid(PeerKind::Coordinator));
+    let shard = folder.peer("shard", &ca, &issue_valid(PeerRole::Shard));
+    let coordinator = folder.peer("coordinator", &ca, &issue_valid(PeerRole::Coordinator));
     round_trip(&shard, &shard).await.unwrap();
     round_trip(&shard, &coordinator).await.unwrap();
 
@@ -94,7 +94,7 @@ async fn peers_are_verified_by_authority_host_and_kind() {
         "a coordinator posed as a shard node"
     );
 
-    let wrong_host = folder.peer("elsewhere", &ca, &issue(&ca, Some(PeerKind::Shard), "10.0.0.1"));
+    let wrong_host = folder.peer("elsewhere", &ca, &issue(&ca, Some(PeerRole::Shard), "10.0.0.1"));
     assert!(
         round_trip(&wrong_host, &shard).await.is_err(),
         "the server's certificate is for another host"
@@ -103,7 +103,7 @@ async fn peers_are_verified_by_authority_host_and_kind() {
     let untrusted = folder.peer(
         "strangers",
         &other_ca,
-        &issue(&other_ca, Some(PeerKind::Shard), "127.0.0.1"),
+        &issue(&other_ca, Some(PeerRole::Shard), "127.0.0.1"),
     );
     assert!(
         round_trip(&untrusted, &shard).await.is_err(),
@@ -118,7 +118,7 @@ async fn peers_are_verified_by_authority_host_and_kind() {
     let expired = ca
         .issue(
             "x",
-            Some(PeerKind::Shard),
+            Some(PeerRole::Shard),
             &["127.0.0.1".into()],
             SystemTime::now() - hour * 2,
             hour,
@@ -132,7 +132,7 @@ async fn peers_are_verified_by_authority_host_and_kind() {
 
     let valid_from = SystemTime::now() + hour * 3;
     let not_yet_valid = ca
-        .issue("x", Some(PeerKind::Shard), &["127.0.0.1".into()], valid_from, hour)
+        .issue("x", Some(PeerRole::Shard), &["127.0.0.1".into()], valid_from, hour)
         .unwrap();
     let not_yet_valid = folder.peer("early", &ca, &not_yet_valid);
     assert!(
@@ -145,7 +145,7 @@ async fn peers_are_verified_by_authority_host_and_kind() {
 async fn a_client_certificate_without_a_role_is_rejected() {
     let folder = TempFolder::new("client");
     let ca = Authority::new(DAY).unwrap();
-    let shard = folder.peer("shard", &ca, &issue(&ca, Some(PeerKind::Shard), "127.0.0.1"));
+    let shard = folder.peer("shard", &ca, &issue(&ca, Some(PeerRole::Shard), "127.0.0.1"));
     let without_role = folder.peer("plain", &ca, &issue(&ca, None, "127.0.0.1"));
     // Omma does not start with this certificate, but an attacker could present it, so the client is built by hand.
     assert!(without_role.watch().is_err());
@@ -165,7 +165,7 @@ async fn a_client_certificate_without_a_role_is_rejected() {
     let config = rustls::ClientConfig::builder_with_provider(super::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
-        .with_root_certificates(super::files::load_authorities(&without_role.ca).unwrap())
+        .with_root_certificates(super::files::load_ca_certificates(&without_role.ca).unwrap())
         .with_client_auth_cert(chain, key)
         .unwrap();
     let tcp = tokio::net::TcpStream::connect(address).await.unwrap();
@@ -209,8 +209,8 @@ fn an_authority_is_restored_from_its_files() {
     let folder = TempFolder::new("authority");
     let ca = Authority::new(DAY).unwrap();
     let restored = Authority::open(ca.cert().to_owned(), &ca.key()).unwrap();
-    let original_cert = issue(&ca, Some(PeerKind::Shard), "127.0.0.1");
-    let restored_cert = issue(&restored, Some(PeerKind::Shard), "127.0.0.1");
+    let original_cert = issue(&ca, Some(PeerRole::Shard), "127.0.0.1");
+    let restored_cert = issue(&restored, Some(PeerRole::Shard), "127.0.0.1");
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -10,7 +10,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 
 use super::provider;
-use super::role::PeerKind;
+use super::role::PeerRole;
 
 /// Returns the error for a certificate that is valid but lacks the required role.
 fn wrong_role_error() -> Error {
@@ -33,7 +33,7 @@ impl ClientCertVerifier for PeerClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.0.verify_client_cert(end_entity, intermediates, now)?;
-        PeerKind::from_certificate(end_entity)
+        PeerRole::from_certificate(end_entity)
             .map(|_| verified)
             .ok_or_else(wrong_role_error)
     }
@@ -86,7 +86,7 @@ impl ServerCertVerifier for ShardServerVerifier {
         let verified = self
             .0
             .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)?;
-        if PeerKind::from_certificate(end_entity) == Some(PeerKind::Shard) {
+        if PeerRole::from_certificate(end_entity) == Some(PeerRole::Shard) {
             Ok(verified)
         } else {
             Err(wrong_role_error())

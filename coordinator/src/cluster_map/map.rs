@@ -80,7 +80,10 @@ impl ClusterMap {
             }
 
             header.now = (!header.expiry_attribute.is_empty()).then(|| SystemTime::now().into());
-            header.slots_index = self.groups.get(&header.group_id).map_or(0, |group| group.slots_index);
+            header.slot_assignment_log_index = self
+                .groups
+                .get(&header.group_id)
+                .map_or(0, |group| group.slot_assignment_log_index);
         }
         request
     }

@@ -62,7 +62,7 @@ pub(super) async fn search(
     } = reader;
     let to_requested_group = |group: &&Group| RequestedGroup {
         group_id: group.group_id,
-        slots_index: group.slots_index,
+        slot_assignment_log_index: group.slot_assignment_log_index,
         slots: group.slots.clone(),
         min_applied_index: freshness.min_applied_index(group.group_id),
     };

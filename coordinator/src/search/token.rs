@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_common::plan::shown::{fingerprint, unpack};
+use omma_common::plan::previous_pages::{fingerprint, unpack};
 use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1 as pb;
 use prost::Message;

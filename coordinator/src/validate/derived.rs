@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use omma_common::error::ApiError;
 use omma_common::limits::{
-    MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES, MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTED_DIMENSION,
+    MAX_ATTRIBUTE_NAME_BYTES, MAX_ATTRIBUTES, MAX_CLASS_NAME_BYTES, MAX_CLASS_NAMES, MAX_PROJECTION_INPUT_DIMENSION,
 };
 use omma_common::schema::{FieldView, Schema, source};
 use omma_proto::internal::v1::FieldSource;
@@ -152,9 +152,9 @@ pub(crate) fn weights_input<'a>(path: &str, requested: &Field, schema: Schema<'a
     }
 
     let input = resolve_input(path, requested, schema)?;
-    if input.dimension() > MAX_PROJECTED_DIMENSION {
+    if input.dimension() > MAX_PROJECTION_INPUT_DIMENSION {
         let problem = format!(
-            "has {} dimensions; at most {MAX_PROJECTED_DIMENSION} are allowed",
+            "has {} dimensions; at most {MAX_PROJECTION_INPUT_DIMENSION} are allowed",
             input.dimension()
         );
         return Err(ApiError::field(format!("{path}input"), problem));

@@ -95,7 +95,7 @@ pub(crate) fn text_attributes(path: &str, names: &[String]) -> Result<(), ApiErr
 
 /// Checks a collection's recall target.
 pub(crate) fn target_recall(path: &str, recall: Option<f64>) -> Result<(), ApiError> {
-    let (min, max) = omma_common::limits::TARGET_RECALLS.into_inner();
+    let (min, max) = omma_common::limits::TARGET_RECALL_RANGE.into_inner();
     if let Some(recall) = recall
         && !(min..=max).contains(&recall)
     {

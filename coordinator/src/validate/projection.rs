@@ -6,7 +6,7 @@
 //! In all functions, `path` is the prefix for field paths in errors: empty, or ending with a dot.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_PROJECTED_DIMENSION;
+use omma_common::limits::MAX_PROJECTION_INPUT_DIMENSION;
 use omma_common::schema::{FieldView, Schema, source};
 use omma_common::vector;
 use omma_proto::v1::{Field, FieldKind, VectorSpace, Weights};
@@ -14,7 +14,8 @@ use omma_proto::v1::{Field, FieldKind, VectorSpace, Weights};
 use super::{at_most, bytes_at_most, min_score};
 
 /// The size of the largest possible projection: a square matrix and a center.
-const MAX_WEIGHTS_BYTES: usize = MAX_PROJECTED_DIMENSION * (MAX_PROJECTED_DIMENSION + 1) * size_of::<f32>();
+const MAX_WEIGHTS_BYTES: usize =
+    MAX_PROJECTION_INPUT_DIMENSION * (MAX_PROJECTION_INPUT_DIMENSION + 1) * size_of::<f32>();
 /// Larger weights could overflow when they are multiplied and summed.
 const MAX_WEIGHT_MAGNITUDE: f32 = 1e9;
 
@@ -30,7 +31,7 @@ pub(super) fn complete(path: &str, requested: Field, schema: Schema) -> Result<F
         ["has", "dimensions"],
         input.dimension(),
         "projected dimension",
-        MAX_PROJECTED_DIMENSION,
+        MAX_PROJECTION_INPUT_DIMENSION,
     )?;
     min_score(
         &format!("{path}projection.unrelated_score"),

@@ -216,8 +216,8 @@ impl ShardService for FakeNode {
 
     async fn announce_schema(
         &self,
-        _: Request<node::AnnounceRequest>,
-    ) -> Result<Response<node::AnnounceResponse>, Status> {
+        _: Request<node::AnnounceSchemaRequest>,
+    ) -> Result<Response<node::AnnounceSchemaResponse>, Status> {
         Err(Status::unimplemented("tested with real shard nodes"))
     }
 
@@ -379,18 +379,19 @@ impl ShardService for FakeNode {
                 *counts.entry((*group, *uid)).or_default() += 1;
             }
         }
-        let collections = counts
-            .into_iter()
-            .map(|((group_id, collection_uid), image_count)| node::CollectionCount {
-                field_counts: [(FIELD_ID, image_count)].into(),
-                group_id,
-                collection_uid,
-                image_count,
-                digest: vec![1; 16].into(),
-                thumbnail_bytes: 0,
-                memory_bytes: 0,
-                recalls: Default::default(),
-            });
+        let collections =
+            counts.into_iter().map(
+                |((group_id, collection_uid), image_count)| node::ReplicaCollectionStats {
+                    field_counts: [(FIELD_ID, image_count)].into(),
+                    group_id,
+                    collection_uid,
+                    image_count,
+                    digest: vec![1; 16].into(),
+                    thumbnail_bytes: 0,
+                    memory_bytes: 0,
+                    recalls: Default::default(),
+                },
+            );
         let encoder = pb::EncoderStatus {
             vector_space: state.metadata.encoder_space.clone(),
             ..Default::default()

@@ -132,13 +132,13 @@ fn check_metric_values(samples: &[Sample], images: f64) -> Result<()> {
 
 /// Checks that the metrics in the documentation, the dashboard and the alerts exist.
 async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
-    let mut exposed_names = BTreeSet::new();
+    let mut exposed = BTreeSet::new();
     for port in cluster.admin_ports() {
-        exposed_names.extend(exposed_names(port).await?);
+        exposed.extend(exposed_names(port).await?);
     }
 
     let documented = documented_names()?;
-    let undocumented: Vec<_> = exposed_names.difference(&documented).collect();
+    let undocumented: Vec<_> = exposed.difference(&documented).collect();
     ensure!(
         undocumented.is_empty(),
         "not in docs/operations/monitoring.md: {undocumented:?}"
@@ -146,7 +146,7 @@ async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
 
     let lazy_metrics: BTreeSet<String> = LAZY_METRICS.iter().map(|&name| name.to_owned()).collect();
     let missing: Vec<_> = documented
-        .difference(&exposed_names)
+        .difference(&exposed)
         .filter(|name| !lazy_metrics.contains(*name))
         .collect();
     ensure!(missing.is_empty(), "documented but not exposed: {missing:?}");

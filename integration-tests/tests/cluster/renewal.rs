@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::StreamExt;
 use omma_client::{IngestOptions, Omma, SearchOptions, image_from_embedding, query};
-use omma_common::tls::PeerKind;
+use omma_common::tls::PeerRole;
 use omma_integration_tests::client::{Client, image_with_content, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{draw, png};
@@ -114,8 +114,8 @@ async fn rotate_certificates(cluster: &Cluster, between: impl AsyncFn() -> Resul
     wait_for_reloads(cluster, 2, 1).await?;
     between().await?;
     for (name, kind) in [
-        ("shard", Some(PeerKind::Shard)),
-        ("coordinator", Some(PeerKind::Coordinator)),
+        ("shard", Some(PeerRole::Shard)),
+        ("coordinator", Some(PeerRole::Coordinator)),
         ("public", None),
     ] {
         secured.issue_by(&new, name, kind)?;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use omma_common::error::{Reason, reason_of};
-use omma_common::tls::PeerKind;
+use omma_common::tls::PeerRole;
 use omma_integration_tests::client::{Client, by_vector, channel, ids, vector_image};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
@@ -142,7 +142,7 @@ async fn rejections_are_logged_up_to_a_limit(
 }
 
 async fn check_restart_with_new_certificate(cluster: &Cluster) -> Result<()> {
-    cluster.secrets()?.issue("shard", Some(PeerKind::Shard))?;
+    cluster.secrets()?.issue("shard", Some(PeerRole::Shard))?;
     cluster.kill(1)?;
     cluster.restart(1)?;
     let status = cluster.wait_converged(Duration::from_secs(60)).await?;

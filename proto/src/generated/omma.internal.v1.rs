@@ -22,7 +22,7 @@ pub struct GroupQuery {
     /// If absent, hits are not collapsed.
     #[prost(message, optional, tag = "7")]
     pub collapse: ::core::option::Option<Collapse>,
-    /// Multiplies the calibrated number of candidates. Default: 1.
+    /// Multiplies the number of candidates (`ef`) that was calibrated for the collection's target recall. Default: 1.
     #[prost(float, optional, tag = "8")]
     pub accuracy: ::core::option::Option<f32>,
     /// The maximum number of candidates to read in order to break ties by ID. Default: 10,000.
@@ -51,7 +51,7 @@ pub struct PreviousPages {
     /// The fingerprints of their IDs. These images are not returned again.
     #[prost(bytes = "bytes", tag = "1")]
     pub ids: ::prost::bytes::Bytes,
-    /// The fingerprints of their collapse values, repeated for each hit.
+    /// The fingerprints of each hit's values of Collapse.attribute. A value occurs once for every hit that has it.
     #[prost(bytes = "bytes", tag = "2")]
     pub values: ::prost::bytes::Bytes,
 }
@@ -80,7 +80,7 @@ pub mod retriever {
     pub enum Kind {
         #[prost(message, tag = "1")]
         Knn(super::Knn),
-        /// The images that satisfy it score 1.
+        /// Gives the score 1 to the images that match this filter.
         #[prost(message, tag = "2")]
         Condition(super::super::super::v1::Filter),
         #[prost(message, tag = "4")]
@@ -231,6 +231,7 @@ pub struct SignalInput {
     #[prost(uint32, tag = "1")]
     pub retriever: u32,
     /// A factor in (0, 1] for the part of the score that exceeds the baseline.
+    /// RENAME: factor
     #[prost(float, tag = "2")]
     pub share: f32,
 }
@@ -299,6 +300,7 @@ pub struct GroupHit {
     #[prost(btree_map = "uint32, bytes", tag = "5")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
     /// The fingerprints of the image's values for Collapse.attribute, encoded as in PreviousPages.
+    /// RENAME: collapse_fingerprints
     #[prost(bytes = "bytes", tag = "6")]
     pub collapsed_by: ::prost::bytes::Bytes,
     #[prost(message, repeated, tag = "7")]
@@ -318,9 +320,10 @@ impl ::prost::Name for GroupHit {
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct ScoreScale {
     /// The usual score of images that have nothing to do with the query.
+    /// RENAME: unrelated_score
     #[prost(float, tag = "1")]
     pub unrelated: f32,
-    /// The lowest score of images that match. Greater than unrelated.
+    /// The lowest score of images that match. Greater than unrelated_score.
     #[prost(float, tag = "2")]
     pub match_threshold: f32,
 }
@@ -334,7 +337,7 @@ impl ::prost::Name for ScoreScale {
         "/omma.internal.v1.ScoreScale".into()
     }
 }
-/// A subscription in the metadata.
+/// A subscription in the cluster metadata: a stored query that produces an event whenever a matching image is written.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubscriptionEntry {
     /// Never reused within the collection.
@@ -360,7 +363,7 @@ pub struct SubscriptionEntry {
     /// The encoded Subscription.filter, as the client sent it.
     #[prost(bytes = "bytes", tag = "8")]
     pub original_filter: ::prost::bytes::Bytes,
-    /// Absent if its events have no relevance.
+    /// Converts the scores of events to relevance. If absent, events report no relevance.
     #[prost(message, optional, tag = "9")]
     pub scale: ::core::option::Option<ScoreScale>,
 }
@@ -399,11 +402,13 @@ impl ::prost::Name for SubscriptionMatch {
 pub struct EventPosition {
     #[prost(uint64, tag = "1")]
     pub subscription_id: u64,
-    /// The group that stored the image. Events stay there when slots move, until the group is retired and another one
-    /// adopts them.
+    /// The shard group in which the event was produced. Resharding does not move events, unless that group is removed.
+    /// Another group then imports them, and this ID stays the same.
+    /// RENAME: origin_group_id
     #[prost(uint32, tag = "2")]
     pub origin: u32,
-    /// The version of the write. Key 0 is the log's header, which is not an event.
+    /// Orders the events in the log. It is the version of the write that produced the event. Key 0 is reserved for the
+    /// log's header, which is not an event.
     #[prost(uint64, tag = "3")]
     pub key: u64,
 }
@@ -447,7 +452,7 @@ impl ::prost::Name for StoredEvent {
 }
 /// Removes up to 4096 events in total.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ForgetEvents {
+pub struct DeleteEvents {
     /// Events that are older than their retention period. Their removal is recorded in the log's header.
     #[prost(message, repeated, tag = "1")]
     pub expired: ::prost::alloc::vec::Vec<EventPosition>,
@@ -455,14 +460,14 @@ pub struct ForgetEvents {
     #[prost(message, repeated, tag = "2")]
     pub orphaned: ::prost::alloc::vec::Vec<EventPosition>,
 }
-impl ::prost::Name for ForgetEvents {
-    const NAME: &'static str = "ForgetEvents";
+impl ::prost::Name for DeleteEvents {
+    const NAME: &'static str = "DeleteEvents";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.ForgetEvents".into()
+        "omma.internal.v1.DeleteEvents".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.ForgetEvents".into()
+        "/omma.internal.v1.DeleteEvents".into()
     }
 }
 /// A reader's position in the events of a subscription.
@@ -489,7 +494,7 @@ impl ::prost::Name for EventCursor {
 /// Everything that the metadata group replicates: the cluster map and the collections.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Metadata {
-    /// Applied index of the last change of any part.
+    /// The log index of the last command that changed the metadata.
     #[prost(uint64, tag = "1")]
     pub version: u64,
     /// Empty until the cluster is formed.
@@ -524,7 +529,7 @@ pub struct Metadata {
     /// The ID of the latest slot move.
     #[prost(uint64, tag = "13")]
     pub last_move_id: u64,
-    /// Highest ID that a shard group has ever had, if groups were added. Ids are never reused.
+    /// The highest ID that a shard group has ever had. Only set once a group has been added. IDs are never reused.
     #[prost(uint32, tag = "14")]
     pub last_group_id: u32,
     /// Groups that were emptied and removed. Nodes delete what is left of them on their disks.
@@ -536,10 +541,11 @@ pub struct Metadata {
     /// Ordered by name.
     #[prost(message, repeated, tag = "17")]
     pub aliases: ::prost::alloc::vec::Vec<super::super::v1::Alias>,
-    /// The latest client requests that had an effect, oldest first. They are not sent to coordinators.
+    /// The latest client requests that had an effect, oldest first, for deduplicating retries. Not sent to coordinators.
+    /// RENAME: recent_requests
     #[prost(message, repeated, tag = "18")]
     pub requests: ::prost::alloc::vec::Vec<RememberedRequest>,
-    /// The responses for retries, oldest first. Coordinators request them individually.
+    /// The responses to return to retries, oldest first. A coordinator fetches one only when it needs it.
     #[prost(message, repeated, tag = "30")]
     pub saved_responses: ::prost::alloc::vec::Vec<SavedResponse>,
     /// Ordered by name. Includes the default model.
@@ -637,7 +643,7 @@ pub struct JobPart {
     /// The job has processed all documents up to this ID.
     #[prost(uint64, tag = "3")]
     pub cursor: u64,
-    /// Log index that covers what the job has done.
+    /// A replica that has applied this log index has all of the job's writes so far.
     #[prost(uint64, tag = "4")]
     pub applied_index: u64,
     /// The job has reached the end of the documents.
@@ -654,12 +660,13 @@ pub struct JobPart {
     /// Tells reports apart, so that a repeated one is not counted twice.
     #[prost(message, optional, tag = "10")]
     pub report_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// For a job that ignores later writes: the last document to process, or 0 if it is not chosen yet. A backfill first
-    /// runs from the newest document to the oldest, and stores its position here. The value 1 means that this pass is
-    /// complete, and that the backfill continues from cursor.
+    /// The meaning depends on the kind of job, and 0 means that it is not set yet.
+    /// - A job that ignores images written after its start: the ID of the last document to process.
+    /// - A backfill: the position of its first pass, which runs from the newest document to the oldest. The value 1 means
+    ///    that this pass is complete, and that the backfill continues from cursor.
     #[prost(uint64, tag = "11")]
     pub last_doc: u64,
-    /// The job has retried all documents up to this ID that earlier jobs skipped.
+    /// The job also retries the documents that earlier jobs skipped. It has done that up to this document ID.
     #[prost(uint64, tag = "12")]
     pub retry_cursor: u64,
     /// How long the job's steps have been failing without progress.
@@ -778,9 +785,9 @@ pub struct Group {
     /// Number of finished moves. If it is not 0, the members differ from the original placement.
     #[prost(uint64, tag = "5")]
     pub finished_moves: u64,
-    /// Log index at which the group accepted its latest slots. A replica must have applied it to serve them.
+    /// The log index at which the group last took over slots. A replica cannot serve them until it has applied this index.
     #[prost(uint64, tag = "6")]
-    pub slots_index: u64,
+    pub slot_assignment_log_index: u64,
 }
 impl ::prost::Name for Group {
     const NAME: &'static str = "Group";
@@ -803,7 +810,7 @@ pub struct SlotMove {
     pub to_group_id: u32,
     #[prost(message, repeated, tag = "4")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
-    /// The cluster map assigns the slots to the new group.
+    /// The cluster map already assigns the slots to the target group.
     #[prost(bool, tag = "5")]
     pub switched: bool,
     #[prost(message, optional, tag = "6")]
@@ -872,8 +879,9 @@ pub struct CollectionEntry {
     /// The highest ID that a subscription of the collection has had.
     #[prost(uint64, tag = "5")]
     pub last_subscription_id: u64,
-    /// The value of last_field_id when a user last chose the default field. Only later fields become the default
-    /// automatically.
+    /// The value of last_field_id when a user last chose the default field. A vector field normally becomes the default
+    /// when its backfill completes, but only if its ID is higher than this, so that the user's choice is respected.
+    /// RENAME: last_field_id_at_default_choice
     #[prost(uint32, tag = "6")]
     pub default_chosen_at: u32,
 }
@@ -950,7 +958,7 @@ pub mod metadata_command {
         /// Rejected with STALE_EPOCH if a response is already saved for the request.
         #[prost(message, tag = "40")]
         SaveResponse(super::SavedResponse),
-        /// Adds a model that the nodes have loaded. No effect if the cluster has it.
+        /// Registers a model that the nodes have loaded. It has no effect if the model is already registered.
         #[prost(message, tag = "23")]
         PutModel(super::super::super::v1::Model),
         #[prost(message, tag = "24")]
@@ -1020,7 +1028,7 @@ impl ::prost::Name for FormCluster {
         "/omma.internal.v1.FormCluster".into()
     }
 }
-/// Adds a node or changes its address. If another node had the same address, this one has replaced it.
+/// Adds a node, or changes its address. Any other node with the same address is marked as replaced.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PutNode {
     #[prost(message, optional, tag = "1")]
@@ -1083,7 +1091,7 @@ pub struct UpdateCollection {
     pub image_url: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "4")]
     pub default_field: ::core::option::Option<::prost::alloc::string::String>,
-    /// False changes nothing.
+    /// True enables the setting. It cannot be disabled, so false leaves it unchanged.
     #[prost(bool, tag = "5")]
     pub keep_gps: bool,
     #[prost(string, optional, tag = "6")]
@@ -1237,13 +1245,16 @@ impl ::prost::Name for MatchingUpdate {
         "/omma.internal.v1.MatchingUpdate".into()
     }
 }
-/// The coordinator's limits for the attributes of one image. No update makes them grow beyond these.
+/// The limits on the attributes of one image, from the coordinator's flags.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttributeLimits {
+    /// RENAME: max_attributes
     #[prost(uint32, tag = "1")]
     pub attributes: u32,
+    /// RENAME: max_bytes
     #[prost(uint32, tag = "2")]
     pub bytes: u32,
+    /// RENAME: max_list_strings
     #[prost(uint32, tag = "3")]
     pub list_strings: u32,
 }
@@ -1333,7 +1344,7 @@ impl ::prost::Name for FailJob {
         "/omma.internal.v1.FailJob".into()
     }
 }
-/// The leader of a shard group reports a step.
+/// A progress report from the leader of a shard group, after one step (batch) of a job.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportJob {
     #[prost(uint64, tag = "1")]
@@ -1428,13 +1439,13 @@ impl ::prost::Name for MarkCollectionDeleting {
         "/omma.internal.v1.MarkCollectionDeleting".into()
     }
 }
-/// Removes a collection that the shard groups have dropped. Rejected (STALE_EPOCH) if a group has not: a group that was added
-/// meanwhile may have received images of it.
+/// Removes a collection from the metadata after all shard groups have dropped it. Rejected with STALE_EPOCH if a group
+/// was added in the meantime, because resharding may have copied some of the collection's images to that group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveCollection {
     #[prost(uint64, tag = "1")]
     pub collection_uid: u64,
-    /// Highest ID of the groups that have dropped it, which are all groups up to this ID.
+    /// All groups with IDs up to this one have dropped the collection.
     #[prost(uint32, tag = "2")]
     pub last_group_id: u32,
 }
@@ -1518,7 +1529,7 @@ impl ::prost::Name for BeginMove {
         "/omma.internal.v1.BeginMove".into()
     }
 }
-/// Ends the move of a group's replica. If it is done, the map is updated; otherwise it is canceled.
+/// Ends a replica move. If done is set, the new replica replaces the old one. Otherwise the move is canceled.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EndMove {
     #[prost(uint32, tag = "1")]
@@ -1625,7 +1636,7 @@ pub struct SwitchSlots {
     pub move_id: u64,
     /// Log index at which the new group has accepted them.
     #[prost(uint64, tag = "2")]
-    pub slots_index: u64,
+    pub slot_assignment_log_index: u64,
 }
 impl ::prost::Name for SwitchSlots {
     const NAME: &'static str = "SwitchSlots";
@@ -1730,7 +1741,7 @@ pub enum DuplicatesStage {
     Unspecified = 0,
     /// Each shard group looks for the copies of its images.
     Matching = 1,
-    /// The shard group with the first slot forms the groups of duplicates.
+    /// The shard group that owns slot 0 clusters all matches into duplicate groups.
     Grouping = 2,
 }
 impl DuplicatesStage {
@@ -1878,7 +1889,7 @@ impl MetadataRejection {
         }
     }
 }
-/// An image without its values. Stored under its document ID.
+/// An image without its field values. Stored under its document ID.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredRecord {
     #[prost(string, tag = "1")]
@@ -1926,9 +1937,9 @@ pub struct StoredCollection {
     /// Size of its events, with their keys.
     #[prost(uint64, tag = "9")]
     pub event_bytes: u64,
-    /// The highest cost (`stored::cost`) of any filterable value that this replica has ever stored for the collection.
+    /// The highest indexing cost (`stored::indexing_cost`) of any filterable value that the collection has had here.
     #[prost(uint64, tag = "10")]
-    pub largest_attribute_bytes: u64,
+    pub max_indexing_cost: u64,
 }
 impl ::prost::Name for StoredCollection {
     const NAME: &'static str = "StoredCollection";
@@ -1940,18 +1951,21 @@ impl ::prost::Name for StoredCollection {
         "/omma.internal.v1.StoredCollection".into()
     }
 }
-/// A version of a collection's fields, including the built-in ones. When a group receives a schema, it adds the new
-/// fields, and drops its own fields whose IDs are missing although they are at most last_id. Schemas can therefore
-/// arrive late or twice.
+/// A version of a collection's fields, including the built-in ones.
+///
+/// A group merges each schema that it receives into its stored schema. New fields are added. A stored field that the
+/// received schema lacks is dropped, unless its ID is above last_field_id, which means that the field is newer than the
+/// received schema. Schemas can therefore safely arrive late or twice.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredSchema {
     /// The highest field ID that had been assigned at that time.
+    /// RENAME: last_field_id
     #[prost(uint32, tag = "1")]
     pub last_id: u32,
     /// By field ID.
     #[prost(btree_map = "uint32, message", tag = "2")]
     pub fields: ::prost::alloc::collections::BTreeMap<u32, StoredField>,
-    /// Precision of the collection's graphs. It never changes.
+    /// The precision of the vectors in the collection's indexes. It never changes.
     #[prost(enumeration = "super::super::v1::Quantization", tag = "3")]
     pub quantization: i32,
 }
@@ -1972,7 +1986,7 @@ pub struct StoredField {
     pub kind: i32,
     #[prost(enumeration = "Origin", tag = "2")]
     pub origin: i32,
-    /// For ORIGIN_INPUT: the ID of the input field, which is lower than this field's ID.
+    /// For ORIGIN_INPUT_FIELD: the ID of the input field, which is lower than this field's ID.
     #[prost(uint32, tag = "3")]
     pub input_id: u32,
     /// The dimension of the embeddings, or 0 if the field has none.
@@ -2056,9 +2070,10 @@ impl ::prost::Name for RenameToken {
         "/omma.internal.v1.RenameToken".into()
     }
 }
-/// The outcome of a request with a request ID.
+/// The outcome of a request, which is stored so that a retry with the same request ID gets the same response.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredOutcome {
+    /// RENAME: log_index
     #[prost(uint64, tag = "1")]
     pub index: u64,
     #[prost(uint64, tag = "2")]
@@ -2071,6 +2086,7 @@ pub struct StoredOutcome {
     #[prost(bytes = "bytes", tag = "5")]
     pub fingerprint: ::prost::bytes::Bytes,
     /// For each image of the request: its slot in the top 12 bits, and a fingerprint in the other bits.
+    /// RENAME: image_fingerprints
     #[prost(fixed64, repeated, tag = "6")]
     pub parts: ::prost::alloc::vec::Vec<u64>,
     /// For an outcome that was imported by a slot move: its position within the import command. Otherwise 0.
@@ -2093,9 +2109,10 @@ impl ::prost::Name for StoredOutcome {
         "/omma.internal.v1.StoredOutcome".into()
     }
 }
-/// Ownership of slots that have ever moved. For other slots the cluster map decides.
+/// The states of the slots that have ever moved to or from this group. All other slots follow the cluster map.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredSlots {
+    /// RENAME: ownerships
     #[prost(message, repeated, tag = "1")]
     pub holds: ::prost::alloc::vec::Vec<SlotOwnership>,
     /// The move that the group takes part in.
@@ -2140,7 +2157,7 @@ pub struct StoredSlotMove {
     pub move_id: u64,
     #[prost(message, repeated, tag = "2")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
-    /// The latest step.
+    /// The state of the slots after the latest step.
     #[prost(enumeration = "SlotState", tag = "3")]
     pub state: i32,
     /// Log index of the latest step.
@@ -2150,6 +2167,7 @@ pub struct StoredSlotMove {
     #[prost(message, optional, tag = "5")]
     pub cursor: ::core::option::Option<SlotCursor>,
     /// Target: number of records imported so far.
+    /// RENAME: copied_count
     #[prost(uint64, tag = "6")]
     pub copied: u64,
 }
@@ -2163,21 +2181,27 @@ impl ::prost::Name for StoredSlotMove {
         "/omma.internal.v1.StoredSlotMove".into()
     }
 }
-/// The progress of a slot import, in log indexes of the source group. The import runs in passes, each of which copies
-/// all changes between two indexes. For each collection, a pass copies the changed and removed images, and then the new
-/// ones. It ends with the stored outcomes.
+/// The progress of a slot import. All indexes refer to the source group's Raft log.
+///
+/// The import runs in passes, and each pass copies the changes between two log indexes. A pass goes through the
+/// collections in order. For each one, it first copies updates and deletions, and then newly created images. Finally,
+/// it copies the stored outcomes of requests.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SlotCursor {
     /// All changes up to this index are imported.
+    /// RENAME: imported_index
     #[prost(uint64, tag = "1")]
     pub index: u64,
-    /// End of the current pass; 0: there is none.
+    /// The log index at which the current pass ends, or 0 between passes.
+    /// RENAME: pass_end_index
     #[prost(uint64, tag = "2")]
     pub until: u64,
     /// In the current pass, all collections with lower UIDs are complete.
     #[prost(uint64, tag = "3")]
     pub collection_uid: u64,
-    /// If true, key is a position among the collection's new documents. Otherwise it is a position among its changes.
+    /// If true, key is a position among the collection's new images. Otherwise it is a position among its updates and
+    /// deletions.
+    /// RENAME: is_copying_new_images
     #[prost(bool, tag = "4")]
     pub records: bool,
     #[prost(uint64, tag = "5")]
@@ -2199,10 +2223,10 @@ pub struct CheckpointManifest {
     /// One for each field with embeddings.
     #[prost(message, repeated, tag = "1")]
     pub graphs: ::prost::alloc::vec::Vec<CheckpointGraph>,
-    /// The parts: the attribute index (a StoredAttributes), then the graphs.
+    /// The files hold a sequence of parts: first the attribute index (a StoredAttributes), and then each graph.
     #[prost(message, optional, tag = "4")]
     pub files: ::core::option::Option<CheckpointFiles>,
-    /// For the dimensions and the quantization, so that the graphs can be read before the store is open.
+    /// Provides the dimensions and the quantization, so that the graphs can be loaded before the store is opened.
     #[prost(message, optional, tag = "5")]
     pub collection: ::core::option::Option<StoredCollection>,
 }
@@ -2237,15 +2261,17 @@ impl ::prost::Name for CheckpointGraph {
         "/omma.internal.v1.CheckpointGraph".into()
     }
 }
-/// Files of a store that never changes after it was written.
+/// The immutable files of a checkpoint. Large files are stored separately, and small files are inlined here.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckpointFiles {
+    /// RENAME: part_count
     #[prost(uint32, tag = "1")]
     pub parts: u32,
     /// XXH3-128 of the names, sizes and contents of the large files.
     #[prost(bytes = "bytes", tag = "2")]
     pub digest: ::prost::bytes::Bytes,
     /// All other files.
+    /// RENAME: small_files
     #[prost(message, repeated, tag = "3")]
     pub small: ::prost::alloc::vec::Vec<SmallFile>,
 }
@@ -2277,7 +2303,7 @@ impl ::prost::Name for SmallFile {
         "/omma.internal.v1.SmallFile".into()
     }
 }
-/// An attribute index. Rows number the records that were live when it was written, ordered by key.
+/// An attribute index. Each image has a row number. Rows are ordered by key, which is the image's document ID.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredAttributes {
     #[prost(uint32, tag = "1")]
@@ -2308,15 +2334,18 @@ impl ::prost::Name for StoredAttributes {
 pub struct StoredColumn {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+    /// RENAME: present_rows
     #[prost(bytes = "bytes", tag = "2")]
     pub present: ::prost::bytes::Bytes,
+    /// RENAME: false_rows
     #[prost(bytes = "bytes", tag = "3")]
     pub falses: ::prost::bytes::Bytes,
+    /// RENAME: true_rows
     #[prost(bytes = "bytes", tag = "4")]
     pub trues: ::prost::bytes::Bytes,
     #[prost(message, repeated, tag = "5")]
     pub strings: ::prost::alloc::vec::Vec<StoredPosting>,
-    /// Ordered by value. The list below has the row of each value.
+    /// Numbers and timestamps are sorted by value. Each list has a parallel list, such as integer_rows, with their rows.
     #[prost(sint64, repeated, tag = "6")]
     pub integers: ::prost::alloc::vec::Vec<i64>,
     #[prost(uint32, repeated, tag = "7")]
@@ -2331,7 +2360,7 @@ pub struct StoredColumn {
     pub nanos: ::prost::alloc::vec::Vec<u32>,
     #[prost(uint32, repeated, tag = "12")]
     pub time_rows: ::prost::alloc::vec::Vec<u32>,
-    /// The postings of the words in the strings. Like strings, they are ordered by key.
+    /// The posting lists of the words that occur in the strings. Both `strings` and `words` are ordered by key.
     #[prost(message, repeated, tag = "13")]
     pub words: ::prost::alloc::vec::Vec<StoredPosting>,
 }
@@ -2351,7 +2380,7 @@ pub struct StoredPosting {
     /// Up to 255 bytes.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: ::prost::bytes::Bytes,
-    /// The rows in ascending order. Long lists are stored in bitmap instead.
+    /// The rows in ascending order. A long list is stored in the field `bitmap` instead.
     #[prost(uint32, repeated, tag = "2")]
     pub rows: ::prost::alloc::vec::Vec<u32>,
     #[prost(bytes = "bytes", tag = "3")]
@@ -2386,7 +2415,7 @@ pub mod snapshot_item {
         /// Oldest first, before all records.
         #[prost(message, tag = "4")]
         Outcome(super::StoredOutcome),
-        /// Changes in slots that are leaving the group. Before the end.
+        /// Only present during a slot move.
         #[prost(message, tag = "5")]
         Change(super::SnapshotChange),
         #[prost(message, tag = "6")]
@@ -2488,7 +2517,7 @@ impl ::prost::Name for SnapshotRecord {
 /// The value of one field of one document.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredValue {
-    /// Log index × 4096 + position of the write. It equals the document ID unless the value was set later.
+    /// Log index × 4096 + position of the write within its command. A document's ID is the version of its first write.
     #[prost(uint64, tag = "1")]
     pub version: u64,
     /// See omma.v1.BackupValue.value. Not empty.
@@ -2507,6 +2536,7 @@ impl ::prost::Name for StoredValue {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotEnd {
+    /// RENAME: record_count
     #[prost(uint64, tag = "1")]
     pub records: u64,
 }
@@ -2526,12 +2556,14 @@ impl ::prost::Name for SnapshotEnd {
 pub enum Origin {
     Unspecified = 0,
     /// Clients supply the values, so they cannot be recomputed.
+    /// RENAME: CLIENT
     Caller = 1,
     /// They are computed from the image or its thumbnail.
     Content = 2,
     /// They are computed from the value of another field.
+    /// RENAME: INPUT_FIELD
     Input = 3,
-    /// Jobs or users attach the values to the image's content.
+    /// Jobs or users attach the values to a stored image, as with duplicate groups.
     Annotation = 4,
 }
 impl Origin {
@@ -2608,8 +2640,8 @@ impl SlotState {
         }
     }
 }
-/// A replicated change of one shard group. It contains everything that apply needs: apply computes nothing that could differ
-/// between machines.
+/// A replicated change of one shard group. Everything that could differ between machines, such as embeddings and
+/// timestamps, is computed before the command is proposed, so that applying it is deterministic.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageCommand {
     /// A retry with the same request ID has no second effect. May be empty.
@@ -2634,17 +2666,18 @@ pub mod image_command {
         #[prost(message, tag = "5")]
         Drop(super::DropRecords),
         #[prost(message, tag = "6")]
-        StepSlots(super::StepSlots),
+        AdvanceSlotMove(super::AdvanceSlotMove),
         #[prost(message, tag = "7")]
         Import(super::ImportRecords),
         #[prost(message, tag = "8")]
         Purge(super::PurgeRecords),
+        /// RENAME: forget_outcomes
         #[prost(message, tag = "9")]
         Forget(super::ForgetOutcomes),
         #[prost(message, tag = "10")]
-        ForgetEvents(super::ForgetEvents),
+        DeleteEvents(super::DeleteEvents),
         #[prost(message, tag = "11")]
-        AdoptEvents(super::AdoptEvents),
+        ImportEvents(super::ImportEvents),
         #[prost(message, tag = "12")]
         SetFields(super::SetFields),
     }
@@ -2662,8 +2695,8 @@ impl ::prost::Name for ImageCommand {
 /// Writes a batch of images. Without records, it only informs the group of the collection's schema.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpsertRecords {
-    /// The schema that the proposer used. The command is rejected if the group knows a newer field, which the images would
-    /// lack.
+    /// The schema that the proposer used. The command is rejected if a field was added since, because the records have no
+    /// values for that field.
     #[prost(message, optional, tag = "1")]
     pub schema: ::core::option::Option<StoredSchema>,
     /// At most 4096 records with distinct IDs. The version of a write consists of the log index and the position in this
@@ -2673,7 +2706,8 @@ pub struct UpsertRecords {
     /// The proposer's clock, in microseconds since the Unix epoch. It becomes the creation time of new images.
     #[prost(int64, tag = "3")]
     pub write_micros: i64,
-    /// An image counts as absent if this attribute has a time that is not after write_micros. May be empty.
+    /// The attribute that holds each image's expiry time, or empty. An image that has expired by write_micros counts as
+    /// absent.
     #[prost(string, tag = "4")]
     pub expiry_attribute: ::prost::alloc::string::String,
     /// The records were matched against all subscriptions up to this ID. The command is rejected if the group knows a
@@ -2683,7 +2717,7 @@ pub struct UpsertRecords {
     /// The ID of this group, which is recorded as the origin of the events.
     #[prost(uint32, tag = "6")]
     pub group_id: u32,
-    /// The request has more images, which follow in other commands or were not ready in time. A retry may add them.
+    /// The command has only some of the request's images. The others follow in later commands, or in a retry.
     #[prost(bool, tag = "7")]
     pub is_partial: bool,
     /// The limits for records that have an update.
@@ -2726,7 +2760,8 @@ pub struct UpsertRecord {
     /// The matching subscriptions. Each gets an event if the record creates or changes an image.
     #[prost(message, repeated, tag = "8")]
     pub matches: ::prost::alloc::vec::Vec<SubscriptionMatch>,
-    /// The client's request for this image, or its digest. If set, retries are recognized by it instead of by the values.
+    /// The client's request for this image, or a digest of it. If set, retries are recognized by this fingerprint.
+    /// Otherwise they are recognized by the record's values.
     #[prost(bytes = "bytes", tag = "9")]
     pub request_fingerprint: ::prost::bytes::Bytes,
     /// The duplicates to report to the client. They are stored with the outcome.
@@ -2735,12 +2770,12 @@ pub struct UpsertRecord {
     /// An alternative to values: a partial update of the attributes. Its ID, etag and condition are not used.
     #[prost(message, optional, tag = "11")]
     pub update: ::core::option::Option<super::super::v1::AttributeUpdate>,
-    /// At expected_versions, the image does not satisfy the update's condition.
+    /// The proposer evaluated the update's condition on the values in expected_versions, and found it to be false.
     #[prost(bool, tag = "12")]
     pub fails_condition: bool,
-    /// The record must not replace an image that was stored from a file.
+    /// Rejects the record if it would overwrite an image that was uploaded as a file.
     #[prost(bool, tag = "13")]
-    pub keeps_content: bool,
+    pub reject_if_has_content: bool,
     /// See omma.v1.WriteResult.duplicates_incomplete.
     #[prost(bool, tag = "14")]
     pub duplicates_incomplete: bool,
@@ -2791,6 +2826,7 @@ pub struct ComputedValue {
     #[prost(btree_map = "uint32, bytes", tag = "4")]
     pub dependents: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
     /// Overwrites an existing value. An empty value then removes it.
+    /// RENAME: overwrite
     #[prost(bool, tag = "5")]
     pub replaces: bool,
 }
@@ -2808,7 +2844,8 @@ impl ::prost::Name for ComputedValue {
 pub struct DeleteRecords {
     #[prost(string, repeated, tag = "1")]
     pub ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// For a delete by filter: a digest of each image's versions when it matched. An image that has changed since is kept.
+    /// For a delete by filter: for each ID, a digest of the versions of the image's values when it matched the filter. An
+    /// image that has changed since then is not deleted.
     #[prost(fixed64, repeated, tag = "2")]
     pub versions: ::prost::alloc::vec::Vec<u64>,
     /// The etags that some of the images must still have, by ID.
@@ -2846,7 +2883,7 @@ impl ::prost::Name for DropRecords {
 }
 /// One step of a slot move, on the source or the target group. It only takes effect after the previous step.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct StepSlots {
+pub struct AdvanceSlotMove {
     #[prost(uint64, tag = "1")]
     pub move_id: u64,
     #[prost(enumeration = "SlotAction", tag = "2")]
@@ -2858,23 +2895,23 @@ pub struct StepSlots {
     #[prost(uint64, tag = "4")]
     pub imported_index: u64,
 }
-impl ::prost::Name for StepSlots {
-    const NAME: &'static str = "StepSlots";
+impl ::prost::Name for AdvanceSlotMove {
+    const NAME: &'static str = "AdvanceSlotMove";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.StepSlots".into()
+        "omma.internal.v1.AdvanceSlotMove".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.StepSlots".into()
+        "/omma.internal.v1.AdvanceSlotMove".into()
     }
 }
-/// A batch of changes to moving slots, from the source's state to the target's. Removed collections and IDs come first, then
-/// the records.
+/// A batch of changes that a slot move copies from the source group to the target group. Dropped collections and
+/// deleted images are applied before the records.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportRecords {
     #[prost(uint64, tag = "1")]
     pub move_id: u64,
-    /// Required position of the target's import, so that late or repeated batches have no effect.
+    /// The batch is only applied if the import is at this position, so that late or repeated batches have no effect.
     #[prost(message, optional, tag = "2")]
     pub from: ::core::option::Option<SlotCursor>,
     /// Position of the import after this batch.
@@ -2901,7 +2938,7 @@ impl ::prost::Name for ImportRecords {
         "/omma.internal.v1.ImportRecords".into()
     }
 }
-/// Removes images of slots that the group has released. Ignores other images.
+/// Deletes images whose slots have moved to another group. IDs in other slots are ignored.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PurgeRecords {
     #[prost(string, repeated, tag = "1")]
@@ -2917,7 +2954,7 @@ impl ::prost::Name for PurgeRecords {
         "/omma.internal.v1.PurgeRecords".into()
     }
 }
-/// Forgets the outcomes of old requests. Their request IDs count as new from then on.
+/// Deletes the old outcomes that were stored to deduplicate retries. Their request IDs count as new from then on.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetOutcomes {
     /// Log index of the newest outcome to forget.
@@ -2934,23 +2971,23 @@ impl ::prost::Name for ForgetOutcomes {
         "/omma.internal.v1.ForgetOutcomes".into()
     }
 }
-/// Takes over the events of a group that is being retired. It is idempotent.
+/// Stores the subscription events of a group that is being removed from the cluster. It is idempotent.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct AdoptEvents {
+pub struct ImportEvents {
     #[prost(message, optional, tag = "1")]
     pub schema: ::core::option::Option<StoredSchema>,
     /// Up to 4096 events, ordered by position.
     #[prost(message, repeated, tag = "2")]
     pub events: ::prost::alloc::vec::Vec<StoredEvent>,
 }
-impl ::prost::Name for AdoptEvents {
-    const NAME: &'static str = "AdoptEvents";
+impl ::prost::Name for ImportEvents {
+    const NAME: &'static str = "ImportEvents";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.AdoptEvents".into()
+        "omma.internal.v1.ImportEvents".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.AdoptEvents".into()
+        "/omma.internal.v1.ImportEvents".into()
     }
 }
 /// Result of a command.
@@ -3020,7 +3057,7 @@ pub enum UpsertMode {
     Reencode = 1,
     /// The record has only the values that change. It has no effect if the image does not exist.
     Update = 2,
-    /// The record is a complete copy from a backup or another group, and inherits nothing.
+    /// The record is a complete image from a backup or another group. No previously stored value is kept.
     Restore = 3,
 }
 impl UpsertMode {
@@ -3103,10 +3140,10 @@ impl SlotAction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum RecordProblem {
-    /// The record took effect, or the image does not exist, or its etag differs.
+    /// No specific problem. If the record had no effect, then the image does not exist or has a different etag.
     Unspecified = 0,
     ConditionNotMet = 1,
-    /// See UpsertRecord.keeps_content.
+    /// See UpsertRecord.reject_if_has_content.
     HasContent = 2,
     /// File attributes can only be set on an image that was stored from a file.
     NoContent = 3,
@@ -3145,11 +3182,13 @@ impl RecordProblem {
         }
     }
 }
+/// Why a whole command had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ImageRejection {
     Unspecified = 0,
     CollectionDropped = 1,
+    /// RENAME: WRONG_DIMENSION
     Dimension = 2,
     Invalid = 3,
     /// Another command had the same request ID.
@@ -3206,9 +3245,11 @@ pub struct DuplicateState {
     #[prost(enumeration = "super::super::v1::Decision", tag = "2")]
     pub decision: i32,
     /// For a hidden image: the Membership.content_key of the copy that is shown in its place.
+    /// RENAME: kept_copy_key
     #[prost(sfixed64, tag = "3")]
     pub kept_copy: i64,
-    /// The IDs of "not duplicates" decisions. Images that share one are never grouped together.
+    /// A separation is a user's decision that some images are not duplicates. Each of those images stores its ID here,
+    /// and images that share an ID are never grouped together.
     #[prost(string, repeated, tag = "4")]
     pub separations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -3236,7 +3277,8 @@ pub struct DuplicateChange {
     /// Absent: unchanged. Only a member of a group can be kept or hidden.
     #[prost(enumeration = "super::super::v1::Decision", optional, tag = "4")]
     pub decision: ::core::option::Option<i32>,
-    /// For HIDDEN: see DuplicateState.kept_copy.
+    /// For HIDDEN: see DuplicateState.kept_copy_key.
+    /// RENAME: kept_copy_key
     #[prost(sfixed64, tag = "5")]
     pub kept_copy: i64,
     /// An entry to add to DuplicateState.separations. The image is unhidden, and leaves its group unless it is the
@@ -3276,16 +3318,18 @@ impl ::prost::Name for Matches {
         "/omma.internal.v1.Matches".into()
     }
 }
-/// A verified relation to another image file. It stays valid while any image has that content.
+/// A verified relation to another image file. The file is identified by its hash, so the match survives a rename.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Match {
-    /// The ID of an image that had the other content.
+    /// The ID under which the other file was stored when the match was found.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// The first 16 bytes of the other content's digest, or of the hash of its embedding if it has no file.
+    /// The first 16 bytes of the other file's digest. For an image without a file, its embedding is hashed instead.
+    /// RENAME: content_hash
     #[prost(bytes = "bytes", tag = "2")]
     pub identity: ::prost::bytes::Bytes,
-    /// How the content with the lower identity relates to the other one, so that both images store the same relation.
+    /// The relation from the image with the smaller content hash to the image with the larger one. With this fixed
+    /// direction, both images store the same relation.
     #[prost(message, optional, tag = "3")]
     pub relation: ::core::option::Option<super::super::v1::Relation>,
 }
@@ -3306,6 +3350,7 @@ pub struct Membership {
     #[prost(string, tag = "1")]
     pub group_id: ::prost::alloc::string::String,
     /// The match with the representative, without its ID. Absent for the representative.
+    /// RENAME: representative_match
     #[prost(message, optional, tag = "2")]
     pub representative: ::core::option::Option<Match>,
     /// How the image relates to the representative. Absent for the representative.
@@ -3314,14 +3359,14 @@ pub struct Membership {
     /// For the representative: the kinds of duplicates that the group contains.
     #[prost(enumeration = "super::super::v1::DuplicateKind", repeated, tag = "4")]
     pub kinds: ::prost::alloc::vec::Vec<i32>,
-    /// A preferred member of the group has the same bytes, so this image counts as identical.
+    /// A higher-ranked member of the group has the same bytes. This image then counts as IDENTICAL, regardless of relation.
     #[prost(bool, tag = "5")]
     pub has_identical_copy: bool,
-    /// The first 8 bytes of this image's Match.identity. Never 0. Hidden images refer to their kept copy by this key, so
+    /// The first 8 bytes of this image's content hash. Never 0. Hidden images refer to their kept copy by this key, so
     /// that the reference survives a rename.
     #[prost(sfixed64, tag = "6")]
     pub content_key: i64,
-    /// The content keys of the best few members that differ from this image only in size and compression.
+    /// The content keys of up to 8 of the highest-ranked members that differ from this image only in size and compression.
     #[prost(sfixed64, repeated, tag = "7")]
     pub unedited_copies: ::prost::alloc::vec::Vec<i64>,
 }
@@ -3342,7 +3387,7 @@ pub struct GetMetadataRequest {
     /// Omit the metadata if the node has no newer version than this.
     #[prost(uint64, tag = "2")]
     pub known_version: u64,
-    /// Always return the metadata if the node belongs to another cluster than this.
+    /// If the node's cluster has a different ID, the metadata is returned regardless of known_version.
     #[prost(string, tag = "3")]
     pub known_cluster_id: ::prost::alloc::string::String,
     /// Includes the query embeddings of this collection's subscriptions, for a backup.
@@ -3370,8 +3415,9 @@ pub struct GetMetadataResponse {
     /// Leaders that this node knows, so that a coordinator need not search for them.
     #[prost(message, repeated, tag = "2")]
     pub leaders: ::prost::alloc::vec::Vec<LeaderHint>,
-    /// The traits of the models that this node has loaded, by vector space ID. They are not replicated, so an upgrade can
-    /// change them.
+    /// The traits of the models that this node has loaded, by vector space ID. They are not replicated, so an upgrade
+    /// can change them.
+    /// RENAME: model_traits
     #[prost(btree_map = "string, message", tag = "3")]
     pub traits: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -3394,7 +3440,7 @@ impl ::prost::Name for GetMetadataResponse {
         "/omma.internal.v1.GetMetadataResponse".into()
     }
 }
-/// See omma.v1.Field.source.
+/// A way to compute the values of a field, such as "ocr" or "tags". See omma.v1.Field.source.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FieldSource {
     #[prost(string, tag = "1")]
@@ -3411,9 +3457,11 @@ pub struct FieldSource {
     #[prost(bool, tag = "5")]
     pub has_input: bool,
     /// The values also depend on the image's nearest neighbors, so they are computed in the background.
+    /// RENAME: uses_neighbors
     #[prost(bool, tag = "6")]
     pub has_neighbors: bool,
     /// The source requires omma.v1.MislabeledSettings.
+    /// RENAME: uses_labels
     #[prost(bool, tag = "7")]
     pub has_labels: bool,
 }
@@ -3449,8 +3497,10 @@ impl ::prost::Name for ModelTraits {
 /// The scale of a model's scores, for image queries and for text queries. Absent if unknown.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Calibration {
+    /// RENAME: image_queries
     #[prost(message, optional, tag = "1")]
     pub images: ::core::option::Option<ScoreScale>,
+    /// RENAME: text_queries
     #[prost(message, optional, tag = "2")]
     pub texts: ::core::option::Option<ScoreScale>,
 }
@@ -3491,6 +3541,7 @@ pub struct ProposeMetadataRequest {
     /// limits.
     #[prost(message, optional, tag = "2")]
     pub quotas: ::core::option::Option<Quotas>,
+    /// Identifies the client for fair queuing.
     #[prost(fixed64, tag = "3")]
     pub client: u64,
     /// Returns the outcome without proposing the command. Requires quotas.
@@ -3527,10 +3578,11 @@ pub struct Quotas {
     pub subscriptions: u64,
     #[prost(uint64, tag = "9")]
     pub subscription_mib: u64,
-    /// Only the totals apply. Otherwise a tenant can use up to 50 % of the capacity that other tenants are not using.
+    /// Enforces only the cluster-wide limits. Otherwise a tenant can use up to 50 % of the capacity that other tenants are
+    /// not using.
     #[prost(bool, tag = "10")]
     pub ignore_tenant_limits: bool,
-    /// The collections that the caller's credentials name. Together they are limited like one tenant.
+    /// The collections to which the caller's credentials are restricted. The per-tenant limits also apply to their sum.
     #[prost(string, repeated, tag = "11")]
     pub caller_collections: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -3760,7 +3812,7 @@ pub mod metadata_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Proposes a metadata command. Only for the metadata leader.
+        /// Proposes a metadata command. Must be sent to the metadata leader.
         pub async fn propose_metadata(
             &mut self,
             request: impl tonic::IntoRequest<super::ProposeMetadataRequest>,
@@ -3815,7 +3867,7 @@ pub mod metadata_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.MetadataService", "Discover"));
             self.inner.unary(req, path, codec).await
         }
-        /// Adds a node to the cluster, as a learner of the metadata group. Only for the metadata leader.
+        /// Adds a node to the cluster, as a learner of the metadata group. Must be sent to the metadata leader.
         pub async fn join(
             &mut self,
             request: impl tonic::IntoRequest<super::JoinRequest>,
@@ -3861,7 +3913,7 @@ pub mod metadata_service_server {
             tonic::Response<super::GetMetadataResponse>,
             tonic::Status,
         >;
-        /// Proposes a metadata command. Only for the metadata leader.
+        /// Proposes a metadata command. Must be sent to the metadata leader.
         async fn propose_metadata(
             &self,
             request: tonic::Request<super::ProposeMetadataRequest>,
@@ -3877,7 +3929,7 @@ pub mod metadata_service_server {
             tonic::Response<super::DiscoverResponse>,
             tonic::Status,
         >;
-        /// Adds a node to the cluster, as a learner of the metadata group. Only for the metadata leader.
+        /// Adds a node to the cluster, as a learner of the metadata group. Must be sent to the metadata leader.
         async fn join(
             &self,
             request: tonic::Request<super::JoinRequest>,
@@ -4238,7 +4290,7 @@ impl ::prost::Name for RunTasksRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EncoderReport {
-    /// A shard node sets only the ID.
+    /// The remote encoder's status. If the remote encoder is itself a shard node, only node_id is set.
     #[prost(message, optional, tag = "1")]
     pub node: ::core::option::Option<super::super::v1::EncoderNodeStatus>,
     /// The models that the remote encoder can run.
@@ -4330,9 +4382,10 @@ pub struct RunTasksResponse {
     /// Row-major RGB pixels in the model's input size.
     #[prost(bytes = "bytes", tag = "3")]
     pub pixels: ::prost::bytes::Bytes,
-    /// See EncodeImageRequest.
+    /// Identifies the client for fair queuing.
     #[prost(fixed64, tag = "4")]
     pub client: u64,
+    /// The task belongs to a background job, and has the lowest priority.
     #[prost(bool, tag = "5")]
     pub background: bool,
     /// The image is a search query, which has priority.
@@ -4340,7 +4393,8 @@ pub struct RunTasksResponse {
     pub urgent: bool,
     #[prost(uint32, tag = "7")]
     pub timeout_millis: u32,
-    /// This is the last crop of its image. The remote encoder's statistics count each image once.
+    /// An image may be embedded as several views (crops), with one task for each. This marks the last view, so that the
+    /// statistics count each image once.
     #[prost(bool, tag = "8")]
     pub is_last_view: bool,
 }
@@ -4366,8 +4420,10 @@ pub mod offload_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Lets a remote encoder run inference for a shard node. The remote encoder opens the connection, so it needs no
-    /// listening port. An encoder node may only use this service and ShardService.ReadModelFile.
+    /// Lets a remote encoder run inference for a shard node. A remote encoder is either a dedicated encoder node or another
+    /// shard node. It opens the connection, so it needs no listening port, and tasks are sent to it as responses.
+    ///
+    /// An encoder node may only use this service and ShardService.ReadModelFile.
     #[derive(Debug, Clone)]
     pub struct OffloadServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4479,7 +4535,7 @@ pub mod offload_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
-        /// with FAILED_PRECONDITION if it computes a wrong embedding for a test image.
+        /// with FAILED_PRECONDITION if the remote encoder computes a wrong embedding for a test image.
         pub async fn run_tasks(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::RunTasksRequest>,
@@ -4535,14 +4591,16 @@ pub mod offload_service_server {
             + std::marker::Send
             + 'static;
         /// Streams tasks to a remote encoder, which returns the results in any order and reports its load every second. Fails
-        /// with FAILED_PRECONDITION if it computes a wrong embedding for a test image.
+        /// with FAILED_PRECONDITION if the remote encoder computes a wrong embedding for a test image.
         async fn run_tasks(
             &self,
             request: tonic::Request<tonic::Streaming<super::RunTasksRequest>>,
         ) -> std::result::Result<tonic::Response<Self::RunTasksStream>, tonic::Status>;
     }
-    /// Lets a remote encoder run inference for a shard node. The remote encoder opens the connection, so it needs no
-    /// listening port. An encoder node may only use this service and ShardService.ReadModelFile.
+    /// Lets a remote encoder run inference for a shard node. A remote encoder is either a dedicated encoder node or another
+    /// shard node. It opens the connection, so it needs no listening port, and tasks are sent to it as responses.
+    ///
+    /// An encoder node may only use this service and ShardService.ReadModelFile.
     #[derive(Debug)]
     pub struct OffloadServiceServer<T> {
         inner: Arc<T>,
@@ -4932,10 +4990,11 @@ pub struct VoteRequest {
     /// A pre-vote: nothing is stored, and no term changes.
     #[prost(bool, tag = "5")]
     pub pre_vote: bool,
-    /// The ID of the receiving node, because another node may have its address now. 0 from senders without this field.
+    /// The ID of the intended receiver, or 0 if unknown. It detects that a different node has taken over the address.
     #[prost(uint64, tag = "6")]
     pub to: u64,
-    /// The leader that hands over to this candidate. Its followers vote although its lease is still valid.
+    /// The vote of the leader that is transferring its leadership to this candidate. Followers of that leader may then
+    /// grant their vote, even though its lease has not expired.
     #[prost(message, optional, tag = "7")]
     pub transfer_from: ::core::option::Option<RaftVote>,
 }
@@ -5024,7 +5083,7 @@ impl ::prost::Name for AppendResponse {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendAccepted {
-    /// Entries up to this log ID are in the log. Without an ID, none are.
+    /// The follower's log matches the leader's up to this entry. Absent if no entry matches.
     #[prost(message, optional, tag = "1")]
     pub matching: ::core::option::Option<RaftLogId>,
 }
@@ -5087,7 +5146,7 @@ impl ::prost::Name for SnapshotHeader {
         "/omma.internal.v1.SnapshotHeader".into()
     }
 }
-/// The last message. Shows that nothing is missing.
+/// The last message of a snapshot, with which the receiver verifies that it has all chunks.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotTrailer {
     /// Total size of all chunks.
@@ -5145,13 +5204,13 @@ impl ::prost::Name for TransferLeaderRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderResponse {
-    /// Not set if the target stands for election.
+    /// Not set if the target has started an election.
     #[prost(oneof = "transfer_leader_response::Rejection", tags = "1, 2")]
     pub rejection: ::core::option::Option<transfer_leader_response::Rejection>,
 }
 /// Nested message and enum types in `TransferLeaderResponse`.
 pub mod transfer_leader_response {
-    /// Not set if the target stands for election.
+    /// Not set if the target has started an election.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Rejection {
         #[prost(message, tag = "1")]
@@ -5170,7 +5229,7 @@ impl ::prost::Name for TransferLeaderResponse {
         "/omma.internal.v1.TransferLeaderResponse".into()
     }
 }
-/// The target knows another leader than the sender.
+/// The target no longer regards the sender as the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferVoteChanged {
     #[prost(message, optional, tag = "1")]
@@ -5873,9 +5932,9 @@ pub struct ObservedReplica {
     pub is_leader: bool,
     /// Log index of the newest membership that the replica knows.
     #[prost(uint64, tag = "4")]
-    pub members_index: u64,
+    pub membership_log_index: u64,
     #[prost(bool, tag = "5")]
-    pub members_committed: bool,
+    pub is_membership_committed: bool,
     /// The group is in a joint configuration, between two sets of voters.
     #[prost(bool, tag = "6")]
     pub joint: bool,
@@ -5887,8 +5946,8 @@ pub struct ObservedReplica {
     pub committed_index: u64,
     #[prost(uint64, tag = "10")]
     pub applied_index: u64,
-    /// The replica could accept writes as the leader: its node has the cluster's model, and its indexing backlog is small.
-    /// For the metadata group, only the model matters.
+    /// The replica is fit to be the leader: its node runs the cluster's default model, and its indexing backlog is small.
+    /// A replica of the metadata group has no backlog, so only the first condition applies.
     #[prost(bool, tag = "11")]
     pub may_lead: bool,
     #[prost(uint64, tag = "12")]
@@ -5910,7 +5969,7 @@ pub struct ChangeMembersRequest {
     pub group_id: u32,
     /// Log index of the membership that the change was planned for.
     #[prost(uint64, tag = "2")]
-    pub members_index: u64,
+    pub membership_log_index: u64,
     #[prost(oneof = "change_members_request::Change", tags = "3, 4, 5, 6, 7")]
     pub change: ::core::option::Option<change_members_request::Change>,
 }
@@ -5957,38 +6016,38 @@ impl ::prost::Name for ChangeMembersResponse {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct StepSlotsRequest {
+pub struct AdvanceSlotMoveRequest {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
     #[prost(message, optional, tag = "2")]
-    pub step: ::core::option::Option<StepSlots>,
+    pub step: ::core::option::Option<AdvanceSlotMove>,
 }
-impl ::prost::Name for StepSlotsRequest {
-    const NAME: &'static str = "StepSlotsRequest";
+impl ::prost::Name for AdvanceSlotMoveRequest {
+    const NAME: &'static str = "AdvanceSlotMoveRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.StepSlotsRequest".into()
+        "omma.internal.v1.AdvanceSlotMoveRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.StepSlotsRequest".into()
+        "/omma.internal.v1.AdvanceSlotMoveRequest".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct StepSlotsResponse {
+pub struct AdvanceSlotMoveResponse {
     /// State after the step, even if the step was rejected.
     #[prost(message, optional, tag = "1")]
     pub r#move: ::core::option::Option<StoredSlotMove>,
     #[prost(uint64, tag = "2")]
     pub last_move_id: u64,
 }
-impl ::prost::Name for StepSlotsResponse {
-    const NAME: &'static str = "StepSlotsResponse";
+impl ::prost::Name for AdvanceSlotMoveResponse {
+    const NAME: &'static str = "AdvanceSlotMoveResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.StepSlotsResponse".into()
+        "omma.internal.v1.AdvanceSlotMoveResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.StepSlotsResponse".into()
+        "/omma.internal.v1.AdvanceSlotMoveResponse".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6132,7 +6191,7 @@ pub struct ExportEventsResponse {
     pub collection_uid: u64,
     /// Absent if there are no more.
     #[prost(message, optional, tag = "2")]
-    pub batch: ::core::option::Option<AdoptEvents>,
+    pub batch: ::core::option::Option<ImportEvents>,
 }
 impl ::prost::Name for ExportEventsResponse {
     const NAME: &'static str = "ExportEventsResponse";
@@ -6151,7 +6210,7 @@ pub struct ImportEventsRequest {
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
     #[prost(message, optional, tag = "3")]
-    pub batch: ::core::option::Option<AdoptEvents>,
+    pub batch: ::core::option::Option<ImportEvents>,
 }
 impl ::prost::Name for ImportEventsRequest {
     const NAME: &'static str = "ImportEventsRequest";
@@ -6184,6 +6243,7 @@ pub enum DiskSpaceLevel {
     /// Low, but still sufficient. This level provides hysteresis, so that leadership does not flap.
     Low = 2,
     /// The node rejects new images.
+    /// RENAME: EXHAUSTED
     None = 3,
 }
 impl DiskSpaceLevel {
@@ -6222,8 +6282,8 @@ pub mod placement_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// The RPCs with which the metadata leader moves replicas and slots. All except ObserveNode must be sent to the group's
-    /// leader.
+    /// The RPCs with which the metadata leader moves replicas between nodes, and hash slots between shard groups. All except
+    /// ObserveNode must be sent to the leader of the affected group.
     #[derive(Debug, Clone)]
     pub struct PlacementServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -6332,7 +6392,7 @@ pub mod placement_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Changes the membership of a group, or transfers its leadership. Rejected unless the membership is still at
-        /// members_index, so that late or repeated requests have no effect.
+        /// membership_log_index, so that late or repeated requests have no effect.
         pub async fn change_members(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeMembersRequest>,
@@ -6360,11 +6420,11 @@ pub mod placement_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Applies one step of a slot move, if it is the next one.
-        pub async fn step_slots(
+        pub async fn advance_slot_move(
             &mut self,
-            request: impl tonic::IntoRequest<super::StepSlotsRequest>,
+            request: impl tonic::IntoRequest<super::AdvanceSlotMoveRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::StepSlotsResponse>,
+            tonic::Response<super::AdvanceSlotMoveResponse>,
             tonic::Status,
         > {
             self.inner
@@ -6377,12 +6437,15 @@ pub mod placement_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.PlacementService/StepSlots",
+                "/omma.internal.v1.PlacementService/AdvanceSlotMove",
             );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(
-                    GrpcMethod::new("omma.internal.v1.PlacementService", "StepSlots"),
+                    GrpcMethod::new(
+                        "omma.internal.v1.PlacementService",
+                        "AdvanceSlotMove",
+                    ),
                 );
             self.inner.unary(req, path, codec).await
         }
@@ -6440,7 +6503,7 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a batch of images from slots that the group has released.
+        /// Deletes a batch of images whose slots have moved to another group.
         pub async fn purge_slots(
             &mut self,
             request: impl tonic::IntoRequest<super::PurgeSlotsRequest>,
@@ -6467,7 +6530,7 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Reads the next batch of events from a group that is being retired.
+        /// Reads the next batch of subscription events from a group that is being removed from the cluster.
         pub async fn export_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportEventsRequest>,
@@ -6546,7 +6609,7 @@ pub mod placement_service_server {
             tonic::Status,
         >;
         /// Changes the membership of a group, or transfers its leadership. Rejected unless the membership is still at
-        /// members_index, so that late or repeated requests have no effect.
+        /// membership_log_index, so that late or repeated requests have no effect.
         async fn change_members(
             &self,
             request: tonic::Request<super::ChangeMembersRequest>,
@@ -6555,11 +6618,11 @@ pub mod placement_service_server {
             tonic::Status,
         >;
         /// Applies one step of a slot move, if it is the next one.
-        async fn step_slots(
+        async fn advance_slot_move(
             &self,
-            request: tonic::Request<super::StepSlotsRequest>,
+            request: tonic::Request<super::AdvanceSlotMoveRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::StepSlotsResponse>,
+            tonic::Response<super::AdvanceSlotMoveResponse>,
             tonic::Status,
         >;
         /// Reads the next batch of changes from the source group of a slot move.
@@ -6578,7 +6641,7 @@ pub mod placement_service_server {
             tonic::Response<super::ImportSlotsResponse>,
             tonic::Status,
         >;
-        /// Deletes a batch of images from slots that the group has released.
+        /// Deletes a batch of images whose slots have moved to another group.
         async fn purge_slots(
             &self,
             request: tonic::Request<super::PurgeSlotsRequest>,
@@ -6586,7 +6649,7 @@ pub mod placement_service_server {
             tonic::Response<super::PurgeSlotsResponse>,
             tonic::Status,
         >;
-        /// Reads the next batch of events from a group that is being retired.
+        /// Reads the next batch of subscription events from a group that is being removed from the cluster.
         async fn export_events(
             &self,
             request: tonic::Request<super::ExportEventsRequest>,
@@ -6603,8 +6666,8 @@ pub mod placement_service_server {
             tonic::Status,
         >;
     }
-    /// The RPCs with which the metadata leader moves replicas and slots. All except ObserveNode must be sent to the group's
-    /// leader.
+    /// The RPCs with which the metadata leader moves replicas between nodes, and hash slots between shard groups. All except
+    /// ObserveNode must be sent to the leader of the affected group.
     #[derive(Debug)]
     pub struct PlacementServiceServer<T> {
         inner: Arc<T>,
@@ -6772,25 +6835,26 @@ pub mod placement_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.PlacementService/StepSlots" => {
+                "/omma.internal.v1.PlacementService/AdvanceSlotMove" => {
                     #[allow(non_camel_case_types)]
-                    struct StepSlotsSvc<T: PlacementService>(pub Arc<T>);
+                    struct AdvanceSlotMoveSvc<T: PlacementService>(pub Arc<T>);
                     impl<
                         T: PlacementService,
-                    > tonic::server::UnaryService<super::StepSlotsRequest>
-                    for StepSlotsSvc<T> {
-                        type Response = super::StepSlotsResponse;
+                    > tonic::server::UnaryService<super::AdvanceSlotMoveRequest>
+                    for AdvanceSlotMoveSvc<T> {
+                        type Response = super::AdvanceSlotMoveResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::StepSlotsRequest>,
+                            request: tonic::Request<super::AdvanceSlotMoveRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as PlacementService>::step_slots(&inner, request).await
+                                <T as PlacementService>::advance_slot_move(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -6801,7 +6865,7 @@ pub mod placement_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = StepSlotsSvc(inner);
+                        let method = AdvanceSlotMoveSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7152,32 +7216,32 @@ impl ::prost::Name for ReadWeightsResponse {
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct AnnounceRequest {
+pub struct AnnounceSchemaRequest {
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     #[prost(uint64, tag = "2")]
     pub subscription_id: u64,
 }
-impl ::prost::Name for AnnounceRequest {
-    const NAME: &'static str = "AnnounceRequest";
+impl ::prost::Name for AnnounceSchemaRequest {
+    const NAME: &'static str = "AnnounceSchemaRequest";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.AnnounceRequest".into()
+        "omma.internal.v1.AnnounceSchemaRequest".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.AnnounceRequest".into()
+        "/omma.internal.v1.AnnounceSchemaRequest".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AnnounceResponse {}
-impl ::prost::Name for AnnounceResponse {
-    const NAME: &'static str = "AnnounceResponse";
+pub struct AnnounceSchemaResponse {}
+impl ::prost::Name for AnnounceSchemaResponse {
+    const NAME: &'static str = "AnnounceSchemaResponse";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.AnnounceResponse".into()
+        "omma.internal.v1.AnnounceSchemaResponse".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.AnnounceResponse".into()
+        "/omma.internal.v1.AnnounceSchemaResponse".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7223,7 +7287,7 @@ impl ::prost::Name for ListGroupEventsResponse {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PollEventsRequest {
-    /// Without a collection.
+    /// Only identifies the group. The collection is not set.
     #[prost(message, optional, tag = "1")]
     pub header: ::core::option::Option<GroupRequestHeader>,
     /// The applied_index of the previous response; 0 if there was none.
@@ -7280,6 +7344,7 @@ impl ::prost::Name for SubscriptionKey {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoreModelFileRequest {
+    /// RENAME: chunk
     #[prost(message, optional, tag = "1")]
     pub part: ::core::option::Option<super::super::v1::UploadModelFileRequest>,
     /// For a field's weights: the client that is charged for the file until the field is created.
@@ -7346,7 +7411,7 @@ impl ::prost::Name for ReadModelFileResponse {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PrepareModelRequest {
-    /// Without a vector space.
+    /// The model's vector_space is not set.
     #[prost(message, optional, tag = "1")]
     pub model: ::core::option::Option<super::super::v1::Model>,
 }
@@ -7392,12 +7457,12 @@ pub struct GroupRequestHeader {
     /// Epoch of the sender's cluster map.
     #[prost(uint64, tag = "5")]
     pub epoch: u64,
-    /// Precision of the collection's graphs.
+    /// The precision of the vectors in the collection's indexes.
     #[prost(enumeration = "super::super::v1::Quantization", tag = "6")]
     pub quantization: i32,
-    /// See Group.slots_index. A replica that has not applied this index cannot serve the request yet.
+    /// See Group.slot_assignment_log_index. A replica that has not applied this index cannot serve the request yet.
     #[prost(uint64, tag = "7")]
-    pub slots_index: u64,
+    pub slot_assignment_log_index: u64,
     /// The sender's cluster. A node of another cluster rejects the request, because group IDs are not globally unique.
     /// Optional.
     #[prost(string, tag = "8")]
@@ -7405,7 +7470,7 @@ pub struct GroupRequestHeader {
     /// Do not create thumbnails of new images.
     #[prost(bool, tag = "9")]
     pub without_thumbnails: bool,
-    /// Reads leave out images whose time in this attribute is not after `now`. Empty: no image expires.
+    /// The attribute that holds each image's expiry time, or empty. Reads omit the images that have expired by `now`.
     #[prost(string, tag = "10")]
     pub expiry_attribute: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "11")]
@@ -7650,7 +7715,7 @@ pub struct SearchGroupRequest {
     /// See GroupHit.values.
     #[prost(uint32, repeated, tag = "6")]
     pub field_ids: ::prost::alloc::vec::Vec<u32>,
-    /// Only search images of these slots. Rejected if the group does not serve all of them. Empty: all that it serves.
+    /// The slots to search. The request is rejected unless the group serves all of them. Default: all slots of the group.
     #[prost(message, repeated, tag = "8")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(fixed64, tag = "9")]
@@ -7720,7 +7785,7 @@ pub struct RequestedGroup {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
-    pub slots_index: u64,
+    pub slot_assignment_log_index: u64,
     #[prost(message, repeated, tag = "3")]
     pub slots: ::prost::alloc::vec::Vec<SlotRange>,
     #[prost(uint64, tag = "4")]
@@ -7803,7 +7868,7 @@ pub struct GetKeptCopiesRequest {
     /// Only images that satisfy this filter and have not expired count.
     #[prost(message, optional, tag = "6")]
     pub filter: ::core::option::Option<super::super::v1::Filter>,
-    /// The words of a keyword search. Each adds a selection to the response.
+    /// The words of a keyword search. The response has an additional entry for each word.
     #[prost(message, optional, tag = "7")]
     pub words: ::core::option::Option<Words>,
     /// If not empty, a kept copy counts only if it has a value in at least one of these fields.
@@ -7822,7 +7887,8 @@ impl ::prost::Name for GetKeptCopiesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetKeptCopiesResponse {
-    /// First the images that satisfy the filter. Then, for each word of the request, those among them that match it.
+    /// The first entry covers all images that satisfy the filter. It is followed by one entry for each word of the request,
+    /// which covers the images that also match that word.
     #[prost(message, repeated, tag = "1")]
     pub selections: ::prost::alloc::vec::Vec<ContentKeys>,
 }
@@ -7836,13 +7902,13 @@ impl ::prost::Name for GetKeptCopiesResponse {
         "/omma.internal.v1.GetKeptCopiesResponse".into()
     }
 }
-/// The content keys (Membership.content_key) that occur in a selection of images. Both lists are sorted and have no repetitions.
+/// The content keys (Membership.content_key) that occur in a set of images. Both lists are sorted and deduplicated.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContentKeys {
-    /// The keys that the images which are marked as hidden refer to.
+    /// The keys of the kept copies that the hidden images refer to.
     #[prost(sfixed64, repeated, tag = "1")]
     pub referenced: ::prost::alloc::vec::Vec<i64>,
-    /// The keys of the images that are not marked, and whose files are not missing.
+    /// The keys of the images that can serve as kept copies: they are not hidden, and their files are not missing.
     #[prost(sfixed64, repeated, tag = "2")]
     pub kept: ::prost::alloc::vec::Vec<i64>,
 }
@@ -7859,6 +7925,7 @@ impl ::prost::Name for ContentKeys {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocateImageRequest {
     /// The thumbnail of the image to locate.
+    /// RENAME: query_thumbnail
     #[prost(bytes = "bytes", tag = "1")]
     pub part: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", repeated, tag = "2")]
@@ -7939,7 +8006,7 @@ impl ::prost::Name for MatchImagesResponse {
 pub struct EncodeImageRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub content: ::prost::bytes::Bytes,
-    /// Chooses the model. MODEL_NOT_READY if this node has not loaded it.
+    /// Selects the model. The request fails with MODEL_NOT_READY if this node has not loaded it.
     #[prost(string, tag = "2")]
     pub vector_space_id: ::prost::alloc::string::String,
     #[prost(fixed64, tag = "3")]
@@ -8018,17 +8085,19 @@ impl ::prost::Name for EncodeTextRequest {
 pub struct EncodeTextResponse {
     #[prost(string, repeated, tag = "2")]
     pub unknown_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Matches the images with the colors that the text names, which should rank higher. Absent if it names none.
+    /// If the text names colors, a filter for the images with those colors. Such images should rank higher.
     #[prost(message, optional, tag = "3")]
     pub boost: ::core::option::Option<super::super::v1::Filter>,
     /// The common words in the text: see Word.is_common.
     #[prost(string, repeated, tag = "5")]
     pub common_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// RENAME: encoding
     #[prost(oneof = "encode_text_response::Subject", tags = "1, 4")]
     pub subject: ::core::option::Option<encode_text_response::Subject>,
 }
 /// Nested message and enum types in `EncodeTextResponse`.
 pub mod encode_text_response {
+    /// RENAME: encoding
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Subject {
         /// Packed little-endian f32, of unit length.
@@ -8103,7 +8172,7 @@ impl ::prost::Name for ListGroupRequest {
         "/omma.internal.v1.ListGroupRequest".into()
     }
 }
-/// Identifies the images that a job has skipped: those before its cursor that still lack its field.
+/// Identifies the images that a job has skipped: the job's cursor has passed them, but they still have no value.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SkippedBy {
     /// The field that the job computes.
@@ -8264,7 +8333,7 @@ pub struct GetNodeStatusResponse {
     #[prost(message, repeated, tag = "2")]
     pub replicas: ::prost::alloc::vec::Vec<ReplicaState>,
     #[prost(message, repeated, tag = "3")]
-    pub collections: ::prost::alloc::vec::Vec<CollectionCount>,
+    pub collections: ::prost::alloc::vec::Vec<ReplicaCollectionStats>,
     /// The encoder nodes that are connected to this node.
     #[prost(message, repeated, tag = "4")]
     pub encoder_nodes: ::prost::alloc::vec::Vec<super::super::v1::EncoderNodeStatus>,
@@ -8306,7 +8375,7 @@ impl ::prost::Name for ReplicaState {
 }
 /// The statistics of one collection in one of this node's replicas.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CollectionCount {
+pub struct ReplicaCollectionStats {
     #[prost(uint32, tag = "1")]
     pub group_id: u32,
     #[prost(uint64, tag = "2")]
@@ -8328,14 +8397,14 @@ pub struct CollectionCount {
     #[prost(btree_map = "uint32, float", tag = "8")]
     pub recalls: ::prost::alloc::collections::BTreeMap<u32, f32>,
 }
-impl ::prost::Name for CollectionCount {
-    const NAME: &'static str = "CollectionCount";
+impl ::prost::Name for ReplicaCollectionStats {
+    const NAME: &'static str = "ReplicaCollectionStats";
     const PACKAGE: &'static str = "omma.internal.v1";
     fn full_name() -> ::prost::alloc::string::String {
-        "omma.internal.v1.CollectionCount".into()
+        "omma.internal.v1.ReplicaCollectionStats".into()
     }
     fn type_url() -> ::prost::alloc::string::String {
-        "/omma.internal.v1.CollectionCount".into()
+        "/omma.internal.v1.ReplicaCollectionStats".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8470,6 +8539,7 @@ impl ::prost::Name for GetDigestsRequest {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetDigestsResponse {
     /// Oldest first. Empty while the replica catches up.
+    /// RENAME: digests
     #[prost(message, repeated, tag = "1")]
     pub marks: ::prost::alloc::vec::Vec<DigestAtIndex>,
     /// The node's disk is nearly full, and it rejects new images.
@@ -8513,7 +8583,7 @@ pub mod quota_violation {
         /// The tenant has reached its quota.
         #[prost(uint64, tag = "3")]
         QuotaMib(u64),
-        /// The only free space left is this percentage, which is reserved for smaller tenants.
+        /// Free space has fallen to this percentage of the capacity. The rest is reserved for smaller tenants.
         #[prost(uint64, tag = "4")]
         ReservePercent(u64),
     }
@@ -8553,7 +8623,7 @@ impl ::prost::Name for DigestAtIndex {
 pub enum ImageParts {
     /// None, as for a query.
     Unspecified = 0,
-    /// The crops of a very wide or tall image, if the vector space uses them.
+    /// The views (crops) along a very wide or tall image, if the vector space uses them.
     Views = 1,
     /// The regions, but not the whole image.
     Regions = 2,
@@ -8594,6 +8664,9 @@ pub mod shard_service_client {
     use tonic::codegen::http::Uri;
     /// The RPCs that coordinators send to shard nodes. A node that cannot serve the group fails with NOT_LEADER or
     /// UNKNOWN_GROUP.
+    ///
+    /// A group is a Raft group that stores one shard. It owns a set of hash slots, and the images whose IDs hash to them.
+    /// In all requests, the field `client` identifies the original client, for fair queuing.
     #[derive(Debug, Clone)]
     pub struct ShardServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -8803,8 +8876,8 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "SearchGroup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Searches several groups on this node with a shared candidate budget. Omits the groups that it cannot serve
-        /// immediately.
+        /// Searches several groups on this node, and divides the number of candidates among them. Omits the groups that the
+        /// node cannot serve immediately.
         pub async fn search_groups(
             &mut self,
             request: impl tonic::IntoRequest<super::SearchGroupsRequest>,
@@ -8883,7 +8956,8 @@ pub mod shard_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the kept copies that the hidden images of one group refer to, and the kept copies that the group has.
+        /// Each hidden duplicate refers to a visible image, its kept copy, which may be in another group. Returns the
+        /// references in this group, and the visible images that references could point to.
         pub async fn get_kept_copies(
             &mut self,
             request: impl tonic::IntoRequest<super::GetKeptCopiesRequest>,
@@ -9328,13 +9402,13 @@ pub mod shard_service_client {
                 .insert(GrpcMethod::new("omma.internal.v1.ShardService", "ReadWeights"));
             self.inner.unary(req, path, codec).await
         }
-        /// Informs the group of the current schema and of a new subscription. It then rejects upserts that were prepared
-        /// without them.
-        pub async fn announce(
+        /// Informs the group of a new field or subscription. From then on, the group rejects upserts that were prepared with
+        /// an older schema, or were not matched against the subscription.
+        pub async fn announce_schema(
             &mut self,
-            request: impl tonic::IntoRequest<super::AnnounceRequest>,
+            request: impl tonic::IntoRequest<super::AnnounceSchemaRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::AnnounceResponse>,
+            tonic::Response<super::AnnounceSchemaResponse>,
             tonic::Status,
         > {
             self.inner
@@ -9347,14 +9421,16 @@ pub mod shard_service_client {
                 })?;
             let codec = crate::codec::CheckedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/omma.internal.v1.ShardService/Announce",
+                "/omma.internal.v1.ShardService/AnnounceSchema",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("omma.internal.v1.ShardService", "Announce"));
+                .insert(
+                    GrpcMethod::new("omma.internal.v1.ShardService", "AnnounceSchema"),
+                );
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the next events of a subscription that one group has.
+        /// Returns the next page of a subscription's events from one group.
         pub async fn list_group_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ListGroupEventsRequest>,
@@ -9460,8 +9536,8 @@ pub mod shard_service_server {
             tonic::Response<super::SearchGroupResponse>,
             tonic::Status,
         >;
-        /// Searches several groups on this node with a shared candidate budget. Omits the groups that it cannot serve
-        /// immediately.
+        /// Searches several groups on this node, and divides the number of candidates among them. Omits the groups that the
+        /// node cannot serve immediately.
         async fn search_groups(
             &self,
             request: tonic::Request<super::SearchGroupsRequest>,
@@ -9485,7 +9561,8 @@ pub mod shard_service_server {
             tonic::Response<super::ChangeDuplicatesResponse>,
             tonic::Status,
         >;
-        /// Returns the kept copies that the hidden images of one group refer to, and the kept copies that the group has.
+        /// Each hidden duplicate refers to a visible image, its kept copy, which may be in another group. Returns the
+        /// references in this group, and the visible images that references could point to.
         async fn get_kept_copies(
             &self,
             request: tonic::Request<super::GetKeptCopiesRequest>,
@@ -9621,16 +9698,16 @@ pub mod shard_service_server {
             tonic::Response<super::ReadWeightsResponse>,
             tonic::Status,
         >;
-        /// Informs the group of the current schema and of a new subscription. It then rejects upserts that were prepared
-        /// without them.
-        async fn announce(
+        /// Informs the group of a new field or subscription. From then on, the group rejects upserts that were prepared with
+        /// an older schema, or were not matched against the subscription.
+        async fn announce_schema(
             &self,
-            request: tonic::Request<super::AnnounceRequest>,
+            request: tonic::Request<super::AnnounceSchemaRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::AnnounceResponse>,
+            tonic::Response<super::AnnounceSchemaResponse>,
             tonic::Status,
         >;
-        /// Returns the next events of a subscription that one group has.
+        /// Returns the next page of a subscription's events from one group.
         async fn list_group_events(
             &self,
             request: tonic::Request<super::ListGroupEventsRequest>,
@@ -9649,6 +9726,9 @@ pub mod shard_service_server {
     }
     /// The RPCs that coordinators send to shard nodes. A node that cannot serve the group fails with NOT_LEADER or
     /// UNKNOWN_GROUP.
+    ///
+    /// A group is a Raft group that stores one shard. It owns a set of hash slots, and the images whose IDs hash to them.
+    /// In all requests, the field `client` identifies the original client, for fair queuing.
     #[derive(Debug)]
     pub struct ShardServiceServer<T> {
         inner: Arc<T>,
@@ -10854,25 +10934,25 @@ pub mod shard_service_server {
                     };
                     Box::pin(fut)
                 }
-                "/omma.internal.v1.ShardService/Announce" => {
+                "/omma.internal.v1.ShardService/AnnounceSchema" => {
                     #[allow(non_camel_case_types)]
-                    struct AnnounceSvc<T: ShardService>(pub Arc<T>);
+                    struct AnnounceSchemaSvc<T: ShardService>(pub Arc<T>);
                     impl<
                         T: ShardService,
-                    > tonic::server::UnaryService<super::AnnounceRequest>
-                    for AnnounceSvc<T> {
-                        type Response = super::AnnounceResponse;
+                    > tonic::server::UnaryService<super::AnnounceSchemaRequest>
+                    for AnnounceSchemaSvc<T> {
+                        type Response = super::AnnounceSchemaResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::AnnounceRequest>,
+                            request: tonic::Request<super::AnnounceSchemaRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as ShardService>::announce(&inner, request).await
+                                <T as ShardService>::announce_schema(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -10883,7 +10963,7 @@ pub mod shard_service_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = AnnounceSvc(inner);
+                        let method = AnnounceSchemaSvc(inner);
                         let codec = crate::codec::CheckedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -129,22 +129,23 @@ pub struct Image {
     #[serde(with = "crate::json::Time")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_time: ::core::option::Option<::prost_types::Timestamp>,
-    /// Changes whenever the attributes, the content or a supplied embedding change. See NewImage.if_match.
+    /// Changes whenever the attributes, the content or a client-supplied embedding change. See NewImage.if_match.
     #[prost(string, tag = "7")]
     pub etag: ::prost::alloc::string::String,
-    /// The values of the NUMBER, KEYWORDS and TEXT fields by field name, and of the attributes in Field.attributes. It
-    /// includes the dominant colors, as omma.colors.
+    /// The computed values. NUMBER, KEYWORDS and TEXT fields appear under their field names, and ATTRIBUTES fields under
+    /// the names in Field.attributes. The dominant colors appear as omma.colors.
     #[prost(btree_map = "string, message", tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub fields: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// A field is missing that can only be computed from the original file. Upsert the file again.
+    /// The image lacks a value, such as OCR text, that can only be computed from the original file. Upsert the file again.
     #[prost(bool, tag = "9")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub needs_content: bool,
-    /// File metadata, where available. Filters, counts and sorting use these values unless attributes has the same name.
+    /// File metadata, where available. It can be filtered, counted and sorted like `attributes`, which take precedence if
+    /// a name occurs in both.
     /// - All formats: taken, taken_source, year, camera, exposure, software, width, height, format, bytes, quality,
     ///    traits, title, caption, keywords, rating, has_place, page and pages.
     /// - PDF and SVG: page_text.
@@ -156,8 +157,8 @@ pub struct Image {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// An opaque value for NewImage.rename_token. Only returned on request, and empty if a renamed image would inherit
-    /// nothing.
+    /// To rename the image, upsert it under the new ID with this opaque value as NewImage.rename_token. Only returned on
+    /// request, and empty if the image has no values to carry over.
     #[prost(bytes = "vec", tag = "11")]
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
@@ -303,8 +304,8 @@ impl Consistency {
     }
 }
 /// Selects images by their attributes and IDs. A filter is limited to 8 levels of nesting, 64 conditions, 10,000 list
-/// values and 512 KiB. A parameter counts each time it is used. A job's filter is limited to 64 KiB, and must not
-/// contain an empty list or an empty expression.
+/// values and 512 KiB. A parameter's value counts toward these limits each time it is used. The filter of a bulk update
+/// or bulk delete is limited to 64 KiB, and must not contain an empty list or an empty expression.
 ///
 /// Strings, booleans and timestamps are only comparable with values of the same type. Integers and floats are compared
 /// by their exact mathematical value: 3 equals 3.0, and 9007199254740993 does not equal 9007199254740992.0. A list of
@@ -349,10 +350,10 @@ pub mod filter {
         /// Logical NOT.
         #[prost(message, tag = "7")]
         Not(::prost::alloc::boxed::Box<super::Filter>),
-        /// A filter expression, such as "color = 'red' and price < $limit". It supports =, !=, <, <=, >, >=, between, in
-        /// (…), in $list, exists(…), has words, begins with, within … km of (…), and, or, not and parentheses. The name id
-        /// refers to the image's ID. A nested expression is parsed on its own, so it cannot affect the rest of the filter.
-        /// An empty expression matches all images, and is only allowed at the top level or in all_of.
+        /// A filter expression, such as "color = 'red' and price < $limit". It supports =, !=, <, <=, >, >=, `between`,
+        /// `in (…)`, `in $list`, `exists(…)`, `has words`, `begins with`, `within … km of (…)`, `and`, `or`, `not` and
+        /// parentheses. The name `id` refers to the image's ID. A nested expression is parsed on its own, so it cannot affect
+        /// the rest of the filter. An empty expression matches all images, and is only allowed at the top level or in all_of.
         #[prost(string, tag = "8")]
         Text(::prost::alloc::string::String),
         #[prost(message, tag = "9")]
@@ -571,8 +572,8 @@ impl ::prost::Name for WithinCondition {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Query {
     /// Searches for the weighted sum of the embeddings of up to 16 targets ("more like these, less like those"). Stored
-    /// images among them are excluded from the hits. If the model is calibrated, text is scaled to have the same influence
-    /// as an image of equal weight.
+    /// images among them are excluded from the hits. If the model is calibrated (see Hit.relevance), a text target is
+    /// scaled to have the same influence as an image of equal weight.
     #[prost(message, repeated, tag = "8")]
     pub targets: ::prost::alloc::vec::Vec<WeightedTarget>,
     /// The number of hits per page: 1 to 1000; 0 means 10.
@@ -596,15 +597,15 @@ pub struct Query {
     #[prost(float, optional, tag = "11")]
     pub min_relevance: ::core::option::Option<f32>,
     /// Up to 8 vector fields to search. Hits are ranked by the weighted mean of their scores. If the models are
-    /// calibrated, equal weights have equal influence. Default: the collection's default field. For a text query that its
-    /// model does not support, the default is the newest ready field whose model does.
+    /// calibrated, equal weights have equal influence. Default: the collection's default field. If the query is text and
+    /// that field's model cannot embed text, the newest ready field with a text-capable model is used instead.
     #[prost(message, repeated, tag = "12")]
     pub fields: ::prost::alloc::vec::Vec<WeightedField>,
     /// Returns only the best hit of each duplicate group: see FindDuplicates. Cannot be combined with group_by.
     #[prost(bool, tag = "13")]
     pub collapse_duplicates: bool,
-    /// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. Otherwise a hidden image is left out if this query can find
-    /// its kept copy: that copy satisfies the filter, and matches the same words of the query.
+    /// Also returns hidden duplicates: see DecideDuplicatesRequest.hide. By default, a hidden image is omitted as long as
+    /// the copy that was kept in its place satisfies the filter and matches the same keywords.
     #[prost(bool, tag = "14")]
     pub include_hidden: bool,
     /// Crops the query image to this box. A stored image must have a thumbnail. The best hits are reranked: see
@@ -626,9 +627,9 @@ pub struct Query {
     /// Otherwise its graph links lead directly to its neighbors, which overestimates the recall of new queries.
     #[prost(bool, tag = "19")]
     pub treat_as_unseen: bool,
-    /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the attribute taken. The result
-    /// depends only on the text. A date in quotation marks stays text. SearchResponse.parsed_query reports what was
-    /// parsed.
+    /// Turns a date in the query text, such as "in March 2022" or "2019", into a filter on the capture time (`taken`).
+    /// Parsing does not depend on the stored images. A date in quotation marks is not parsed. SearchResponse.parsed_query
+    /// reports the result.
     #[prost(bool, tag = "20")]
     pub parse_dates: bool,
     /// Set either this or targets.
@@ -643,7 +644,7 @@ pub mod query {
         /// An image file. See NewImage.content.
         #[prost(bytes, tag = "1")]
         Image(::prost::bytes::Bytes),
-        /// An embedding for the single field in fields, or for Collection.embedding_field if the query names none.
+        /// A query vector. `fields` may name at most one field to search, and defaults to Collection.embedding_field.
         #[prost(message, tag = "2")]
         Embedding(super::Embedding),
         /// The ID of a stored image ("more like this"). That image is excluded from the hits.
@@ -813,7 +814,7 @@ pub struct SearchResponse {
     pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// For each field that the search compares, filters by or groups by, the number of images in the collection that have no value
     /// for it, for example because a job has not computed it yet. Fields that all images have are omitted. The hits may be
-    /// incomplete if this is not empty. The counts may be too high while slots move.
+    /// incomplete if this is not empty. The counts may be too high during resharding.
     #[prost(btree_map = "string, uint64", tag = "7")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub missing_counts: ::prost::alloc::collections::BTreeMap<
@@ -827,8 +828,8 @@ pub struct SearchResponse {
     /// The page has fewer than k hits only because more would not fit into 4 MiB. The next page has the rest.
     #[prost(bool, tag = "9")]
     pub truncated: bool,
-    /// The attributes that the filter compares with a string although they hold that value as a number, or vice versa, as
-    /// in "price = '8'". Only set if no image matches the filter.
+    /// The attributes that the filter compares with a value of the wrong type: a string instead of a number, as in
+    /// "price = '8'", or vice versa. Only set if no image matches the filter.
     #[prost(string, repeated, tag = "10")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub mistyped_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -855,14 +856,14 @@ pub struct ParsedQuery {
     /// The words that name a date, such as "in March 2022", "2019" or "before 2020-05-01". Empty without Query.parse_dates.
     #[prost(string, tag = "1")]
     pub date: ::prost::alloc::string::String,
-    /// The resulting filter expression on the attribute taken. Images that match the date as keywords also pass.
+    /// The resulting filter expression on the attribute `taken`. It also accepts images whose keywords contain the date.
     #[prost(string, tag = "2")]
     pub filter: ::prost::alloc::string::String,
     /// The query text without the date. If the query has nothing else, all images of that period are hits, with the score 1.
     #[prost(string, tag = "3")]
     pub text: ::prost::alloc::string::String,
-    /// The words after "without", "no", "not" or "except". Models ignore negations, so pass these words as a target with a
-    /// negative weight instead. Reporting them does not change the search.
+    /// The words after "without", "no", "not" or "except". This is only a hint, and does not affect the search. Models
+    /// ignore negations, so a client should send these words as a separate target with a negative weight.
     #[prost(string, tag = "4")]
     pub negated: ::prost::alloc::string::String,
 }
@@ -915,9 +916,9 @@ pub struct Hit {
     #[prost(message, optional, tag = "6")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// Geometric verification found the query image in this hit's thumbnail, at box. Verified hits come first, regardless
-    /// of score. For a query with a single image, up to 24 candidates are checked: the best ones if the query has a box,
-    /// and otherwise those with a region that scores almost as well as the best hit.
+    /// Geometric verification found the query image in this hit's thumbnail, at `box`. Verified hits come first, regardless
+    /// of score. Verification only runs for a query with a single image, on up to 24 candidates. If the query has a box,
+    /// these are the top hits. Otherwise they are the hits with a region that scores almost as well as the best hit.
     #[prost(bool, tag = "7")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub verified: bool,
@@ -925,7 +926,8 @@ pub struct Hit {
     #[prost(string, tag = "8")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub seed_id: ::prost::alloc::string::String,
-    /// The cosine similarity before fusion, by field name, including regions fields. Empty if only one field was searched.
+    /// The cosine similarity in each searched field before fusion, by field name. Region embeddings count as a separate
+    /// field. Empty if only one field was searched.
     #[prost(btree_map = "string, float", tag = "10")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub scores: ::prost::alloc::collections::BTreeMap<
@@ -961,7 +963,8 @@ pub struct TextMatch {
     /// Name of the attribute or field; "id" for the image's ID.
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// Up to 8 matching words in their original spelling, each extended to the next space or slash.
+    /// Up to 8 excerpts that contain a matching word, in their original spelling. An excerpt is delimited by spaces or
+    /// slashes: the query "0417" gives "IMG_0417.jpg".
     #[prost(string, repeated, tag = "2")]
     pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The weakest kind of match among the words.
@@ -1174,8 +1177,8 @@ impl ::prost::Name for RecommendRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RecommendResponse {
-    /// The hits of all interests, interleaved in proportion to the interests' sizes. Each score is relative to the hit's
-    /// interest.
+    /// The hits of all interests, interleaved in proportion to the interests' sizes. Each score is the similarity to the
+    /// interest that produced the hit.
     #[prost(message, repeated, tag = "1")]
     pub hits: ::prost::alloc::vec::Vec<Hit>,
     /// The examples that were ignored because they do not exist or lack the field. The request fails with IMAGE_NOT_FOUND
@@ -1228,7 +1231,7 @@ pub struct EmbedRequest {
     #[prost(message, repeated, tag = "2")]
     #[serde(deserialize_with = "crate::json::list")]
     pub inputs: ::prost::alloc::vec::Vec<EmbedInput>,
-    /// The field whose vector space to use. Default: the field that a search for all of the inputs would use.
+    /// The field whose vector space to use. The default is chosen as for Query.fields.
     #[prost(string, tag = "3")]
     pub field: ::prost::alloc::string::String,
 }
@@ -2894,8 +2897,8 @@ pub mod subscription_service_server {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Field {
-    /// Follows the rules for collection names. The default is the model's name (followed by "-regions" for regions),
-    /// "default" for supplied embeddings, and otherwise the source. Required for a projection.
+    /// Follows the rules for collection names. A projection must be named explicitly. Other fields have a default: the
+    /// model's name, "MODEL-regions" for regions, "default" for client-supplied embeddings, or else the name of the source.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// Output only. Never reused within the collection.
@@ -2925,17 +2928,18 @@ pub struct Field {
     /// "outlier" and "mislabeled" are always computed in the background, and are not updated when the neighbors change.
     #[prost(string, tag = "4")]
     pub source: ::prost::alloc::string::String,
-    /// The field that this one is derived from: a ready VECTOR field that is not a projection. For regions, the default is
-    /// the field of the given model, or else the collection's default field. For "tags", "map", "outlier" and
-    /// "mislabeled", it is the default field, or its input if that is a projection.
+    /// The field that this one is derived from: a ready VECTOR field that is not a projection. The default is the
+    /// collection's default field, with two exceptions:
+    /// - For "regions" with a model, it is the field of that model.
+    /// - For "tags", "map", "outlier" and "mislabeled", a default field that is a projection is replaced by its input.
     #[prost(string, tag = "5")]
     pub input: ::prost::alloc::string::String,
     /// One of the cluster's models: see ModelService.
     #[prost(string, tag = "6")]
     pub model: ::prost::alloc::string::String,
-    /// The vector space of the embeddings. For a model, the default is the model's space with the suffix "-whole", in
-    /// which images are embedded without cropping. Set the model's own space to use its publisher's preprocessing, which
-    /// may crop images.
+    /// The vector space of the embeddings. Each model has two. The default one has an ID that ends in "-whole", and embeds
+    /// images without cropping them. The other one, Model.vector_space, uses the model's original preprocessing, which may
+    /// center-crop images.
     #[prost(message, optional, tag = "7")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
@@ -2955,7 +2959,7 @@ pub struct Field {
     #[prost(string, repeated, tag = "15")]
     #[serde(deserialize_with = "crate::json::list")]
     pub attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The settings of the source "projection". Each of the settings messages is only allowed with its own source.
+    /// The settings of the source "projection". This and the following settings are only allowed with the matching source.
     #[prost(message, optional, boxed, tag = "16")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub projection: ::core::option::Option<
@@ -3025,7 +3029,8 @@ pub struct ProjectionSettings {
     #[prost(message, optional, tag = "1")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weights: ::core::option::Option<Weights>,
-    /// The typical score of unrelated images. If it equals match_threshold, hits have no relevance.
+    /// The typical score of unrelated images. If it equals match_threshold, the field is uncalibrated, and Hit.relevance
+    /// is absent.
     #[prost(float, tag = "2")]
     pub unrelated_score: f32,
     /// The lowest score of a matching image.
@@ -3152,7 +3157,7 @@ impl ::prost::Name for MislabeledSettings {
 #[serde(default, deny_unknown_fields)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Weights {
-    /// Packed little-endian 32-bit floats, in row-major order. Among responses, only GetFieldWeights returns them.
+    /// Packed little-endian 32-bit floats, in row-major order. Empty in all responses except that of GetFieldWeights.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(with = "crate::json::Base64")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
@@ -4242,6 +4247,9 @@ pub mod cluster_service_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Reports the status of the cluster, and manages its nodes and shard groups.
+    ///
+    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
+    /// assigns the slots to groups, and the groups' replicas to nodes.
     #[derive(Debug, Clone)]
     pub struct ClusterServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4608,6 +4616,9 @@ pub mod cluster_service_server {
         >;
     }
     /// Reports the status of the cluster, and manages its nodes and shard groups.
+    ///
+    /// A shard group is a Raft group that stores one shard. Each image ID hashes to one of 4096 slots. The cluster map
+    /// assigns the slots to groups, and the groups' replicas to nodes.
     #[derive(Debug)]
     pub struct ClusterServiceServer<T> {
         inner: Arc<T>,
@@ -5151,8 +5162,8 @@ pub struct Collection {
     #[prost(uint64, optional, tag = "15")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_bytes: ::core::option::Option<u64>,
-    /// The field that an embedding belongs to if a request names none. It is always the collection's first VECTOR field,
-    /// even if the default field changes, so that the embeddings of two models never mix. Empty if that field was dropped.
+    /// The field for client-supplied embeddings that come without a field name. It is always the collection's first VECTOR
+    /// field, even if the default field changes, so that the embeddings of two models never mix. Empty if it was dropped.
     #[prost(string, tag = "16")]
     pub embedding_field: ::prost::alloc::string::String,
     /// The tenant that is charged for the collection's resources. Empty if the collection was created without credentials,
@@ -5227,8 +5238,8 @@ pub struct CreateCollectionRequest {
     #[prost(bool, tag = "9")]
     pub keep_gps: bool,
     /// See Collection.tenant. Follows the rules for collection names. Only an admin of all collections may set it. The
-    /// default is the tenant in the credentials, otherwise the first collection that they name, and otherwise this
-    /// collection's name.
+    /// default is the tenant of the caller's credentials. If they have no tenant, it is the name of the first collection
+    /// that they grant access to. If they list no collections either, it is the new collection's name.
     #[prost(string, tag = "10")]
     pub tenant: ::prost::alloc::string::String,
     /// See Collection.text_attributes.
@@ -5556,14 +5567,15 @@ pub struct LearnProjectionRequest {
     /// The attribute that holds the labels, as strings, integers or booleans.
     #[prost(string, tag = "3")]
     pub label_attribute: ::prost::alloc::string::String,
-    /// The field to learn from. Default: the collection's default field, or its input if that is a projection.
+    /// The field to learn from. Default: the collection's default field. If the default field is itself a projection, its
+    /// input field is used instead.
     #[prost(string, tag = "4")]
     pub input: ::prost::alloc::string::String,
     /// Name of the new field. Empty: "learned", with a number if that name is taken.
     #[prost(string, tag = "5")]
     pub name: ::prost::alloc::string::String,
-    /// Declares that the labels cover every class that the collection will ever contain. The projection may then perform
-    /// worse on unseen classes.
+    /// Declares that the labels cover every class that the collection will ever contain. A projection is then accepted
+    /// even if it performs worse on unseen classes.
     #[prost(bool, tag = "6")]
     pub all_classes: bool,
     /// Evaluates the methods without adding a field.
@@ -6192,9 +6204,9 @@ pub mod collection_service_client {
         /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
         ///
         /// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
-        /// downtime. A new VECTOR field becomes the default once it is backfilled, unless a default was chosen in the
-        /// meantime. Adding an existing field restarts its job, if that is not running. Fails with FIELD_EXISTS if a different
-        /// field has the same name.
+        /// downtime. A new VECTOR field becomes the default once it is backfilled, unless a user has chosen a default in the
+        /// meantime. Adding a field that already exists restarts its backfill, unless the backfill is still running. Fails with
+        /// FIELD_EXISTS if a different field has the same name.
         pub async fn add_field(
             &mut self,
             request: impl tonic::IntoRequest<super::AddFieldRequest>,
@@ -6220,8 +6232,8 @@ pub mod collection_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
-        /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field, or if it
-        /// is the default and no other model's field is ready to replace it.
+        /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field. The
+        /// default field can only be dropped if another model's field is ready to become the default.
         pub async fn drop_field(
             &mut self,
             request: impl tonic::IntoRequest<super::DropFieldRequest>,
@@ -6247,7 +6259,7 @@ pub mod collection_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
-        /// images and classes. If it improves on the input, it is added as by AddField. This takes several seconds.
+        /// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
         pub async fn learn_projection(
             &mut self,
             request: impl tonic::IntoRequest<super::LearnProjectionRequest>,
@@ -6272,7 +6284,7 @@ pub mod collection_service_client {
                 .insert(GrpcMethod::new("omma.v1.CollectionService", "LearnProjection"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the weights of a field whose source is "projection", "tags" or "map".
+        /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings.
         pub async fn get_field_weights(
             &mut self,
             request: impl tonic::IntoRequest<super::GetFieldWeightsRequest>,
@@ -6298,8 +6310,8 @@ pub mod collection_service_client {
             self.inner.unary(req, path, codec).await
         }
         /// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
-        /// collection name, except those that create, update or delete collections. An alias has the permissions of its
-        /// collection. This coordinator sees the change immediately, and others within about a second.
+        /// collection name, except those that create, update or delete collections. Access is checked against the collection.
+        /// The coordinator that handles this request sees the change immediately, and the others within about a second.
         pub async fn set_alias(
             &mut self,
             request: impl tonic::IntoRequest<super::SetAliasRequest>,
@@ -6460,9 +6472,9 @@ pub mod collection_service_server {
         /// Adds a field: another model (`omma collection add-model`), regions, or a computed value.
         ///
         /// Unless clients supply the values, a job backfills them from the thumbnails or from the input field, without
-        /// downtime. A new VECTOR field becomes the default once it is backfilled, unless a default was chosen in the
-        /// meantime. Adding an existing field restarts its job, if that is not running. Fails with FIELD_EXISTS if a different
-        /// field has the same name.
+        /// downtime. A new VECTOR field becomes the default once it is backfilled, unless a user has chosen a default in the
+        /// meantime. Adding a field that already exists restarts its backfill, unless the backfill is still running. Fails with
+        /// FIELD_EXISTS if a different field has the same name.
         async fn add_field(
             &self,
             request: tonic::Request<super::AddFieldRequest>,
@@ -6471,8 +6483,8 @@ pub mod collection_service_server {
             tonic::Status,
         >;
         /// Drops a field. Its values are deleted within seconds. Its model is deleted too, if no other field uses it and the
-        /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field, or if it
-        /// is the default and no other model's field is ready to replace it.
+        /// caller may delete models. Fails with FIELD_IN_USE if a projection or a subscription depends on the field. The
+        /// default field can only be dropped if another model's field is ready to become the default.
         async fn drop_field(
             &self,
             request: tonic::Request<super::DropFieldRequest>,
@@ -6481,7 +6493,7 @@ pub mod collection_service_server {
             tonic::Status,
         >;
         /// Fits a linear projection that brings images with the same label closer together, and evaluates it on held-out
-        /// images and classes. If it improves on the input, it is added as by AddField. This takes several seconds.
+        /// images and classes. If it improves retrieval, it is added as a new field: see AddField. This takes several seconds.
         async fn learn_projection(
             &self,
             request: tonic::Request<super::LearnProjectionRequest>,
@@ -6489,7 +6501,7 @@ pub mod collection_service_server {
             tonic::Response<super::LearnProjectionResponse>,
             tonic::Status,
         >;
-        /// Returns the weights of a field whose source is "projection", "tags" or "map".
+        /// Returns the matrix that a "projection", "tags" or "map" field applies to embeddings.
         async fn get_field_weights(
             &self,
             request: tonic::Request<super::GetFieldWeightsRequest>,
@@ -6498,8 +6510,8 @@ pub mod collection_service_server {
             tonic::Status,
         >;
         /// Creates an alias, or atomically switches it to another collection. Every RPC accepts an alias in place of a
-        /// collection name, except those that create, update or delete collections. An alias has the permissions of its
-        /// collection. This coordinator sees the change immediately, and others within about a second.
+        /// collection name, except those that create, update or delete collections. Access is checked against the collection.
+        /// The coordinator that handles this request sees the change immediately, and the others within about a second.
         async fn set_alias(
             &self,
             request: tonic::Request<super::SetAliasRequest>,
@@ -7276,15 +7288,15 @@ pub struct Relation {
     #[prost(enumeration = "DuplicateKind", tag = "1")]
     #[serde(with = "crate::json::EnumName::<DuplicateKind>")]
     pub kind: i32,
-    /// For PART_OF: this image contains the other one. Otherwise the other one contains this image.
+    /// For PART_OF: true if this image contains the other one, and false if it is contained in the other one.
     #[prost(bool, tag = "2")]
     pub is_whole: bool,
     /// For PART_OF: the position of the smaller image within the larger one.
     #[prost(message, optional, tag = "3")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#box: ::core::option::Option<BoundingBox>,
-    /// An affine transform \[a, b, c, d, e, f\], as in CSS's matrix(): the point (x, y) in this image corresponds to (ax +
-    /// cy + e, bx + dy + f) in the other.
+    /// An affine transform \[a, b, c, d, e, f\], as in CSS's matrix(). The point (x, y) in this image corresponds to
+    /// (ax + cy + e, bx + dy + f) in the other image.
     #[prost(float, repeated, tag = "4")]
     pub transform: ::prost::alloc::vec::Vec<f32>,
     #[prost(enumeration = "Difference", repeated, tag = "5")]
@@ -7433,8 +7445,8 @@ pub struct Job {
     /// The approximate number of images that remain to be processed.
     #[prost(uint64, tag = "7")]
     pub remaining_count: u64,
-    /// The number of images that could not be fully processed: see ListSkippedImages. For duplicate detection, it includes
-    /// the images that earlier jobs skipped. The images that an update skips cannot be listed.
+    /// The number of images that could not be fully processed. For duplicate detection, it includes the images that earlier
+    /// jobs skipped. ListSkippedImages lists them, except for jobs of the kind UPDATE_MATCHING.
     #[prost(uint64, tag = "8")]
     pub skipped_count: u64,
     /// The recent throughput, or 0 if the job is not running.
@@ -7458,7 +7470,7 @@ pub struct Job {
     /// queued job, a note if the job ahead of it is paused or has failed.
     #[prost(string, tag = "13")]
     pub last_error: ::prost::alloc::string::String,
-    /// Covers all of the job's writes so far.
+    /// A read with this token sees all of the job's writes so far.
     #[prost(message, optional, tag = "14")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_token: ::core::option::Option<SessionToken>,
@@ -7786,14 +7798,14 @@ pub enum JobState {
     Unspecified = 0,
     Running = 1,
     Paused = 2,
-    /// The job is idle, and continues automatically. It waits either for the files of skipped images, or for new writes to
-    /// a collection with a background field.
+    /// The job is idle, and continues automatically. Either it waits for clients to upload the files of skipped images
+    /// again, or it computes a background field (see Field.background) and waits for new images.
     Waiting = 3,
     Done = 4,
     /// The job was stopped by CancelJob, or because its collection or field was deleted.
     Cancelled = 5,
-    /// The job made no progress for too long, and last_error gives the reason. ResumeJob continues it. Repeating the
-    /// original request replaces it, unless other updates or deletions are queued behind it.
+    /// The job made no progress for too long, and last_error gives the reason. ResumeJob continues it. Alternatively,
+    /// repeating the original request replaces it with a new job, unless other updates or deletions are queued behind it.
     Failed = 6,
     /// The job starts automatically when the earlier jobs in its queue are done or canceled. Each collection has one queue for
     /// updates and deletions by filter, and one for finding duplicates.
@@ -8584,7 +8596,7 @@ pub struct NewImage {
         AttributeValue,
     >,
     /// Recomputes the embeddings and the thumbnail even if the same file is already stored under this ID, for example
-    /// after an upgrade. Supplied embeddings, boxes and file attributes are kept. Ignored without content.
+    /// after an upgrade. Client-supplied embeddings, boxes and file attributes are kept. Ignored unless content is set.
     #[prost(bool, tag = "5")]
     pub reencode: bool,
     /// Optimistic concurrency control: only stores the image if its current Image.etag has this value. Otherwise it fails
@@ -8594,21 +8606,22 @@ pub struct NewImage {
     /// Only stores the image if its ID does not exist or has expired. Otherwise it fails with IMAGE_CHANGED.
     #[prost(bool, tag = "7")]
     pub if_absent: bool,
-    /// Precomputed embeddings, by field name. Together with content, they are only allowed for supplied fields. Stored
-    /// embeddings that are omitted here are kept if the content is unchanged, or if the image had no content before.
+    /// Precomputed embeddings, by field name. If content is also set, they are only allowed for fields whose source is
+    /// "supplied". A stored embedding that is omitted here is kept if the upsert has the same file as before, or adds the
+    /// image's first file.
     #[prost(btree_map = "string, message", tag = "8")]
     pub embeddings: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         Embedding,
     >,
-    /// Updates only these supplied fields of a stored image. A listed field that has no value in this message is removed.
-    /// The message must have neither content nor attributes (use UpdateAttributes). Fails with IMAGE_NOT_FOUND if the
-    /// image does not exist.
+    /// Turns the upsert into a partial update of these fields, which must hold client-supplied embeddings. A listed field
+    /// that has no value in this message is cleared. The message must have neither content nor attributes (use
+    /// UpdateAttributes). Fails with IMAGE_NOT_FOUND if the image does not exist.
     #[prost(string, repeated, tag = "9")]
     pub update_mask: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// File metadata that only the client knows, such as the folder or the contents of a sidecar file. See
-    /// Image.file_attributes for the names. These values override what the server extracts. They require content, and are
-    /// kept until it changes.
+    /// Image.file_attributes for the names. These values override what the server extracts. They are only allowed together
+    /// with content, and are kept until the image is upserted with a different file.
     #[prost(btree_map = "string, message", tag = "10")]
     pub file_attributes: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -8622,12 +8635,12 @@ pub struct NewImage {
     #[prost(message, repeated, tag = "12")]
     pub boxes: ::prost::alloc::vec::Vec<BoundingBox>,
     /// For renaming an image within a collection: the Image.rename_token of its old ID. If the content is the same, the
-    /// new image inherits the supplied embeddings, boxes, duplicate information and file attributes, except those that
-    /// describe the old file, such as folder and bytes.
+    /// new image inherits the duplicate information, and the embeddings, boxes and file attributes that clients supplied.
+    /// File attributes that describe the old file itself, such as `folder` and `bytes`, are not inherited.
     #[prost(bytes = "vec", tag = "13")]
     pub rename_token: ::prost::alloc::vec::Vec<u8>,
-    /// Allows embeddings to replace an image that was stored from a file. It loses its thumbnail, its digest and
-    /// everything else that was computed from the file. Without this flag, such an upsert fails with IMAGE_HAS_CONTENT.
+    /// Allows an embeddings-only upsert to overwrite an image that was uploaded as a file. The image loses its thumbnail,
+    /// its digest and everything else that was computed from the file. Otherwise the upsert fails with IMAGE_HAS_CONTENT.
     #[prost(bool, tag = "14")]
     pub drop_content: bool,
     #[prost(oneof = "new_image::Data", tags = "2, 3")]
@@ -8673,12 +8686,12 @@ pub struct WriteResult {
     #[serde(with = "crate::json::Failure")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: ::core::option::Option<::tonic_types::Status>,
-    /// With find_duplicates: see SearchDuplicatesResponse.duplicates. Images that are stored at the same time do not find each other.
+    /// With find_duplicates: see SearchDuplicatesResponse.duplicates. Duplicates among concurrent upserts are not detected.
     #[prost(message, repeated, tag = "4")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
-    /// The fields whose values this write removed, and which will not be recomputed. Examples are the supplied embeddings
-    /// of the previous content, and omma.thumbnail.
+    /// The fields whose values this write removed, and which will not be recomputed. For example, upserting a different
+    /// file removes client-supplied embeddings, and drop_content removes omma.thumbnail.
     #[prost(string, repeated, tag = "5")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub dropped_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -9338,7 +9351,7 @@ impl ::prost::Name for CountImagesResponse {
 pub struct AttributeCounts {
     #[prost(string, tag = "1")]
     pub attribute: ::prost::alloc::string::String,
-    /// The maximum number of frequent first.
+    /// Ordered by descending count.
     #[prost(message, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<ValueCount>,
     /// Some values were omitted because of max_values or the size of the response. If a shard group has more than 1000
@@ -10566,7 +10579,7 @@ pub struct Model {
     #[prost(message, optional, tag = "2")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vector_space: ::core::option::Option<VectorSpace>,
-    /// Ordered by path. Empty for a built-in model, and for the one that the shard nodes were started with.
+    /// Ordered by path. Empty for built-in models, and for the cluster's default model.
     #[prost(message, repeated, tag = "3")]
     pub files: ::prost::alloc::vec::Vec<ModelFile>,
 }
@@ -10948,7 +10961,8 @@ pub mod model_service_client {
                 .insert(GrpcMethod::new("omma.v1.ModelService", "LoadModel"));
             self.inner.unary(req, path, codec).await
         }
-        /// Deletes a model that no field uses. A model is also deleted when an admin of all collections drops its last field.
+        /// Deletes a model that no field uses. DropField also deletes a model that it leaves unused, if the caller is an admin
+        /// of all collections.
         pub async fn delete_model(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteModelRequest>,
@@ -11016,7 +11030,8 @@ pub mod model_service_server {
             tonic::Response<super::LoadModelResponse>,
             tonic::Status,
         >;
-        /// Deletes a model that no field uses. A model is also deleted when an admin of all collections drops its last field.
+        /// Deletes a model that no field uses. DropField also deletes a model that it leaves unused, if the caller is an admin
+        /// of all collections.
         async fn delete_model(
             &self,
             request: tonic::Request<super::DeleteModelRequest>,
@@ -11360,7 +11375,7 @@ pub struct DuplicateImage {
     /// False if the image is redundant, or if a user has hidden it.
     #[prost(bool, tag = "3")]
     pub keep: bool,
-    /// Why the image preferred_id is the better copy, if there is evidence for that.
+    /// Why the preferred copy (see preferred_id) is better than this image, if known.
     #[prost(enumeration = "KeepReason", tag = "4")]
     #[serde(with = "crate::json::EnumName::<KeepReason>")]
     pub reason: i32,
@@ -11373,8 +11388,8 @@ pub struct DuplicateImage {
         ::prost::alloc::string::String,
         AttributeValue,
     >,
-    /// The ID of a byte-identical member other than the representative. If it is set, relation.kind is IDENTICAL, and only
-    /// relation.transform refers to the representative.
+    /// The ID of a byte-identical member other than the representative. If it is set, the field `relation` describes the
+    /// relation to that member. The exception is relation.transform, which is still relative to the representative.
     #[prost(string, tag = "7")]
     pub identical_to: ::prost::alloc::string::String,
     #[prost(enumeration = "Verdict", tag = "8")]
@@ -11387,8 +11402,8 @@ pub struct DuplicateImage {
     #[prost(enumeration = "ReviewReason", tag = "10")]
     #[serde(with = "crate::json::EnumName::<ReviewReason>")]
     pub review_reason: i32,
-    /// For REVIEW_REASON_EXTRA_DATA: what the preferred copy lacks, such as pixels, pages, taken, keywords, name,
-    /// lifetime, or the name of an attribute.
+    /// For REVIEW_REASON_EXTRA_DATA: what this image has and the preferred copy lacks. Each entry is the name of an
+    /// attribute, or a keyword such as "pixels", "pages", "name" (words in the file name) or "lifetime" (a later expiry).
     #[prost(string, repeated, tag = "11")]
     pub extras: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// For a hidden image: the copy that searches return in its place.
@@ -11542,8 +11557,8 @@ pub struct DecideDuplicatesRequest {
     #[prost(string, repeated, tag = "3")]
     #[serde(deserialize_with = "crate::json::list")]
     pub hide: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Sets of images that must never be grouped together again. They are unhidden, and all except a representative leave
-    /// their groups immediately.
+    /// Sets of images that must never be grouped together again. Each image is unhidden, and immediately leaves its group,
+    /// unless it is the group's representative.
     #[prost(message, repeated, tag = "4")]
     #[serde(deserialize_with = "crate::json::list")]
     pub not_duplicates: ::prost::alloc::vec::Vec<ImageIds>,
@@ -11639,9 +11654,10 @@ pub struct SearchDuplicatesResponse {
     /// Up to 16 duplicates, the closest first. Hidden images are included.
     #[prost(message, repeated, tag = "1")]
     pub duplicates: ::prost::alloc::vec::Vec<Duplicate>,
-    /// True if duplicates may be missing, because the image could not be compared with all similar images. This happens if it or
-    /// one of them has no thumbnail, if it has no embedding in the vector space of the collection, or if the collection's
-    /// embeddings are still being backfilled.
+    /// True if duplicates may be missing from the result, for one of these reasons:
+    /// - The query image or a candidate has no thumbnail.
+    /// - The query image has no embedding in the collection's vector space.
+    /// - The collection's embeddings are still being backfilled.
     #[prost(bool, tag = "2")]
     #[serde(default, skip_serializing_if = "crate::json::is_default")]
     pub incomplete: bool,
@@ -11697,8 +11713,8 @@ pub struct CompareCollectionsResponse {
     /// The number of images that were checked for this page.
     #[prost(uint32, tag = "3")]
     pub checked_count: u32,
-    /// How many of them could not be compared fully, so that their duplicates may be missing. The cause can be in either
-    /// collection: see SearchDuplicatesResponse.incomplete.
+    /// The number of checked images for which some comparisons were skipped, so that duplicates may be missing. The cause
+    /// can be in either collection: see SearchDuplicatesResponse.incomplete.
     #[prost(uint32, tag = "4")]
     pub skipped_count: u32,
 }
@@ -11785,7 +11801,8 @@ pub enum ReviewReason {
     Edited = 1,
     /// The image has something that the preferred copy lacks: see DuplicateImage.extras.
     ExtraData = 2,
-    /// Either file may be the original: they are different encodings of one size, or neither is clearly downscaled from the other.
+    /// Either file may be the original. They have the same dimensions but different encodings, or their dimensions differ
+    /// but the smaller one is not clearly downscaled from the larger one.
     Ambiguous = 3,
     /// The image is a document page or a medical image, in which differences can be too small for thumbnails to show.
     FineDetail = 4,
@@ -11836,16 +11853,16 @@ pub enum KeepReason {
     NotCropped = 2,
     /// See Relation.is_edited.
     NotEdited = 3,
-    /// The other one is a downscaled copy.
+    /// The other image is a downscaled copy.
     MorePixels = 4,
-    /// They are equally good, and its ID is shorter or comes first.
+    /// Both are equally good, and the preferred image's ID is shorter or sorts first.
     FirstId = 5,
-    /// The other one has more pixels, but seems to be upscaled.
+    /// The other image has more pixels, but seems to be upscaled.
     NotUpscaled = 6,
     NotDamaged = 7,
-    /// The other one's file is missing.
+    /// The other image's file is missing.
     NotMissing = 8,
-    /// It has metadata, or words in its file name, that the other one lacks.
+    /// The preferred image has metadata, or words in its file name, that the other image lacks.
     MoreMetadata = 9,
 }
 impl KeepReason {
@@ -12012,8 +12029,8 @@ pub mod duplicate_service_client {
             self
         }
         /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
-        /// this request, so the job is queued if another one is running. Requests share a job that is still queued. The job
-        /// only examines images that are new or changed since the previous job.
+        /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
+        /// returned instead. A job only examines images that are new or changed since the previous job.
         pub async fn find_duplicates(
             &mut self,
             request: impl tonic::IntoRequest<super::FindDuplicatesRequest>,
@@ -12159,8 +12176,8 @@ pub mod duplicate_service_server {
     #[async_trait]
     pub trait DuplicateService: std::marker::Send + std::marker::Sync + 'static {
         /// Starts a job that groups the duplicates in a collection. The result covers every write that was acknowledged before
-        /// this request, so the job is queued if another one is running. Requests share a job that is still queued. The job
-        /// only examines images that are new or changed since the previous job.
+        /// this request. If such a job is already running, the new job is queued. If one is already queued, that job is
+        /// returned instead. A job only examines images that are new or changed since the previous job.
         async fn find_duplicates(
             &self,
             request: tonic::Request<super::FindDuplicatesRequest>,
@@ -13037,8 +13054,8 @@ pub mod backup_service_client {
                 .insert(GrpcMethod::new("omma.v1.BackupService", "RestoreCollection"));
             self.inner.unary(req, path, codec).await
         }
-        /// Stores images exactly as they were backed up, replacing images with the same IDs. Limits on IDs and attributes that
-        /// were lowered by server flags do not apply, because the backup may predate the flags.
+        /// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
+        /// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
         pub async fn restore_images(
             &mut self,
             request: impl tonic::IntoRequest<super::RestoreImagesRequest>,
@@ -13106,8 +13123,8 @@ pub mod backup_service_server {
             tonic::Response<super::RestoreCollectionResponse>,
             tonic::Status,
         >;
-        /// Stores images exactly as they were backed up, replacing images with the same IDs. Limits on IDs and attributes that
-        /// were lowered by server flags do not apply, because the backup may predate the flags.
+        /// Stores images exactly as they were backed up, replacing images with the same IDs. IDs and attributes are checked
+        /// against the default limits, even if server flags set lower ones, because the backup may predate the flags.
         async fn restore_images(
             &self,
             request: tonic::Request<super::RestoreImagesRequest>,

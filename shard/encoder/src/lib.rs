@@ -77,7 +77,7 @@ pub use loaded::{EncoderInfo, LoadedModel};
 pub use metrics::init as init_metrics;
 pub use model::calibration::{Calibration, ScoreScale};
 pub use model::files::model_files;
-pub use model::integrity::{MODEL_RECORD, check_fetched_model};
+pub use model::integrity::{MODEL_MANIFEST_FILE, check_fetched_model};
 pub use model::{BUILT_IN_NAME, ModelSource};
 pub use omma_decode::MAX_DECODE_BYTES_PER_PIXEL;
 pub use os::return_free_memory;

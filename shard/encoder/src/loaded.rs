@@ -401,7 +401,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
         model,
         space_id: space,
         runtime,
- text_encoder_id,
+        text_encoder_id,
         ..
     } = info;
     match (&info.gpu, requested) {

@@ -40,7 +40,7 @@ use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::Attributes;
-use omma_common::telemetry::TracePoint;
+use omma_common::telemetry::ParentSpan;
 use tokio::sync::oneshot;
 
 use self::capacity::QueueCapacity;
@@ -260,7 +260,7 @@ impl Pipeline {
             sender,
             deadline,
             spec,
-            trace: TracePoint::here(),
+            trace: ParentSpan::here(),
             _reservation,
         };
         queue.push(
@@ -321,7 +321,7 @@ impl Pipeline {
                 sender,
                 deadline,
                 spec,
-                trace: TracePoint::here(),
+                trace: ParentSpan::here(),
                 _reservation,
             },
             queued_at: Instant::now(),

@@ -34,7 +34,7 @@ pub(crate) fn estimate(
     let store_cost = match command {
         Some(Command::Upsert(upsert)) => upsert.records.iter().map(record_cost).sum(),
         Some(Command::Delete(delete)) => (IMAGE_COST + image_bytes / KIB) * delete.ids.len(),
-        Some(Command::ForgetEvents(forget)) => EVENT_COST * (forget.expired.len() + forget.orphaned.len()),
+        Some(Command::DeleteEvents(forget)) => EVENT_COST * (forget.expired.len() + forget.orphaned.len()),
         _ => 0,
     };
     COMMAND_COST + store_cost + command_bytes / KIB

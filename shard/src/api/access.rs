@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use omma_common::error::{ApiError, Reason};
 use omma_common::log_limit::{LogLimit, LogPermit};
 use omma_common::serve::ConnectInfo;
-use omma_common::tls::PeerKind::{self, Coordinator, Encoder, Shard};
+use omma_common::tls::PeerRole::{self, Coordinator, Encoder, Shard};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::service::Routes;
@@ -14,13 +14,13 @@ use tower::ServiceExt;
 /// Rate-limits the log messages about rejected requests.
 static REJECTION_LOG_LIMIT: LogLimit = LogLimit::new();
 
-const SHARDS: &[PeerKind] = &[Shard];
+const SHARDS: &[PeerRole] = &[Shard];
 /// Encoder nodes are excluded, because they may run on machines that must not have access to the data.
-const SHARDS_AND_COORDINATORS: &[PeerKind] = &[Shard, Coordinator];
-const SHARDS_AND_ENCODERS: &[PeerKind] = &[Shard, Encoder];
+const SHARDS_AND_COORDINATORS: &[PeerRole] = &[Shard, Coordinator];
+const SHARDS_AND_ENCODERS: &[PeerRole] = &[Shard, Encoder];
 
 /// Each rule lists a service, the kinds of peers that it allows, and the methods that it applies to.
-const ACCESS_RULES: &[(&str, &[PeerKind], &[&str])] = &[
+const ACCESS_RULES: &[(&str, &[PeerRole], &[&str])] = &[
     (
         "omma.internal.v1.RaftService",
         SHARDS,
@@ -34,7 +34,7 @@ const ACCESS_RULES: &[(&str, &[PeerKind], &[&str])] = &[
     (
         "omma.internal.v1.PlacementService",
         SHARDS,
-        &["StepSlots", "ExportSlots", "ImportSlots", "PurgeSlots"],
+        &["AdvanceSlotMove", "ExportSlots", "ImportSlots", "PurgeSlots"],
     ),
     (
         "omma.internal.v1.PlacementService",
@@ -90,7 +90,7 @@ const ACCESS_RULES: &[(&str, &[PeerKind], &[&str])] = &[
     (
         "omma.internal.v1.ShardService",
         SHARDS_AND_COORDINATORS,
-        &["Announce", "ListGroupEvents", "PollEvents"],
+        &["AnnounceSchema", "ListGroupEvents", "PollEvents"],
     ),
     ("omma.internal.v1.ShardService", SHARDS_AND_ENCODERS, &["ReadModelFile"]),
     (
@@ -107,7 +107,7 @@ const ACCESS_RULES: &[(&str, &[PeerKind], &[&str])] = &[
 ];
 
 /// Whether a peer of this `kind` may call `path` (`/package.Service/Method`).
-fn is_allowed(kind: PeerKind, path: &str) -> bool {
+fn is_allowed(kind: PeerRole, path: &str) -> bool {
     let Some((service, method)) = path.strip_prefix('/').and_then(|path| path.split_once('/')) else {
         return false;
     };
@@ -130,7 +130,7 @@ pub(super) async fn authorize_and_serve(
     }
 
     let address = info.map(|info| info.address);
-    let peer_kind = kind.map_or("not a peer certificate", PeerKind::uri);
+    let peer_kind = kind.map_or("not a peer certificate", PeerRole::uri);
     if let Some(LogPermit { skipped }) = REJECTION_LOG_LIMIT.try_acquire() {
         tracing::warn!(
             ?address,

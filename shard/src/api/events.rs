@@ -4,7 +4,7 @@
 use omma_common::deadline::Deadline;
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::{
-    AnnounceRequest, AnnounceResponse, ListGroupEventsRequest, ListGroupEventsResponse, PollEventsRequest,
+    AnnounceSchemaRequest, AnnounceSchemaResponse, ListGroupEventsRequest, ListGroupEventsResponse, PollEventsRequest,
     PollEventsResponse, UpsertRecords,
 };
 
@@ -17,7 +17,11 @@ use crate::runtime::blocking;
 impl ShardApi {
     /// Tells a shard group about a new subscription. From then on, the group accepts an upsert only if its images were
     /// checked against this subscription.
-    pub(super) async fn announce(&self, request: AnnounceRequest, deadline: Deadline) -> ApiResult<AnnounceResponse> {
+    pub(super) async fn announce(
+        &self,
+        request: AnnounceSchemaRequest,
+        deadline: Deadline,
+    ) -> ApiResult<AnnounceSchemaResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         let uid = header.collection_uid;
 
@@ -34,7 +38,7 @@ impl ShardApi {
             ..upsert_records(&header, Vec::new())
         };
         shard.propose_internal(uid, Command::Upsert(upsert), deadline).await?;
-        Ok(AnnounceResponse {})
+        Ok(AnnounceSchemaResponse {})
     }
 
     /// Checks for new events. This needs no read permit: it does not access the store, and one poll serves all clients

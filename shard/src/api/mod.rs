@@ -36,10 +36,10 @@ use omma_proto::internal::v1::placement_service_server::PlacementServiceServer;
 use omma_proto::internal::v1::raft_service_server::RaftServiceServer;
 use omma_proto::internal::v1::shard_service_server::{ShardService, ShardServiceServer};
 use omma_proto::internal::v1::{
-    AnnounceRequest, AnnounceResponse, BeginGroupBackupRequest, BeginGroupBackupResponse, ChangeDuplicatesRequest,
-    ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest, DeleteImagesResponse,
-    DropCollectionRequest, DropCollectionResponse, EncodeImageRequest, EncodeImageResponse, EncodeTextRequest,
-    EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
+    AnnounceSchemaRequest, AnnounceSchemaResponse, BeginGroupBackupRequest, BeginGroupBackupResponse,
+    ChangeDuplicatesRequest, ChangeDuplicatesResponse, CountGroupRequest, CountGroupResponse, DeleteImagesRequest,
+    DeleteImagesResponse, DropCollectionRequest, DropCollectionResponse, EncodeImageRequest, EncodeImageResponse,
+    EncodeTextRequest, EncodeTextResponse, GetDigestsRequest, GetDigestsResponse, GetImagesRequest, GetImagesResponse,
     GetKeptCopiesRequest, GetKeptCopiesResponse, GetNodeStatusRequest, GetNodeStatusResponse, ImportRecordsRequest,
     ImportRecordsResponse, ListGroupEventsRequest, ListGroupEventsResponse, ListGroupRequest, ListGroupResponse,
     LocateImageRequest, LocateImageResponse, MatchImagesRequest, MatchImagesResponse, PollEventsRequest,
@@ -187,7 +187,7 @@ shard_service! {
     prepare_model(PrepareModelRequest) -> PrepareModelResponse = prepare_new_model;
     project_embedding(ProjectEmbeddingRequest) -> ProjectEmbeddingResponse = project;
     read_weights(ReadWeightsRequest) -> ReadWeightsResponse = read_weights;
-    announce(AnnounceRequest) -> AnnounceResponse = announce;
+    announce_schema(AnnounceSchemaRequest) -> AnnounceSchemaResponse = announce;
     list_group_events(ListGroupEventsRequest) -> ListGroupEventsResponse = list_events;
     poll_events(PollEventsRequest) -> PollEventsResponse = poll_events;
     get_node_status(GetNodeStatusRequest) -> GetNodeStatusResponse = status;

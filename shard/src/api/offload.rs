@@ -7,7 +7,7 @@ use futures::stream::{BoxStream, poll_fn};
 use omma_common::error::{ApiError, Reason};
 use omma_common::serve::ConnectInfo;
 use omma_common::shutdown::Shutdown;
-use omma_common::tls::PeerKind;
+use omma_common::tls::PeerRole;
 use omma_proto::internal::v1::offload_service_server::OffloadService;
 use omma_proto::internal::v1::{
     self as internal, GetEncoderConfigRequest, GetEncoderConfigResponse, RunTasksRequest, RunTasksResponse,
@@ -82,7 +82,7 @@ impl OffloadService for OffloadApi {
         let response_queue = queue.clone();
 
         tokio::spawn(async move {
-            let may_be_shard_node = kind != Some(PeerKind::Encoder);
+            let may_be_shard_node = kind != Some(PeerRole::Encoder);
             let link = Link {
                 models: &node.models,
                 encoder_nodes: &node.inference.encoder_nodes,

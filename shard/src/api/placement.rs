@@ -31,7 +31,7 @@ impl PlacementService for Node {
         let deadline = Deadline::from_metadata(request.metadata());
         let ChangeMembersRequest {
             group_id,
-            members_index,
+            membership_log_index,
             change,
         } = request.into_inner();
         let replica = self
@@ -45,13 +45,13 @@ impl PlacementService for Node {
             return Err(errors::missing("set_voters").into());
         }
 
-        replica.change_members(members_index, change, deadline).await?;
+        replica.change_members(membership_log_index, change, deadline).await?;
         Ok(Response::new(ChangeMembersResponse {}))
     }
 
-    async fn step_slots(&self, request: Request<StepSlotsRequest>) -> RpcResult<StepSlotsResponse> {
+    async fn advance_slot_move(&self, request: Request<AdvanceSlotMoveRequest>) -> RpcResult<AdvanceSlotMoveResponse> {
         let deadline = Deadline::from_metadata(request.metadata());
-        let StepSlotsRequest { group_id, step } = request.into_inner();
+        let AdvanceSlotMoveRequest { group_id, step } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         let step = step.unwrap_or_default();
 
@@ -60,7 +60,7 @@ impl PlacementService for Node {
             shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
         } else {
             match shard
-                .propose_internal(NO_COLLECTION, Command::StepSlots(step), deadline)
+                .propose_internal(NO_COLLECTION, Command::AdvanceSlotMove(step), deadline)
                 .await
             {
                 // Out-of-order steps share their error reason with outdated membership changes. This is not a failure:
@@ -72,7 +72,7 @@ impl PlacementService for Node {
         }
 
         let (slot_move, last_move_id) = shard.state.slot_move();
-        Ok(Response::new(StepSlotsResponse {
+        Ok(Response::new(AdvanceSlotMoveResponse {
             r#move: slot_move,
             last_move_id,
         }))
@@ -169,7 +169,7 @@ impl PlacementService for Node {
         } = request.into_inner();
         let batch = batch.ok_or_else(|| errors::missing("batch"))?;
         local_replica(self, group_id)?
-            .propose_internal(collection_uid, Command::AdoptEvents(batch), deadline)
+            .propose_internal(collection_uid, Command::ImportEvents(batch), deadline)
             .await?;
         Ok(Response::new(ImportEventsResponse {}))
     }

@@ -74,11 +74,11 @@ impl ShardApi {
         let mut applied_index = 0;
         if let Some(mut barrier) = barrier {
             if let Barrier::AtLeast(index) = &mut barrier {
-                *index = header.slots_index.max(*index);
+                *index = header.slot_assignment_log_index.max(*index);
             }
             let span = telemetry::child(|| tracing::debug_span!("read barrier", group = header.group_id));
             applied_index = replica.read_barrier(barrier, deadline).instrument(span).await?;
-            if applied_index < header.slots_index {
+            if applied_index < header.slot_assignment_log_index {
                 return Err(StateError::SlotsMoved.into());
             }
         }

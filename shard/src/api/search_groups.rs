@@ -48,7 +48,7 @@ impl ShardApi {
         let barriers = groups.into_iter().map(async |group: RequestedGroup| {
             let header = header.clone().map(|header| GroupRequestHeader {
                 group_id: group.group_id,
-                slots_index: group.slots_index,
+                slot_assignment_log_index: group.slot_assignment_log_index,
                 ..header
             });
             let barrier = barrier(consistency, group.min_applied_index);

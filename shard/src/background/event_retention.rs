@@ -56,7 +56,7 @@ async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metada
         }
 
         shard
-            .propose_internal(uid, Command::ForgetEvents(events), Deadline::after(PROPOSAL_TIMEOUT))
+            .propose_internal(uid, Command::DeleteEvents(events), Deadline::after(PROPOSAL_TIMEOUT))
             .await?;
     }
     Ok(())

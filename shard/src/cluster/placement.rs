@@ -188,8 +188,8 @@ impl Controller {
             let view = GroupView {
                 leader,
                 stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
-                members_index: replica.members_index,
-                committed: replica.members_committed,
+                membership_log_index: replica.membership_log_index,
+                committed: replica.is_membership_committed,
                 joint: replica.joint,
                 voters: replica.voter_ids.iter().copied().collect(),
                 learners: replica.learner_ids.iter().copied().collect(),

@@ -187,7 +187,7 @@ async fn has_left_group(cluster: &Cluster, metadata: &Metadata, group: &Group) -
 
 /// Returns whether the leader's membership is committed, is not a joint configuration, and excludes `node`.
 fn is_confirmed_non_member(leader: &ObservedReplica, node: NodeId) -> bool {
-    leader.members_committed
+    leader.is_membership_committed
         && !leader.joint
         && !leader.voter_ids.contains(&node)
         && !leader.learner_ids.contains(&node)
@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn only_committed_members_count() {
         let members = |voter_ids: &[u64], learner_ids: &[u64]| ObservedReplica {
-            members_committed: true,
+            is_membership_committed: true,
             voter_ids: voter_ids.to_vec(),
             learner_ids: learner_ids.to_vec(),
             ..ObservedReplica::default()
@@ -212,7 +212,7 @@ mod tests {
         );
         assert!(!is_confirmed_non_member(
             &ObservedReplica {
-                members_committed: false,
+                is_membership_committed: false,
                 ..members(&[1], &[])
             },
             4

@@ -256,11 +256,11 @@ impl<'a> RemoteCollection<'a> {
 
     fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {
         let group_id = group.group_id;
-        let slots_index = group.slots_index;
+        let slot_assignment_log_index = group.slot_assignment_log_index;
         let now = Some(SystemTime::now().into());
         Some(GroupRequestHeader {
             group_id,
-            slots_index,
+            slot_assignment_log_index,
             now,
             epoch: self.metadata.epoch,
             ..self.header.clone()

@@ -16,9 +16,9 @@ use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::placement_service_client::PlacementServiceClient;
 use omma_proto::internal::v1::{
-    EndSlotMove, EventPosition, ExportEventsRequest, ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest,
-    ImportSlotsRequest, Metadata, PurgeSlotsRequest, SlotAction, SlotCursor, SlotMove, StepSlots, StepSlotsRequest,
-    StepSlotsResponse, SwitchSlots,
+    AdvanceSlotMove, AdvanceSlotMoveRequest, AdvanceSlotMoveResponse, EndSlotMove, EventPosition, ExportEventsRequest,
+    ExportEventsResponse, ExportSlotsRequest, ImportEventsRequest, ImportSlotsRequest, Metadata, PurgeSlotsRequest,
+    SlotAction, SlotCursor, SlotMove, SwitchSlots,
 };
 use tokio::time::Instant;
 use tonic::Status;
@@ -123,14 +123,16 @@ impl GroupClient {
         &mut self,
         cluster: &Cluster,
         metadata: &Metadata,
-        step: StepSlots,
-    ) -> Result<StepSlotsResponse, String> {
-        let request = StepSlotsRequest {
+        step: AdvanceSlotMove,
+    ) -> Result<AdvanceSlotMoveResponse, String> {
+        let request = AdvanceSlotMoveRequest {
             group_id: self.group,
             step: Some(step),
         };
         let mut client = self.client(cluster, metadata).await?;
-        let response = client.step_slots(Deadline::after(STEP_TIMEOUT).request(request)).await;
+        let response = client
+            .advance_slot_move(Deadline::after(STEP_TIMEOUT).request(request))
+            .await;
         Ok(response.map_err(|error| self.fail_over(&error))?.into_inner())
     }
 }
@@ -188,8 +190,8 @@ impl SlotMover {
     ) -> Result<bool, String> {
         let move_id = self.move_id;
         let (source, target) = tokio::join!(
-            self.source.step(cluster, metadata, StepSlots::default()),
-            self.target.step(cluster, metadata, StepSlots::default())
+            self.source.step(cluster, metadata, AdvanceSlotMove::default()),
+            self.target.step(cluster, metadata, AdvanceSlotMove::default())
         );
         let source = source?;
         let target = target?;
@@ -213,7 +215,7 @@ impl SlotMover {
                 }
 
                 let imported_index = source.r#move.as_ref().map_or(0, |slot_move| slot_move.step_index);
-                let step = StepSlots {
+                let step = AdvanceSlotMove {
                     move_id,
                     action: action.into(),
                     slots: slot_move.slots.clone(),
@@ -231,13 +233,22 @@ impl SlotMover {
                 tracing::info!(move_id, group, step = step_name, "slots move");
             }
             MoveAction::Copy(cursor) => self.copy_batch(cluster, metadata, cursor).await?,
-            MoveAction::Switch(slots_index) => {
+            MoveAction::Switch(slot_assignment_log_index) => {
                 // The map must not route reads to replicas that do not yet know that they serve the slots.
-                cluster.wait_applied(metadata, self.target.group, slots_index).await;
                 cluster
-                    .propose_command(Command::SwitchSlots(SwitchSlots { move_id, slots_index }))
+                    .wait_applied(metadata, self.target.group, slot_assignment_log_index)
+                    .await;
+                cluster
+                    .propose_command(Command::SwitchSlots(SwitchSlots {
+                        move_id,
+                        slot_assignment_log_index,
+                    }))
                     .await?;
-                tracing::info!(move_id, slots_index, "the map gives the slots to the new group");
+                tracing::info!(
+                    move_id,
+                    slot_assignment_log_index,
+                    "the map gives the slots to the new group"
+                );
             }
             MoveAction::Purge => {
                 let (collection_uid, key) = self.purge_cursor.unwrap_or_default();

@@ -99,7 +99,7 @@ impl<'a> RecordBuilder<'a> {
             id: image.id,
             mode: mode.into(),
             values: context.values,
-            keeps_content: content_digest.is_empty() && mode != UpsertMode::Update && !image.drop_content,
+            reject_if_has_content: content_digest.is_empty() && mode != UpsertMode::Update && !image.drop_content,
             content_digest,
             expected_etag,
             ..Default::default()

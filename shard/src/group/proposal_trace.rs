@@ -6,7 +6,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use omma_common::telemetry::TracePoint;
+use omma_common::telemetry::ParentSpan;
 
 use crate::log::queue::FlushStats;
 
@@ -18,7 +18,7 @@ pub(super) struct ProposalTrace(Option<Arc<RecordedTrace>>);
 #[derive(Debug)]
 struct RecordedTrace {
     /// The span to which the intervals are added.
-    parent: TracePoint,
+    parent: ParentSpan,
     proposed_at: Instant,
     /// When the entry became durable in this replica's log.
     durable_at: OnceLock<Instant>,
@@ -36,7 +36,7 @@ impl Eq for ProposalTrace {}
 impl ProposalTrace {
     /// Starts the trace of a proposal that is made now, in the current span.
     pub(super) fn from_current_span() -> Self {
-        let parent = TracePoint::here();
+        let parent = ParentSpan::here();
         if !parent.is_recorded() {
             return Self(None);
         }

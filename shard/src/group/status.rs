@@ -38,10 +38,10 @@ pub struct GroupState {
     pub learners: Vec<NodeId>,
     /// Log index of the latest membership that this replica knows.
     // RENAME: membership_log_index
-    pub members_index: u64,
+    pub membership_log_index: u64,
     /// Whether the latest membership is committed.
     // RENAME: is_membership_committed
-    pub members_committed: bool,
+    pub is_membership_committed: bool,
     /// Whether the group is in joint consensus, which means that a change of voters is in progress or was interrupted.
     // RENAME: is_joint_consensus
     pub joint: bool,
@@ -73,8 +73,8 @@ impl GroupState {
             applied: metrics.last_applied.index().unwrap_or(0),
             voters: membership.voter_ids().collect(),
             learners: membership.non_write_voter_ids().collect(),
-            members_index: membership_log_index,
-            members_committed: membership_log_index <= commit_index,
+            membership_log_index: membership_log_index,
+            is_membership_committed: membership_log_index <= commit_index,
             joint: membership.get_joint_config().len() > 1,
         }
     }
@@ -138,8 +138,8 @@ mod tests {
             applied: 0,
             voters: vec![1],
             learners: vec![],
-            members_index: 0,
-            members_committed: true,
+            membership_log_index: 0,
+            is_membership_committed: true,
             joint: false,
         }
     }

@@ -2,7 +2,7 @@
 //! field is the vector field that a search uses if it names none.
 
 use omma_common::ids::{FieldId, check_collection_name};
-use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
+use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
 use omma_common::models::computes;
 use omma_common::schema::built_in::LAST_RESERVED;
 use omma_common::schema::{FieldView, Schema};
@@ -149,10 +149,10 @@ fn collection_weights(collection: &Collection) -> impl Iterator<Item = &Weights>
 /// Checks that the weights of a collection fit into its backup.
 ///
 /// # Errors
-/// `TooManyProjections` if their total size exceeds [`MAX_PROJECTION_BYTES_OF_COLLECTION`].
+/// `TooManyProjections` if their total size exceeds [`MAX_PROJECTION_BYTES_PER_COLLECTION`].
 pub(super) fn check_weights_size(collection: &Collection) -> Result<(), MetadataRejection> {
     let total_bytes: u64 = collection_weights(collection).map(|weights| weights.size_bytes).sum();
-    if total_bytes > MAX_PROJECTION_BYTES_OF_COLLECTION {
+    if total_bytes > MAX_PROJECTION_BYTES_PER_COLLECTION {
         return Err(MetadataRejection::TooManyProjections);
     }
     Ok(())

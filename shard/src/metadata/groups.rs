@@ -168,7 +168,7 @@ pub(super) fn switch_slots(metadata: &mut Metadata, switch: &SwitchSlots) -> Cha
     let target = group_mut(metadata, target_id)?;
     let target_slots: SlotSet = slot_set(&target.slots).iter().chain(moved_slots.iter()).collect();
     target.slots = slot_ranges(&target_slots);
-    target.slots_index = switch.slots_index;
+    target.slot_assignment_log_index = switch.slot_assignment_log_index;
 
     metadata.epoch += 1;
     Ok(true)
@@ -261,8 +261,14 @@ mod tests {
         begin_slot_move(metadata, command)
     }
 
-    fn switch(metadata: &mut Metadata, move_id: u64, slots_index: u64) -> ChangeResult {
-        switch_slots(metadata, &SwitchSlots { move_id, slots_index })
+    fn switch(metadata: &mut Metadata, move_id: u64, slot_assignment_log_index: u64) -> ChangeResult {
+        switch_slots(
+            metadata,
+            &SwitchSlots {
+                move_id,
+                slot_assignment_log_index,
+            },
+        )
     }
 
     fn retire_group(metadata: &mut Metadata, group_id: GroupId) -> ChangeResult {
@@ -295,7 +301,7 @@ mod tests {
         assert_eq!(switch(&mut metadata, 1, 41), Ok(false));
         assert_eq!(metadata.groups[0].slots, [SlotRange { first: 0, last: 99 }]);
         assert_eq!(metadata.groups[1].slots, [SlotRange { first: 100, last: 4095 }]);
-        assert_eq!(metadata.groups[1].slots_index, 40);
+        assert_eq!(metadata.groups[1].slot_assignment_log_index, 40);
         assert_eq!(end_slot_move(&mut metadata, 1), Ok(true));
         assert_eq!(retire_group(&mut metadata, 1), INVALID);
 

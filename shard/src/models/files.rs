@@ -16,7 +16,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODEL_PART_BYTES, MAX_MODELS, MAX_VECTOR_FIELDS};
+use omma_common::limits::{
+    MAX_MODEL_CHUNK_BYTES, MAX_MODEL_FILE_BYTES, MAX_MODEL_FILES, MAX_MODELS, MAX_VECTOR_FIELDS,
+};
 use omma_common::model_files::{self, Digest};
 use omma_proto::v1::{ModelFile, UploadModelFileRequest};
 use parking_lot::Mutex;
@@ -235,7 +237,7 @@ impl ModelFiles {
         self.state.lock().external.insert(digest, path);
     }
 
-    /// Reads up to [`MAX_MODEL_PART_BYTES`] of a complete file, starting at `offset`. Returns no bytes at the end of
+    /// Reads up to [`MAX_MODEL_CHUNK_BYTES`] of a complete file, starting at `offset`. Returns no bytes at the end of
     /// the file.
     ///
     /// # Errors
@@ -247,7 +249,7 @@ impl ModelFiles {
         })?;
 
         let remaining = file.metadata().map_err(disk_error)?.len().saturating_sub(offset);
-        let mut data = vec![0; remaining.min(MAX_MODEL_PART_BYTES as u64) as usize];
+        let mut data = vec![0; remaining.min(MAX_MODEL_CHUNK_BYTES as u64) as usize];
         file.read_exact_at(&mut data, offset).map_err(disk_error)?;
         Ok(data.into())
     }

@@ -2,7 +2,7 @@
 
 use omma_common::ids::METADATA_GROUP;
 use omma_common::schema::built_in::THUMBNAIL;
-use omma_proto::internal::v1::{CollectionCount, GetNodeStatusResponse, LeaderHint, ReplicaState};
+use omma_proto::internal::v1::{GetNodeStatusResponse, LeaderHint, ReplicaCollectionStats, ReplicaState};
 use omma_proto::v1::{NodeStatus, ReplicaStatus};
 
 use super::Node;
@@ -59,7 +59,7 @@ impl Node {
                 },
             ));
             if let Some(stored) = shard.state.collection(uid) {
-                status.collections.push(CollectionCount {
+                status.collections.push(ReplicaCollectionStats {
                     group_id: state.group,
                     collection_uid: uid,
                     image_count: stored.image_count,

@@ -26,7 +26,7 @@ const COLLAPSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Search<'_> {
     /// Returns the best hits, with at most `max_hits` for each value of `attribute` across all pages. Hits with
-    /// multiple values do not count toward the limit (see [`Collapser::try_admit_partial`]).
+    /// multiple values do not count toward the limit (see [`Collapser::try_admit_in_shard`]).
     pub(super) fn collapsed_hits(
         &self,
         Collapse { attribute, max_hits }: &Collapse,

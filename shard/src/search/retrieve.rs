@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use omma_common::ids::FieldId;
 use omma_common::plan::fusion::{self, Score};
-use omma_common::plan::shown::ShownIds;
+use omma_common::plan::previous_pages::PreviousPageIds;
 use omma_common::topk::rank;
 use omma_common::vector;
 use omma_proto::internal::v1::retriever::Kind;
@@ -46,7 +46,7 @@ pub(super) struct Search<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) filters: &'a FilterResults,
     /// The hits of previous pages.
-    pub(super) previous_hits: ShownIds,
+    pub(super) previous_hits: PreviousPageIds,
     /// The number of top images to retrieve: the size of this page plus the hits of previous pages.
     pub(super) limit: usize,
     pub(super) query: &'a GroupQuery,
@@ -62,7 +62,7 @@ impl<'a> Search<'a> {
             _ => None,
         });
         let fusion = query.fusion.as_ref().map(Cow::Borrowed).unwrap_or_default();
-        let previous_hits = ShownIds::new(query.previous_pages.as_ref());
+        let previous_hits = PreviousPageIds::new(query.previous_pages.as_ref());
         Self {
             snapshot,
             filters,

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::schema::image::timestamp;
-use omma_common::schema::succession::successor;
+use omma_common::schema::inheritance::successor;
 use omma_common::schema::update::apply_update;
 use omma_common::schema::{stored, values};
 use omma_index::attributes::matches;

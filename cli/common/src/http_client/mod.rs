@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use omma_common::tls::{Plaintext, ServerTrust, config_without_authorities};
+use omma_common::tls::{Plaintext, ServerTrust, config_with_empty_trust_store};
 use parking_lot::Mutex;
 use reqwest::cookie::{CookieStore, Jar};
 use reqwest::header::{COOKIE, HeaderMap, LOCATION, SET_COOKIE};
@@ -108,7 +108,7 @@ impl HttpClient {
         let (tls, tls_error) = match settings.trust.web_config() {
             Ok(tls) => (tls, None),
             Err(error) => (
-                config_without_authorities().map_err(permanent_error)?,
+                config_with_empty_trust_store().map_err(permanent_error)?,
                 Some(permanent_error(error)),
             ),
         };

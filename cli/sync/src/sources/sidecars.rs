@@ -110,8 +110,7 @@ pub(crate) fn merge_all(sources: impl IntoIterator<Item = Attributes>) -> Attrib
     let mut merged = Attributes::new();
     for source in sources {
         let metadata_digests = [File(&merged).texts(SIDECAR_NOTES), File(&source).texts(SIDECAR_NOTES)].concat();
-        file_attributes::
-        merge(&mut merged, source);
+        file_attributes::merge(&mut merged, source);
         if !metadata_digests.is_empty() {
             merged.insert(SIDECAR_NOTES.to_owned(), strings(metadata_digests));
         }

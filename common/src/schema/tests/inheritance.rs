@@ -1,4 +1,4 @@
-//! [`successor`] follows [`is_inherited`], for any image and any write.
+//! [`image_after_write`] follows [`is_inherited`], for any image and any write.
 
 use bytes::Bytes;
 use omma_proto::internal::v1::{Origin, StoredRecord, StoredSchema, UpsertMode, UpsertRecord};

@@ -287,7 +287,7 @@ mod tests {
                 status,
                 slot_move: None,
             }],
-            collections: vec![node::CollectionCount {
+            collections: vec![node::ReplicaCollectionStats {
                 group_id: 1,
                 collection_uid: 9,
                 image_count: images,

@@ -4,7 +4,7 @@
 mod labels;
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_PROJECTED_DIMENSION;
+use omma_common::limits::MAX_PROJECTION_INPUT_DIMENSION;
 use omma_common::schema::FieldView;
 use omma_common::vector::to_bytes;
 use omma_learn::{Method, SelectedModel};
@@ -139,7 +139,7 @@ fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<Fie
         ["has", "dimensions"],
         input.dimension(),
         "projected dimension",
-        MAX_PROJECTED_DIMENSION,
+        MAX_PROJECTION_INPUT_DIMENSION,
     )?;
     Ok(input)
 }

@@ -6,12 +6,12 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use omma_common::duplicates::File;
-use omma_common::duplicates::state::{self, GROUP, MAX_PLAIN_COPIES};
+use omma_common::duplicates::state::{self, GROUP, MAX_UNEDITED_COPIES};
 use omma_common::error::ApiError;
 use omma_common::file_attributes::Attributes;
 use omma_common::filter::is_in;
 use omma_common::ids::FieldId;
-use omma_common::limits::{MAX_GROUP_IMAGES, MAX_SEPARATIONS};
+use omma_common::limits::{MAX_DUPLICATE_GROUP_SIZE, MAX_SEPARATIONS};
 use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE};
 use omma_common::schema::values;
 use omma_proto::attributes::string;
@@ -58,7 +58,7 @@ impl Member {
         // Only a forged value, such as one from a modified backup, can exceed these limits.
         state.separations.truncate(MAX_SEPARATIONS);
         if let Some(membership) = &mut state.membership {
-            membership.unedited_copies.truncate(MAX_PLAIN_COPIES);
+            membership.unedited_copies.truncate(MAX_UNEDITED_COPIES);
         }
 
         Self {
@@ -113,7 +113,7 @@ pub(super) async fn read_groups(
                 .entry(File(&attributes).text(GROUP).unwrap_or_default().to_owned())
                 .or_default();
             // Allow twice the maximum group size. While a folder is being renamed, each image exists under two IDs.
-            if group.len() < 2 * MAX_GROUP_IMAGES {
+            if group.len() < 2 * MAX_DUPLICATE_GROUP_SIZE {
                 group.push(image);
             }
         }

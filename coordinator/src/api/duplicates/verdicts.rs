@@ -14,7 +14,7 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use omma_common::duplicates::relation::is_plain_copy;
+use omma_common::duplicates::relation::is_unedited_copy;
 use omma_common::duplicates::{File, FileQuality, description_count};
 use omma_common::file_attributes::{IDENTITY, LINK, MISSING};
 use omma_proto::internal::v1::Membership;
@@ -120,7 +120,7 @@ impl<'a> Candidate<'a> {
         ];
         // Unaltered copies rank equally, so the one with the most metadata is kept even if it is not the
         // representative.
-        let alteration = if relation.is_none_or(is_plain_copy) {
+        let alteration = if relation.is_none_or(is_unedited_copy) {
             DuplicateKind::Identical
         } else {
             kind
@@ -162,7 +162,7 @@ impl UnalteredCopies {
         for candidate in group {
             let content_key = candidate.content_id();
             let mut others = candidate.membership.unedited_copies.clone();
-            if candidate.membership.relation.as_ref().is_some_and(is_plain_copy) {
+            if candidate.membership.relation.as_ref().is_some_and(is_unedited_copy) {
                 others.extend(representative.map(Candidate::content_id));
             }
 

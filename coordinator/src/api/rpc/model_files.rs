@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAX_MODEL_PART_BYTES;
+use omma_common::limits::MAX_MODEL_CHUNK_BYTES;
 use omma_proto::internal::v1 as node;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::v1 as pb;
@@ -80,11 +80,11 @@ pub(super) async fn store(context: &Context, weights: &pb::Weights) -> Result<()
 }
 
 async fn upload_to_node(context: &Context, address: &str, weights: &pb::Weights) -> Result<(), ApiError> {
-    for (index, chunk) in weights.data.chunks(MAX_MODEL_PART_BYTES).enumerate() {
+    for (index, chunk) in weights.data.chunks(MAX_MODEL_CHUNK_BYTES).enumerate() {
         let part = pb::UploadModelFileRequest {
             digest: weights.digest.clone(),
             size_bytes: weights.size_bytes,
-            offset: (index * MAX_MODEL_PART_BYTES) as u64,
+            offset: (index * MAX_MODEL_CHUNK_BYTES) as u64,
             data: chunk.to_vec(),
         };
         let request = node::StoreModelFileRequest {

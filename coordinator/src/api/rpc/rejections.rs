@@ -1,7 +1,7 @@
 //! Converts the metadata group's rejections into API errors.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_OF_COLLECTION, MAX_VECTOR_FIELDS};
+use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
 use omma_proto::internal::v1::MetadataRejection;
 
 use crate::cluster_map::cache::unknown_collection;
@@ -50,7 +50,7 @@ fn field_error(rejection: MetadataRejection, collection: &str) -> ApiError {
              (`omma collection get` and `omma subscription list` show them)",
         ),
         MetadataRejection::TooManyProjections => {
-            let max_bytes = MAX_PROJECTION_BYTES_OF_COLLECTION;
+            let max_bytes = MAX_PROJECTION_BYTES_PER_COLLECTION;
             let message = format!(
                 "the weights of a collection may take at most {} MiB: drop a tags, map or learned field",
                 max_bytes >> 20

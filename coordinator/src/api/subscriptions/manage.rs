@@ -420,7 +420,7 @@ pub(crate) async fn send_to_all_groups<R: NodeRequest>(
 /// matched against them.
 // RENAME: notify_shard_groups
 pub(crate) async fn announce(context: &Context, collection: &Collection, subscription_id: u64) -> Result<(), ApiError> {
-    let request = |group| node::AnnounceRequest {
+    let request = |group| node::AnnounceSchemaRequest {
         header: Some(collection.header(group)),
         subscription_id,
     };

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::StreamExt;
 use omma_common::error::{Reason, reason_of};
 use omma_common::serve::{ConnectionLimits, Security, listen};
-use omma_common::tls::PeerKind;
+use omma_common::tls::PeerRole;
 use omma_integration_tests::client::{Client, channel};
 use omma_integration_tests::cluster::Cluster;
 use omma_proto::internal::v1::DiscoverRequest;
@@ -67,7 +67,7 @@ pub(crate) async fn peer_port(cluster: &Cluster) -> Result<String> {
 pub(crate) async fn expired_certificate(cluster: &Cluster) -> Result<String> {
     let secrets = cluster.secrets()?;
     let not_before = SystemTime::now() - Duration::from_secs(2 * 86_400);
-    secrets.issue_for("expired", Some(PeerKind::Shard), "127.0.0.1", not_before)?;
+    secrets.issue_for("expired", Some(PeerRole::Shard), "127.0.0.1", not_before)?;
     for _ in 0..100 {
         let channel = secrets.peer_channel("expired", cluster.shard_address(0)?)?;
         let response = MetadataServiceClient::new(channel).discover(DiscoverRequest {}).await;
@@ -82,7 +82,7 @@ pub(crate) async fn expired_certificate(cluster: &Cluster) -> Result<String> {
 /// Dials, as a coordinator, a server whose certificate is signed by the cluster's authority but names another host.
 pub(crate) async fn wrong_name(cluster: &Cluster) -> Result<String> {
     let secrets = cluster.secrets()?;
-    secrets.issue_for("other", Some(PeerKind::Shard), "shard-9.example", SystemTime::now())?;
+    secrets.issue_for("other", Some(PeerRole::Shard), "shard-9.example", SystemTime::now())?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?.to_string();
     let security = Security::Peers(secrets.peer("other").watch()?);

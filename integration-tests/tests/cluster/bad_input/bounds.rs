@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, Bytes};
-use omma_common::limits::{MAX_FILTER_BYTES, MAX_FILTER_VALUES, MAX_LABELS, MAX_MODEL_PART_BYTES};
+use omma_common::limits::{MAX_FILTER_BYTES, MAX_FILTER_VALUES, MAX_LABELS, MAX_MODEL_CHUNK_BYTES};
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_proto::{RpcStatus, v1 as pb};
 use prost::Message;
@@ -41,7 +41,7 @@ fn excessive_size(field: &FieldDescriptor, default_size: usize, ancestors: &[&st
             return MAX_FILTER_VALUES + 1;
         }
         "omma.v1.SearchRequest.page_token" | "omma.v1.RecommendRequest.page_token" => return 3 * default_size,
-        "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_PART_BYTES + 1,
+        "omma.v1.UploadModelFileRequest.data" => return MAX_MODEL_CHUNK_BYTES + 1,
         "omma.v1.Weights.data" => return 17 << 20,
         "omma.v1.NewImage.rename_token" => return 3 << 20,
         "omma.v1.LearnProjectionRequest.labels" => return MAX_LABELS + 1,

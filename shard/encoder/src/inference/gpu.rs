@@ -78,7 +78,7 @@ impl GpuCandidate<'_> {
                         session,
                         GpuTest {
                             precision,
- min_similarity,
+                            min_similarity,
                             batch: max_batch_size,
                         },
                     ));

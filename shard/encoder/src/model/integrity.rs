@@ -13,7 +13,7 @@ use serde::Deserialize;
 use crate::error::{no_encoder, read_error};
 
 /// The file in which `omma model get` lists the downloaded files and their digests.
-pub const MODEL_RECORD: &str = "omma-model.json";
+pub const MODEL_MANIFEST_FILE: &str = "omma-model.json";
 
 /// The length in hex digits of a SHA-256 digest, which the Hub publishes for large files.
 const SHA256_DIGITS: usize = 64;
@@ -27,13 +27,13 @@ struct Manifest {
     files: BTreeMap<PathBuf, String>,
 }
 
-/// Verifies all files that are listed in the [`MODEL_RECORD`] of `folder`, if it has one. Blocks, for several seconds
+/// Verifies all files that are listed in the [`MODEL_MANIFEST_FILE`] of `folder`, if it has one. Blocks, for several seconds
 /// if the model is large.
 ///
 /// # Errors
 /// Fails if a file is missing, or has changed since it was downloaded.
 pub fn check_fetched_model(folder: &Path) -> Result<(), ApiError> {
-    let path = folder.join(MODEL_RECORD);
+    let path = folder.join(MODEL_MANIFEST_FILE);
     if !path.is_file() {
         return Ok(());
     }
@@ -144,7 +144,7 @@ mod tests {
         for digest in HELLO_DIGESTS {
             let folder = model();
             fs::write(
-                folder.path().join(MODEL_RECORD),
+                folder.path().join(MODEL_MANIFEST_FILE),
                 format!(r#"{{"files": {{"config.json": "{digest}"}}}}"#),
             )
             .unwrap();

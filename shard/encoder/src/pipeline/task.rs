@@ -11,7 +11,7 @@ use omma_common::boxes;
 use omma_common::deadline::Deadline;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
-use omma_common::telemetry::TracePoint;
+use omma_common::telemetry::ParentSpan;
 use omma_common::vector::{InvalidVector, normalize};
 use tokio::sync::oneshot;
 
@@ -41,7 +41,7 @@ pub(super) struct RequestContext {
     pub(super) sender: oneshot::Sender<Result<EncodedImage, ApiError>>,
     pub(super) deadline: Deadline,
     pub(super) spec: EncodeSpec,
-    pub(super) trace: TracePoint,
+    pub(super) trace: ParentSpan,
     pub(super) _reservation: Reservation,
 }
 

@@ -20,13 +20,13 @@ const PRUNE_FACTOR: usize = 8;
 
 /// The value of a facet.
 #[derive(Debug, Clone, PartialEq)]
-pub enum CountedValue {
+pub enum FacetValue {
     /// A value that the index stores in full.
     // RENAME: Inline
     Known(AttributeValue),
     /// A reference to a string. The index truncates long strings, so the caller must load the record and call
-    /// [`CountedValue::resolve_string`].
-    StringOf {
+    /// [`FacetValue::resolve_string`].
+    StringRef {
         /// The key of a record that has the string.
         record_key: u64,
         /// The digest of the string, which tells it apart from the other strings in a list.
@@ -34,12 +34,12 @@ pub enum CountedValue {
     },
 }
 
-impl CountedValue {
-    /// Finds the string of a [`CountedValue::StringOf`] in `value`, which is the attribute's value in the referenced
+impl FacetValue {
+    /// Finds the string of a [`FacetValue::StringRef`] in `value`, which is the attribute's value in the referenced
     /// record.
     // RENAME: resolve_string
     pub fn text_in<'a>(&self, value: &'a AttributeValue) -> Option<&'a str> {
-        let Self::StringOf { digest, .. } = self else {
+        let Self::StringRef { digest, .. } = self else {
             return None;
         };
         omma_common::words::strings(value)
@@ -51,7 +51,7 @@ impl CountedValue {
     fn tie_break(&self) -> TieBreak {
         match self {
             Self::Known(value) => tie_break(value),
-            Self::StringOf { digest, .. } => TieBreak::String(*digest),
+            Self::StringRef { digest, .. } => TieBreak::String(*digest),
         }
     }
 }
@@ -68,11 +68,11 @@ impl AttributeIndex {
         selection: &Selection,
         period: Period,
         limit: usize,
-    ) -> (Vec<(CountedValue, u64)>, bool) {
+    ) -> (Vec<(FacetValue, u64)>, bool) {
         let Some(column) = self.columns.get(attribute) else {
             return (Vec::new(), false);
         };
-        let keep_most_frequent = |counts: &mut Vec<(CountedValue, u64)>| {
+        let keep_most_frequent = |counts: &mut Vec<(FacetValue, u64)>| {
             if counts.len() > limit {
                 counts.select_nth_unstable_by_key(limit, |(value, count)| (Reverse(*count), value.tie_break()));
                 counts.truncate(limit);
@@ -102,7 +102,7 @@ fn column_counts(
     selection: &Selection,
     period: Period,
     keys: &Keys,
-) -> impl Iterator<Item = (CountedValue, u64)> {
+) -> impl Iterator<Item = (FacetValue, u64)> {
     let selected = &selection.rows;
     let is_selected = |row: u32| selected.contains(row);
 
@@ -123,7 +123,7 @@ fn column_counts(
 
     let strings = column.texts.strings.iter().filter_map(|(key, rows)| {
         let (count, first_row) = rows.intersect(selected);
-        let value = CountedValue::StringOf {
+        let value = FacetValue::StringRef {
             record_key: keys.key(first_row?),
             digest: super::texts::digest(key),
         };
@@ -134,7 +134,7 @@ fn column_counts(
         .chain(integers)
         .chain(floats)
         .chain(times)
-        .map(|(kind, count)| (CountedValue::Known(AttributeValue { kind: Some(kind) }), count))
+        .map(|(kind, count)| (FacetValue::Known(AttributeValue { kind: Some(kind) }), count))
         .chain(strings)
 }
 
@@ -209,7 +209,7 @@ mod tests {
             (Period::Year, "1969-01-01", 4),
         ] {
             let (counts, _) = index.counts("a", &index.select(&Filter::default()), period, 1);
-            assert_eq!(counts, [(CountedValue::Known(time(first)), count)]);
+            assert_eq!(counts, [(FacetValue::Known(time(first)), count)]);
         }
     }
 

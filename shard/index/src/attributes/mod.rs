@@ -43,7 +43,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use column::Column;
 use compact::Change;
 pub use compact::compact;
-pub use counts::CountedValue;
+pub use counts::FacetValue;
 use ids::Ids;
 use keys::Keys;
 pub use matches::matches;

@@ -92,7 +92,7 @@ impl Texts {
             .unwrap_or_default()
     }
 
-    /// Returns the rows whose values satisfy [`score::is_long`].
+    /// Returns the rows whose values satisfy [`score::has_long_text`].
     // RENAME: long_text_rows
     pub(super) fn long(&self) -> RoaringBitmap {
         union(self.words.get(LONG_TEXT_KEY))

@@ -1,5 +1,5 @@
 //! Finds the records that match a keyword query, and groups them by score. The scores must equal those of
-//! [`score::of_image`].
+//! [`score::score_image`].
 //!
 //! A record earns integer *points* for each query word that it matches, and its score follows from their sum. The index
 //! identifies a record externally by its *key*, and internally by its *row*, a dense number assigned in key order.

@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use omma_common::duplicates::{FileQuality, state};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
-use omma_common::limits::{MAX_COPIES, MAX_SEPARATIONS};
+use omma_common::limits::{MAX_DUPLICATES_PER_IMAGE, MAX_SEPARATIONS};
 use omma_common::schema::built_in::{DUPLICATES, FILE, MATCHES};
 use omma_common::schema::values;
 use omma_proto::internal::v1::{DuplicateChange, GroupImage};
@@ -243,7 +243,7 @@ pub(super) async fn load_matched_images(
         let mut matches = state::read_matches(&values);
         let mut state = state::read(&values);
         // Only a forged backup can exceed these limits. Without them, its data could exhaust the memory.
-        matches.matches.truncate(4 * MAX_COPIES);
+        matches.matches.truncate(4 * MAX_DUPLICATES_PER_IMAGE);
         state.separations.truncate(MAX_SEPARATIONS);
         MatchedImage {
             id,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::limits::MAX_COPIES;
+use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use prost::Message;
 
 use super::grouping::MatchedImage;
@@ -28,7 +28,7 @@ pub(super) struct Components {
     /// The images by ID. `None` marks an image that is referenced by a match, but has not been added yet.
     images: BTreeMap<Box<str>, Option<Image>>,
     id_bytes: usize,
-    /// One image ID from each large set of identical images. An image stores only about [`MAX_COPIES`] matches, so some
+    /// One image ID from each large set of identical images. An image stores only about [`MAX_DUPLICATES_PER_IMAGE`] matches, so some
     /// members of such a set may be missing from the graph, and need an additional search.
     pub(super) large_identical_sets: Vec<String>,
 }
@@ -72,7 +72,7 @@ impl Components {
         }
 
         self.vertices[vertex].image_count += 1;
-        if self.vertices[vertex].image_count == MAX_COPIES {
+        if self.vertices[vertex].image_count == MAX_DUPLICATES_PER_IMAGE {
             self.large_identical_sets.push(image.id.clone());
         }
 

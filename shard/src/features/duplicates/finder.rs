@@ -14,7 +14,7 @@ use omma_common::duplicates::state::MATCHED;
 use omma_common::error::ApiError;
 use omma_common::filter::{exists, not};
 use omma_common::ids::FieldId;
-use omma_common::limits::MAX_COPIES;
+use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
 use omma_common::schema::built_in::{FILE, MATCHES, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::to_bytes;
@@ -29,7 +29,7 @@ use crate::node::Node;
 use crate::runtime::cores;
 
 /// The number of hits to retrieve for a query image. One of them may be the query image itself.
-const SEARCH_LIMIT: usize = MAX_COPIES + 1;
+const SEARCH_LIMIT: usize = MAX_DUPLICATES_PER_IMAGE + 1;
 /// The number of hits to retrieve if the first search returns only copies of very few distinct images.
 const DEEP_SEARCH_LIMIT: usize = 256;
 /// The number of candidates that are verified in one round. Rounds continue until one of them finds no duplicate.
@@ -78,7 +78,7 @@ impl Findings {
         let duplicates = self
             .verified_hits
             .into_iter()
-            .take(MAX_COPIES)
+            .take(MAX_DUPLICATES_PER_IMAGE)
             .map(|candidate| Duplicate {
                 id: candidate.hit.id,
                 score: candidate.hit.score,
@@ -105,7 +105,8 @@ impl Findings {
                 continue;
             }
 
-            let is_first = content_hashes.len() < MAX_COPIES && content_hashes.insert(candidate.content_hash);
+            let is_first =
+                content_hashes.len() < MAX_DUPLICATES_PER_IMAGE && content_hashes.insert(candidate.content_hash);
             // Also list each exact copy that has no stored matches. The grouping phase would not find it otherwise.
             if is_first || (candidate.content_hash == query_hash && !candidate.has_matches) {
                 matches.push(Match {

@@ -10,8 +10,8 @@
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
 use omma_common::duplicates::FileQuality;
-use omma_common::duplicates::relation::{can_share_group, identical, is_copy, is_plain_copy, reversed};
-use omma_common::limits::MAX_GROUP_IMAGES;
+use omma_common::duplicates::relation::{can_share_group, identical, is_copy, is_unedited_copy, reversed};
+use omma_common::limits::MAX_DUPLICATE_GROUP_SIZE;
 use omma_proto::internal::v1::{DuplicateState, Matches};
 use omma_proto::v1::{DuplicateKind, Relation};
 
@@ -19,7 +19,7 @@ use super::dedup_image::{ContentHash, directed_relation};
 use super::quality_signals::QualitySignals;
 
 /// The maximum number of distinct content hashes that are considered for one representative.
-const MAX_CANDIDATES: usize = 2 * MAX_GROUP_IMAGES;
+const MAX_CANDIDATES: usize = 2 * MAX_DUPLICATE_GROUP_SIZE;
 
 /// An image that takes part in a match.
 #[derive(Debug, Clone, Default)]
@@ -148,7 +148,7 @@ impl Graph {
         let is_unedited = move |other: &&ContentHash| {
             self.relations
                 .get(&sorted_pair(content_hash, **other))
-                .is_some_and(|relation| relation.as_ref().is_some_and(is_plain_copy))
+                .is_some_and(|relation| relation.as_ref().is_some_and(is_unedited_copy))
         };
         self.vertices[&content_hash]
             .neighbors
@@ -238,7 +238,7 @@ impl Graph {
             .collect();
         for index in candidates {
             let image_separations = &self.images[index].state.separations;
-            if members.len() < MAX_GROUP_IMAGES
+            if members.len() < MAX_DUPLICATE_GROUP_SIZE
                 && !image_separations
                     .iter()
                     .any(|separation| separations.contains(separation))

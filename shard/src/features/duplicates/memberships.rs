@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use omma_common::duplicates::state::MAX_PLAIN_COPIES;
+use omma_common::duplicates::state::MAX_UNEDITED_COPIES;
 use omma_proto::internal::v1::{DuplicateChange, Match, Membership};
 use omma_proto::v1::{Decision, DuplicateKind};
 
@@ -115,7 +115,7 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
         copy_indexes.sort_unstable();
         let unedited_copies = copy_indexes
             .iter()
-            .take(MAX_PLAIN_COPIES)
+            .take(MAX_UNEDITED_COPIES)
             .map(|other| content_key(&graph.images[*other]))
             .collect();
         if representative == index {

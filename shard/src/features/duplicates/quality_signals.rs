@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use omma_common::duplicates::FileQuality;
-use omma_common::duplicates::relation::is_plain_copy;
+use omma_common::duplicates::relation::is_unedited_copy;
 use omma_proto::v1::{DuplicateKind, Relation};
 
 /// An edited copy normally ranks below the unedited image. This penalty is waived if the copy has more than this many
@@ -39,8 +39,8 @@ impl QualitySignals {
             && quality.has_camera_data >= other.has_camera_data;
         self.is_edited |= relation.is_edited && !relation.other_is_edited && !is_far_larger;
 
-        self.is_inferior |= is_plain_copy(relation) && other.advantage_over(quality).is_some();
-        self.has_unedited_copy |= is_plain_copy(relation);
+        self.is_inferior |= is_unedited_copy(relation) && other.advantage_over(quality).is_some();
+        self.has_unedited_copy |= is_unedited_copy(relation);
     }
 
     /// Returns a key that is lower for a better representative.

@@ -2,7 +2,7 @@
 //! each image is placed next to its nearest landmarks.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::MAP_ROWS;
+use omma_common::limits::MAP_PCA_DIMENSION;
 use omma_common::schema::{FieldView, source};
 use omma_index::dot;
 use omma_proto::attributes::{float, string};
@@ -70,7 +70,7 @@ struct Neighbor {
 /// `MapSettings.layout` specifies.
 fn place(layout: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
     // The layout holds the mean embedding, the rows of the projection matrix, and then the landmarks.
-    let (projection, landmarks) = layout.split_at_checked(embedding.len() * (1 + MAP_ROWS))?;
+    let (projection, landmarks) = layout.split_at_checked(embedding.len() * (1 + MAP_PCA_DIMENSION))?;
     let projected = center_and_multiply(projection, embedding)?;
     let neighbors = nearest_landmarks(landmarks, &projected);
 
@@ -98,7 +98,7 @@ fn place(layout: &[f32], embedding: &[f32]) -> Option<([f32; 2], usize)> {
 fn nearest_landmarks(landmarks: &[f32], projected: &[f32]) -> Vec<Neighbor> {
     let squared_norm = dot(projected, projected);
     let mut nearest = Vec::<Neighbor>::new();
-    for [landmark @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_ROWS + 3 }>().0 {
+    for [landmark @ .., x, y, cluster] in landmarks.as_chunks::<{ MAP_PCA_DIMENSION + 3 }>().0 {
         let squared_distance = squared_norm - 2.0 * dot(projected, landmark) + dot(landmark, landmark);
         if nearest
             .get(NEIGHBOR_COUNT - 1)
@@ -150,7 +150,7 @@ mod tests {
 
     /// Builds the layout of a map for one-dimensional embeddings.
     fn map(landmarks: &[(f32, [f32; 3])]) -> Vec<f32> {
-        let row = |first: f32| (0..MAP_ROWS).map(move |index| if index == 0 { first } else { 0.0 });
+        let row = |first: f32| (0..MAP_PCA_DIMENSION).map(move |index| if index == 0 { first } else { 0.0 });
         [0.0]
             .into_iter()
             .chain(row(1.0))

@@ -179,7 +179,7 @@ async fn outdated_membership_change_is_rejected() {
     cluster.start(4).await;
     cluster.propose("x").await;
     let leader = cluster.leader().await;
-    let outdated_index = cluster.replica(leader).status().members_index;
+    let outdated_index = cluster.replica(leader).status().membership_log_index;
     cluster.add_learner(leader, 4).await;
 
     let error = cluster
@@ -190,7 +190,7 @@ async fn outdated_membership_change_is_rejected() {
     assert_eq!(error.reason(), Reason::MembersChanged, "{error}");
     let state = cluster.replica(leader).status();
     assert!(
-        state.members_committed && !state.joint && state.learners == [4],
+        state.is_membership_committed && !state.joint && state.learners == [4],
         "{state:?}"
     );
 
@@ -218,7 +218,11 @@ async fn leader_that_leaves_its_group_serves_no_stale_reads() {
         let replace_leader = async {
             // Retry while node 2 has not caught up.
             while let Err(error) = old_leader
-                .change_members(old_leader.status().members_index, set_voters([2]), test_deadline())
+                .change_members(
+                    old_leader.status().membership_log_index,
+                    set_voters([2]),
+                    test_deadline(),
+                )
                 .await
                 && error.reason() == Reason::MembersChanged
             {

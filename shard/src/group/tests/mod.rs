@@ -241,9 +241,9 @@ impl Cluster {
         let replica = self.replica(leader);
         let started_at = Instant::now();
         loop {
-            let members_index = replica.status().members_index;
+            let membership_log_index = replica.status().membership_log_index;
             let result = replica
-                .change_members(members_index, change.clone(), test_deadline())
+                .change_members(membership_log_index, change.clone(), test_deadline())
                 .await;
             let Err(error) = result else { return };
 

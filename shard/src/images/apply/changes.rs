@@ -15,7 +15,7 @@ use omma_proto::internal::v1::{
 };
 use prost::Message;
 
-use super::command::{fingerprint, parts, rejected, slot_of_part};
+use super::command::{fingerprint, parts, rejected, slot_of_fingerprint};
 use super::retry;
 use super::writer::Writer;
 use crate::format::with_checksum;
@@ -101,7 +101,7 @@ impl<'a> PendingChanges<'a> {
             return Ok(rejected(ImageRejection::RequestIdReused).encode_to_vec().into());
         }
 
-        let may_be_new = |image_fingerprint| self.slots.may_be_new(slot_of_part(image_fingerprint));
+        let may_be_new = |image_fingerprint| self.slots.may_be_new(slot_of_fingerprint(image_fingerprint));
         let known_effects = match retry::look_up(&stored, &fingerprint, &parts, may_be_new) {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(known_effects) => known_effects,
@@ -173,11 +173,11 @@ impl<'a> PendingChanges<'a> {
             Command::SetFields(set) => self.set_fields(uid, index, set),
             Command::Delete(delete) => self.delete(uid, index, delete),
             Command::Drop(_) => Ok(self.drop_collection(uid)),
-            Command::StepSlots(step) => Ok(self.step_slots(index, &step)),
+            Command::AdvanceSlotMove(step) => Ok(self.advance_slot_move(index, &step)),
             Command::Import(import) => self.import(uid, index, import),
             Command::Purge(purge) => self.purge(uid, purge),
-            Command::ForgetEvents(forget) => self.forget_events(uid, forget),
-            Command::AdoptEvents(adopt) => self.adopt_events(uid, adopt),
+            Command::DeleteEvents(forget) => self.delete_events(uid, forget),
+            Command::ImportEvents(adopt) => self.import_events(uid, adopt),
             Command::Forget(forget) => {
                 self.forgotten = self.forgotten.max(forget.until_index.min(index));
                 self.staged

@@ -62,8 +62,8 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
         }
         Command::Drop(_) => hash_bytes(&mut hasher, b"drop"),
         // The remaining commands carry no request ID.
-        Command::StepSlots(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
-        Command::ForgetEvents(_) | Command::AdoptEvents(_) | Command::SetFields(_) => {}
+        Command::AdvanceSlotMove(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
+        Command::DeleteEvents(_) | Command::ImportEvents(_) | Command::SetFields(_) => {}
     }
     Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..FINGERPRINT_BYTES])
 }
@@ -96,7 +96,7 @@ fn hash_write(hasher: &mut blake3::Hasher, upsert: &UpsertRecords, record: &Upse
 }
 
 /// Extracts the slot from a value returned by [`image_fingerprints`].
-pub(in crate::images) fn slot_of_part(fingerprint: u64) -> u16 {
+pub(in crate::images) fn slot_of_fingerprint(fingerprint: u64) -> u16 {
     (fingerprint >> IMAGE_HASH_BITS) as u16
 }
 

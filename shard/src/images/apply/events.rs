@@ -5,7 +5,7 @@
 //! at key 0, that records the last event that was removed.
 
 use omma_proto::internal::v1::{
-    AdoptEvents, EventPosition, ForgetEvents, ImageOutcome, ImageRejection, StoredEvent, SubscriptionKey,
+    DeleteEvents, EventPosition, ImageOutcome, ImageRejection, ImportEvents, StoredEvent, SubscriptionKey,
 };
 
 use super::changes::PendingChanges;
@@ -57,7 +57,7 @@ impl Writer<'_, '_> {
 impl PendingChanges<'_> {
     /// Removes expired events, and the events of deleted subscriptions.
     // RENAME: delete_events
-    pub(super) fn forget_events(&mut self, uid: u64, command: ForgetEvents) -> Result<ImageOutcome, StateError> {
+    pub(super) fn delete_events(&mut self, uid: u64, command: DeleteEvents) -> Result<ImageOutcome, StateError> {
         // Each replica removes the events of a dropped collection at its own pace, so they must not be read here.
         if self.is_dropped(uid) != Some(false) {
             return Ok(rejected(ImageRejection::CollectionDropped));
@@ -80,7 +80,7 @@ impl PendingChanges<'_> {
 
     /// Stores the events and log heads of a group that resharding has emptied. Events that already exist are skipped.
     // RENAME: import_events
-    pub(super) fn adopt_events(&mut self, uid: u64, command: AdoptEvents) -> Result<ImageOutcome, StateError> {
+    pub(super) fn import_events(&mut self, uid: u64, command: ImportEvents) -> Result<ImageOutcome, StateError> {
         let schema = command.schema.unwrap_or_default();
         let is_schema_missing = schema.last_id == 0;
         if is_schema_missing || is_malformed(&schema, &[]) || command.events.len() > RECORDS_PER_COMMAND {

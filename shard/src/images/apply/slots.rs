@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{
-    ImageOutcome, ImageRejection, ImportRecords, PurgeRecords, SlotState, StepSlots, StoredOutcome,
+    AdvanceSlotMove, ImageOutcome, ImageRejection, ImportRecords, PurgeRecords, SlotState, StoredOutcome,
 };
 
 use super::changes::PendingChanges;
@@ -33,7 +33,7 @@ impl PendingChanges<'_> {
 
     /// Advances a slot move by one step, or rejects the step if it is out of order.
     // RENAME: advance_slot_move
-    pub(super) fn step_slots(&mut self, index: u64, step: &StepSlots) -> ImageOutcome {
+    pub(super) fn advance_slot_move(&mut self, index: u64, step: &AdvanceSlotMove) -> ImageOutcome {
         match self.change_slots(|slots| slots.step(index, step)) {
             Some(()) => ImageOutcome::default(),
             None => rejected(ImageRejection::OutOfOrder),

@@ -1,13 +1,13 @@
 //! Applies upserts and attribute updates.
 //!
-//! The new state of an image is computed by [`successor`] for an upsert, and by [`apply_update`] for an attribute
+//! The new state of an image is computed by [`image_after_write`] for an upsert, and by [`apply_update`] for an attribute
 //! update.
 
 use bytes::Bytes;
 use omma_common::ids::{FieldId, GroupId};
 use omma_common::schema::built_in::{ATTRIBUTES, FILE};
 use omma_common::schema::image::timestamp;
-use omma_common::schema::succession::{dropped_fields, successor};
+use omma_common::schema::inheritance::{dropped_fields, successor};
 use omma_common::schema::update::apply_update;
 use omma_common::schema::{stored, values};
 use omma_common::slot::slot_of;
@@ -213,7 +213,7 @@ impl Writer<'_, '_> {
         let Some(next) = next.filter(|_| has_expected_etag(schema, existing, write)) else {
             return Ok(WriteResult::default());
         };
-        if write.keeps_content && existing.is_some_and(|old| !old.record.content_digest.is_empty()) {
+        if write.reject_if_has_content && existing.is_some_and(|old| !old.record.content_digest.is_empty()) {
             return Ok(not_written(RecordProblem::HasContent));
         }
 

@@ -30,7 +30,7 @@ pub(crate) struct CachedRecord {
     pub(in crate::images) embeddings: Embeddings,
 }
 
-/// The ID of the [`CachePart`], the collection UID, the field ID and the version of the value.
+/// The ID of the [`CacheNamespace`], the collection UID, the field ID and the version of the value.
 type CacheKey = (u64, u64, FieldId, Version);
 
 #[derive(Debug, Clone)]
@@ -58,9 +58,9 @@ impl RecordCache {
 
     /// Creates a namespace for one table. Namespaces share the cache's capacity, but none of their entries.
     // RENAME: new_namespace
-    pub(in crate::images) fn part(&self) -> CachePart {
+    pub(in crate::images) fn part(&self) -> CacheNamespace {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
-        CachePart {
+        CacheNamespace {
             cache: self.clone(),
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
         }
@@ -68,25 +68,25 @@ impl RecordCache {
 }
 
 /// Identifies a value by collection UID, field ID and version.
-pub(in crate::images) type ValuePlace = (u64, FieldId, Version);
+pub(in crate::images) type ValueKey = (u64, FieldId, Version);
 
 /// The entries of one table in a [`RecordCache`].
 #[derive(Clone)]
-pub(in crate::images) struct CachePart {
+pub(in crate::images) struct CacheNamespace {
     cache: RecordCache,
     id: u64,
 }
 
-impl CachePart {
-    pub(in crate::images) fn get(&self, (uid, field, version): ValuePlace) -> Option<Arc<CachedRecord>> {
+impl CacheNamespace {
+    pub(in crate::images) fn get(&self, (uid, field, version): ValueKey) -> Option<Arc<CachedRecord>> {
         self.cache.0.get(&(self.id, uid, field, version))
     }
 
-    pub(in crate::images) fn insert(&self, (uid, field, version): ValuePlace, record: Arc<CachedRecord>) {
+    pub(in crate::images) fn insert(&self, (uid, field, version): ValueKey, record: Arc<CachedRecord>) {
         self.cache.0.insert((self.id, uid, field, version), record);
     }
 
-    pub(in crate::images) fn remove(&self, (uid, field, version): ValuePlace) {
+    pub(in crate::images) fn remove(&self, (uid, field, version): ValueKey) {
         self.cache.0.remove(&(self.id, uid, field, version));
     }
 }

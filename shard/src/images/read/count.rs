@@ -7,7 +7,7 @@ use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::stored;
 use omma_common::slot::{SlotSet, slot_of};
 use omma_index::AllowList;
-use omma_index::attributes::{AttributeIndex, CountedValue};
+use omma_index::attributes::{AttributeIndex, FacetValue};
 use omma_proto::attributes::string;
 use omma_proto::internal::v1::{CountGroupResponse, DeleteRecords, FieldTotals};
 use omma_proto::v1::{AttributeCounts, AttributeValue, Filter, Period, ValueCount};
@@ -160,12 +160,12 @@ impl ImageState {
     }
 
     /// The collection's
-    /// [`largest_attribute_bytes`](omma_proto::internal::v1::StoredCollection::largest_attribute_bytes). Does not read
+    /// [`max_indexing_cost`](omma_proto::internal::v1::StoredCollection::max_indexing_cost). Does not read
     /// the table.
-    // RENAME: largest_attribute_bytes
+    // RENAME: max_indexing_cost
     pub(crate) fn largest_bytes(&self, uid: u64) -> usize {
         self.collection(uid)
-            .map_or(0, |stored| stored.largest_attribute_bytes as usize)
+            .map_or(0, |stored| stored.max_indexing_cost as usize)
     }
 
     /// Whether a collection has expired images that are not deleted yet. This is a cheap check of the attribute index.
@@ -191,10 +191,10 @@ impl ImageState {
 
 impl Snapshot {
     /// Resolves a facet value of the attribute `name`. A string that the index does not hold is read from the table.
-    fn resolve_facet_value(&self, name: &str, value: CountedValue) -> Result<Option<AttributeValue>, StateError> {
+    fn resolve_facet_value(&self, name: &str, value: FacetValue) -> Result<Option<AttributeValue>, StateError> {
         match value {
-            CountedValue::Known(inline) => Ok(Some(inline)),
-            CountedValue::StringOf { record_key: doc, .. } => Ok(self
+            FacetValue::Known(inline) => Ok(Some(inline)),
+            FacetValue::StringRef { record_key: doc, .. } => Ok(self
                 .attributes(doc)?
                 .get(name)
                 .and_then(|stored| value.text_in(stored))

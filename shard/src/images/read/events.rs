@@ -4,7 +4,7 @@
 //! at key 0, that records the last event that was removed.
 
 use omma_proto::internal::v1::{
-    AdoptEvents, EventCursor, EventPosition, ForgetEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
+    DeleteEvents, EventCursor, EventPosition, ImportEvents, ListGroupEventsResponse, PollEventsResponse, StoredEvent,
 };
 
 use crate::group::state_machine::StateError;
@@ -111,12 +111,12 @@ impl ImageState {
         &self,
         uid: u64,
         retention_start: impl Fn(u64) -> Option<i64>,
-    ) -> Result<ForgetEvents, StateError> {
+    ) -> Result<DeleteEvents, StateError> {
         /// Leaves room in the command for one log head.
         const MAX_EVENTS: usize = RECORDS_PER_COMMAND - 1;
 
         let table = self.data().table.view();
-        let mut removals = ForgetEvents::default();
+        let mut removals = DeleteEvents::default();
         for_each_log(&table, uid, EventPosition::default(), END, |head| {
             let position = place_of(&head);
             let remaining_capacity = MAX_EVENTS - removals.expired.len() - removals.orphaned.len();
@@ -147,7 +147,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    pub fn export_events(&self, after: (u64, EventPosition)) -> Result<Option<(u64, AdoptEvents)>, StateError> {
+    pub fn export_events(&self, after: (u64, EventPosition)) -> Result<Option<(u64, ImportEvents)>, StateError> {
         let (after_uid, after_position) = after;
         let data = self.data();
         let mut collections = self.data().collections.all_stored();
@@ -166,7 +166,7 @@ impl ImageState {
             let events = events_between(&data.table.view(), collection.uid, first, END).take(RECORDS_PER_COMMAND);
             let events = events.collect::<Result<Vec<_>, _>>()?;
             if !events.is_empty() {
-                let batch = AdoptEvents {
+                let batch = ImportEvents {
                     schema: collection.schema,
                     events,
                 };

@@ -17,7 +17,7 @@ use omma_proto::internal::v1::StoredCollection;
 use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
-use crate::images::indexes::cache::{CachePart, CachedRecord};
+use crate::images::indexes::cache::{CacheNamespace, CachedRecord};
 use crate::images::store::documents::{Images, open_embeddings};
 use crate::images::store::keys::Version;
 use crate::store::TableView;
@@ -98,7 +98,7 @@ pub(crate) fn best_part(query: &[f32], embeddings: &Embeddings) -> Option<Score>
 pub(super) struct EmbeddingReader {
     table: TableView,
     collection: Arc<StoredCollection>,
-    cache: CachePart,
+    cache: CacheNamespace,
     field: FieldId,
 }
 

@@ -3,7 +3,7 @@
 //! No list of them is kept. An image was skipped if the job's cursor has passed it and it still lacks the job's field.
 //!
 //! Duplicate detection is an exception. Most images have no duplicates and get no value from that job, so a missing
-//! value proves nothing. The job instead marks each image that it must retry with the [`SKIPPED`] attribute.
+//! value proves nothing. The job instead marks each image that it must retry with the [`SKIP_REASON_ATTRIBUTE`] attribute.
 
 use bytes::Bytes;
 use omma_common::duplicates::state::SKIPPED;

@@ -20,7 +20,7 @@ use super::recent_events::RecentEvents;
 use crate::format::{read_message, read_u64, with_checksum};
 use crate::group::state_machine::StateError;
 use crate::images::ImagesConfig;
-use crate::images::indexes::cache::{CachePart, ValuePlace};
+use crate::images::indexes::cache::{CacheNamespace, ValueKey};
 use crate::images::indexes::checkpoint;
 use crate::images::indexes::vector::VectorIndex;
 use crate::images::store::slots::Slots;
@@ -48,7 +48,7 @@ pub(in crate::images) struct ReplicaData {
     /// The subscriptions that have recently received events.
     pub(in crate::images) recent_events: Mutex<RecentEvents>,
     /// This generation's namespace in the cache of image IDs and embeddings.
-    pub(in crate::images) cache: CachePart,
+    pub(in crate::images) cache: CacheNamespace,
     /// Approximate size in bytes of the data removed from the table since its last compaction.
     pub(in crate::images) removed_bytes: AtomicU64,
     /// The saved outcomes of requests at or before this log index are past their retry window, and are treated as
@@ -74,7 +74,7 @@ pub(super) struct Published {
 // RENAME: RetiredValues
 pub(super) struct Retired {
     pub(super) lease: Weak<()>,
-    pub(super) values: Vec<(Weak<VectorIndex>, ValuePlace)>,
+    pub(super) values: Vec<(Weak<VectorIndex>, ValueKey)>,
 }
 
 impl ReplicaData {

@@ -20,7 +20,7 @@ use parking_lot::RwLockWriteGuard;
 
 use super::data::{ReplicaData, Retired};
 use crate::group::state_machine::StateError;
-use crate::images::indexes::cache::ValuePlace;
+use crate::images::indexes::cache::ValueKey;
 use crate::images::indexes::changes::IndexChange;
 use crate::images::indexes::collection::Indexes;
 use crate::images::indexes::vector::VectorIndex;
@@ -218,7 +218,7 @@ impl ReplicaData {
         stored: &StoredCollection,
         changes: &[IndexChange],
         applied_index: u64,
-        retired: &mut Vec<(Weak<VectorIndex>, ValuePlace)>,
+        retired: &mut Vec<(Weak<VectorIndex>, ValueKey)>,
     ) -> Result<(), StateError> {
         for change in changes {
             match *change {

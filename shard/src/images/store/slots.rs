@@ -20,7 +20,7 @@
 
 use omma_common::slot::{SLOTS, SlotSet};
 use omma_proto::internal::v1::{
-    SlotAction, SlotCursor, SlotOwnership, SlotRange, SlotState, StepSlots, StoredSlotMove, StoredSlots,
+    AdvanceSlotMove, SlotAction, SlotCursor, SlotOwnership, SlotRange, SlotState, StoredSlotMove, StoredSlots,
 };
 
 /// The states of a group's slots, and the slot move in which it takes part.
@@ -146,7 +146,7 @@ impl Slots {
 
     /// Applies the step at log `index`. Returns `None`, and changes nothing, if the step is out of order.
     // RENAME: apply_step
-    pub(in crate::images) fn step(&mut self, index: u64, step: &StepSlots) -> Option<()> {
+    pub(in crate::images) fn step(&mut self, index: u64, step: &AdvanceSlotMove) -> Option<()> {
         let (required_state, next_state) = match step.action() {
             SlotAction::Leave | SlotAction::Arrive => return self.begin_move(index, step),
             SlotAction::Freeze => (SlotState::Leaving, SlotState::Frozen),
@@ -181,7 +181,7 @@ impl Slots {
     }
 
     /// Starts a move as its source (`Leave`) or target (`Arrive`). Returns `None` if the move cannot start.
-    fn begin_move(&mut self, index: u64, step: &StepSlots) -> Option<()> {
+    fn begin_move(&mut self, index: u64, step: &AdvanceSlotMove) -> Option<()> {
         let slots = slot_set(&step.slots);
         let is_source = step.action() == SlotAction::Leave;
         let state = if is_source {
@@ -277,7 +277,7 @@ mod tests {
         slots
             .step(
                 7,
-                &StepSlots {
+                &AdvanceSlotMove {
                     move_id,
                     action: action.into(),
                     slots: ranges,

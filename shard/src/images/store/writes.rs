@@ -75,9 +75,7 @@ pub(in crate::images) fn write_value(
         .get(&field)
         .is_some_and(stored::is_filterable)
     {
-        collection.largest_attribute_bytes = collection
-            .largest_attribute_bytes
-            .max(stored::cost(&value.bytes) as u64);
+        collection.max_indexing_cost = collection.max_indexing_cost.max(stored::cost(&value.bytes) as u64);
     }
 
     update_totals(collection, field, doc, value, ValueChange::Added);

@@ -7,8 +7,8 @@ use omma_common::schema::values;
 use omma_common::slot::SLOTS;
 use omma_proto::attributes::float;
 use omma_proto::internal::v1::{
-    ComputedValue, GroupImage, ImageRejection, SetFields, SlotAction, SlotRange, StepSlots, StoredSchema, UpsertMode,
-    UpsertRecord,
+    AdvanceSlotMove, ComputedValue, GroupImage, ImageRejection, SetFields, SlotAction, SlotRange, StoredSchema,
+    UpsertMode, UpsertRecord,
 };
 
 use super::support::{SECOND, SUPPLIED, delete, embedding_value, nearest, schema, update, with_attributes};
@@ -237,13 +237,13 @@ fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
     assert_ne!(state.stats().digest, before);
 
     let slots = vec![SlotRange { first: 0, last: 4095 }];
-    let leave = StepSlots {
+    let leave = AdvanceSlotMove {
         move_id: 1,
         action: SlotAction::Leave.into(),
         slots,
         ..Default::default()
     };
-    apply(&state, 3, Command::StepSlots(leave));
+    apply(&state, 3, Command::AdvanceSlotMove(leave));
     let first_pass = state.export(1, Default::default()).unwrap().batch.unwrap();
     apply(&state, 4, set_second(computed(&state, 1)));
     let second_pass = state.export(1, first_pass.to.unwrap()).unwrap().batch.unwrap();

@@ -290,9 +290,9 @@ impl Simulation {
         assert_eq!(found, self.model.keys().cloned().collect::<Vec<_>>());
     }
 
-    fn move_status(&self, g: usize) -> StepSlotsResponse {
+    fn move_status(&self, g: usize) -> AdvanceSlotMoveResponse {
         let (current_move, last_move_id) = self.groups[g].leader().state.slot_move();
-        StepSlotsResponse {
+        AdvanceSlotMoveResponse {
             r#move: current_move,
             last_move_id,
         }
@@ -317,13 +317,13 @@ impl Simulation {
             MoveAction::Step(side, action) => {
                 let imported_index = source.r#move.as_ref().map_or(0, |current| current.step_index);
                 let slots = self.moving.slots.clone();
-                let step = StepSlots {
+                let step = AdvanceSlotMove {
                     move_id: 1,
                     action: action.into(),
                     slots,
                     imported_index,
                 };
-                (usize::from(side == MoveSide::Target), 0, Command::StepSlots(step))
+                (usize::from(side == MoveSide::Target), 0, Command::AdvanceSlotMove(step))
             }
             MoveAction::Copy(cursor) => {
                 let Ok(read) = self.groups[0].leader().state.export(1, cursor) else {

@@ -17,7 +17,7 @@ use prost::Message;
 
 use crate::format::read_payload;
 use crate::group::state_machine::StateError;
-use crate::images::apply::command::slot_of_part;
+use crate::images::apply::command::slot_of_fingerprint;
 use crate::images::replica::data::ReplicaData;
 use crate::images::state::ImageState;
 use crate::images::store::documents::Images;
@@ -316,7 +316,7 @@ impl ChangeReader<'_> {
             if stored
                 .parts
                 .iter()
-                .any(|fingerprint| self.leaving_slots.contains(slot_of_part(*fingerprint)))
+                .any(|fingerprint| self.leaving_slots.contains(slot_of_fingerprint(*fingerprint)))
             {
                 self.bytes += stored.encoded_len();
                 self.batch.outcomes.push(stored);

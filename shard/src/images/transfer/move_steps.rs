@@ -5,7 +5,7 @@
 //! Image IDs hash to *slots*, and a *slot move* transfers some slots, with their images, to another shard group. See
 //! [`crate::images::slots`] for the states and actions.
 
-use omma_proto::internal::v1::{SlotAction, SlotCursor, SlotMove, SlotState, StepSlotsResponse};
+use omma_proto::internal::v1::{AdvanceSlotMoveResponse, SlotAction, SlotCursor, SlotMove, SlotState};
 
 /// One of the two groups in a slot move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(crate) enum MoveAction {
 /// A group's state in the move `id`: `None` if it has not started the move, and `final_state` if it has completed it.
 ///
 /// A group that has completed a move no longer reports it, but still reports its ID as `last_move_id`.
-fn state_in_move(id: u64, report: &StepSlotsResponse, final_state: SlotState) -> Option<SlotState> {
+fn state_in_move(id: u64, report: &AdvanceSlotMoveResponse, final_state: SlotState) -> Option<SlotState> {
     match &report.r#move {
         Some(current) if current.move_id == id => Some(current.state()),
         _ if report.last_move_id >= id => Some(final_state),
@@ -56,8 +56,8 @@ pub(crate) fn next_action(
     is_paused: bool,
     is_caught_up: bool,
     is_purged: bool,
-    source: &StepSlotsResponse,
-    target: &StepSlotsResponse,
+    source: &AdvanceSlotMoveResponse,
+    target: &AdvanceSlotMoveResponse,
 ) -> MoveAction {
     use SlotState::{Accepted, Arriving, Frozen, Gone, Leaving, Owned};
     let source_finished = source
@@ -69,7 +69,7 @@ pub(crate) fn next_action(
         .as_ref()
         .and_then(|current| current.cursor)
         .unwrap_or_default();
-    let step_index = |report: &StepSlotsResponse| report.r#move.as_ref().map_or(0, |current| current.step_index);
+    let step_index = |report: &AdvanceSlotMoveResponse| report.r#move.as_ref().map_or(0, |current| current.step_index);
 
     let source_state = state_in_move(slot_move.move_id, source, Gone);
     let target_state = state_in_move(slot_move.move_id, target, Owned);
@@ -103,7 +103,7 @@ mod tests {
     use omma_proto::internal::v1::StoredSlotMove;
 
     /// The report of a group that entered `state` at `step_index`, and has imported up to the source's log `index`.
-    fn report(state: SlotState, step_index: u64, index: u64) -> StepSlotsResponse {
+    fn report(state: SlotState, step_index: u64, index: u64) -> AdvanceSlotMoveResponse {
         let cursor = Some(SlotCursor {
             index,
             ..SlotCursor::default()
@@ -115,15 +115,15 @@ mod tests {
             cursor,
             ..StoredSlotMove::default()
         };
-        StepSlotsResponse {
+        AdvanceSlotMoveResponse {
             r#move: Some(current),
             last_move_id: 7,
         }
     }
 
     /// The report of a group that has completed the move.
-    fn done() -> StepSlotsResponse {
-        StepSlotsResponse {
+    fn done() -> AdvanceSlotMoveResponse {
+        AdvanceSlotMoveResponse {
             r#move: None,
             last_move_id: 7,
         }
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn every_state_has_its_next_step() {
         use SlotState::{Accepted, Arriving, Frozen, Gone, Leaving};
-        let not_started = StepSlotsResponse {
+        let not_started = AdvanceSlotMoveResponse {
             r#move: None,
             last_move_id: 6,
         };

@@ -120,7 +120,7 @@ mod tests {
         let members = GroupView {
             leader: 2,
             stable_leader: true,
-            members_index: 7,
+            membership_log_index: 7,
             committed: true,
             joint: false,
             voters: (1..=3).collect(),
@@ -144,7 +144,7 @@ mod tests {
             let change = Some(Change::TransferTo(to));
             Some(Step::ChangeMembers(ChangeMembersRequest {
                 group_id: METADATA_GROUP,
-                members_index: 7,
+                membership_log_index: 7,
                 change,
             }))
         };

@@ -77,7 +77,7 @@ pub(crate) struct GroupView {
     pub(crate) stable_leader: bool,
     /// The log index of the latest membership.
     // RENAME: membership_log_index
-    pub(crate) members_index: u64,
+    pub(crate) membership_log_index: u64,
     /// Whether the latest membership is committed.
     // RENAME: is_membership_committed
     pub(crate) committed: bool,
@@ -104,7 +104,7 @@ impl GroupView {
     fn change_step(&self, group: GroupId, change: Change) -> Step {
         Step::ChangeMembers(ChangeMembersRequest {
             group_id: group,
-            members_index: self.members_index,
+            membership_log_index: self.membership_log_index,
             change: Some(change),
         })
     }

@@ -155,7 +155,7 @@ mod tests {
         let members = GroupView {
             leader: 1,
             stable_leader: true,
-            members_index: 7,
+            membership_log_index: 7,
             committed: true,
             joint: false,
             voters: replicas.iter().copied().collect(),

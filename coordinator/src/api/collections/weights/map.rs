@@ -1,7 +1,7 @@
 //! Builds the 2D map of a collection: lays out a random sample of its images, and names the resulting clusters.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::limits::{MAP_ROWS, MAX_CLASS_NAME_BYTES};
+use omma_common::limits::{MAP_PCA_DIMENSION, MAX_CLASS_NAME_BYTES};
 use omma_common::schema::{FieldView, values};
 use omma_common::vector::to_bytes;
 use omma_learn::{Cluster, Layout};
@@ -41,7 +41,7 @@ pub(super) async fn build(
     let layout_task = tokio::task::spawn_blocking(move || {
         // Hold the permit until the computation ends, even if the request is canceled.
         let _permit = permit;
-        omma_learn::compute_layout(&sample, MAP_ROWS)
+        omma_learn::compute_layout(&sample, MAP_PCA_DIMENSION)
     });
 
     let words = embed_candidates(reader, input, candidates).await?;

@@ -112,10 +112,10 @@ impl<'a> Overlap<'a> {
     pub(super) fn apply_correction(&mut self, correction: Affine) {
         let warp = correction.then(self.to_images[1]);
         let width = self.planes[1].width;
-        let is_plain_copy = warp == Affine::IDENTITY && width == self.warp_source.width;
+        let is_unedited_copy = warp == Affine::IDENTITY && width == self.warp_source.width;
 
         for (y, row) in self.planes[1].values.chunks_exact_mut(width).enumerate() {
-            if is_plain_copy {
+            if is_unedited_copy {
                 row.copy_from_slice(self.warp_source.row(y));
                 continue;
             }

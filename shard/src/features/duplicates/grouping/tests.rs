@@ -90,13 +90,13 @@ fn separated_images_are_in_different_groups_even_if_they_are_identical() {
 #[test]
 fn an_oversized_group_is_split_without_losing_images() {
     let groups = form_groups(
-        (0..MAX_GROUP_IMAGES + 2)
+        (0..MAX_DUPLICATE_GROUP_SIZE + 2)
             .map(|id| image(id, 1, 1, [].into_iter()))
             .collect(),
     );
     assert_eq!(
-        (groups.len(), groups[&(MAX_GROUP_IMAGES + 1)]),
-        (MAX_GROUP_IMAGES + 2, MAX_GROUP_IMAGES)
+        (groups.len(), groups[&(MAX_DUPLICATE_GROUP_SIZE + 1)]),
+        (MAX_DUPLICATE_GROUP_SIZE + 2, MAX_DUPLICATE_GROUP_SIZE)
     );
 }
 

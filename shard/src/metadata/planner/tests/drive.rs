@@ -62,7 +62,7 @@ fn observe_group(group_id: GroupId, model: &GroupModel, up: &BTreeSet<NodeId>) -
     Some(GroupView {
         leader: model.leader?,
         stable_leader: model.leader_ticks > STABLE_LEADER_TICKS,
-        members_index: model.members_index,
+        membership_log_index: model.membership_log_index,
         committed: true,
         joint: model.old_voters.is_some(),
         voters: model
@@ -128,7 +128,10 @@ impl World {
         let Some(model) = self.groups.get_mut(&request.group_id) else {
             return;
         };
-        if model.members_index != request.members_index || model.leader.is_none() || !model.has_quorum(&up) {
+        if model.membership_log_index != request.membership_log_index
+            || model.leader.is_none()
+            || !model.has_quorum(&up)
+        {
             return;
         }
 
@@ -164,7 +167,7 @@ impl World {
                 model.old_voters = stays_joint.then_some(old_voters);
             }
         }
-        model.members_index += 1;
+        model.membership_log_index += 1;
     }
 
     fn draw_fault(&mut self, delivery: Delivery) -> StepFault {

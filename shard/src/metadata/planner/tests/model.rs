@@ -8,7 +8,7 @@ use omma_proto::internal::v1::DiskSpaceLevel;
 /// A simulated Raft group.
 #[derive(Debug, Default)]
 pub(super) struct GroupModel {
-    pub(super) members_index: u64,
+    pub(super) membership_log_index: u64,
     /// The previous voters, while the group is in joint consensus.
     pub(super) old_voters: Option<BTreeSet<NodeId>>,
     pub(super) voters: BTreeSet<NodeId>,

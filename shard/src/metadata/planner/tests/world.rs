@@ -179,7 +179,7 @@ impl World {
                 self.slots_moved += slot_set(&slot_move.slots).len();
                 Command::SwitchSlots(SwitchSlots {
                     move_id,
-                    slots_index: self.log_index,
+                    slot_assignment_log_index: self.log_index,
                 })
             };
             assert!(self.apply(command));
