@@ -13,7 +13,7 @@ use crate::commands::{
     recommend, search, serve, status, subscription, update,
 };
 use crate::exit::{CliError, EXIT_CODES};
-use crate::output::{Output, print};
+use crate::output::{Output, print_line};
 use crate::{backup, demo, eval, processes, runtime_library};
 
 /// Omma is an image search engine. Search by text, by example image, or by part of an image.
@@ -209,7 +209,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), CliError> {
         Command::Eval(args) => eval::run(&context, args).await,
         Command::Keys(command) => keys::run(&context, command),
         Command::Certs(args) => certs::run(&context, args),
-        Command::Completions { shell } => print(&completions(shell)),
+        Command::Completions { shell } => print_line(&completions(shell)),
         Command::RuntimeLibrary => runtime_library::run(context.output).await,
         Command::Shard(forwarded) => processes::shard_command(forwarded.flags).await,
         Command::Encoder(command) => processes::encoder_command(*command).await,

@@ -50,33 +50,28 @@ pub(crate) enum CliError {
 
 impl CliError {
     /// Returns a function for `map_err` that formats an I/O error as "cannot {action}: {error}".
-    // RENAME: io_error
-    pub(crate) fn io(action: impl Display) -> impl FnOnce(std::io::Error) -> Self {
+    pub(crate) fn io_error(action: impl Display) -> impl FnOnce(std::io::Error) -> Self {
         move |error| Self::Failed(format!("cannot {action}: {error}"))
     }
 
     /// Returns a function for `map_err` that reports a failure to read `path`.
-    // RENAME: read_error
-    pub(crate) fn reading(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
-        Self::io(format!("read {}", path.display()))
+    pub(crate) fn read_error(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+        Self::io_error(format!("read {}", path.display()))
     }
 
     /// Returns a function for `map_err` that reports a failure to write `path`.
-    // RENAME: write_error
-    pub(crate) fn writing(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
-        Self::io(format!("write {}", path.display()))
+    pub(crate) fn write_error(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
+        Self::io_error(format!("write {}", path.display()))
     }
 
-    // RENAME: from_stdout_error
-    pub(crate) fn output(error: std::io::Error) -> Self {
+    pub(crate) fn from_stdout_error(error: std::io::Error) -> Self {
         match error.kind() {
             ErrorKind::BrokenPipe => Self::OutputClosed,
-            _ => Self::io("write the output")(error),
+            _ => Self::io_error("write the output")(error),
         }
     }
 
-    // RENAME: exit_code
-    fn code(&self) -> u8 {
+    fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) => 2,
             Self::Client(error) if is_unavailable(error) => 3,
@@ -109,8 +104,7 @@ impl From<SyncError> for CliError {
 }
 
 /// Runs `work` on the blocking thread pool. If it panics or is cancelled, the error is "{action} was interrupted".
-// RENAME: run_blocking
-pub(crate) async fn blocking<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     action: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CliError> {
@@ -120,13 +114,12 @@ pub(crate) async fn blocking<T: Send + 'static>(
 }
 
 /// Prints `error` unless it has already been reported, and returns its exit code.
-// RENAME: report_error
-pub(crate) fn report(error: &CliError) -> ExitCode {
+pub(crate) fn report_error(error: &CliError) -> ExitCode {
     if !matches!(error, CliError::OutputClosed | CliError::Incomplete(_)) {
         // If standard error is closed, there is nowhere left to report to.
         let _ = writeln!(std::io::stderr(), "omma: {error}");
     }
-    ExitCode::from(error.code())
+    ExitCode::from(error.exit_code())
 }
 
 #[cfg(test)]
@@ -135,17 +128,23 @@ mod tests {
 
     #[test]
     fn exit_codes_match_the_help() {
-        let io = |kind| CliError::output(std::io::Error::from(kind));
-        assert_eq!(CliError::Usage("x".into()).code(), 2);
-        assert_eq!(CliError::Client(tonic::Status::unavailable("x").into()).code(), 3);
-        assert_eq!(CliError::Client(tonic::Status::not_found("x").into()).code(), 1);
+        let io = |kind| CliError::from_stdout_error(std::io::Error::from(kind));
+        assert_eq!(CliError::Usage("x".into()).exit_code(), 2);
+        assert_eq!(CliError::Client(tonic::Status::unavailable("x").into()).exit_code(), 3);
+        assert_eq!(CliError::Client(tonic::Status::not_found("x").into()).exit_code(), 1);
         assert_eq!(
-            (io(ErrorKind::BrokenPipe).code(), io(ErrorKind::StorageFull).code()),
+            (
+                io(ErrorKind::BrokenPipe).exit_code(),
+                io(ErrorKind::StorageFull).exit_code()
+            ),
             (0, 1)
         );
-        assert_eq!((CliError::Incomplete(3).code(), CliError::Interrupted.code()), (1, 130));
         assert_eq!(
-            CliError::from(SyncError::Observer(io(ErrorKind::BrokenPipe).into())).code(),
+            (CliError::Incomplete(3).exit_code(), CliError::Interrupted.exit_code()),
+            (1, 130)
+        );
+        assert_eq!(
+            CliError::from(SyncError::Observer(io(ErrorKind::BrokenPipe).into())).exit_code(),
             0
         );
     }

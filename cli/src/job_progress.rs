@@ -13,9 +13,9 @@ use omma_common::shutdown::Shutdown;
 use tokio::time::{Instant, sleep};
 
 use crate::exit::CliError;
-use crate::output::note;
+use crate::output::print_note;
 use crate::progress;
-use crate::text::{count, printable, proto_duration, thousands};
+use crate::text::{duration_from_proto, format_count, format_thousands, sanitize_for_terminal};
 
 /// The interval between progress lines when standard error is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
@@ -24,16 +24,15 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Shows a job's progress until it finishes or has no more work for now. Ctrl-C stops waiting, but not the job.
-// RENAME: follow_job
-pub(crate) async fn follow(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
-    let bar = progress::styled(0, "[{bar:32}] {msg}");
+pub(crate) async fn follow_job(omma: &Omma, job_id: u64) -> Result<Job, CliError> {
+    let bar = progress::bar_with_template(0, "[{bar:32}] {msg}");
     let outcome = tokio::select! {
         job = wait_until_idle(omma, job_id, &bar) => job.map_err(CliError::from),
-        () = Shutdown::on_signals().begun() => Err(CliError::Interrupted),
+        () = Shutdown::on_signals().wait() => Err(CliError::Interrupted),
     };
     bar.finish_and_clear();
     if outcome.is_err() {
-        note(format!(
+        print_note(format!(
             "Job {job_id} continues in the background. Use `omma jobs wait {job_id}` or `omma jobs cancel {job_id}`."
         ));
     }
@@ -47,13 +46,13 @@ async fn wait_until_idle(omma: &Omma, job_id: u64, bar: &ProgressBar) -> Result<
     let mut show_progress = |job: &Job| {
         bar.set_length((job.done_count + job.remaining_count).max(1));
         bar.set_position(job.done_count);
-        bar.set_message(printable(&progress_line(job)));
+        bar.set_message(sanitize_for_terminal(&progress_line(job)));
         if bar.is_hidden() && last_log_time.elapsed() >= LOG_INTERVAL {
             last_log_time = Instant::now();
-            note(format!("Job {job_id}: {}", progress_line(job)));
+            print_note(format!("Job {job_id}: {}", progress_line(job)));
         }
         if let Some(text) = stall_reason(job).filter(|text| last_stall_reason.as_ref() != Some(text)) {
-            bar.suspend(|| note(&text));
+            bar.suspend(|| print_note(&text));
             last_stall_reason = Some(text);
         }
     };
@@ -103,7 +102,7 @@ pub(crate) fn stall_reason(job: &Job) -> Option<String> {
 pub(crate) fn describe_failure(Job { job_id, last_error, .. }: &Job) -> String {
     format!(
         "{job_id} has failed: {}. Run `omma jobs resume {job_id}` to retry.",
-        printable(last_error)
+        sanitize_for_terminal(last_error)
     )
 }
 
@@ -116,38 +115,37 @@ fn progress_line(job: &Job) -> String {
         return "grouping duplicates".into();
     }
 
-    let total = count(job.done_count + job.remaining_count, "image", "images");
-    let mut parts = vec![format!("{} of {total}", thousands(job.done_count))];
-    parts.extend(rate(job));
-    if let Some(time) = time_left(job) {
+    let total = format_count(job.done_count + job.remaining_count, "image", "images");
+    let mut parts = vec![format!("{} of {total}", format_thousands(job.done_count))];
+    parts.extend(format_throughput(job));
+    if let Some(time) = format_time_left(job) {
         parts.push(format!("{time} left"));
     }
     parts.join(", ")
 }
 
 /// Formats the job's throughput in images per second, if it is running.
-// RENAME: format_throughput
-pub(crate) fn rate(job: &Job) -> Option<String> {
+pub(crate) fn format_throughput(job: &Job) -> Option<String> {
     match job.images_per_second {
-        rate if rate >= 10.0 => Some(format!("{}/s", thousands(rate.round() as u64))),
+        rate if rate >= 10.0 => Some(format!("{}/s", format_thousands(rate.round() as u64))),
         rate => (rate > 0.0).then(|| format!("{rate:.1}/s")),
     }
 }
 
 /// Formats the estimated remaining time, rounded to a single unit.
-// RENAME: format_time_left
-pub(crate) fn time_left(job: &Job) -> Option<String> {
-    Some(match proto_duration(Some(job.time_left.as_ref()?)).as_secs().max(1) {
-        seconds @ ..100 => format!("{seconds} s"),
-        seconds @ ..6000 => format!("{} min", (seconds + 30) / 60),
-        seconds => format!("{:.1} h", seconds as f64 / 3600.0),
-    })
+pub(crate) fn format_time_left(job: &Job) -> Option<String> {
+    Some(
+        match duration_from_proto(Some(job.time_left.as_ref()?)).as_secs().max(1) {
+            seconds @ ..100 => format!("{seconds} s"),
+            seconds @ ..6000 => format!("{} min", (seconds + 30) / 60),
+            seconds => format!("{:.1} h", seconds as f64 / 3600.0),
+        },
+    )
 }
 
 /// Describes the result of a job that is no longer running. Returns an error if it was cancelled or failed.
-// RENAME: describe_job_result
-pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> {
-    let done = count(job.done_count, "image", "images");
+pub(crate) async fn describe_job_result(omma: &Omma, job: &Job) -> Result<String, CliError> {
+    let done = format_count(job.done_count, "image", "images");
     match (job.state(), job.kind()) {
         (JobState::Cancelled, _) => Err(CliError::Failed(format!(
             "job {} was cancelled after {done}",
@@ -172,12 +170,12 @@ pub(crate) async fn outcome(omma: &Omma, job: &Job) -> Result<String, CliError> 
             skipped => format!(
                 "Scanned {done} (new or changed). {} could not be compared, so copies may be missing. Run \
                  `omma jobs skipped {}` for details. Without a thumbnail, only identical files are found.",
-                count(skipped, "image", "images"),
+                format_count(skipped, "image", "images"),
                 job.job_id
             ),
         }),
         (_, JobKind::UpdateMatching) if job.skipped_count > 0 => {
-            let skipped = count(job.skipped_count, "image", "images");
+            let skipped = format_count(job.skipped_count, "image", "images");
             Err(CliError::Failed(format!(
                 "updated {done}, but not {skipped} whose attributes would exceed a limit"
             )))
@@ -199,19 +197,19 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
             job.job_id
         );
     };
-    let total = count(collection.image_count(), "image", "images");
+    let total = format_count(collection.image_count(), "image", "images");
     let mut lines = vec![match collection.image_count().saturating_sub(field.image_count()) {
         0 => format!(
             "{field_name} has processed every image in {collection_name} ({}).",
-            thousands(field.image_count())
+            format_thousands(field.image_count())
         ),
         _ => format!(
             "{field_name} has processed {} of {total} in {collection_name}.",
-            thousands(field.image_count())
+            format_thousands(field.image_count())
         ),
     }];
-    if job.skipped_count > 0 && field.is_text() {
-        let skipped = count(
+    if job.skipped_count > 0 && field.is_ocr_text() {
+        let skipped = format_count(
             job.skipped_count,
             "image needs its original file",
             "images need their original files",
@@ -220,7 +218,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
             "{skipped}, because text is too small in thumbnails. The next `omma index` uploads those files again."
         ));
     } else if job.skipped_count > 0 {
-        let skipped = count(job.skipped_count, "image has", "images have");
+        let skipped = format_count(job.skipped_count, "image has", "images have");
         lines.push(format!(
             "{skipped} no thumbnail. The next `omma index` uploads those files again."
         ));
@@ -239,7 +237,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
         .filter(|other| other.name != *field_name && other.is_vector() && other.has_model())
         .collect();
     if default_field == field_name
-        && field.base().regions_field().is_none()
+        && field.base_field().regions_field().is_none()
         && schema.user_fields().any(FieldView::is_regions)
     {
         lines.push(format!(
@@ -248,7 +246,7 @@ fn describe_backfill(job: &Job, collection: &Collection, text_query_field: Optio
     }
 
     lines.push(match other_models.as_slice() {
-        _ if field.is_text() => {
+        _ if field.is_ocr_text() => {
             format!("The recognized text is now searchable, and available to filters as {field_name}.")
         }
         _ if field.is_scalar() => format!("You can now filter and sort by {field_name}."),

@@ -5,13 +5,11 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 /// Returns the JSON name of an enum value, such as `catching_up`.
-// RENAME: enum_name
-pub(crate) fn name(value: impl Serialize) -> String {
+pub(crate) fn enum_name(value: impl Serialize) -> String {
     json!(value).as_str().unwrap_or_default().to_owned()
 }
 
-// RENAME: error_object
-pub(crate) fn error(error: &ClientError) -> Value {
+pub(crate) fn error_object(error: &ClientError) -> Value {
     json!({
         "code": format!("{:?}", error.code()),
         "reason": error.reason().map(|reason| reason.name()),

@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     };
     let runtime = match runtime {
         Ok(runtime) => runtime,
-        Err(error) => return exit::report(&exit::CliError::io("start the runtime")(error)),
+        Err(error) => return exit::report_error(&exit::CliError::io_error("start the runtime")(error)),
     };
     let outcome = runtime.block_on(command_line::run(cli));
 
@@ -43,6 +43,6 @@ fn main() -> ExitCode {
     runtime.shutdown_background();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => exit::report(&error),
+        Err(error) => exit::report_error(&error),
     }
 }

@@ -9,9 +9,9 @@ use omma_common::error::Reason;
 use omma_common::models::{self, name_in_cluster};
 use omma_encoder::ModelSource;
 
-use crate::commands::model::fetch_named;
-use crate::exit::{CliError, blocking};
-use crate::output::note;
+use crate::commands::model::fetch_model_by_name;
+use crate::exit::{CliError, run_blocking};
+use crate::output::print_note;
 use crate::progress;
 
 /// The help text for arguments that are passed to [`ensure_model`].
@@ -24,7 +24,7 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
     let cluster_models = omma.list_models().await?.models;
     let path = Path::new(spec);
     if path.is_dir() && !is_built_in(spec) {
-        let folder = path.canonicalize().map_err(CliError::reading(path))?;
+        let folder = path.canonicalize().map_err(CliError::read_error(path))?;
         return upload_folder(omma, &cluster_models, &name_from_folder(&folder), folder, fallback_name).await;
     }
 
@@ -52,7 +52,7 @@ pub(crate) async fn ensure_model(omma: &Omma, spec: &str, fallback_name: Option<
         omma,
         &cluster_models,
         &name_in_cluster(spec),
-        fetch_named(spec).await?,
+        fetch_model_by_name(spec).await?,
         fallback_name,
     )
     .await
@@ -137,12 +137,12 @@ async fn upload_folder(
         return Err(CliError::Failed(message));
     }
 
-    note(format!(
+    print_note(format!(
         "Uploading {name} to the cluster ({}) …",
         DecimalBytes(local_model.size_bytes())
     ));
 
-    let bar = progress::bytes(local_model.size_bytes());
+    let bar = progress::byte_bar(local_model.size_bytes());
     let result = omma.upload_model(&local_model, |bytes| bar.set_position(bytes)).await;
     bar.finish_and_clear();
     result?;
@@ -150,7 +150,7 @@ async fn upload_folder(
 }
 
 async fn read_folder(folder: PathBuf) -> Result<ModelFolder, CliError> {
-    blocking("reading the model", move || {
+    run_blocking("reading the model", move || {
         Ok(ModelFolder::read(&folder, list_model_files(&folder)?)?)
     })
     .await?
@@ -167,7 +167,7 @@ async fn reupload_lost_files(omma: &Omma, local_model: &ModelFolder) -> Result<(
 
 /// Registers a model, and waits until the nodes have loaded it. `files` is empty for a built-in model.
 async fn load_on_nodes(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<Model, CliError> {
-    let bar = progress::styled(0, "{spinner} {pos} of {len} nodes have loaded it ({elapsed})");
+    let bar = progress::bar_with_template(0, "{spinner} {pos} of {len} nodes have loaded it ({elapsed})");
     let load_future = omma.load_model(name, files, |response| {
         bar.set_length(response.node_count.into());
         bar.set_position(response.loaded_count.into());
@@ -187,7 +187,7 @@ async fn load_on_nodes(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<M
     let Some(existing_name) = existing_name else {
         return Err(error.into());
     };
-    note(format!("The cluster already has this model, as {existing_name}."));
+    print_note(format!("The cluster already has this model, as {existing_name}."));
     omma.list_models()
         .await?
         .models
@@ -201,10 +201,10 @@ async fn load_on_nodes(omma: &Omma, name: &str, files: &[ModelFile]) -> Result<M
 /// Symlinks that point outside the folder are rejected, because an untrusted folder could use them to upload any local
 /// file. The only exception is the Hugging Face cache, whose snapshots link to its blob store.
 fn list_model_files(folder: &Path) -> Result<Vec<String>, CliError> {
-    let folder = &folder.canonicalize().map_err(CliError::reading(folder))?;
+    let folder = &folder.canonicalize().map_err(CliError::read_error(folder))?;
     let blob_folder = hub_repository(folder).map(|repository| repository.join("blobs"));
     let relative_path = |path: PathBuf| {
-        let real_path = path.canonicalize().map_err(CliError::reading(&path))?;
+        let real_path = path.canonicalize().map_err(CliError::read_error(&path))?;
         if !real_path.starts_with(folder)
             && !blob_folder
                 .as_ref()

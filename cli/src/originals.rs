@@ -9,9 +9,9 @@ use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_IDS;
 use omma_sync::originals;
 
-use crate::exit::{CliError, blocking};
-use crate::output::note;
-use crate::text::count;
+use crate::exit::{CliError, run_blocking};
+use crate::output::print_note;
+use crate::text::format_count;
 
 /// The folders that hold original files, as pairs of a collection name and a canonical path.
 #[derive(Debug)]
@@ -52,16 +52,19 @@ pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>)
         );
     }
 
-    let mut paths = blocking("reading files", move || originals::paths(&collection_info, &images)).await??;
+    let mut paths = run_blocking("reading files", move || {
+        originals::find_paths(&collection_info, &images)
+    })
+    .await??;
     // Skip paths that contain a newline, because the consumer would read them as two paths.
     paths.retain(|path| {
         path.as_ref()
             .is_some_and(|path| !path.as_os_str().as_encoded_bytes().contains(&b'\n'))
     });
     if paths.len() < ids.len() {
-        note(format!(
+        print_note(format!(
             "omma: skipped {} whose file is missing or has changed",
-            count((ids.len() - paths.len()) as u64, "image", "images")
+            format_count((ids.len() - paths.len()) as u64, "image", "images")
         ));
     }
 
@@ -69,7 +72,7 @@ pub(crate) async fn print_paths(omma: &Omma, collection: &str, ids: Vec<String>)
     let mut out = std::io::stdout().lock();
     for path in paths.iter().flatten().filter(|path| printed_paths.insert(*path)) {
         out.write_all(&[path.as_os_str().as_encoded_bytes(), b"\n"].concat())
-            .map_err(CliError::output)?;
+            .map_err(CliError::from_stdout_error)?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::io::Write;
 use serde_json::Value;
 
 use crate::exit::CliError;
-use crate::text::printable;
+use crate::text::sanitize_for_terminal;
 
 /// Prints to standard output in the selected format. Unlike `println!`, it does not panic if the pipe is closed.
 #[derive(Debug, Clone, Copy)]
@@ -16,8 +16,7 @@ pub(crate) struct Output {
 
 impl Output {
     /// Prints the result of a command. Only the closure for the selected format is called.
-    // RENAME: print_result
-    pub(crate) fn result(
+    pub(crate) fn print_result(
         self,
         render_json: impl FnOnce() -> Value,
         render_text: impl FnOnce() -> String,
@@ -25,25 +24,23 @@ impl Output {
         let text = if self.json {
             format!("{:#}", render_json())
         } else {
-            printable(&render_text())
+            sanitize_for_terminal(&render_text())
         };
-        print(&text)
+        print_line(&text)
     }
 
     /// Prints a status message. With `--json` it goes to standard error, so that standard output remains valid JSON.
-    // RENAME: print_status
-    pub(crate) fn message(self, text: impl Display) -> Result<(), CliError> {
+    pub(crate) fn print_status(self, text: impl Display) -> Result<(), CliError> {
         if self.json {
-            note(text);
+            print_note(text);
             return Ok(());
         }
-        print(&printable(&text.to_string()))
+        print_line(&sanitize_for_terminal(&text.to_string()))
     }
 }
 
 /// Prints a line to standard output and flushes it.
-// RENAME: print_line
-pub(crate) fn print(text: &str) -> Result<(), CliError> {
+pub(crate) fn print_line(text: &str) -> Result<(), CliError> {
     let mut out = std::io::stdout().lock();
     let end = if text.ends_with('\n') || text.is_empty() {
         ""
@@ -52,12 +49,11 @@ pub(crate) fn print(text: &str) -> Result<(), CliError> {
     };
     write!(out, "{text}{end}")
         .and_then(|()| out.flush())
-        .map_err(CliError::output)
+        .map_err(CliError::from_stdout_error)
 }
 
 /// Prints a message on standard error.
-// RENAME: print_note
-pub(crate) fn note(text: impl Display) {
+pub(crate) fn print_note(text: impl Display) {
     // If standard error is closed, there is nowhere left to report to.
-    let _ = writeln!(std::io::stderr(), "{}", printable(&text.to_string()));
+    let _ = writeln!(std::io::stderr(), "{}", sanitize_for_terminal(&text.to_string()));
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use clap::Parser;
 use omma_common::admin::{self, Admin, AdminError, Probes};
-use omma_common::rpc::InProcess;
+use omma_common::rpc::InProcessChannel;
 use omma_common::shutdown::Shutdown;
 use omma_common::telemetry::{Telemetry, TelemetryArgs};
 use tokio::net::TcpListener;
@@ -121,7 +121,7 @@ pub(crate) async fn encoder_command(
         telemetry: telemetry_args,
     }: EncoderCommand,
 ) -> Result<(), CliError> {
-    let _telemetry = telemetry("omma-encoder", &telemetry_args)?;
+    let _telemetry = init_telemetry("omma-encoder", &telemetry_args)?;
     node.onnxruntime = Some(crate::runtime_library::locate(node.onnxruntime).await?);
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
@@ -138,7 +138,7 @@ fn parse_flags<T: Parser>(name: &str, flags: Vec<OsString>) -> T {
 /// `omma shard FLAGS`: runs a shard node until SIGINT or SIGTERM.
 pub(crate) async fn shard_command(flags: Vec<OsString>) -> Result<(), CliError> {
     let command: ShardCommand = parse_flags("omma shard", flags.clone());
-    let _telemetry = telemetry("omma-shard", &command.telemetry)?;
+    let _telemetry = init_telemetry("omma-shard", &command.telemetry)?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
     let _admin = Admin::serve(&command.admin_listen, vec![probes.clone()]).await?;
@@ -148,7 +148,7 @@ pub(crate) async fn shard_command(flags: Vec<OsString>) -> Result<(), CliError> 
 /// `omma coordinator FLAGS`: runs a coordinator until SIGINT or SIGTERM.
 pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliError> {
     let command: CoordinatorCommand = parse_flags("omma coordinator", flags.clone());
-    let _telemetry = telemetry("omma-coordinator", &command.telemetry)?;
+    let _telemetry = init_telemetry("omma-coordinator", &command.telemetry)?;
     let shutdown = Shutdown::on_signals();
     let probes = Probes::default();
     let _admin = Admin::serve(&command.admin_listen, vec![probes.clone()]).await?;
@@ -167,7 +167,7 @@ pub(crate) async fn coordinator_command(flags: Vec<OsString>) -> Result<(), CliE
 pub(crate) async fn run_shard(
     flags: Vec<OsString>,
     probes: Probes,
-    in_process: Option<InProcess>,
+    in_process: Option<InProcessChannel>,
     shutdown: Shutdown,
 ) -> Result<(), CliError> {
     let args = parse_flags::<ShardCommand>("omma shard", flags).shard;
@@ -187,7 +187,7 @@ pub(crate) async fn run_shard(
 pub(crate) async fn run_coordinator(
     flags: Vec<OsString>,
     probes: Probes,
-    in_process: Option<InProcess>,
+    in_process: Option<InProcessChannel>,
     originals: Option<std::sync::Arc<dyn omma_coordinator::Originals>>,
     http: Option<TcpListener>,
     shutdown: Shutdown,
@@ -217,14 +217,13 @@ pub(crate) async fn bind(address: &str) -> Result<TcpListener, CliError> {
         } else {
             source
         };
-        CliError::io(format!("listen on {address}"))(source)
+        CliError::io_error(format!("listen on {address}"))(source)
     };
     TcpListener::bind(address).await.map_err(to_cli_error)
 }
 
 /// Initializes logging, and tracing if an endpoint is configured. Keep the returned guard until the process exits.
-// RENAME: init_telemetry
-pub(crate) fn telemetry(service: &'static str, args: &TelemetryArgs) -> Result<Telemetry, CliError> {
+pub(crate) fn init_telemetry(service: &'static str, args: &TelemetryArgs) -> Result<Telemetry, CliError> {
     args.init(service).map_err(|error| CliError::Usage(error.to_string()))
 }
 

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use omma_common::{cache, fetch};
 
-use crate::exit::{CliError, blocking};
-use crate::output::{Output, note};
+use crate::exit::{CliError, run_blocking};
+use crate::output::{Output, print_note};
 
 /// `omma runtime-library`: prints the library's path.
 pub(crate) async fn run(output: Output) -> Result<(), CliError> {
     let path = locate(None).await?;
-    output.result(|| serde_json::json!({ "path": path }), || path.display().to_string())
+    output.print_result(|| serde_json::json!({ "path": path }), || path.display().to_string())
 }
 
 /// Returns the library's path. Tries `explicit_path`, `OMMA_ONNXRUNTIME`, a copy installed with this program, and
@@ -37,10 +37,10 @@ pub(crate) async fn locate(explicit_path: Option<PathBuf>) -> Result<PathBuf, Cl
     {
         return Ok(path);
     }
-    if !cache::onnxruntime().is_some_and(|path| path.is_file()) {
-        note("Downloading the ONNX Runtime library (28 MB, once) from PyPI …");
+    if !cache::onnxruntime_path().is_some_and(|path| path.is_file()) {
+        print_note("Downloading the ONNX Runtime library (28 MB, once) from PyPI …");
     }
-    let result = blocking("downloading the ONNX Runtime library", fetch::onnxruntime).await?;
+    let result = run_blocking("downloading the ONNX Runtime library", fetch::onnxruntime).await?;
     result.map_err(|error| CliError::Failed(error.to_string()))
 }
 

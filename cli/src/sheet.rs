@@ -80,8 +80,8 @@ ul { margin: 0; padding-left: 1.2rem; }
 impl ContactSheet {
     /// Writes the sheet to a file. Returns its full path.
     pub(crate) fn write(&self, path: &Path) -> Result<PathBuf, CliError> {
-        std::fs::write(path, render(self)).map_err(CliError::writing(path))?;
-        path.canonicalize().map_err(CliError::writing(path))
+        std::fs::write(path, render(self)).map_err(CliError::write_error(path))?;
+        path.canonicalize().map_err(CliError::write_error(path))
     }
 }
 

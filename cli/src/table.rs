@@ -2,7 +2,7 @@
 
 use unicode_width::UnicodeWidthStr;
 
-use crate::text::printable;
+use crate::text::sanitize_for_terminal;
 
 /// A text table with a header row and two spaces between columns.
 #[derive(Debug)]
@@ -21,11 +21,10 @@ impl Table {
     }
 
     /// Adds a row. Missing cells are empty; surplus cells are dropped.
-    // RENAME: add_row
-    pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
+    pub(crate) fn add_row(&mut self, cells: impl IntoIterator<Item = String>) {
         let mut row: Vec<String> = cells
             .into_iter()
-            .map(|cell| printable(&cell).replace('\n', "\u{fffd}"))
+            .map(|cell| sanitize_for_terminal(&cell).replace('\n', "\u{fffd}"))
             .collect();
         row.resize(self.columns.len(), String::new());
         self.rows.push(row);
@@ -74,9 +73,9 @@ mod tests {
     #[test]
     fn columns_line_up_by_display_width() {
         let mut table = Table::new(&["id", ">n"]);
-        table.row(["猫".into(), "1".into()]);
-        table.row(["e\u{301}".into(), "23".into()]);
-        table.row(["long one".into()]);
+        table.add_row(["猫".into(), "1".into()]);
+        table.add_row(["e\u{301}".into(), "23".into()]);
+        table.add_row(["long one".into()]);
         assert_eq!(
             table.render(),
             "ID         N\n猫         1\ne\u{301}         23\nlong one\n"
@@ -86,7 +85,7 @@ mod tests {
     #[test]
     fn control_characters_do_not_reach_the_terminal() {
         let mut table = Table::new(&["id"]);
-        table.row(["a\u{1b}[2Jb\n".into()]);
+        table.add_row(["a\u{1b}[2Jb\n".into()]);
         assert_eq!(table.render(), "ID\na\u{fffd}[2Jb\u{fffd}\n");
     }
 

@@ -240,7 +240,7 @@ impl Omma {
             let mut partial_response = None;
             loop {
                 attempts += 1;
-                let attempt = send(deadline.request(message.clone()));
+                let attempt = send(deadline.wrap_request(message.clone()));
                 let error = match tokio::time::timeout_at(deadline.instant(), attempt).await {
                     Ok(Ok(response)) => {
                         self.has_succeeded.store(true, Ordering::Relaxed);
@@ -266,7 +266,7 @@ impl Omma {
                     &error,
                     attempts,
                     max_attempts,
-                    backoff.next_wait(),
+                    backoff.next_delay(),
                     deadline.remaining(),
                 ) else {
                     return partial_response.ok_or(error);

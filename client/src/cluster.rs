@@ -103,8 +103,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
-    // RENAME: list_slot_moves
-    pub async fn slot_moves(&self) -> Result<Vec<SlotMove>, ClientError> {
+    pub async fn list_slot_moves(&self) -> Result<Vec<SlotMove>, ClientError> {
         let send = |request| async move { self.cluster_service().list_moves(request).await };
         Ok(self
             .call("ListMoves", ListMovesRequest::default(), send)
@@ -116,8 +115,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the RPC fails. See [`ClientError`] for the errors that all RPCs share.
-    // RENAME: list_replica_moves
-    pub async fn moves(&self) -> Result<(Vec<Move>, bool), ClientError> {
+    pub async fn list_replica_moves(&self) -> Result<(Vec<Move>, bool), ClientError> {
         let mut moves = Vec::new();
         let mut request = ListMovesRequest::default();
         loop {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use omma_common::limits::{DEFAULT_DEADLINE_SECONDS, MAX_MESSAGE_BYTES};
-use omma_common::tls::{Dialer, Plaintext, ServerTrust};
+use omma_common::tls::{Dialer, PlaintextPolicy, ServerTrust};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Endpoint;
 
@@ -152,7 +152,7 @@ impl Builder {
             Some("https") => {
                 Dialer::client(&self.trust).map_err(|error| ClientError::invalid_argument(error.to_string()))?
             }
-            Some("http") => Dialer::plain(Plaintext::Anywhere),
+            Some("http") => Dialer::plain(PlaintextPolicy::Anywhere),
             _ => return Err(invalid(&"the scheme is neither http nor https")),
         };
         let endpoint = dialer.endpoint(authority.as_str()).map_err(|error| invalid(&error))?;

@@ -150,8 +150,7 @@ impl ClientError {
     }
 
     /// Converts the status of one item in a batch response. Returns `None` if the status is missing or OK.
-    // RENAME: from_item_status
-    pub fn from_rpc(status: Option<&RpcStatus>) -> Option<Self> {
+    pub fn from_item_status(status: Option<&RpcStatus>) -> Option<Self> {
         let status = status.filter(|status| status.code != Code::Ok as i32)?;
         let code = Code::from_i32(status.code);
         let details = status.get_error_details();
@@ -245,8 +244,8 @@ mod tests {
 
     #[test]
     fn server_error_keeps_its_details() {
-        let status = ApiError::field("images[2].id", "must not be empty")
-            .with("limit", 256)
+        let status = ApiError::invalid_field("images[2].id", "must not be empty")
+            .with_metadata("limit", 256)
             .to_status();
         let error = ClientError::from(status);
         assert_eq!(
@@ -262,7 +261,7 @@ mod tests {
     #[test]
     fn batch_item_errors_match_rpc_errors() {
         let api = ApiError::new(Reason::Overloaded, "the queue is full");
-        let item_error = ClientError::from_rpc(Some(&api.to_rpc_status())).unwrap();
+        let item_error = ClientError::from_item_status(Some(&api.to_rpc_status())).unwrap();
         let rpc_error = ClientError::from(api.to_status());
         assert_eq!(
             (item_error.reason(), item_error.retry_after()),
@@ -274,8 +273,8 @@ mod tests {
                 .ends_with("[OVERLOADED]: slow down and try again"),
             "{item_error}"
         );
-        assert!(ClientError::from_rpc(Some(&RpcStatus::default())).is_none());
-        assert!(ClientError::from_rpc(None).is_none());
+        assert!(ClientError::from_item_status(Some(&RpcStatus::default())).is_none());
+        assert!(ClientError::from_item_status(None).is_none());
     }
 
     #[test]

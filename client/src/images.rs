@@ -82,7 +82,7 @@ pub struct UpsertOutcome {
 
 impl UpsertOutcome {
     pub(crate) fn from_result(result: WriteResult) -> Self {
-        let outcome = match ClientError::from_rpc(result.error.as_ref()) {
+        let outcome = match ClientError::from_item_status(result.error.as_ref()) {
             Some(error) => Err(error),
             None => Ok(result.effect()),
         };
@@ -186,8 +186,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails with `CollectionNotFound` if the collection does not exist.
-    // RENAME: delete_if_unchanged
-    pub async fn delete_unchanged(
+    pub async fn delete_if_unchanged(
         &self,
         collection: &str,
         etags: BTreeMap<String, String>,

@@ -155,8 +155,7 @@ impl Omma {
     ///
     /// # Errors
     /// Fails if the job cannot be started, is cancelled (code `Cancelled`), or fails (code `Aborted`).
-    // RENAME: delete_matching_and_wait
-    pub async fn delete_matching(
+    pub async fn delete_matching_and_wait(
         &self,
         collection: &str,
         filter: Filter,

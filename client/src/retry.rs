@@ -25,7 +25,7 @@ pub(crate) fn min_retry_delay(error: &ClientError) -> Option<Duration> {
 pub(crate) fn first_retryable_error(results: &[WriteResult]) -> Option<ClientError> {
     let mut errors = results
         .iter()
-        .filter_map(|result| ClientError::from_rpc(result.error.as_ref()));
+        .filter_map(|result| ClientError::from_item_status(result.error.as_ref()));
     errors.find(|error| min_retry_delay(error).is_some())
 }
 

@@ -131,7 +131,8 @@ impl Omma {
         };
         let send = |request| async move { self.search_service().embed(request).await };
         let response = self.call("Embed", request, send).await?;
-        let outcome = |result: EmbedResult| ClientError::from_rpc(result.error.as_ref()).map_or(Ok(result), Err);
+        let outcome =
+            |result: EmbedResult| ClientError::from_item_status(result.error.as_ref()).map_or(Ok(result), Err);
         Ok((response.field, response.results.into_iter().map(outcome).collect()))
     }
 
@@ -165,7 +166,7 @@ impl Omma {
 
         let mut outcomes = Vec::new();
         for (result, query) in response.results.into_iter().zip(queries) {
-            outcomes.push(match ClientError::from_rpc(result.error.as_ref()) {
+            outcomes.push(match ClientError::from_item_status(result.error.as_ref()) {
                 Some(error) if error.reason() == Some(Reason::MessageTooLarge) => {
                     self.search(collection, query, options).await
                 }

@@ -65,7 +65,10 @@ mod tests {
         session.record(None);
         let tokens = session.clone().tokens();
         let merged = Requirements::from_tokens(&tokens).unwrap();
-        assert_eq!((tokens.len(), merged.required(1), merged.required(2)), (1, 9, 7));
+        assert_eq!(
+            (tokens.len(), merged.min_applied_index(1), merged.min_applied_index(2)),
+            (1, 9, 7)
+        );
     }
 
     #[test]

@@ -3,8 +3,7 @@
 use omma_proto::v1::BoundingBox;
 
 /// The box that covers the whole image.
-// RENAME: WHOLE_IMAGE
-pub const WHOLE: BoundingBox = BoundingBox {
+pub const WHOLE_IMAGE: BoundingBox = BoundingBox {
     left: 0.0,
     top: 0.0,
     width: 1.0,
@@ -84,7 +83,7 @@ mod tests {
 
     #[test]
     fn only_boxes_in_the_image_pass() {
-        assert_eq!(parse("0, 0, 1, 1"), Ok(WHOLE));
+        assert_eq!(parse("0, 0, 1, 1"), Ok(WHOLE_IMAGE));
         assert!(parse("0.334,0,0.667,1").is_ok(), "rounded");
         for bad in [
             "",

@@ -18,8 +18,7 @@ pub fn folder() -> Option<PathBuf> {
 }
 
 /// Path of the ONNX Runtime library in the cache folder. `fetch` puts it there; it may not exist yet.
-// RENAME: onnxruntime_path
-pub fn onnxruntime() -> Option<PathBuf> {
+pub fn onnxruntime_path() -> Option<PathBuf> {
     let version = format!("onnxruntime-{ONNXRUNTIME_VERSION}-{}", std::env::consts::ARCH);
     Some(folder()?.join(version).join(onnxruntime_file_name()))
 }

@@ -33,8 +33,7 @@ impl Deadline {
 
     /// Returns an earlier deadline for the items of a batch. It reserves a fifth of the remaining time, at most 3 s,
     /// for storing the finished items and sending the response.
-    // RENAME: for_batch_items
-    pub fn for_parts(self) -> Self {
+    pub fn for_batch_items(self) -> Self {
         Self(self.0 - (self.remaining() / 5).min(Duration::from_secs(3)))
     }
 
@@ -49,8 +48,7 @@ impl Deadline {
     }
 
     /// Returns this deadline, or `timeout` from now if that is sooner.
-    // RENAME: capped_at
-    pub fn within(self, timeout: Duration) -> Self {
+    pub fn capped_at(self, timeout: Duration) -> Self {
         self.min(Self::after(timeout))
     }
 
@@ -60,8 +58,7 @@ impl Deadline {
     }
 
     /// Wraps `message` in a request that carries the remaining time as `grpc-timeout`, and the trace context.
-    // RENAME: wrap_request
-    pub fn request<T>(self, message: T) -> tonic::Request<T> {
+    pub fn wrap_request<T>(self, message: T) -> tonic::Request<T> {
         let mut request = tonic::Request::new(message);
         request.set_timeout(self.remaining());
         #[cfg(feature = "trace")]
@@ -126,14 +123,17 @@ mod tests {
     #[test]
     fn a_long_deadline_is_propagated_without_a_cap() {
         let long = Deadline::after(Duration::from_secs(500));
-        assert!(Deadline::from_metadata(long.request(()).metadata()).remaining() > Duration::from_secs(400));
-        assert_eq!(long.instant() - long.for_parts().instant(), Duration::from_secs(3));
+        assert!(Deadline::from_metadata(long.wrap_request(()).metadata()).remaining() > Duration::from_secs(400));
+        assert_eq!(
+            long.instant() - long.for_batch_items().instant(),
+            Duration::from_secs(3)
+        );
     }
 
     #[test]
     fn capping_never_extends_a_deadline() {
         let deadline = Deadline::after(Duration::from_secs(1));
-        assert_eq!(deadline.within(Duration::from_secs(9)), deadline);
-        assert!(deadline.within(Duration::from_millis(1)) < deadline);
+        assert_eq!(deadline.capped_at(Duration::from_secs(9)), deadline);
+        assert!(deadline.capped_at(Duration::from_millis(1)) < deadline);
     }
 }

@@ -15,8 +15,7 @@ const QUANTIZATION_SCALE: f32 = i16::MAX as f32;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Embeddings {
     /// The embedding of the whole image, or empty if there are only parts.
-    // RENAME: whole_image
-    pub whole: Vec<f32>,
+    pub whole_image: Vec<f32>,
     /// The embeddings of parts of the image: either regions, or crops along a very wide or tall image.
     pub parts: Vec<(BoundingBox, Vec<f32>)>,
 }
@@ -24,7 +23,7 @@ pub struct Embeddings {
 impl From<Vec<f32>> for Embeddings {
     fn from(whole: Vec<f32>) -> Self {
         Self {
-            whole,
+            whole_image: whole,
             parts: Vec::new(),
         }
     }
@@ -33,7 +32,7 @@ impl From<Vec<f32>> for Embeddings {
 impl Embeddings {
     /// Iterates over the embeddings and their boxes. The whole image comes first, and has no box.
     pub fn iter(&self) -> impl Iterator<Item = (Option<BoundingBox>, &[f32])> {
-        let whole = (!self.whole.is_empty()).then_some((None, &self.whole[..]));
+        let whole = (!self.whole_image.is_empty()).then_some((None, &self.whole_image[..]));
         whole
             .into_iter()
             .chain(self.parts.iter().map(|(bounds, values)| (Some(*bounds), &values[..])))
@@ -71,7 +70,7 @@ impl Embeddings {
             values: pack(values),
         };
         EmbeddingsValue {
-            whole: pack(&self.whole),
+            whole: pack(&self.whole_image),
             parts: self.parts.iter().map(part).collect(),
             is_quantized,
         }
@@ -100,7 +99,7 @@ impl Embeddings {
         };
         let part = |part: &PartEmbedding| Ok((part.r#box.unwrap_or_default(), unpack(&part.values)?));
         Ok(Self {
-            whole: unpack(&value.whole)?,
+            whole_image: unpack(&value.whole)?,
             parts: value.parts.iter().map(part).collect::<Result<_, _>>()?,
         })
     }
@@ -145,7 +144,7 @@ mod tests {
         let original = (prop::option::of(vector()), prop::collection::vec(part, 0..4));
         original
             .prop_map(|(whole, parts)| Embeddings {
-                whole: whole.unwrap_or_default(),
+                whole_image: whole.unwrap_or_default(),
                 parts,
             })
             .prop_filter("no embedding", |original| original.iter().next().is_some())

@@ -198,14 +198,16 @@ impl ApiError {
     }
 
     /// Creates an `INVALID_ARGUMENT` error for one field. The message is `field` followed by `problem`.
-    // RENAME: invalid_field
-    pub fn field(field: impl Into<String>, problem: impl std::fmt::Display) -> Self {
-        Self::bad_field(Reason::InvalidArgument, field, problem)
+    pub fn invalid_field(field: impl Into<String>, problem: impl std::fmt::Display) -> Self {
+        Self::invalid_field_with_reason(Reason::InvalidArgument, field, problem)
     }
 
     /// Like [`ApiError::invalid_field`], with a more specific reason.
-    // RENAME: invalid_field_with_reason
-    pub fn bad_field(reason: Reason, field: impl Into<String>, problem: impl std::fmt::Display) -> Self {
+    pub fn invalid_field_with_reason(
+        reason: Reason,
+        field: impl Into<String>,
+        problem: impl std::fmt::Display,
+    ) -> Self {
         let field = field.into();
         let problem = problem.to_string();
         let mut error = Self::new(reason, format!("{field} {problem}"));
@@ -225,12 +227,11 @@ impl ApiError {
     /// Adds the name and value of the exceeded limit to `ErrorInfo.metadata`. For a configurable limit, `name` is the
     /// name of its command-line flag.
     pub fn with_limit(self, name: &'static str, limit: impl ToString) -> Self {
-        self.with("limit_name", name).with("limit", limit)
+        self.with_metadata("limit_name", name).with_metadata("limit", limit)
     }
 
     /// Adds an entry to `ErrorInfo.metadata`.
-    // RENAME: with_metadata
-    pub fn with(mut self, key: &'static str, value: impl ToString) -> Self {
+    pub fn with_metadata(mut self, key: &'static str, value: impl ToString) -> Self {
         self.metadata.push((key, value.to_string()));
         self
     }
@@ -301,8 +302,7 @@ pub fn reason_of(status: &Status) -> Option<Reason> {
 }
 
 /// Returns an entry of a status's `ErrorInfo.metadata`.
-// RENAME: error_metadata
-pub fn metadata_of(status: &Status, key: &str) -> Option<String> {
+pub fn error_metadata(status: &Status, key: &str) -> Option<String> {
     status.get_details_error_info()?.metadata.get(key).cloned()
 }
 
@@ -312,11 +312,11 @@ mod tests {
 
     #[test]
     fn details_survive_the_wire() {
-        let error = ApiError::field("images[2].id", "must not be empty").with("limit", 256);
+        let error = ApiError::invalid_field("images[2].id", "must not be empty").with_metadata("limit", 256);
         let status = error.to_status();
         assert_eq!(status.code(), Code::InvalidArgument);
         assert_eq!(reason_of(&status), Some(Reason::InvalidArgument));
-        assert_eq!(metadata_of(&status, "limit").as_deref(), Some("256"));
+        assert_eq!(error_metadata(&status, "limit").as_deref(), Some("256"));
         let fields = status.get_details_bad_request().unwrap().field_violations;
         assert_eq!(
             (fields[0].field.as_str(), fields[0].description.as_str()),
@@ -329,7 +329,7 @@ mod tests {
     #[test]
     fn errors_that_quote_long_inputs_fit_into_headers() {
         let long = "\u{7f}é".repeat(100_000);
-        let mut error = ApiError::field(&long, &long).with("actual", &long);
+        let mut error = ApiError::invalid_field(&long, &long).with_metadata("actual", &long);
         error.fields = vec![error.fields.remove(0); 16];
         let headers = error.to_status().into_http::<()>().headers().clone();
         let bytes: usize = headers

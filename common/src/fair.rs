@@ -54,8 +54,7 @@ impl FairQuota {
     }
 
     /// Creates an empty reservation, which [`QuotaGuard::try_grow`] can extend.
-    // RENAME: empty_reservation
-    pub fn guard(self: &Arc<Self>, client: u64) -> QuotaGuard {
+    pub fn empty_reservation(self: &Arc<Self>, client: u64) -> QuotaGuard {
         QuotaGuard {
             quota: self.clone(),
             client,
@@ -64,10 +63,9 @@ impl FairQuota {
     }
 
     /// Reserves `size`. Returns `None` if that much is not free or the client is over its fair share.
-    // RENAME: try_reserve
-    pub fn take(self: &Arc<Self>, client: u64, size: usize) -> Option<QuotaGuard> {
-        let mut guard = self.guard(client);
-        guard.grow(size).then_some(guard)
+    pub fn try_reserve(self: &Arc<Self>, client: u64, size: usize) -> Option<QuotaGuard> {
+        let mut guard = self.empty_reservation(client);
+        guard.try_grow(size).then_some(guard)
     }
 
     /// Returns whether [`FairQuota::try_reserve`] would currently succeed.
@@ -84,8 +82,7 @@ impl FairQuota {
 impl QuotaGuard {
     /// Extends the reservation by `size`. Returns `false` and changes nothing if that much is not free or the client is
     /// over its fair share.
-    // RENAME: try_grow
-    pub fn grow(&mut self, size: usize) -> bool {
+    pub fn try_grow(&mut self, size: usize) -> bool {
         let mut used = self.quota.used.lock();
         let allowed = self.quota.allows(&used, self.client, size);
         if allowed && size > 0 {
@@ -182,15 +179,14 @@ impl FairSemaphore {
     /// Waits for a permit. Returns `None` if the queue is full or the client is over its fair share of it. Dropping the
     /// future frees its place in the queue.
     pub async fn acquire(&self, client: u64) -> Option<Permits> {
-        let _queue_slot = self.queue.take(client, 1)?;
+        let _queue_slot = self.queue.try_reserve(client, 1)?;
         let client_permit = self.clients.acquire(client, 1).await?;
         let global_permit = self.permits.clone().acquire_owned().await.ok()?;
         Some([client_permit, global_permit])
     }
 
     /// Returns the number of waiting tasks and the queue limit.
-    // RENAME: queue_length_and_limit
-    pub fn waiting(&self) -> (usize, usize) {
+    pub fn queue_length_and_limit(&self) -> (usize, usize) {
         (self.queue.used(), self.queue.total())
     }
 }
@@ -200,7 +196,7 @@ mod tests {
     use super::*;
 
     fn take_all(quota: &Arc<FairQuota>, client: u64, guards: &mut Vec<QuotaGuard>) {
-        guards.extend(std::iter::from_fn(|| quota.take(client, 1)));
+        guards.extend(std::iter::from_fn(|| quota.try_reserve(client, 1)));
     }
 
     #[test]
@@ -224,12 +220,12 @@ mod tests {
     #[test]
     fn a_guard_grows_within_the_share_and_returns_it_when_dropped() {
         let quota = FairQuota::new(100);
-        let mut first = quota.take(1, 40).unwrap();
-        assert!(first.grow(20), "the client held no more than was free");
-        assert!(!first.grow(1) && first.size == 60 && !quota.has_room(1, 1));
+        let mut first = quota.try_reserve(1, 40).unwrap();
+        assert!(first.try_grow(20), "the client held no more than was free");
+        assert!(!first.try_grow(1) && first.size == 60 && !quota.has_room(1, 1));
         assert!(quota.has_room(2, 40) && !quota.has_room(2, 41));
-        let other = quota.take(2, 30).unwrap();
-        assert!(quota.take(2, 1).is_none() && quota.take(3, 11).is_none());
+        let other = quota.try_reserve(2, 30).unwrap();
+        assert!(quota.try_reserve(2, 1).is_none() && quota.try_reserve(3, 11).is_none());
         drop((first, other));
         assert_eq!(quota.used(), 0);
     }
@@ -239,14 +235,14 @@ mod tests {
         let semaphore = FairSemaphore::new(4, 100);
         let mut flood: Vec<_> = (0..50).map(|_| Box::pin(semaphore.acquire(1))).collect();
         let mut held: Vec<_> = flood.iter_mut().filter_map(futures::FutureExt::now_or_never).collect();
-        assert_eq!((held.len(), semaphore.waiting()), (2, (48, 100)));
+        assert_eq!((held.len(), semaphore.queue_length_and_limit()), (2, (48, 100)));
         let other = futures::FutureExt::now_or_never(semaphore.acquire(2))
             .expect("a permit is free")
             .unwrap();
         drop((held.pop(), other));
         drop(flood.remove(2).await.expect("the next queued task gets the permit"));
         drop(flood);
-        assert_eq!(semaphore.waiting().0, 0);
+        assert_eq!(semaphore.queue_length_and_limit().0, 0);
     }
 
     #[tokio::test]

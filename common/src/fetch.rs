@@ -25,8 +25,7 @@ const MAX_PACKAGE_BYTES: u64 = 512 << 20;
 
 /// A pinned package: exactly one file in a registry.
 #[derive(Debug, Clone, Copy)]
-// RENAME: PinnedPackage
-pub struct Pin {
+pub struct PinnedPackage {
     /// Name in the registry.
     pub name: &'static str,
     /// Exact version.
@@ -72,7 +71,7 @@ impl FetchError {
 ///
 /// # Errors
 /// Fails if the cache folder is not writable, `pip` is missing or fails, or the checksum does not match.
-pub fn pypi_wheel(pin: &Pin) -> Result<PathBuf, FetchError> {
+pub fn pypi_wheel(pin: &PinnedPackage) -> Result<PathBuf, FetchError> {
     fetch_package(pin, "whl", client::pip_download)
 }
 
@@ -80,7 +79,7 @@ pub fn pypi_wheel(pin: &Pin) -> Result<PathBuf, FetchError> {
 ///
 /// # Errors
 /// Fails if the cache folder is not writable, `npm` is missing or fails, or the checksum does not match.
-pub fn npm_package(pin: &Pin) -> Result<PathBuf, FetchError> {
+pub fn npm_package(pin: &PinnedPackage) -> Result<PathBuf, FetchError> {
     fetch_package(pin, "tgz", client::npm_pack)
 }
 
@@ -91,8 +90,7 @@ pub fn npm_package(pin: &Pin) -> Result<PathBuf, FetchError> {
 ///
 /// # Errors
 /// Fails if the cache folder is not writable, or if the archive is corrupt, too large or contains an unsafe path.
-// RENAME: unpack_cached
-pub fn unpacked(archive: &Path, should_extract: impl Fn(&str) -> bool) -> Result<PathBuf, FetchError> {
+pub fn unpack_cached(archive: &Path, should_extract: impl Fn(&str) -> bool) -> Result<PathBuf, FetchError> {
     let cache = cache::folder().ok_or_else(FetchError::no_cache_folder)?;
     let target = cache.join("unpacked").join(archive.file_stem().unwrap_or_default());
     if target.is_dir() {
@@ -115,7 +113,7 @@ pub fn unpacked(archive: &Path, should_extract: impl Fn(&str) -> bool) -> Result
 /// # Errors
 /// Fails if no library is pinned for this platform, or if the package cannot be downloaded or unpacked.
 pub fn onnxruntime() -> Result<PathBuf, FetchError> {
-    let target = cache::onnxruntime().ok_or_else(FetchError::no_cache_folder)?;
+    let target = cache::onnxruntime_path().ok_or_else(FetchError::no_cache_folder)?;
     if target.is_file() {
         return Ok(target);
     }
@@ -156,8 +154,8 @@ pub fn onnxruntime() -> Result<PathBuf, FetchError> {
 
 /// Returns the ONNX Runtime wheel for this platform, if one is pinned. The library does not depend on the Python
 /// version, but `pip` requires one.
-fn onnxruntime_pin() -> Option<Pin> {
-    let pin = |sha256, platforms| Pin {
+fn onnxruntime_pin() -> Option<PinnedPackage> {
+    let pin = |sha256, platforms| PinnedPackage {
         name: "onnxruntime",
         version: cache::ONNXRUNTIME_VERSION,
         sha256,
@@ -187,9 +185,9 @@ fn onnxruntime_pin() -> Option<Pin> {
 /// Returns the cached package if its checksum matches. Otherwise calls `run_client(pin, download_folder, log_file)`,
 /// which must download exactly one file, and verifies and caches that file.
 fn fetch_package(
-    pin: &Pin,
+    pin: &PinnedPackage,
     extension: &str,
-    run_client: impl FnOnce(&Pin, &Path, &Path) -> Result<(), FetchError>,
+    run_client: impl FnOnce(&PinnedPackage, &Path, &Path) -> Result<(), FetchError>,
 ) -> Result<PathBuf, FetchError> {
     let cache = cache::folder().ok_or_else(FetchError::no_cache_folder)?;
     let folder = cache.join("packages");

@@ -12,8 +12,8 @@ use prost::Message;
 use prost_types::Timestamp;
 use serde_json::{Map, Value};
 
-pub(crate) use self::dates::differ_by_zone;
-pub use self::dates::{CREATED, GUESSED, SOURCE, UTC};
+pub(crate) use self::dates::differ_only_by_time_zone;
+pub use self::dates::{SOURCE_CREATION_TIME, SOURCE_FILE_NAME, SOURCE_UTC, TAKEN_SOURCE};
 use crate::boxes;
 use crate::limits::{MAX_BOXES, MAX_EXTRACTED_TEXT_BYTES};
 
@@ -23,11 +23,9 @@ pub type Attributes = BTreeMap<String, AttributeValue>;
 /// An upper bound on the total size of file attributes that pass [`check`].
 pub const MAX_BYTES: usize = 32 << 10;
 /// The capture time.
-// RENAME: TAKEN_ATTRIBUTE
-pub const TAKEN: &str = "taken";
+pub const TAKEN_ATTRIBUTE: &str = "taken";
 /// The text layer of a PDF page or an SVG.
-// RENAME: PAGE_TEXT
-pub const TEXT: &str = "page_text";
+pub const PAGE_TEXT: &str = "page_text";
 const YEAR: &str = "year";
 /// The bounding boxes of objects in the image, which define its regions.
 pub const BOXES: &str = "boxes";
@@ -37,25 +35,20 @@ const LOCATION_PREFIX: &str = "place.";
 /// responses and filters.
 const EVIDENCE_PREFIX: &str = "evidence.";
 /// Identifies the file within its file system. Two links to the same file have the same value.
-// RENAME: FILE_SYSTEM_ID
-pub const IDENTITY: &str = "evidence.identity";
+pub const FILE_SYSTEM_ID: &str = "evidence.identity";
 /// The digests of the metadata that is embedded in the file. Each item has the form `NAME=DIGEST`.
-// RENAME: METADATA_DIGESTS
-pub const NOTES: &str = "evidence.notes";
+pub const METADATA_DIGESTS: &str = "evidence.notes";
 /// The digests of the metadata in the file's sidecars, in the same form as [`METADATA_DIGESTS`].
-// RENAME: SIDECAR_DIGESTS
-pub const SIDECAR_NOTES: &str = "evidence.sidecar_notes";
+pub const SIDECAR_DIGESTS: &str = "evidence.sidecar_notes";
 /// A marker that `omma index` adds to a write. It says that the attributes come from the file system and from sidecar
 /// files, so the server need not preserve them when the image is renamed or re-encoded. The marker is not stored.
 pub const FROM_INDEXER: &str = "evidence.from_indexer";
 /// The BLAKE3 digest of the original file in hex, if the uploaded content is a downscaled copy or a part of it.
 pub const FILE_DIGEST: &str = "file_digest";
 /// The file was not there when its folder was last indexed.
-// RENAME: MISSING_FLAG
-pub const MISSING: &str = "missing";
+pub const MISSING_FLAG: &str = "missing";
 /// The file is a symbolic link.
-// RENAME: SYMLINK_FLAG
-pub const LINK: &str = "link";
+pub const SYMLINK_FLAG: &str = "link";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Type {
@@ -79,13 +72,13 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("camera", Type::String),
     ("caption", Type::LongString),
     (FROM_INDEXER, Type::Flag),
-    (IDENTITY, Type::Integer),
+    (FILE_SYSTEM_ID, Type::Integer),
     // 1 if the image has the dimensions that its camera recorded.
     ("evidence.native", Type::Integer),
-    (NOTES, Type::StringList),
+    (METADATA_DIGESTS, Type::StringList),
     // A hash of the pixels.
     ("evidence.pixels", Type::Integer),
-    (SIDECAR_NOTES, Type::StringList),
+    (SIDECAR_DIGESTS, Type::StringList),
     ("evidence.spectrum", Type::String),
     // The mean color.
     ("evidence.tint", Type::Integer),
@@ -98,11 +91,11 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("has_place", Type::Flag),
     ("height", Type::Integer),
     ("keywords", Type::StringList),
-    (LINK, Type::Flag),
-    (MISSING, Type::Flag),
+    (SYMLINK_FLAG, Type::Flag),
+    (MISSING_FLAG, Type::Flag),
     ("modality", Type::String),
     ("page", Type::Integer),
-    (TEXT, Type::PageText),
+    (PAGE_TEXT, Type::PageText),
     ("pages", Type::Integer),
     ("place.latitude", Type::Float),
     ("place.longitude", Type::Float),
@@ -110,8 +103,8 @@ const ATTRIBUTE_TYPES: [(&str, Type); 39] = [
     ("rating", Type::Integer),
     ("series", Type::String),
     ("software", Type::String),
-    (TAKEN, Type::Time),
-    (SOURCE, Type::String),
+    (TAKEN_ATTRIBUTE, Type::Time),
+    (TAKEN_SOURCE, Type::String),
     ("title", Type::String),
     ("traits", Type::StringList),
     ("width", Type::Integer),
@@ -138,8 +131,7 @@ pub fn is_known(name: &str) -> bool {
 }
 
 /// Whether an attribute is only used internally, for duplicate detection.
-// RENAME: is_internal_attribute
-pub fn is_evidence(name: &str) -> bool {
+pub fn is_internal_attribute(name: &str) -> bool {
     name.starts_with(EVIDENCE_PREFIX)
 }
 
@@ -153,7 +145,7 @@ pub fn check(name: &str, value: &AttributeValue) -> Result<(), String> {
         ATTRIBUTE_TYPES
             .iter()
             .map(|(name, _)| *name)
-            .filter(|name| !is_evidence(name))
+            .filter(|name| !is_internal_attribute(name))
             .collect::<Vec<_>>()
     };
     let unknown = || format!("is not a file attribute; use one of: {}", public_names().join(", "));
@@ -231,8 +223,8 @@ pub fn from_json(values: &Map<String, Value>) -> Attributes {
         .iter()
         .filter_map(|(name, value)| Some((name.clone(), convert(type_of(name)?, value)?)));
     let mut file: Attributes = converted.filter(|(name, value)| check(name, value).is_ok()).collect();
-    if !file.contains_key(TAKEN) {
-        file.remove(SOURCE);
+    if !file.contains_key(TAKEN_ATTRIBUTE) {
+        file.remove(TAKEN_SOURCE);
     }
     file
 }
@@ -243,19 +235,19 @@ pub fn merge(file: &mut Attributes, mut incoming: Attributes) {
     // A client sends `format` if it converted the original file before uploading it. The quality and the evidence
     // attributes that the server extracted then describe the converted file, and not the original.
     if incoming.contains_key("format") {
-        file.retain(|name, _| !is_evidence(name) && name != "quality");
+        file.retain(|name, _| !is_internal_attribute(name) && name != "quality");
     }
 
-    let less_reliable = if dates::replaces(&incoming, file) {
+    let less_reliable = if dates::prefers_incoming_time(&incoming, file) {
         &mut *file
     } else {
         &mut incoming
     };
-    less_reliable.retain(|name, _| name != TAKEN && name != SOURCE);
+    less_reliable.retain(|name, _| name != TAKEN_ATTRIBUTE && name != TAKEN_SOURCE);
 
     file.extend(incoming);
     file.retain(|_, value| *value != boolean(false));
-    if let Some(taken) = file.get(TAKEN).cloned() {
+    if let Some(taken) = file.get(TAKEN_ATTRIBUTE).cloned() {
         set_year(file, &taken);
     }
 }
@@ -266,7 +258,7 @@ pub fn is_up_to_date(file: &Attributes, incoming: &Attributes) -> bool {
     let mut after = file.clone();
     merge(&mut before, Attributes::new());
     merge(&mut after, incoming.clone());
-    after.retain(|name, _| !is_evidence(name));
+    after.retain(|name, _| !is_internal_attribute(name));
     before == after
 }
 
@@ -278,7 +270,7 @@ pub fn apply_gps_setting(file: &mut Attributes, keep_gps: bool) {
     file.retain(|name, _| !name.starts_with(LOCATION_PREFIX));
 
     // A location could be recovered from its digest by brute force.
-    for name in [NOTES, SIDECAR_NOTES] {
+    for name in [METADATA_DIGESTS, SIDECAR_DIGESTS] {
         if let Some(Kind::StringListValue(digests)) = file.get_mut(name).and_then(|value| value.kind.as_mut()) {
             digests.values.retain(|digest| !digest.starts_with("place="));
         }
@@ -299,8 +291,7 @@ pub fn boxes_attribute(regions: &[BoundingBox]) -> Option<(String, AttributeValu
 }
 
 /// Whether `name` is a timestamp attribute of files. Such an attribute cannot be used as an expiration time.
-// RENAME: is_timestamp_attribute
-pub fn is_time(name: &str) -> bool {
+pub fn is_timestamp_attribute(name: &str) -> bool {
     type_of(name) == Some(Type::Time)
 }
 

@@ -13,27 +13,28 @@ pub type Digest = [u8; 32];
 ///
 /// # Errors
 /// Fails unless `bytes` has a length of 32.
-// RENAME: parse_digest
-pub fn digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
+pub fn parse_digest(field: &str, bytes: &[u8]) -> Result<Digest, ApiError> {
     let problem = || format!("has {} bytes; a BLAKE3-256 has 32", bytes.len());
     bytes
         .try_into()
-        .map_err(|_| ApiError::field(field, problem()).with_limit("digest bytes", size_of::<Digest>()))
+        .map_err(|_| ApiError::invalid_field(field, problem()).with_limit("digest bytes", size_of::<Digest>()))
 }
 
 /// Validates one chunk of an upload, and returns the digest of its file.
 ///
 /// # Errors
 /// Fails if a field exceeds its limit, or the chunk extends past the end of the file.
-// RENAME: check_upload_chunk
-pub fn check_part(chunk: &UploadModelFileRequest) -> Result<Digest, ApiError> {
+pub fn check_upload_chunk(chunk: &UploadModelFileRequest) -> Result<Digest, ApiError> {
     let length = chunk.data.len() as u64;
     check_limit("data", length, "model part bytes", MAX_MODEL_CHUNK_BYTES as u64)?;
     check_limit("size_bytes", chunk.size_bytes, "model file bytes", MAX_MODEL_FILE_BYTES)?;
     if chunk.offset.saturating_add(length) > chunk.size_bytes {
-        return Err(ApiError::field("offset", "and the data reach beyond size_bytes"));
+        return Err(ApiError::invalid_field(
+            "offset",
+            "and the data reach beyond size_bytes",
+        ));
     }
-    digest("digest", &chunk.digest)
+    parse_digest("digest", &chunk.digest)
 }
 
 /// Validates the file list of a model. On success, all files can be created in an empty folder without escaping it.
@@ -53,7 +54,7 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
         if !file.path.split('/').all(is_safe_segment) {
             let problem = "must stay within the model's folder: each of its parts between '/' begins with a letter or \
                            digit, and has only these and '-', '_', '.'";
-            return Err(ApiError::field(field("path"), problem));
+            return Err(ApiError::invalid_field(field("path"), problem));
         }
 
         let is_within = |a: &str, b: &str| {
@@ -62,7 +63,7 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
         };
         let collides = |other: &&ModelFile| is_within(&file.path, &other.path) || is_within(&other.path, &file.path);
         if let Some(other) = files[..i].iter().find(collides) {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 field("path"),
                 format!("collides with the file {}", other.path),
             ));
@@ -74,7 +75,7 @@ pub fn check_files(files: &[ModelFile]) -> Result<(), ApiError> {
             "model file bytes",
             MAX_MODEL_FILE_BYTES,
         )?;
-        digest(&field("digest"), &file.digest)?;
+        parse_digest(&field("digest"), &file.digest)?;
     }
     Ok(())
 }
@@ -84,7 +85,7 @@ fn check_limit(field: &str, actual: u64, limit_name: &'static str, max: u64) -> 
         Ok(())
     } else {
         Err(
-            ApiError::field(field, format!("is too large: {actual}; at most {max} are allowed"))
+            ApiError::invalid_field(field, format!("is too large: {actual}; at most {max} are allowed"))
                 .with_limit(limit_name, max),
         )
     }
@@ -146,7 +147,7 @@ mod tests {
             offset,
             data: vec![0; 2],
         };
-        assert_eq!(check_part(&chunk(3)).unwrap(), [7; 32]);
-        assert!(check_part(&chunk(4)).is_err() && check_part(&chunk(u64::MAX)).is_err());
+        assert_eq!(check_upload_chunk(&chunk(3)).unwrap(), [7; 32]);
+        assert!(check_upload_chunk(&chunk(4)).is_err() && check_upload_chunk(&chunk(u64::MAX)).is_err());
     }
 }

@@ -14,8 +14,7 @@ use crate::cache;
 use crate::limits::MAX_COLLECTION_NAME_BYTES;
 
 /// The hint that is shown if the built-in model does not know the words of a query. It has no final period.
-// RENAME: ADD_TEXT_MODEL_HINT
-pub const SENTENCES_ADVICE: &str =
+pub const ADD_TEXT_MODEL_HINT: &str =
     "`omma collection add-model COLLECTION siglip2` adds a model that understands whole sentences, in many languages";
 
 /// A recommended model, which can be downloaded by a short name.
@@ -34,11 +33,9 @@ pub struct RecommendedModel {
     /// Approximate size of all files.
     pub megabytes: u32,
     /// Whether Omma's search quality has been benchmarked with this model.
-    // RENAME: is_benchmarked
-    pub is_measured: bool,
+    pub is_benchmarked: bool,
     /// Overrides the model's input resolution, in pixels per side. This results in a separate vector space.
-    // RENAME: input_size
-    pub side: Option<u32>,
+    pub input_size: Option<u32>,
 }
 
 const SIGLIP2: RecommendedModel = RecommendedModel {
@@ -48,8 +45,8 @@ const SIGLIP2: RecommendedModel = RecommendedModel {
     license: "Apache-2.0",
     purpose: "sentences in many languages",
     megabytes: 1535,
-    is_measured: true,
-    side: None,
+    is_benchmarked: true,
+    input_size: None,
 };
 
 /// The recommended models. Those with a text encoder come first, in order of quality.
@@ -58,7 +55,7 @@ pub const RECOMMENDED: [RecommendedModel; 4] = [
     RecommendedModel {
         name: "siglip2-160",
         purpose: "like siglip2, twice as fast, less accurate",
-        side: Some(160),
+        input_size: Some(160),
         ..SIGLIP2
     },
     // The main branch of OpenAI's own B/32 has no safetensors.
@@ -69,8 +66,8 @@ pub const RECOMMENDED: [RecommendedModel; 4] = [
         license: "MIT",
         purpose: "English sentences",
         megabytes: 607,
-        is_measured: false,
-        side: None,
+        is_benchmarked: false,
+        input_size: None,
     },
     RecommendedModel {
         name: "dinov2-small",
@@ -79,8 +76,8 @@ pub const RECOMMENDED: [RecommendedModel; 4] = [
         license: "Apache-2.0",
         purpose: "search by image only",
         megabytes: 88,
-        is_measured: true,
-        side: None,
+        is_benchmarked: true,
+        input_size: None,
     },
 ];
 
@@ -107,7 +104,7 @@ pub fn repository(name: &str) -> Option<&str> {
 pub fn folder(name: &str) -> Option<PathBuf> {
     let folder = cache::folder()?.join("models").join(repository(name)?);
     match recommended(name) {
-        Some(model) if model.side.is_some() => Some(folder.with_file_name(model.name)),
+        Some(model) if model.input_size.is_some() => Some(folder.with_file_name(model.name)),
         _ => Some(folder),
     }
 }
@@ -148,8 +145,7 @@ pub fn is_safe_segment(name: &str) -> bool {
 const UNCROPPED_SUFFIX: &str = "-whole";
 
 /// Returns the uncropped vector space of the model with this `base` space.
-// RENAME: uncropped_space
-pub fn whole_space(base: &VectorSpace) -> VectorSpace {
+pub fn uncropped_space(base: &VectorSpace) -> VectorSpace {
     VectorSpace {
         id: format!("{}{UNCROPPED_SUFFIX}", base.id),
         dimension: base.dimension,
@@ -163,8 +159,7 @@ pub fn base_space_id(id: &str) -> &str {
 
 /// Whether `id` identifies an [`uncropped_space`]. In such a space, a very wide or tall image also gets embeddings of
 /// several crops.
-// RENAME: is_uncropped_space
-pub fn has_views(id: &str) -> bool {
+pub fn is_uncropped_space(id: &str) -> bool {
     id.starts_with("omma-enc-") && id.ends_with(UNCROPPED_SUFFIX)
 }
 
@@ -188,8 +183,7 @@ pub fn is_ocr_model(model: &Model) -> bool {
 }
 
 /// Whether `model` computes the embeddings of `space`.
-// RENAME: supports_vector_space
-pub fn computes(model: &Model, space: &VectorSpace) -> bool {
+pub fn supports_vector_space(model: &Model, space: &VectorSpace) -> bool {
     model
         .vector_space
         .as_ref()
@@ -207,7 +201,7 @@ mod tests {
             name_in_cluster(&folder("siglip2-160").unwrap().to_string_lossy()),
             "siglip2-160"
         );
-        for model in RECOMMENDED.iter().filter(|model| model.side.is_none()) {
+        for model in RECOMMENDED.iter().filter(|model| model.input_size.is_none()) {
             assert_eq!(
                 (recommended(model.name), recommended(model.repository)),
                 (Some(model), Some(model))

@@ -23,14 +23,12 @@ impl Backoff {
     }
 
     /// Creates the backoff for requests within a cluster: 10 ms to 100 ms, well below the duration of a Raft election.
-    // RENAME: for_internal_rpcs
-    pub fn in_cluster() -> Self {
+    pub fn for_internal_rpcs() -> Self {
         Self::new(Duration::from_millis(10), Duration::from_millis(100))
     }
 
     /// Returns the next delay, and doubles the ceiling.
-    // RENAME: next_delay
-    pub fn next_wait(&mut self) -> Duration {
+    pub fn next_delay(&mut self) -> Duration {
         let wait = self.ceiling.mul_f64(rand::rng().random_range(0.25..=1.0));
         self.ceiling = (self.ceiling * 2).min(self.max_delay);
         wait
@@ -40,7 +38,7 @@ impl Backoff {
     /// retry, because the last error is more informative than a timeout.
     pub async fn sleep(&mut self, deadline: Deadline) -> bool {
         const MIN_ATTEMPT_TIME: Duration = Duration::from_millis(10);
-        let wait = self.next_wait();
+        let wait = self.next_delay();
         if wait + MIN_ATTEMPT_TIME >= deadline.remaining() {
             return false;
         }
@@ -57,7 +55,7 @@ mod tests {
     fn waits_grow_up_to_a_limit() {
         let max_delay = Duration::from_millis(80);
         let mut backoff = Backoff::new(Duration::from_millis(10), max_delay);
-        let waits: Vec<_> = (0..20).map(|_| backoff.next_wait()).collect();
+        let waits: Vec<_> = (0..20).map(|_| backoff.next_delay()).collect();
         assert!(waits[0] <= Duration::from_millis(10));
         assert!(waits.iter().all(|wait| *wait <= max_delay));
         assert!(waits[10..].iter().all(|wait| *wait >= max_delay.mul_f64(0.25)));

@@ -93,8 +93,7 @@ impl RpcSpan {
 
     /// Creates the client span for sending `R` to the shard node at `address` (`host:port`). If there is no current span,
     /// the result is a no-op, so that background RPCs do not each start a new trace.
-    // RENAME: internal_client
-    pub fn to_node<R: prost::Name>(address: &str) -> Self {
+    pub fn internal_client<R: prost::Name>(address: &str) -> Self {
         Self::child_of_current_span(R::full_name, address)
     }
 
@@ -170,8 +169,7 @@ impl Drop for RpcSpan {
 }
 
 /// Records the request's collection on the current span, unless `name` is empty. The name need not be validated.
-// RENAME: record_collection_name
-pub fn note_collection(name: &str) {
+pub fn record_collection_name(name: &str) {
     if !name.is_empty() {
         set_attribute(
             &Span::current(),

@@ -23,8 +23,7 @@ const MAX_ENTRIES: usize = 1 << 16;
 pub enum InvalidToken {
     /// This version cannot read the token.
     #[error("is not a session token that a write returned")]
-    // RENAME: Malformed
-    Unknown,
+    Malformed,
     /// The tokens together have too many entries.
     #[error("have more than {MAX_ENTRIES} entries in total: omit the tokens of the oldest writes")]
     TooMany,
@@ -42,8 +41,7 @@ impl Session {
     }
 
     /// Returns the index that a replica of `group` must have applied, or 0 if there is no requirement.
-    // RENAME: min_applied_index
-    pub fn required(&self, group: GroupId) -> u64 {
+    pub fn min_applied_index(&self, group: GroupId) -> u64 {
         self.0.get(&group).copied().unwrap_or(0)
     }
 
@@ -55,9 +53,9 @@ impl Session {
         let mut session = Self::default();
         let mut remaining_entries = MAX_ENTRIES;
         for token in tokens {
-            let (&format, entries) = token.value.split_first().ok_or(InvalidToken::Unknown)?;
+            let (&format, entries) = token.value.split_first().ok_or(InvalidToken::Malformed)?;
             if format != FORMAT || entries.len() % ENTRY_BYTES != 0 {
-                return Err(InvalidToken::Unknown);
+                return Err(InvalidToken::Malformed);
             }
             remaining_entries = remaining_entries
                 .checked_sub(entries.len() / ENTRY_BYTES)
@@ -114,7 +112,7 @@ mod tests {
             let merged = Session::from_tokens(&tokens).unwrap();
             for group in 0..5 {
                 let max = entries.iter().filter(|entry| entry.0 == group).map(|entry| entry.1).max().unwrap_or(0);
-                prop_assert_eq!(merged.required(group), max);
+                prop_assert_eq!(merged.min_applied_index(group), max);
             }
         }
 

@@ -42,8 +42,7 @@ impl Shutdown {
     }
 
     /// Waits until the shutdown has begun.
-    // RENAME: wait
-    pub async fn begun(mut self) {
+    pub async fn wait(mut self) {
         // An error means that the trigger was dropped, which also starts the shutdown.
         let _ = self.0.wait_for(|fired| *fired).await;
     }

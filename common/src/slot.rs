@@ -6,12 +6,11 @@ use std::ops::RangeInclusive;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Number of slots. It can never change: the placement of stored data depends on it.
-// RENAME: SLOT_COUNT
-pub const SLOTS: u16 = 4096;
+pub const SLOT_COUNT: u16 = 4096;
 
 /// Returns the slot of an image ID: the top 12 bits of XXH3-64 (seed 0) over its UTF-8 bytes.
 pub fn slot_of(id: &str) -> u16 {
-    const SHIFT: u32 = u64::BITS - SLOTS.trailing_zeros();
+    const SHIFT: u32 = u64::BITS - SLOT_COUNT.trailing_zeros();
     (xxh3_64(id.as_bytes()) >> SHIFT) as u16
 }
 
@@ -23,11 +22,11 @@ pub fn shuffle_key(id: &[u8]) -> [u8; 8] {
 
 /// A set of slots, stored as a bitmap.
 #[derive(Clone, PartialEq, Eq)]
-pub struct SlotSet(Box<[u64; SLOTS as usize / 64]>);
+pub struct SlotSet(Box<[u64; SLOT_COUNT as usize / 64]>);
 
 impl Default for SlotSet {
     fn default() -> Self {
-        Self(Box::new([0; SLOTS as usize / 64]))
+        Self(Box::new([0; SLOT_COUNT as usize / 64]))
     }
 }
 
@@ -40,10 +39,9 @@ impl SlotSet {
     }
 
     /// Adds all slots of a range, word by word.
-    // RENAME: insert_range
-    pub fn insert_all(&mut self, range: RangeInclusive<u16>) {
+    pub fn insert_range(&mut self, range: RangeInclusive<u16>) {
         let first = *range.start();
-        let last = (*range.end()).min(SLOTS - 1);
+        let last = (*range.end()).min(SLOT_COUNT - 1);
 
         for (word, bits) in self.0.iter_mut().enumerate() {
             // Intersect the range with the 64 slots of this word.
@@ -83,7 +81,7 @@ impl SlotSet {
 
     /// The slots in ascending order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = u16> {
-        (0..SLOTS).filter(|slot| self.contains(*slot))
+        (0..SLOT_COUNT).filter(|slot| self.contains(*slot))
     }
 
     /// Returns the set as maximal runs of consecutive slots, each as an inclusive `(first, last)` pair.
@@ -151,7 +149,7 @@ mod tests {
             (9000, 9001),
         ] {
             let mut set = SlotSet::default();
-            set.insert_all(first..=last);
+            set.insert_range(first..=last);
             assert_eq!(set, (first..=last).collect(), "{first} to {last}");
         }
     }
@@ -166,7 +164,7 @@ mod tests {
 
     #[test]
     fn slots_fill_evenly() {
-        let mut counts = vec![0u32; SLOTS as usize];
+        let mut counts = vec![0u32; SLOT_COUNT as usize];
         for i in 0..409_600 {
             counts[slot_of(&format!("image-{i}")) as usize] += 1;
         }

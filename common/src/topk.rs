@@ -4,8 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// Compares two candidates by rank: higher scores first, NaN last, and ties broken by ascending ID.
-// RENAME: compare_by_rank
-pub fn rank<I: Ord + ?Sized>(a_score: f32, a_id: &I, b_score: f32, b_id: &I) -> Ordering {
+pub fn compare_by_rank<I: Ord + ?Sized>(a_score: f32, a_id: &I, b_score: f32, b_id: &I) -> Ordering {
     match (a_score.is_nan(), b_score.is_nan()) {
         (false, true) => Ordering::Less,
         (true, false) => Ordering::Greater,
@@ -41,7 +40,7 @@ struct ByRank<T>(T);
 
 impl<T: Ranked> Ord for ByRank<T> {
     fn cmp(&self, other: &Self) -> Ordering {
-        rank(self.0.score(), self.0.id(), other.0.score(), other.0.id())
+        compare_by_rank(self.0.score(), self.0.id(), other.0.score(), other.0.id())
     }
 }
 impl<T: Ranked> PartialOrd for ByRank<T> {
@@ -93,8 +92,7 @@ impl<T: Ranked> TopK<T> {
     }
 
     /// Returns the k-th best score, which a new candidate must reach, or `None` while there are fewer than `k`.
-    // RENAME: score_threshold
-    pub fn floor(&self) -> Option<f32> {
+    pub fn score_threshold(&self) -> Option<f32> {
         if self.heap.len() != self.k {
             return None;
         }
@@ -121,7 +119,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn sorted(mut all: Vec<(u32, f32)>, k: usize) -> Vec<(u32, f32)> {
-        all.sort_by(|a, b| rank(a.1, &a.0, b.1, &b.0));
+        all.sort_by(|a, b| compare_by_rank(a.1, &a.0, b.1, &b.0));
         all.truncate(k);
         all
     }
@@ -154,8 +152,8 @@ mod tests {
     fn the_threshold_is_the_lowest_kept_score() {
         let mut top = TopK::new(2);
         top.push((1u32, 0.5));
-        assert_eq!(top.floor(), None);
+        assert_eq!(top.score_threshold(), None);
         top.extend([(2, 0.9), (3, 0.7)]);
-        assert_eq!(top.floor(), Some(0.7));
+        assert_eq!(top.score_threshold(), Some(0.7));
     }
 }

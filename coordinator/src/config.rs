@@ -12,7 +12,7 @@ use omma_common::limits::{
     DEFAULT_MAX_IMAGE_BYTES, MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_ID_BYTES, MAX_K, MAX_LIST_STRINGS,
     MAX_MESSAGE_BYTES, MAX_QUERIES, MAX_UPSERT_IMAGES,
 };
-use omma_common::rpc::InProcess;
+use omma_common::rpc::InProcessChannel;
 use omma_common::serve::ConnectionLimits;
 use omma_common::tls::args::{PeerTlsArgs, PublicTlsArgs};
 
@@ -73,7 +73,7 @@ pub struct Args {
     pub poll_interval: Duration,
     /// In-process connection to a shard node in the same process.
     #[arg(skip)]
-    pub in_process: Option<InProcess>,
+    pub in_process: Option<InProcessChannel>,
     /// Access to the original image files, if this process can read them.
     #[arg(skip)]
     pub originals: Option<Arc<dyn Originals>>,
@@ -84,8 +84,7 @@ pub struct Args {
 
 impl Args {
     /// Returns the addresses in `--shard-nodes`, trimmed and without empty entries.
-    // RENAME: seed_addresses
-    pub(crate) fn seeds(&self) -> Vec<String> {
+    pub(crate) fn seed_addresses(&self) -> Vec<String> {
         self.shard_nodes
             .iter()
             .map(|node| node.trim().to_owned())
@@ -124,8 +123,7 @@ pub struct AccessArgs {
 
 impl AccessArgs {
     /// Returns the JWT settings, or `None` if JWT authentication is disabled.
-    // RENAME: jwt_config
-    pub(crate) fn jwt(&self) -> Option<JwtConfig> {
+    pub(crate) fn jwt_config(&self) -> Option<JwtConfig> {
         let issuer = self.jwt_issuer.clone()?;
         let audience = self.jwt_audience.clone()?;
         Some(JwtConfig {
@@ -250,7 +248,7 @@ mod tests {
     #[test]
     fn flags_are_parsed_and_normalized() {
         let args = parse(&["--ingest-window", "0"]).unwrap();
-        assert_eq!(args.seeds(), ["a:1", "b:2"]);
+        assert_eq!(args.seed_addresses(), ["a:1", "b:2"]);
         assert_eq!(
             args.limits,
             Limits {

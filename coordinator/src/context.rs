@@ -26,8 +26,7 @@ pub(crate) struct Coordinator {
     pub(crate) search_hedge: HedgeDelay,
     /// Lookups by ID have a separate hedge delay, because they are much faster than searches.
     pub(crate) lookup_hedge: HedgeDelay,
-    // RENAME: event_poll
-    pub(crate) events: EventPoll,
+    pub(crate) event_poll: EventPoll,
     pub(crate) limits: Limits,
     pub(crate) limiters: Arc<Limiters>,
     pub(crate) shutdown: Shutdown,
@@ -40,7 +39,7 @@ impl Coordinator {
             cluster,
             search_hedge: HedgeDelay::default(),
             lookup_hedge: HedgeDelay::default(),
-            events: EventPoll::default(),
+            event_poll: EventPoll::default(),
             limits,
             limiters: Limiters::new(&limits),
             shutdown,
@@ -106,24 +105,22 @@ impl Context {
     }
 
     /// Runs CPU-bound work on a blocking thread. See [`Limiters::run_blocking`].
-    // RENAME: run_blocking
-    pub(crate) async fn compute<T: Send + 'static>(
+    pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        self.coordinator.limiters.compute(self.client, work).await
+        self.coordinator.limiters.run_blocking(self.client, work).await
     }
 
     /// Reserves memory for a shard node's response until the request completes.
-    // RENAME: reserve_memory_for
-    pub(crate) fn reserve(&self, response: &impl Message) -> Result<(), ApiError> {
+    pub(crate) fn reserve_memory_for(&self, response: &impl Message) -> Result<(), ApiError> {
         self.memory.reserve(response.encoded_len())
     }
 
     /// Checks that the caller has access to `scope`. Aliases are resolved with the cached cluster map, which may be
     /// stale, so [`Context::collection`] checks again.
     pub(crate) fn authorize(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
-        let (Scope::CollectionOrAlias(name) | Scope::Pinned(name, _)) = *scope else {
+        let (Scope::CollectionOrAlias(name) | Scope::CollectionUid(name, _)) = *scope else {
             return self.caller.authorize(scope);
         };
         let map = self.cluster().cached_map();
@@ -138,16 +135,16 @@ impl Context {
         let map = self
             .cluster()
             .cached_map()
-            .filter(|_| matches!(scope, Scope::Pinned(..)));
+            .filter(|_| matches!(scope, Scope::CollectionUid(..)));
         let collection_by_uid = map.as_ref().and_then(|map| find_collection(map, scope));
         collection_by_uid
-            .map_or(scope.collection(), |collection| &collection.entry.name)
+            .map_or(scope.collection_name(), |collection| &collection.entry.name)
             .to_owned()
     }
 
     /// Resolves `scope` to a collection, and checks that the caller has access to it.
     pub(crate) async fn collection(&self, scope: Scope<'_>) -> Result<Arc<Collection>, ApiError> {
-        let name = scope.collection();
+        let name = scope.collection_name();
         let collection = self
             .cluster()
             .collection(name, |map| find_collection(map, scope), self.deadline)
@@ -167,7 +164,7 @@ impl Context {
         let scope = match error.reason {
             Reason::CollectionNotFound => scope,
             Reason::FieldNotFound | Reason::ModelNotReady | Reason::VectorSpaceMismatch => {
-                Scope::Pinned(scope.collection(), old.entry.uid)
+                Scope::CollectionUid(scope.collection_name(), old.entry.uid)
             }
             _ => return Err(error),
         };
@@ -187,7 +184,7 @@ impl Context {
             return Duration::ZERO;
         };
         let throttle = &self.coordinator.limiters.rejections;
-        throttle.delay(self.client, cost, tokio::time::Instant::now())
+        throttle.record_rejection(self.client, cost, tokio::time::Instant::now())
     }
 
     /// Delays a response that rejects some items of a batch. `items` yields the size and the error of each item.
@@ -217,7 +214,7 @@ impl Context {
 
 fn find_collection<'a>(map: &'a ClusterMap, scope: Scope<'_>) -> Option<&'a Arc<Collection>> {
     match scope {
-        Scope::Pinned(_, uid) => map.collection_by_uid(uid),
-        _ => map.collection(scope.collection()),
+        Scope::CollectionUid(_, uid) => map.collection_by_uid(uid),
+        _ => map.collection(scope.collection_name()),
     }
 }

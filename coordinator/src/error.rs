@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use omma_common::error::{ApiError, Reason, metadata_of, reason_of};
+use omma_common::error::{ApiError, Reason, error_metadata, reason_of};
 use omma_common::ids::{GroupId, NodeId};
 use omma_proto::RpcStatus;
 use prost::Message;
@@ -77,8 +77,7 @@ fn parse_leader_hint(error: &ApiError) -> Option<LeaderAddress> {
 }
 
 /// Classifies the status of a failed request to the node at `address`.
-// RENAME: classify_node_error
-pub(crate) fn classify(status: &Status, address: &str) -> NodeRequestError {
+pub(crate) fn classify_node_error(status: &Status, address: &str) -> NodeRequestError {
     match reason_of(status) {
         Some(reason) => node_error(reason, status).into(),
         None => classify_transport_error(status, address),
@@ -112,7 +111,7 @@ fn node_error(reason: Reason, status: &Status) -> ApiError {
     }
     error.metadata = FORWARDED_METADATA
         .iter()
-        .filter_map(|key| Some((*key, metadata_of(status, key)?)))
+        .filter_map(|key| Some((*key, error_metadata(status, key)?)))
         .collect();
     error
 }
@@ -165,7 +164,7 @@ fn classify_transport_error(status: &Status, address: &str) -> NodeRequestError 
     };
     NodeRequestError {
         retry,
-        error: ApiError::new(reason, message).with("address", address),
+        error: ApiError::new(reason, message).with_metadata("address", address),
     }
 }
 
@@ -190,8 +189,7 @@ pub(crate) fn is_transient(error: &ApiError) -> bool {
 }
 
 /// Returns the error for a shard group that is no longer in the cluster map.
-// RENAME: group_removed_error
-pub(crate) fn group_removed(group: GroupId) -> ApiError {
+pub(crate) fn group_removed_error(group: GroupId) -> ApiError {
     ApiError::new(
         Reason::SlotsMoved,
         format!("shard group {group} no longer exists: its images are in other groups"),
@@ -204,10 +202,10 @@ mod tests {
 
     #[test]
     fn node_errors_are_preserved() {
-        let original = ApiError::field("images[0].id", "must not be empty")
+        let original = ApiError::invalid_field("images[0].id", "must not be empty")
             .with_limit("max-id-bytes", 256)
             .to_status();
-        let converted = classify(&original, "n:1");
+        let converted = classify_node_error(&original, "n:1");
         assert_eq!(converted.retry, RetryAction::Stop);
         assert_eq!(converted.error.reason, Reason::InvalidArgument);
         assert_eq!(
@@ -222,12 +220,15 @@ mod tests {
 
     #[test]
     fn the_leader_is_read_from_the_hint() {
-        let hint = |error: ApiError| classify(&error.to_status(), "n:1").retry;
+        let hint = |error: ApiError| classify_node_error(&error.to_status(), "n:1").retry;
         let error = ApiError::new(Reason::NotLeader, "no");
         assert_eq!(hint(error.clone()), RetryAction::Leader(None));
-        assert_eq!(hint(error.clone().with("leader_node_id", 0)), RetryAction::Leader(None));
         assert_eq!(
-            hint(error.clone().with("leader_node_id", "x")),
+            hint(error.clone().with_metadata("leader_node_id", 0)),
+            RetryAction::Leader(None)
+        );
+        assert_eq!(
+            hint(error.clone().with_metadata("leader_node_id", "x")),
             RetryAction::Leader(None)
         );
         let leader = LeaderAddress {
@@ -235,7 +236,11 @@ mod tests {
             address: Some("m:2".to_owned()),
         };
         assert_eq!(
-            hint(error.with("leader_node_id", 7).with("leader_address", "m:2")),
+            hint(
+                error
+                    .with_metadata("leader_node_id", 7)
+                    .with_metadata("leader_address", "m:2")
+            ),
             RetryAction::Leader(Some(leader))
         );
     }
@@ -271,16 +276,20 @@ mod tests {
             (Status::unimplemented("what?"), RetryAction::Stop, Reason::Internal),
         ];
         for (status, retry, reason) in cases {
-            let converted = classify(&status, "n:1");
+            let converted = classify_node_error(&status, "n:1");
             assert_eq!((converted.retry, converted.error.reason), (retry, reason), "{status:?}");
         }
         let connect_error = Status::from_error(Box::new(tonic::ConnectError("refused".into())));
-        assert_eq!(classify(&connect_error, "n:1").retry, RetryAction::OtherReplica);
+        assert_eq!(
+            classify_node_error(&connect_error, "n:1").retry,
+            RetryAction::OtherReplica
+        );
     }
 
     #[test]
     fn errors_name_fields_of_the_clients_request() {
-        let original = ApiError::bad_field(Reason::InvalidImage, "content", "is damaged").with("format", "PNG");
+        let original = ApiError::invalid_field_with_reason(Reason::InvalidImage, "content", "is damaged")
+            .with_metadata("format", "PNG");
         let converted = with_field_path(original.to_rpc_status(), "images[3]");
         assert_eq!(
             (converted.code, converted.message.as_str()),

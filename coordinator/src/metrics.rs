@@ -53,7 +53,7 @@ omma_common::metrics! {
         "omma_search_stage_seconds",
         "Search latency by stage: encode (embed the query), fan_out (query all groups) or merge (combine their hits).",
         &["stage"],
-        SECONDS,
+        DURATION_BUCKETS,
     );
     /// Time spent embedding queries.
     ENCODE_SECONDS: Histogram = STAGE_SECONDS.with(&["encode"]);

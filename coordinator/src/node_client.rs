@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::rpc::InProcess;
+use omma_common::rpc::InProcessChannel;
 use omma_common::rpc_span::RpcSpan;
 use omma_common::tls::Dialer;
 use omma_proto::internal::v1::metadata_service_client::MetadataServiceClient;
@@ -23,7 +23,7 @@ use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
 use tracing::Instrument;
 
-use crate::error::{NodeRequestError, classify};
+use crate::error::{NodeRequestError, classify_node_error};
 
 /// A node is considered unreachable if its connection is not ready for a request within this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,8 +49,7 @@ pub(crate) struct NodeClient {
     completed_requests: AtomicU64,
     failed_requests: AtomicU64,
     /// The number of requests from [`crate::reads::any_node`] that the node has served.
-    // RENAME: completed_any_node_requests
-    pub(crate) tasks_done: AtomicU64,
+    pub(crate) completed_any_node_requests: AtomicU64,
     /// Until this time, other replicas are preferred over this node.
     avoided_until: Mutex<Option<Instant>>,
 }
@@ -83,7 +82,7 @@ impl Drop for InFlight<'_> {
             self.node.failed_requests.fetch_add(1, Ordering::Relaxed);
         }
         if !self.has_response && sent_at.elapsed() > SLOW_REQUEST_THRESHOLD {
-            self.node.avoid(ABANDONED_REQUEST_COOLDOWN);
+            self.node.start_cooldown(ABANDONED_REQUEST_COOLDOWN);
         }
     }
 }
@@ -180,11 +179,11 @@ impl NodeClient {
     ) -> Result<R::Response, NodeRequestError> {
         let attempt = async {
             let mut in_flight = InFlight::enter(self);
-            let transport = self.ready(deadline).await?;
+            let transport = self.wait_until_ready(deadline).await?;
             in_flight.sent_at = Some(Instant::now());
 
             let result = deadline
-                .run(R::RPC, R::send(deadline.request(request), transport))
+                .run(R::RPC, R::send(deadline.wrap_request(request), transport))
                 .await?;
             let result = self.record_outcome(result);
             in_flight.has_response = !result
@@ -193,7 +192,7 @@ impl NodeClient {
             result
         };
 
-        let mut rpc_span = RpcSpan::to_node::<R>(&self.address);
+        let mut rpc_span = RpcSpan::internal_client::<R>(&self.address);
         let result = attempt.instrument(rpc_span.span().clone()).await;
         let reason = result.as_ref().err().map(|failure| failure.error.reason);
         rpc_span.end(reason.map(|reason| (reason.code(), Some(reason))));
@@ -206,8 +205,7 @@ impl NodeClient {
     }
 
     /// Returns the number of completed requests, and how many of them did not reach the node or were abandoned.
-    // RENAME: request_and_failure_counts
-    pub(crate) fn totals(&self) -> (u64, u64) {
+    pub(crate) fn request_and_failure_counts(&self) -> (u64, u64) {
         (
             self.completed_requests.load(Ordering::Relaxed),
             self.failed_requests.load(Ordering::Relaxed),
@@ -215,30 +213,27 @@ impl NodeClient {
     }
 
     /// Returns whether the node recently failed or was too slow.
-    // RENAME: is_in_cooldown
-    pub(crate) fn is_avoided(&self) -> bool {
+    pub(crate) fn is_in_cooldown(&self) -> bool {
         self.avoided_until.lock().is_some_and(|until| Instant::now() < until)
     }
 
-    // RENAME: start_cooldown
-    fn avoid(&self, duration: Duration) {
+    fn start_cooldown(&self, duration: Duration) {
         let until = Instant::now() + duration;
         let mut avoided_until = self.avoided_until.lock();
         *avoided_until = Some(avoided_until.map_or(until, |previous| previous.max(until)));
     }
 
     /// Waits until the transport is ready for a request.
-    // RENAME: wait_until_ready
-    async fn ready(&self, deadline: Deadline) -> Result<Transport, NodeRequestError> {
+    async fn wait_until_ready(&self, deadline: Deadline) -> Result<Transport, NodeRequestError> {
         let mut transport = self.transport.clone();
         let unreachable = |cause: String| {
-            self.avoid(FAILURE_COOLDOWN);
+            self.start_cooldown(FAILURE_COOLDOWN);
             NodeRequestError::from(ApiError::new(
                 Reason::NodeUnreachable,
                 format!("shard node {}: {cause}", self.address),
             ))
         };
-        match tokio::time::timeout_at(deadline.within(CONNECT_TIMEOUT).instant(), transport.ready()).await {
+        match tokio::time::timeout_at(deadline.capped_at(CONNECT_TIMEOUT).instant(), transport.ready()).await {
             Ok(Ok(_)) => Ok(transport),
             Ok(Err(error)) => Err(unreachable(error.message().to_owned())),
             Err(_) if deadline.has_passed() => Err(ApiError::new(
@@ -251,9 +246,9 @@ impl NodeClient {
     }
 
     fn record_outcome<T>(&self, result: Result<T, Status>) -> Result<T, NodeRequestError> {
-        let result = result.map_err(|status| classify(&status, &self.address));
+        let result = result.map_err(|status| classify_node_error(&status, &self.address));
         match &result {
-            Err(failure) if failure.error.reason == Reason::NodeUnreachable => self.avoid(FAILURE_COOLDOWN),
+            Err(failure) if failure.error.reason == Reason::NodeUnreachable => self.start_cooldown(FAILURE_COOLDOWN),
             // This is inconclusive: the node may be frozen, or the deadline may have been too short.
             Err(failure) if failure.error.reason == Reason::DeadlineExceeded => {}
             _ => *self.avoided_until.lock() = None,
@@ -266,13 +261,13 @@ impl NodeClient {
 #[derive(Debug)]
 pub(crate) struct NodePool {
     dialer: Dialer,
-    in_process: Option<InProcess>,
+    in_process: Option<InProcessChannel>,
     clients: Mutex<HashMap<String, Arc<NodeClient>>>,
 }
 
 impl NodePool {
     /// Creates an empty pool. Requests to the `in_process` node bypass the network.
-    pub(crate) fn new(dialer: Dialer, in_process: Option<InProcess>) -> Self {
+    pub(crate) fn new(dialer: Dialer, in_process: Option<InProcessChannel>) -> Self {
         Self {
             dialer,
             in_process,
@@ -299,7 +294,7 @@ impl NodePool {
             in_flight: AtomicUsize::default(),
             completed_requests: AtomicU64::default(),
             failed_requests: AtomicU64::default(),
-            tasks_done: AtomicU64::default(),
+            completed_any_node_requests: AtomicU64::default(),
             avoided_until: Mutex::default(),
         });
         clients.insert(address.to_owned(), Arc::clone(&client));
@@ -345,7 +340,11 @@ mod tests {
     #[tokio::test]
     async fn an_unreachable_node_is_avoided() {
         assert_unreachable_node_is_avoided(&NodePool::new(Dialer::default(), None)).await;
-        assert_unreachable_node_is_avoided(&NodePool::new(Dialer::default(), Some(InProcess::at("127.0.0.1:1")))).await;
+        assert_unreachable_node_is_avoided(&NodePool::new(
+            Dialer::default(),
+            Some(InProcessChannel::new("127.0.0.1:1")),
+        ))
+        .await;
     }
 
     async fn assert_unreachable_node_is_avoided(nodes: &NodePool) {
@@ -359,7 +358,7 @@ mod tests {
             (error.retry, error.error.reason),
             (RetryAction::OtherReplica, Reason::NodeUnreachable)
         );
-        assert!(client.is_avoided());
+        assert!(client.is_in_cooldown());
         assert_eq!(client.in_flight(), 0);
     }
 }

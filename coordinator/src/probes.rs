@@ -37,7 +37,7 @@ impl HealthSource for Coordinator {
             limit as f64,
         );
 
-        let delay = self.search_hedge.current().as_secs_f64();
+        let delay = self.search_hedge.delay().as_secs_f64();
         out.gauge(
             "omma_hedge_delay_seconds",
             "Time to wait for a replica before sending a hedged request.",
@@ -60,18 +60,18 @@ impl HealthSource for Coordinator {
             &[],
             map.version as f64,
         );
-        if let Some(age) = self.cluster.age() {
+        if let Some(age) = self.cluster.time_since_last_contact() {
             let help = "Time since a shard node last sent the cluster map.";
             out.gauge("omma_cluster_map_age_seconds", help, &[], age.as_secs_f64());
         }
 
-        scrape_collections(out, &map, &self.events.readers());
+        scrape_collections(out, &map, &self.event_poll.reader_counts());
         for (id, node) in &map.nodes {
             let Ok(client) = self.cluster.nodes.get(&node.address) else {
                 continue;
             };
             let peer = id.to_string();
-            let (requests, failures) = client.totals();
+            let (requests, failures) = client.request_and_failure_counts();
             let labels = [("peer", &*peer)];
             let help = "Requests in flight to a shard node.";
             out.gauge("omma_node_requests_in_flight", help, &labels, client.in_flight() as f64);

@@ -23,15 +23,13 @@ use crate::scatter::replica::send_to_replica;
 use crate::scatter::retry_budget::RetryBudget;
 
 /// Returns whether a request failed because slots have moved, and must be retried with a newer cluster map.
-// RENAME: is_slots_moved_error
-pub(crate) fn slots_moved(error: &ApiError) -> bool {
+pub(crate) fn is_slots_moved_error(error: &ApiError) -> bool {
     error.reason == Reason::SlotsMoved || error.metadata.iter().any(|(key, _)| *key == SLOTS_MOVED_KEY)
 }
 
 /// Converts the error of a retry whose earlier attempt had an unknown outcome. A transient error becomes
 /// `OUTCOME_UNKNOWN`, because the earlier attempt may have been applied.
-// RENAME: to_outcome_unknown
-pub(crate) fn outcome_unknown(error: ApiError) -> ApiError {
+pub(crate) fn to_outcome_unknown(error: ApiError) -> ApiError {
     if is_transient(&error) {
         ApiError {
             reason: Reason::OutcomeUnknown,
@@ -66,7 +64,7 @@ macro_rules! scatter_requests {
             #[allow(clippy::needless_update, reason = "one request type has no other fields")]
             fn for_group(&self, reader: &GroupReader<'_>, group: &Group) -> Self {
                 Self {
-                    header: Some(reader.collection.header(group.group_id)),
+                    header: Some(reader.collection.request_header(group.group_id)),
                     slots: group.slots.clone(),
                     consistency: reader.freshness.consistency as i32,
                     min_applied_index: reader.freshness.min_applied_index(group.group_id),
@@ -122,7 +120,7 @@ impl GroupReader<'_> {
             };
             send_to_replica(&coordinator.cluster, hedge, group, budget, request).await?
         };
-        self.context.reserve(&response)?;
+        self.context.reserve_memory_for(&response)?;
         Ok(response)
     }
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::OptionFuture;
 use omma_common::admin::{HealthSource, Probes};
-use omma_common::rpc::{RpcLayer, Traces};
+use omma_common::rpc::{RpcLayer, TracePolicy};
 use omma_common::serve::{ConnectionLimits, listen};
 use omma_common::shutdown::Shutdown;
-use omma_common::tls::args::{http_port, peer_dialer, public_port};
+use omma_common::tls::args::{http_port_security, peer_dialer, public_port_security};
 use tokio::net::TcpListener;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
@@ -60,15 +60,15 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutdown: Shutdown) -> Result<(), BoxError> {
     let address = grpc.local_addr()?;
     let http_address = http.as_ref().map(TcpListener::local_addr).transpose()?;
-    let security = public_port(args.public_tls.files().as_ref(), args.peer_tls.plaintext(), address)?;
+    let security = public_port_security(args.public_tls.files().as_ref(), args.peer_tls.plaintext(), address)?;
     let http_security = http_address
-        .map(|address| http_port(&security, args.peer_tls.plaintext(), address))
+        .map(|address| http_port_security(&security, args.peer_tls.plaintext(), address))
         .transpose()?;
 
     let coordinator = build_coordinator(&args, address, http_address, shutdown.clone())?;
     crate::metrics::init();
     let source: Arc<dyn HealthSource> = coordinator.clone();
-    args.probes.watch(&source);
+    args.probes.set_health_source(&source);
     let (health, health_service) = tonic_health::server::health_reporter();
     set_health(&health, ServingStatus::NotServing).await;
 
@@ -77,10 +77,10 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
     let routes = build_routes(Api(Arc::clone(&coordinator)), health_service)?;
     let layers = ServiceBuilder::new()
         // Outermost, so that it counts rejections too.
-        .layer(RpcLayer::new(Traces::Begin))
+        .layer(RpcLayer::new(TracePolicy::AllRequests))
         .layer(AdmissionLayer {
             access: coordinator.access.clone(),
-            limits: coordinator.limiters.clone(),
+            limiters: coordinator.limiters.clone(),
             roles_for_path: |path| RPC_TABLE.roles(path),
         })
         .map_response(move |response| transport_errors::rewrite(response, max_bytes));
@@ -110,7 +110,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         let endpoint = format!("{}://{local_address}", args.public_tls.scheme());
         let web_ui_config = http::WebUiConfig {
             endpoint,
-            maps: coordinator.cluster.watch(),
+            cluster_map: coordinator.cluster.watch(),
         };
         let incoming = listen(listener, security, connections);
         http::serve(
@@ -131,11 +131,11 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         // Asks clients to reconnect; the connection is closed a while later.
-        .max_connection_age(connections.age())
+        .max_connection_age(connections.max_age())
         .layer(layers);
     let serve = server
         .add_routes(routes)
-        .serve_with_incoming_shutdown(listen(grpc, security, connections), shutdown.clone().begun());
+        .serve_with_incoming_shutdown(listen(grpc, security, connections), shutdown.clone().wait());
     let health_updates = report_health(&coordinator, &health);
     let serve = futures::future::try_join3(serve, OptionFuture::from(http).map(Ok), health_updates.map(Ok));
     tokio::select! {
@@ -145,7 +145,7 @@ pub async fn run(grpc: TcpListener, http: Option<TcpListener>, args: Args, shutd
             Ok(())
         }
         () = coordinator.cluster.poll(args.poll_interval) => Ok(()),
-        () = coordinator.events.run(&coordinator.cluster) => Ok(()),
+        () = coordinator.event_poll.run(&coordinator.cluster) => Ok(()),
     }
 }
 
@@ -156,7 +156,7 @@ fn build_coordinator(
     http: Option<SocketAddr>,
     shutdown: Shutdown,
 ) -> Result<Arc<Coordinator>, BoxError> {
-    let seeds = args.seeds();
+    let seeds = args.seed_addresses();
     let plaintext = args.peer_tls.plaintext();
     if seeds.is_empty() {
         return Err("no shard node is configured: set --shard-nodes".into());
@@ -199,8 +199,8 @@ fn service_names() -> BTreeSet<&'static str> {
 
 /// Waits until shutdown has begun and [`DRAIN_TIMEOUT`] has passed.
 async fn wait_for_drain_timeout(probes: &Probes, shutdown: Shutdown) {
-    shutdown.begun().await;
-    probes.stopping();
+    shutdown.wait().await;
+    probes.mark_stopping();
     tokio::time::sleep(DRAIN_TIMEOUT).await;
 }
 
@@ -232,7 +232,7 @@ async fn report_health(coordinator: &Coordinator, health: &HealthReporter) {
         }
         tokio::select! {
             _ = tokio::time::timeout(HEALTH_INTERVAL, maps.changed()) => {}
-            () = coordinator.shutdown.clone().begun() => {}
+            () = coordinator.shutdown.clone().wait() => {}
         }
     }
 }

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use omma_common::tls::issue::Authority;
+use omma_common::tls::issue::CertificateAuthority;
 
 use crate::folders::{build_flags, profile_folder, repository};
 
@@ -38,7 +38,7 @@ impl ObjectStore {
     pub async fn start(folder: &Path, tls: bool) -> Result<Self> {
         std::fs::create_dir_all(folder.join(Self::BUCKET))?;
         if tls {
-            let authority = Authority::new(DAY)?;
+            let authority = CertificateAuthority::new(DAY)?;
             let issued = authority.issue("object store", None, &["127.0.0.1".to_owned()], SystemTime::now(), DAY)?;
             for (name, text) in [
                 ("ca.pem", authority.cert()),

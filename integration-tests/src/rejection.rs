@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn parses_request_and_item_errors_from_omma_only() {
-        let error = ApiError::field("query.k", "must be at most 1000");
+        let error = ApiError::invalid_field("query.k", "must be at most 1000");
         let rejection = Rejection::from_status(&error.to_status()).unwrap();
         let item_rejection = Rejection::from_item(Some(&error.to_rpc_status())).unwrap();
         assert_eq!(rejection, item_rejection);

@@ -124,7 +124,7 @@ fn header(metadata: &Metadata, collection: &str, group_id: u32) -> Result<GroupR
     Ok(GroupRequestHeader {
         group_id,
         epoch: metadata.epoch,
-        ..schema::header(collection, *last_field_id)
+        ..schema::group_request_header(collection, *last_field_id)
     })
 }
 
@@ -151,7 +151,7 @@ async fn stored_ids(
         for image in response.into_inner().images {
             for field in Schema::from(header).user_fields().filter(|field| field.is_vector()) {
                 let dimension =
-                    schema::values::whole_embedding(&image.values, field.id).map(|embedding| embedding.len());
+                    schema::values::whole_image_embedding(&image.values, field.id).map(|embedding| embedding.len());
                 ensure!(
                     dimension == Some(field.dimension()),
                     "{} has an embedding of {dimension:?} dimensions for {}",

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
-use omma_common::tls::issue::{Authority, Issued};
+use omma_common::tls::issue::{CertificateAuthority, IssuedCertificate};
 use omma_common::tls::{Dialer, PeerRole, PeerTls, ServerTrust};
 use omma_coordinator::access::Role;
 use omma_coordinator::access::keys::new_key;
@@ -16,7 +16,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 #[derive(Debug)]
 pub struct Secrets {
     folder: PathBuf,
-    authority: Authority,
+    authority: CertificateAuthority,
     key: String,
     other_key: String,
 }
@@ -30,7 +30,7 @@ impl Secrets {
         let folder = folder.to_owned();
         let secrets = Self {
             folder,
-            authority: Authority::new(DAY)?,
+            authority: CertificateAuthority::new(DAY)?,
             key: main_key.key,
             other_key: other_key.key,
         };
@@ -68,18 +68,18 @@ impl Secrets {
     }
 
     /// Creates a certificate authority that no process trusts yet.
-    pub fn new_authority() -> Result<Authority> {
-        Ok(Authority::new(DAY)?)
+    pub fn new_authority() -> Result<CertificateAuthority> {
+        Ok(CertificateAuthority::new(DAY)?)
     }
 
     /// Rewrites `ca.pem` to trust `new`, and also the original authority if `keep_original` is set.
-    pub fn trust_authority(&self, keep_original: bool, new: &Authority) -> Result<()> {
+    pub fn trust_authority(&self, keep_original: bool, new: &CertificateAuthority) -> Result<()> {
         let old = if keep_original { self.authority.cert() } else { "" };
         Ok(std::fs::write(self.file("ca.pem"), format!("{old}{}", new.cert()))?)
     }
 
     /// Writes a new certificate for loopback that is signed by `authority`.
-    pub fn issue_by(&self, authority: &Authority, name: &str, kind: Option<PeerRole>) -> Result<()> {
+    pub fn issue_by(&self, authority: &CertificateAuthority, name: &str, kind: Option<PeerRole>) -> Result<()> {
         self.write(
             name,
             &authority.issue(name, kind, &["127.0.0.1".to_owned()], SystemTime::now(), DAY)?,
@@ -110,7 +110,7 @@ impl Secrets {
         )
     }
 
-    fn write(&self, name: &str, issued: &Issued) -> Result<()> {
+    fn write(&self, name: &str, issued: &IssuedCertificate) -> Result<()> {
         std::fs::write(self.file(&format!("{name}.key")), &issued.key)?;
         std::fs::write(self.file(&format!("{name}.pem")), &issued.cert)?;
         Ok(())

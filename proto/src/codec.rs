@@ -88,8 +88,7 @@ pub fn field_count(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
 ///
 /// # Errors
 /// Fails if the request is not valid protobuf.
-// RENAME: processing_cost
-pub fn weight(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
+pub fn processing_cost(name: &str, request: &[u8]) -> Result<usize, DecodeError> {
     let Size { fields, image_bytes } = measure(name, request)?;
     Ok(fields + (request.len() - image_bytes) / BYTES_PER_FIELD)
 }
@@ -309,7 +308,7 @@ mod tests {
             }),
         ]
         .map(|content| {
-            weight(
+            processing_cost(
                 "NewImage",
                 &pb::NewImage {
                     data: Some(content),

@@ -92,7 +92,7 @@ fn search(c: &mut Criterion) {
         };
         state.apply(vec![entry], Bytes::new()).expect("applied");
     }
-    while state.stats().unindexed > 0 {
+    while state.stats().unindexed_count > 0 {
         std::thread::sleep(Duration::from_millis(20));
     }
 
@@ -102,7 +102,10 @@ fn search(c: &mut Criterion) {
         |b| {
             b.iter(|| {
                 query_index = (query_index + 1) % 200;
-                let query = plan::single(plan::knn(FIELD, to_bytes(&vectors[IMAGE_COUNT + query_index])), 10);
+                let query = plan::single_retriever_query(
+                    plan::knn_retriever(FIELD, to_bytes(&vectors[IMAGE_COUNT + query_index])),
+                    10,
+                );
                 black_box(
                     execute(
                         &state,

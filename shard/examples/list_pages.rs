@@ -80,7 +80,7 @@ fn record(n: u64, images: u64) -> UpsertRecord {
 }
 
 fn fill(state: &ImageState, images: u64) -> Result<(), StateError> {
-    for index in state.stats().applied + 1..=images / IMAGES_PER_COMMAND {
+    for index in state.stats().applied_index + 1..=images / IMAGES_PER_COMMAND {
         let records = ((index - 1) * IMAGES_PER_COMMAND..index * IMAGES_PER_COMMAND)
             .map(|n| record(n, images))
             .collect();
@@ -173,12 +173,12 @@ fn main() -> Result<(), BoxError> {
         "{images} images after {:.1?}; waiting for their graph",
         started_at.elapsed()
     );
-    while state.stats().unindexed > 0 {
+    while state.stats().unindexed_count > 0 {
         std::thread::sleep(Duration::from_millis(100));
     }
     eprintln!("in the graph after {:.1?}", started_at.elapsed());
 
-    let images = state.stats().images;
+    let images = state.stats().image_count;
     let is_true = |attribute: &str| {
         let equals = EqualsCondition {
             attribute: attribute.to_owned(),

@@ -45,12 +45,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "opening the state until it can be searched: {:.2?}",
         started_at.elapsed()
     );
-    while state.stats().unindexed > 0 {
+    while state.stats().unindexed_count > 0 {
         std::thread::sleep(Duration::from_millis(20));
     }
     println!(
         "until all of its {} images are in the graphs: {:.2?}",
-        state.stats().images,
+        state.stats().image_count,
         started_at.elapsed()
     );
     Ok(())

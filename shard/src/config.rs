@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use omma_common::admin::Probes;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_SUBSCRIPTIONS};
-use omma_common::rpc::InProcess;
+use omma_common::rpc::InProcessChannel;
 use omma_common::serve::ConnectionLimits;
 use omma_common::tls::args::PeerTlsArgs;
 
@@ -13,8 +13,8 @@ use crate::disk_space::DiskSpace;
 use crate::group::RaftTimings;
 use crate::group::timings::DEFAULT_ELECTION_MILLIS;
 use crate::images::{ImagesConfig, RecordCache};
-use crate::memory::{MIN_MEMORY_MIB, Memory, MemoryShares};
-use crate::runtime::cores;
+use crate::memory::{MIN_MEMORY_MIB, MemoryMonitor, MemoryShares};
+use crate::runtime::core_count;
 use omma_encoder::{Device, EncoderConfig, ModelSource};
 use omma_index::{DEFAULT_CODES_ABOVE_BYTES, DEFAULT_EXACT_BELOW, DEFAULT_SEGMENT_ROWS, Quantization};
 
@@ -196,7 +196,7 @@ pub struct EncoderArgs {
     #[arg(long, default_value_t = EncoderConfig::default().decode_timeout.as_secs(), value_name = "SECONDS")]
     pub max_decode_seconds: u64,
     /// Maximum number of images in the encoder's queue. One tenant can use half of the queue, and a third for writes.
-    #[arg(long, default_value_t = EncoderConfig::default().queue, value_name = "IMAGES")]
+    #[arg(long, default_value_t = EncoderConfig::default().max_queued_images, value_name = "IMAGES")]
     pub max_encoder_queue: usize,
     /// Number of inference sessions that run in parallel on a CPU. The default depends on the model.
     #[arg(long, value_name = "SESSIONS")]
@@ -214,11 +214,11 @@ impl EncoderArgs {
             precision: self.model_precision,
             runtime_library: self.onnxruntime.clone(),
             max_image_bytes: self.max_image_bytes,
-            max_image_pixels: self.max_image_pixels.unwrap_or(memory.pixels()),
-            decode_memory: self.max_decode_memory_mib.map_or(memory.decode, |mib| mib << 20),
-            waiting_bytes: memory.waiting,
+            max_image_pixels: self.max_image_pixels.unwrap_or(memory.max_image_pixels()),
+            decode_memory: self.max_decode_memory_mib.map_or(memory.decode_bytes, |mib| mib << 20),
+            max_queued_bytes: memory.decode_queue_bytes,
             decode_timeout: Duration::from_secs(self.max_decode_seconds.max(1)),
-            queue: self.max_encoder_queue,
+            max_queued_images: self.max_encoder_queue,
             // 0 lets the encoder choose the value.
             decode_threads: self.decode_threads.unwrap_or_default(),
             workers: self.encoder_workers.unwrap_or_default(),
@@ -249,7 +249,7 @@ pub struct ShardConfig {
     /// The memory for read responses that have not been sent yet, in bytes. All clients share it.
     pub response_memory_bytes: usize,
     /// In-process connection for a coordinator in the same process.
-    pub in_process: Option<InProcess>,
+    pub in_process: Option<InProcessChannel>,
     /// Health of this node for the admin port.
     pub probes: Probes,
 }
@@ -266,31 +266,31 @@ impl ShardArgs {
 
         let memory = MemoryShares::from_limit_mib(self.memory_limit_mib);
         let disk_space = DiskSpace::new(&self.data_dir, self.min_free_disk << 20);
-        let process_memory = Memory::new(self.max_memory_mib.map(|mib| mib << 20));
+        let process_memory = MemoryMonitor::new(self.max_memory_mib.map(|mib| mib << 20));
         let max_cache_bytes = process_memory
-            .total()
+            .limit_bytes()
             .filter(|_| self.memory_limit_mib.is_none())
             .map_or(usize::MAX, |total| (total / CACHE_MEMORY_DIVISOR) as usize);
         let cache_bytes = self
             .cache_mib
-            .map_or(memory.cache.min(max_cache_bytes), |mib| mib << 20);
+            .map_or(memory.cache_bytes.min(max_cache_bytes), |mib| mib << 20);
 
         ShardConfig {
             advertise,
             peers,
             raft: RaftTimings {
-                snapshot_every: self.snapshot_every,
-                keep_logs: self.keep_logs,
-                keep_log_bytes: self.keep_logs_mib << 20,
+                entries_per_flush: self.snapshot_every,
+                retained_entries: self.keep_logs,
+                max_log_bytes: self.keep_logs_mib << 20,
                 ..RaftTimings::with_election_timeout(Duration::from_millis(self.election_timeout))
             },
             images: ImagesConfig {
-                precision: self.quantization,
-                index_threads: cores() + 1,
-                exact_below: self.exact_search_below,
-                codes_above_bytes: self.codes_above_mib.saturating_mul(1 << 20),
+                default_quantization: self.quantization,
+                index_threads: core_count() + 1,
+                full_scan_threshold: self.exact_search_below,
+                quantize_above_bytes: self.codes_above_mib.saturating_mul(1 << 20),
                 segment_rows: self.index_segment_size as usize,
-                goals: Default::default(),
+                recall_targets: Default::default(),
                 memory: process_memory,
                 disk_space: disk_space.clone(),
                 record_cache: RecordCache::new(cache_bytes),
@@ -298,7 +298,7 @@ impl ShardArgs {
             disk_space,
             cache_bytes,
             encoder: self.encoder.config(memory),
-            response_memory_bytes: memory.responses.max(2 * MAX_MESSAGE_BYTES),
+            response_memory_bytes: memory.response_bytes.max(2 * MAX_MESSAGE_BYTES),
             in_process: None,
             probes: Probes::default(),
             flags: self,
@@ -333,7 +333,7 @@ mod tests {
             (small.cache_bytes, small.encoder.decode_memory),
             ((1 << 30) / 16, 512 << 20)
         );
-        assert!(small.encoder.max_image_pixels < 64_000_000 && small.encoder.waiting_bytes == 128 << 20);
+        assert!(small.encoder.max_image_pixels < 64_000_000 && small.encoder.max_queued_bytes == 128 << 20);
 
         let flags = [
             "--memory-limit-mib",

@@ -35,8 +35,7 @@ pub struct DiskFull {
 pub struct DiskSpace {
     folder: PathBuf,
     /// Bytes that must stay free.
-    // RENAME: reserve_bytes
-    pub(crate) reserve: u64,
+    pub(crate) reserve_bytes: u64,
     /// Overrides the measured free space in tests.
     free_override: Option<u64>,
 }
@@ -47,7 +46,7 @@ impl DiskSpace {
     pub fn new(folder: &Path, reserve: u64) -> Self {
         Self {
             folder: folder.to_owned(),
-            reserve,
+            reserve_bytes: reserve,
             free_override: None,
         }
     }
@@ -58,58 +57,52 @@ impl DiskSpace {
     }
 
     /// Returns the free bytes available to this process, or `None` if they cannot be measured.
-    // RENAME: free_bytes
-    pub(crate) fn free(&self) -> Option<u64> {
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
         let bytes = |disk: StatVfs| disk.f_bavail.saturating_mul(disk.f_frsize);
         self.free_override.or_else(|| statvfs(&self.folder).ok().map(bytes))
     }
 
     /// Classifies the space that is left for new images. `Ample` means at least 125% of the reserve.
-    // RENAME: level
-    pub(crate) fn assess(&self) -> DiskSpaceLevel {
-        match self.free() {
-            Some(free) if free < self.reserve => DiskSpaceLevel::None,
-            Some(free) if free < self.reserve.saturating_add(self.reserve / 4) => DiskSpaceLevel::Low,
+    pub(crate) fn level(&self) -> DiskSpaceLevel {
+        match self.free_bytes() {
+            Some(free) if free < self.reserve_bytes => DiskSpaceLevel::Exhausted,
+            Some(free) if free < self.reserve_bytes.saturating_add(self.reserve_bytes / 4) => DiskSpaceLevel::Low,
             _ => DiskSpaceLevel::Ample,
         }
     }
 
     /// Checks whether new images may be written.
-    // RENAME: check_room_for_images
-    pub(crate) fn check_for_images(&self) -> Result<(), DiskFull> {
-        self.check_free(self.reserve)
+    pub(crate) fn check_room_for_images(&self) -> Result<(), DiskFull> {
+        self.check_free(self.reserve_bytes)
     }
 
     /// Checks whether an optional file of `bytes` may be written, such as a checkpoint.
-    // RENAME: check_room_for_optional_file
-    pub(crate) fn check_for_file(&self, bytes: u64) -> Result<(), DiskFull> {
-        if self.reserve == 0 {
+    pub(crate) fn check_room_for_optional_file(&self, bytes: u64) -> Result<(), DiskFull> {
+        if self.reserve_bytes == 0 {
             Ok(())
         } else {
-            self.check_free(self.reserve / 2 + bytes)
+            self.check_free(self.reserve_bytes / 2 + bytes)
         }
     }
 
     /// Checks whether `bytes` of a model may be written. They must leave room for new images.
-    // RENAME: check_room_for_model
-    pub(crate) fn check_for_model(&self, bytes: u64) -> Result<(), DiskFull> {
-        if self.reserve == 0 {
+    pub(crate) fn check_room_for_model(&self, bytes: u64) -> Result<(), DiskFull> {
+        if self.reserve_bytes == 0 {
             Ok(())
         } else {
-            self.check_free(self.reserve.saturating_add(bytes))
+            self.check_free(self.reserve_bytes.saturating_add(bytes))
         }
     }
 
     /// Checks whether the log may grow.
-    // RENAME: check_room_for_log
-    pub(crate) fn check_for_log(&self) -> Result<(), DiskFull> {
-        self.check_free(self.reserve / 4)
+    pub(crate) fn check_room_for_log(&self) -> Result<(), DiskFull> {
+        self.check_free(self.reserve_bytes / 4)
     }
 
     /// Checks that `required` bytes are free. Also succeeds if the free space cannot be measured, because the write
     /// itself will then report any problem.
     fn check_free(&self, required: u64) -> Result<(), DiskFull> {
-        match self.free() {
+        match self.free_bytes() {
             Some(free) if free < required => Err(DiskFull {
                 path: self.folder.clone(),
                 free,
@@ -128,7 +121,7 @@ mod tests {
         pub(crate) fn with_free(reserve: u64, free: u64) -> Self {
             Self {
                 folder: "disk".into(),
-                reserve,
+                reserve_bytes: reserve,
                 free_override: Some(free),
             }
         }
@@ -139,9 +132,9 @@ mod tests {
         let allowed_writes = |free: u64| {
             let disk = DiskSpace::with_free(400, free);
             [
-                disk.check_for_images().is_ok(),
-                disk.check_for_file(50).is_ok(),
-                disk.check_for_log().is_ok(),
+                disk.check_room_for_images().is_ok(),
+                disk.check_room_for_optional_file(50).is_ok(),
+                disk.check_room_for_log().is_ok(),
             ]
         };
         assert_eq!(allowed_writes(400), [true, true, true]);
@@ -149,30 +142,34 @@ mod tests {
         assert_eq!(allowed_writes(249), [false, false, true]);
         assert_eq!(allowed_writes(99), [false, false, false]);
 
-        let levels = [399, 400, 499, 500].map(|free| DiskSpace::with_free(400, free).assess());
+        let levels = [399, 400, 499, 500].map(|free| DiskSpace::with_free(400, free).level());
         assert_eq!(
             levels,
             [
-                DiskSpaceLevel::None,
+                DiskSpaceLevel::Exhausted,
                 DiskSpaceLevel::Low,
                 DiskSpaceLevel::Low,
                 DiskSpaceLevel::Ample
             ]
         );
 
-        let error = DiskSpace::with_free(400, 99).check_for_images().unwrap_err();
+        let error = DiskSpace::with_free(400, 99).check_room_for_images().unwrap_err();
         assert_eq!((error.free, error.required), (99, 400));
     }
 
     #[test]
     fn a_disk_that_cannot_be_measured_is_not_full() {
         let disk_space = DiskSpace::new(Path::new("/no/such/folder"), 400);
-        assert!(disk_space.check_for_images().is_ok() && disk_space.free().is_none());
+        assert!(disk_space.check_room_for_images().is_ok() && disk_space.free_bytes().is_none());
         let unchecked = DiskSpace::with_free(0, 0);
         assert!(
-            unchecked.check_for_file(50).is_ok() && unchecked.assess() == DiskSpaceLevel::Ample,
+            unchecked.check_room_for_optional_file(50).is_ok() && unchecked.level() == DiskSpaceLevel::Ample,
             "a reserve of 0 disables the checks"
         );
-        assert!(DiskSpace::new(Path::new("/"), 1).free().is_some_and(|bytes| bytes > 0));
+        assert!(
+            DiskSpace::new(Path::new("/"), 1)
+                .free_bytes()
+                .is_some_and(|bytes| bytes > 0)
+        );
     }
 }

@@ -68,8 +68,7 @@ pub enum NodeError {
 
 impl NodeError {
     /// Describes the data corruption that caused this error, or returns `None` if it has another cause.
-    // RENAME: damage_reason
-    pub(crate) fn damage(&self) -> Option<String> {
+    pub(crate) fn damage_reason(&self) -> Option<String> {
         let is_damage = matches!(
             self,
             Self::Store(StoreError::Damaged { .. })

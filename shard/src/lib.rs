@@ -60,7 +60,7 @@ pub use error::NodeError;
 pub use offload::encoder_node::{EncoderNodeArgs, run_encoder_node};
 use omma_common::admin::HealthSource;
 use omma_common::shutdown::{self, Shutdown};
-use omma_common::tls::args::{peer_dialer, peer_port};
+use omma_common::tls::args::{peer_dialer, peer_port_security};
 pub use runtime::runtime;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -77,7 +77,7 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
     let address = listener.local_addr().map_err(|error| NodeError::Serve(error.into()))?;
     let tls_files = config.flags.peer_tls.files();
     let plaintext = config.flags.peer_tls.plaintext();
-    let security = peer_port(tls_files.as_ref(), plaintext, address)?;
+    let security = peer_port_security(tls_files.as_ref(), plaintext, address)?;
     let dialer = peer_dialer(tls_files.as_ref(), plaintext, &config.peers)?;
 
     metrics::init();
@@ -85,23 +85,23 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
     let probes = config.probes.clone();
     let node = tokio::select! {
         node = node::Node::open(config, dialer) => node?,
-        () = shutdown.clone().begun() => return Ok(()),
+        () = shutdown.clone().wait() => return Ok(()),
     };
-    probes.watch(&(node.clone() as Arc<dyn HealthSource>));
+    probes.set_health_source(&(node.clone() as Arc<dyn HealthSource>));
 
     let background = tokio::spawn(run_in_background(node.clone()));
     let (stop, stopped) = shutdown::channel();
     let mut server = tokio::spawn(api::serve(listener, security, node.clone(), stopped));
     let (server_result, failure) = tokio::select! {
         result = &mut server => (Some(result), None),
-        () = shutdown.begun() => (None, None),
+        () = shutdown.wait() => (None, None),
         error = node.wait_for_failure() => {
             tracing::error!(%error, "the node stops");
             (None, Some(error))
         }
     };
 
-    probes.stopping();
+    probes.mark_stopping();
     background.abort();
     // Transfer leadership while this node can still reach its peers.
     node.replicas.transfer_leadership().await;
@@ -139,5 +139,5 @@ pub async fn run(listener: TcpListener, config: ShardConfig, shutdown: Shutdown)
 /// Joins or forms the cluster, then runs all background tasks and jobs. Never returns.
 async fn run_in_background(node: Arc<node::Node>) {
     cluster::bootstrap::join_or_form(&node.cluster).await;
-    tokio::join!(node.run_background_tasks(), jobs::drive(&node));
+    tokio::join!(node.run_background_tasks(), jobs::run_jobs(&node));
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use omma_common::fair::{ClientSemaphores, FairQuota, FairSemaphore};
 use tokio::sync::Semaphore;
 
-use crate::runtime::cores;
+use crate::runtime::core_count;
 
 /// The maximum number of queued reads. Further reads are rejected.
 const MAX_WAITING_READS: usize = 1024;
@@ -42,9 +42,9 @@ pub(crate) struct NodeLimiters {
 impl NodeLimiters {
     pub(crate) fn new(response_memory_bytes: usize) -> Self {
         Self {
-            reads: FairSemaphore::new(cores() * 2, MAX_WAITING_READS),
+            reads: FairSemaphore::new(core_count() * 2, MAX_WAITING_READS),
             response_memory: FairQuota::new(response_memory_bytes),
-            computations: ClientSemaphores::new(cores() as u32),
+            computations: ClientSemaphores::new(core_count() as u32),
             collection_stats: ClientSemaphores::new(1),
             metadata_changes: FairSemaphore::new(1, MAX_WAITING_METADATA_CHANGES),
             expiry_sweeps: Semaphore::new(MAX_CONCURRENT_EXPIRY_SWEEPS),

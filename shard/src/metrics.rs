@@ -8,16 +8,16 @@ omma_common::metrics! {
         &["encoder", "proposals", "reads", "responses", "unindexed", "disk", "tenant"],
     );
     FSYNC_SECONDS: Histogram =
-        Histogram::new("omma_log_fsync_seconds", "Time to write and sync one batch of the Raft log.", SECONDS);
+        Histogram::new("omma_log_fsync_seconds", "Time to write and sync one batch of the Raft log.", DURATION_BUCKETS);
     FSYNC_ENTRIES: Histogram =
-        Histogram::new("omma_log_fsync_entries", "Log entries, of all groups, that one fsync made durable.", COUNTS);
+        Histogram::new("omma_log_fsync_entries", "Log entries, of all groups, that one fsync made durable.", COUNT_BUCKETS);
     PROPOSAL_SECONDS: Histogram =
-        Histogram::new("omma_proposal_seconds", "Time from a proposal until the leader has applied it.", SECONDS);
+        Histogram::new("omma_proposal_seconds", "Time from a proposal until the leader has applied it.", DURATION_BUCKETS);
     PROPOSALS: Counters =
         Counters::with_label("omma_proposals_total", "Proposals by outcome: OK, or the error reason.", "outcome", &["OK"]);
     PROPOSALS_OK: Counter = PROPOSALS.with(&["OK"]);
     APPLY_SECONDS: Histogram =
-        Histogram::new("omma_apply_seconds", "Time to apply one chunk of committed entries.", SECONDS);
+        Histogram::new("omma_apply_seconds", "Time to apply one chunk of committed entries.", DURATION_BUCKETS);
     APPLIED_ENTRIES: Counter =
         Counter::new("omma_applied_entries_total", "Committed entries applied, including those replayed at startup.");
     REPLAYED_IMAGES: Counter = Counter::new(
@@ -25,9 +25,9 @@ omma_common::metrics! {
         "Images that no checkpoint covers, queued for indexing after a restart or a snapshot installation.",
     );
     SEARCH_SECONDS: Histogram =
-        Histogram::new("omma_search_seconds", "Time to run one query on one group, excluding queuing.", SECONDS);
+        Histogram::new("omma_search_seconds", "Time to run one query on one group, excluding queuing.", DURATION_BUCKETS);
     CHECKPOINT_SECONDS: Histogram =
-        Histogram::new("omma_checkpoint_seconds", "Time to write one index checkpoint.", SECONDS);
+        Histogram::new("omma_checkpoint_seconds", "Time to write one index checkpoint.", DURATION_BUCKETS);
     REBUILDS: Counter = Counter::new("omma_index_rebuilds_total", "Graphs rebuilt without their tombstones.");
     SNAPSHOTS: Counter = Counter::new("omma_snapshots_installed_total", "Snapshots received and installed.");
     REPLICAS_REBUILT: Counter =

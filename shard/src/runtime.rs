@@ -4,8 +4,7 @@ use std::io;
 
 use tokio::runtime::{Builder, Runtime};
 
-// RENAME: core_count
-pub(crate) fn cores() -> usize {
+pub(crate) fn core_count() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from)
 }
 
@@ -20,7 +19,7 @@ pub fn runtime() -> io::Result<Runtime> {
     let mut builder = Builder::new_multi_thread();
     // Tokio's environment variable takes precedence.
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        builder.worker_threads(cores().div_ceil(2));
+        builder.worker_threads(core_count().div_ceil(2));
     }
     builder.enable_all().build()
 }

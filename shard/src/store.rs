@@ -25,7 +25,7 @@ use fjall::{Database, KeyspaceCreateOptions};
 use parking_lot::Mutex;
 
 pub use self::batch::Batch;
-pub(crate) use self::batch::{Lookup, Staged};
+pub(crate) use self::batch::{Lookup, StagedTable};
 use self::view::SnapshotTracker;
 pub use self::view::TableView;
 
@@ -297,8 +297,7 @@ impl Table {
     ///
     /// As long as the view or one of its iterators exists, it keeps the table's current memtables and SSTables alive,
     /// plus at most about one memtable of later writes.
-    // RENAME: snapshot_view
-    pub fn view(&self) -> TableView {
+    pub fn snapshot_view(&self) -> TableView {
         self.0.snapshot()
     }
 

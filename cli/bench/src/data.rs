@@ -89,13 +89,12 @@ impl DataArgs {
             let images = read_images(folder, self.count.unwrap_or(usize::MAX))?;
             return Ok((Dataset::Images(images), Vectors::default()));
         }
-        let (dataset, queries) = self.vectors()?;
+        let (dataset, queries) = self.load_vectors()?;
         Ok((Dataset::Vectors(dataset), queries))
     }
 
     /// Returns the base vectors and the query vectors.
-    // RENAME: load_vectors
-    pub(crate) fn vectors(&self) -> Result<(VectorSource, Vectors)> {
+    pub(crate) fn load_vectors(&self) -> Result<(VectorSource, Vectors)> {
         ensure!(self.images.is_none(), "this command takes vectors, not images");
         if let Some(base_path) = &self.vectors
             && let Some(query_path) = &self.query_vectors

@@ -44,8 +44,7 @@ impl Schedule {
 pub(crate) type Completion = (u64, Instant);
 
 /// Calls `request(request_index, client_index)` according to `schedule`, from `clients` concurrent tasks.
-// RENAME: run_load
-pub(crate) async fn drive<F, R>(schedule: Schedule, clients: usize, request: F) -> Result<Stats>
+pub(crate) async fn run_load<F, R>(schedule: Schedule, clients: usize, request: F) -> Result<Stats>
 where
     F: Fn(u64, usize) -> R + Clone + Send + 'static,
     R: Future<Output = Result<Completion, ClientError>> + Send,
@@ -113,10 +112,13 @@ mod tests {
                 async move { if i == 7 { Err(failed()) } else { Ok((2, Instant::now())) } }
             }
         };
-        let stats = drive(schedule, 4, request).await.unwrap();
+        let stats = run_load(schedule, 4, request).await.unwrap();
         sent_indexes.lock().sort_unstable();
         assert_eq!(*sent_indexes.lock(), (0..50).collect::<Vec<_>>());
-        assert_eq!((stats.latencies.len(), stats.images, stats.error_count()), (49, 98, 1));
+        assert_eq!(
+            (stats.latencies.len(), stats.item_count, stats.error_count()),
+            (49, 98, 1)
+        );
     }
 
     /// If one request stalls, the latencies of the requests that queue behind it include their waiting time.
@@ -133,8 +135,8 @@ mod tests {
             }
             Ok((1, Instant::now()))
         };
-        let stats = drive(schedule, 1, request).await.unwrap();
-        assert_eq!(stats.images, 100);
+        let stats = run_load(schedule, 1, request).await.unwrap();
+        assert_eq!(stats.item_count, 100);
 
         // The stall delays half of the requests (20 to 69), by between 500 ms and 10 ms.
         assert!(

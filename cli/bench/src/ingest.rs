@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::LoadArgs;
 use crate::data::{DataArgs, Dataset, bucket};
-use crate::drive::{Schedule, drive};
+use crate::drive::{Schedule, run_load};
 use crate::report::{self, Stats};
 
 /// The response timeout for streams. It is long because the cluster applies backpressure while indexing lags behind.
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     ensure_collection(&omma, &load.collection, &dataset).await?;
     let should_store = |row: &usize| args.data.drift_percent == 0 || bucket(*row) < args.data.drift_percent;
     let rows: Vec<usize> = (args.skip..dataset.len()).filter(should_store).collect();
-    let usage_before = load.servers.usages().await?;
+    let usage_before = load.servers.resource_usage().await?;
     let start = Instant::now();
     let stats = match batch {
         Some(batch) => ingest_in_batches(load, connections, dataset, rows, *batch).await?,
@@ -65,7 +65,7 @@ pub(crate) async fn run(args: IngestArgs) -> Result<ExitCode> {
     }
 
     let settled_seconds = args.settle.map(|_| start.elapsed().as_secs_f64());
-    let usages = load.servers.usages_since(&usage_before).await?;
+    let usages = load.servers.resource_usage_since(&usage_before).await?;
     Ok(report::print(
         &stats,
         &usages,
@@ -103,7 +103,7 @@ async fn ingest_in_batches(
     };
     let shared = Arc::new((connections, dataset, rows));
     let collection = load.collection.clone();
-    drive(schedule, load.clients, move |i, client| {
+    run_load(schedule, load.clients, move |i, client| {
         let shared = shared.clone();
         let collection = collection.clone();
         async move {

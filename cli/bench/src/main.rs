@@ -108,7 +108,7 @@ struct WriteArgs {
 }
 
 fn write(args: &WriteArgs) -> Result<ExitCode> {
-    let (dataset, queries) = args.data.vectors()?;
+    let (dataset, queries) = args.data.load_vectors()?;
     dataset.write(&args.base_file)?;
     let queries = vectors::VectorSource::InMemory(queries);
     queries.write(&args.query_file)?;

@@ -61,8 +61,7 @@ impl Recall {
     }
 
     /// Records the hits of one query. A hit is correct if it scores at least as high as the true `k`-th neighbor.
-    // RENAME: record_hits
-    pub(crate) fn add<'a>(&self, query: usize, ids: impl Iterator<Item = &'a str>) {
+    pub(crate) fn record_hits<'a>(&self, query: usize, ids: impl Iterator<Item = &'a str>) {
         let is_correct = |row: &usize| {
             self.allowed_rows.binary_search(row).is_ok()
                 && dot(self.queries.row(query), &self.dataset.row(*row)) >= self.kth_scores[query] - SCORE_TOLERANCE
@@ -132,9 +131,9 @@ mod tests {
             rows.sort_by(|a, b| score(b).total_cmp(&score(a)));
             let ids: Vec<String> = rows.iter().map(|row| format!("v{row}")).collect();
             for range in [0..10, 0..7, 5..15, 300..310] {
-                recall.add(query, ids[range].iter().map(String::as_str));
+                recall.record_hits(query, ids[range].iter().map(String::as_str));
             }
-            recall.add(query, std::iter::repeat_n(ids[0].as_str(), 10));
+            recall.record_hits(query, std::iter::repeat_n(ids[0].as_str(), 10));
             assert_eq!(*recall.recalls.lock(), [1.0, 0.7, 0.5, 0.0, 0.1], "query {query}");
             recall.clear();
         }
@@ -152,8 +151,8 @@ mod tests {
             values: vec![1.0, 0.0],
         };
         let recall = Recall::new(VectorSource::InMemory(dataset.clone()), vec![0, 1, 2], query.clone(), 1);
-        recall.add(0, ["v1"].into_iter());
-        recall.add(0, ["v2"].into_iter());
+        recall.record_hits(0, ["v1"].into_iter());
+        recall.record_hits(0, ["v2"].into_iter());
         assert_eq!(
             recall.report(),
             json!({ "k": 1, "mean": 0.5, "worst": 0.0, "searches": 2 })
@@ -165,11 +164,11 @@ mod tests {
             query.clone(),
             10,
         );
-        recall.add(0, ["v0", "v1", "v2", "v3", "unknown"].into_iter());
+        recall.record_hits(0, ["v0", "v1", "v2", "v3", "unknown"].into_iter());
         assert_eq!(recall.report()["mean"], 1.0);
         let filtered = Recall::new(VectorSource::InMemory(dataset), vec![1, 2], query, 10);
-        filtered.add(0, ["v0", "v1", "v2"].into_iter());
-        filtered.add(0, ["v0", "v1"].into_iter());
+        filtered.record_hits(0, ["v0", "v1", "v2"].into_iter());
+        filtered.record_hits(0, ["v0", "v1"].into_iter());
         assert_eq!(filtered.report()["mean"], 0.75, "v0 does not satisfy the filter");
     }
 }

@@ -20,8 +20,7 @@ pub(crate) struct Stats {
     /// Latencies of successful requests, in microseconds.
     pub(crate) latencies: Histogram<u64>,
     /// The number of stored images or completed queries.
-    // RENAME: item_count
-    pub(crate) images: u64,
+    pub(crate) item_count: u64,
     /// Number of errors by code, with the reason if there is one.
     pub(crate) errors: BTreeMap<String, u64>,
     /// The longest delay between a request's scheduled time and its actual start.
@@ -35,7 +34,7 @@ impl Stats {
         let latencies = Histogram::new_with_max(MAX_LATENCY.as_micros() as u64, HISTOGRAM_SIGNIFICANT_DIGITS)?;
         Ok(Self {
             latencies,
-            images: 0,
+            item_count: 0,
             errors: BTreeMap::new(),
             max_start_delay: Duration::ZERO,
             elapsed: Duration::ZERO,
@@ -43,7 +42,7 @@ impl Stats {
     }
 
     pub(crate) fn record_success(&mut self, item_count: u64, latency: Duration) {
-        self.images += item_count;
+        self.item_count += item_count;
         self.latencies.saturating_record(latency.as_micros() as u64);
     }
 
@@ -72,8 +71,8 @@ pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra: Value) -> Ex
     let mut report = json!({
         "seconds": seconds,
         "requests": stats.latencies.len(),
-        "images": stats.images,
-        "images_per_second": stats.images as f64 / seconds,
+        "images": stats.item_count,
+        "images_per_second": stats.item_count as f64 / seconds,
         "latency": {
             "p50": latency_at(0.5),
             "p90": latency_at(0.9),
@@ -85,7 +84,7 @@ pub(crate) fn print(stats: &Stats, usages: &[ResourceUsage], extra: Value) -> Ex
         "max_start_delay": stats.max_start_delay.as_secs_f64(),
         "errors": stats.errors,
         "servers": servers.collect::<Vec<_>>(),
-        "server_cpu_ms_per_item": (stats.images > 0).then(|| cpu_seconds * 1e3 / stats.images as f64),
+        "server_cpu_ms_per_item": (stats.item_count > 0).then(|| cpu_seconds * 1e3 / stats.item_count as f64),
     });
     if let Value::Object(report) = &mut report
         && let Value::Object(mut extra) = extra

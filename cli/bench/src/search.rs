@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::LoadArgs;
 use crate::data::{BUCKET_ATTRIBUTE, DataArgs, Dataset, bucket};
-use crate::drive::{Completion, Schedule, drive};
+use crate::drive::{Completion, Schedule, run_load};
 use crate::recall::Recall;
 use crate::report::{self, Stats};
 
@@ -95,9 +95,9 @@ pub(crate) async fn run(args: SearchArgs) -> Result<ExitCode> {
         requests: args.requests,
         duration: args.duration.or(default_duration),
     };
-    let usage_before = args.load.servers.usages().await?;
+    let usage_before = args.load.servers.resource_usage().await?;
     let stats = search(schedule, clients, workload.clone()).await?;
-    let usages = args.load.servers.usages_since(&usage_before).await?;
+    let usages = args.load.servers.resource_usage_since(&usage_before).await?;
     let recall = workload.recall.as_ref().map_or(Value::Null, Recall::report);
     Ok(report::print(&stats, &usages, json!({ "recall": recall })))
 }
@@ -138,7 +138,7 @@ fn prepare_queries(args: &SearchArgs) -> Result<(Vec<Query>, Option<Recall>)> {
 }
 
 async fn search(schedule: Schedule, clients: usize, workload: Arc<Workload>) -> Result<Stats> {
-    drive(schedule, clients, move |i, client| {
+    run_load(schedule, clients, move |i, client| {
         let workload = workload.clone();
         async move { workload.send(i as usize, client).await }
     })
@@ -161,7 +161,7 @@ impl Workload {
         let completion = (responses.len() as u64, Instant::now());
         if let Some(recall) = &self.recall {
             for (query, response) in query_indexes.zip(&responses) {
-                recall.add(query, response.hits.iter().map(|hit| hit.id.as_str()));
+                recall.record_hits(query, response.hits.iter().map(|hit| hit.id.as_str()));
             }
         }
         Ok(completion)

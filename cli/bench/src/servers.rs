@@ -32,8 +32,7 @@ pub(crate) struct ResourceUsage {
 
 impl ServerArgs {
     /// Returns the resources that each process has used since it started.
-    // RENAME: resource_usage
-    pub(crate) async fn usages(&self) -> Result<Vec<ResourceUsage>> {
+    pub(crate) async fn resource_usage(&self) -> Result<Vec<ResourceUsage>> {
         let mut usages = Vec::new();
         for address in &self.admin {
             let address = address.trim_start_matches("http://").trim_end_matches('/');
@@ -61,9 +60,8 @@ impl ServerArgs {
     }
 
     /// Returns the resources that each process has used since `before`.
-    // RENAME: resource_usage_since
-    pub(crate) async fn usages_since(&self, before: &[ResourceUsage]) -> Result<Vec<ResourceUsage>> {
-        let mut usages = self.usages().await?;
+    pub(crate) async fn resource_usage_since(&self, before: &[ResourceUsage]) -> Result<Vec<ResourceUsage>> {
+        let mut usages = self.resource_usage().await?;
         for (usage, before) in usages.iter_mut().zip(before) {
             usage.cpu_seconds -= before.cpu_seconds;
         }

@@ -7,22 +7,19 @@ use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
 /// Formats a count with its noun: "1 image", "2 images".
-// RENAME: format_count
-pub fn count(n: u64, singular: &str, plural: &str) -> String {
-    format!("{} {}", thousands(n), if n == 1 { singular } else { plural })
+pub fn format_count(n: u64, singular: &str, plural: &str) -> String {
+    format!("{} {}", format_thousands(n), if n == 1 { singular } else { plural })
 }
 
 /// Formats a number with thousands separators: "12,345".
-// RENAME: format_thousands
-pub fn thousands(n: u64) -> String {
+pub fn format_thousands(n: u64) -> String {
     HumanCount(n).to_string()
 }
 
 /// Formats a size in decimal units: "412 bytes", "38 KB", "5.3 MB", "1.2 GB".
-// RENAME: format_size
-pub fn size(bytes: u64) -> String {
+pub fn format_size(bytes: u64) -> String {
     match bytes as f64 {
-        ..1e3 => count(bytes, "byte", "bytes"),
+        ..1e3 => format_count(bytes, "byte", "bytes"),
         n @ ..1e6 => format!("{:.0} KB", n / 1e3),
         n @ ..1e9 => format!("{:.1} MB", n / 1e6),
         n => format!("{:.1} GB", n / 1e9),
@@ -30,8 +27,7 @@ pub fn size(bytes: u64) -> String {
 }
 
 /// Formats a duration with two or three significant digits: "0.42 ms", "31.0 ms", "1.2 s", "3 min 20 s".
-// RENAME: format_duration
-pub fn duration(duration: Duration) -> String {
+pub fn format_duration(duration: Duration) -> String {
     let ms = duration.as_secs_f64() * 1e3;
     match ms {
         ms if ms < 10.0 => format!("{ms:.2} ms"),
@@ -43,8 +39,7 @@ pub fn duration(duration: Duration) -> String {
 }
 
 /// Converts a protobuf duration. A missing or negative duration becomes zero.
-// RENAME: duration_from_proto
-pub fn proto_duration(duration: Option<&prost_types::Duration>) -> Duration {
+pub fn duration_from_proto(duration: Option<&prost_types::Duration>) -> Duration {
     duration
         .and_then(|duration| Duration::try_from(*duration).ok())
         .unwrap_or_default()
@@ -52,8 +47,7 @@ pub fn proto_duration(duration: Option<&prost_types::Duration>) -> Duration {
 
 /// Makes untrusted text, such as a file name, safe for a terminal. Control characters other than newline, and invisible
 /// or bidirectional formatting characters, become U+FFFD.
-// RENAME: sanitize_for_terminal
-pub fn printable(text: &str) -> String {
+pub fn sanitize_for_terminal(text: &str) -> String {
     let is_format_control = |c| {
         matches!(
             c,
@@ -94,23 +88,26 @@ mod tests {
     #[test]
     fn printable_replaces_escapes_and_bidi_overrides() {
         assert_eq!(
-            printable("a\u{1b}[2J\u{202e}gpj.exe\nb"),
+            sanitize_for_terminal("a\u{1b}[2J\u{202e}gpj.exe\nb"),
             "a\u{fffd}[2J\u{fffd}gpj.exe\nb"
         );
-        assert_eq!(printable("Ωμμα 写真 👩\u{200d}🚀"), "Ωμμα 写真 👩\u{200d}🚀");
+        assert_eq!(
+            sanitize_for_terminal("Ωμμα 写真 👩\u{200d}🚀"),
+            "Ωμμα 写真 👩\u{200d}🚀"
+        );
     }
 
     #[test]
     fn numbers_are_formatted_for_humans() {
         assert_eq!(
-            [0, 999, 1000, 1234567].map(thousands),
+            [0, 999, 1000, 1234567].map(format_thousands),
             ["0", "999", "1,000", "1,234,567"]
         );
         assert_eq!(
-            (count(1, "image", "images"), count(0, "image", "images")),
+            (format_count(1, "image", "images"), format_count(0, "image", "images")),
             ("1 image".into(), "0 images".into())
         );
-        let texts = [420, 31_000, 310_000, 1_240_000, 200_000_000].map(|us| duration(Duration::from_micros(us)));
+        let texts = [420, 31_000, 310_000, 1_240_000, 200_000_000].map(|us| format_duration(Duration::from_micros(us)));
         assert_eq!(texts, ["0.42 ms", "31.0 ms", "310 ms", "1.2 s", "3 min 20 s"]);
         assert_eq!(hex(&[0, 171]), "00ab");
     }

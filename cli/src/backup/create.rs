@@ -17,11 +17,11 @@ use super::manifest::{
 use super::part::{self, SetDigest};
 use super::read::{GroupCopier, check_same_collection};
 use crate::exit::CliError;
-use crate::output::note;
+use crate::output::print_note;
 use crate::progress;
 use crate::store::layout::{self, MANIFEST};
-use crate::store::{Purpose, Store};
-use crate::text::count;
+use crate::store::{AccessMode, Store};
+use crate::text::format_count;
 
 /// The maximum time that a backup waits for slot moves to finish.
 const SLOT_MOVE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -31,8 +31,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// Also fetches the weights of fields that have any, such as a learned projection matrix. This cannot wait until the
 /// end, because a field could be dropped while the backup runs.
-// RENAME: take_snapshots
-pub(super) async fn begin(omma: &Omma, name: &str) -> Result<BeginBackupResponse, CliError> {
+pub(super) async fn take_snapshots(omma: &Omma, name: &str) -> Result<BeginBackupResponse, CliError> {
     let mut snapshots = retry_while_slots_move(SLOT_MOVE_TIMEOUT, async || omma.begin_backup(name, &[]).await).await?;
     for Collection { name, fields, .. } in snapshots
         .metadata
@@ -71,7 +70,7 @@ async fn retry_while_slots_move<T>(
         }
         if !has_warned {
             has_warned = true;
-            note("omma: waiting up to an hour for slots to move between shard groups; see `omma cluster moves`");
+            print_note("omma: waiting up to an hour for slots to move between shard groups; see `omma cluster moves`");
         }
         sleep(RETRY_INTERVAL).await;
     }
@@ -105,10 +104,10 @@ pub(super) async fn back_up_collection(
     for snapshot in group_backups {
         let existing = copier.find_completed_group(snapshot.group_id).await?;
         if let Some(existing) = &existing {
-            note(format!(
+            print_note(format!(
                 "group {}: {} already backed up",
                 existing.group_id,
-                count(existing.images, "image", "images")
+                format_count(existing.images, "image", "images")
             ));
             bar.inc(snapshot.image_count);
         }
@@ -140,7 +139,7 @@ pub(super) async fn back_up_collection(
     for part in root_manifest.parts() {
         part::check_size(store, part).await?;
     }
-    manifest::finish(store, &root_manifest).await?;
+    manifest::finish_backup(store, &root_manifest).await?;
     Ok(root_manifest)
 }
 
@@ -162,7 +161,7 @@ pub(super) async fn back_up_all(
         match back_up_into_subfolder(omma, store, cluster_id, &collection).await {
             Ok(manifest) => manifests.push(manifest),
             Err(_) if is_deleted(omma, &collection).await => {
-                note(format!(
+                print_note(format!(
                     "The collection {:?} is skipped, because it was deleted during the backup.",
                     collection.name
                 ));
@@ -191,7 +190,7 @@ pub(super) async fn back_up_all(
         let text = format!("{name:?}, which had the alias {alias:?}, was deleted meanwhile: run the backup again");
         return Err(CliError::Failed(text));
     }
-    manifest::finish(store, &root_manifest).await?;
+    manifest::finish_backup(store, &root_manifest).await?;
     Ok((root_manifest, manifests))
 }
 
@@ -202,7 +201,7 @@ async fn back_up_into_subfolder(
     cluster_id: &str,
     collection: &Collection,
 ) -> Result<Manifest, CliError> {
-    let store = open_collection_folder(root, &collection.name, Purpose::Writing).await?;
+    let store = open_collection_folder(root, &collection.name, AccessMode::Writing).await?;
     let existing = match manifest::read_root(&store).await? {
         None => None,
         Some(RootManifest::Collection(existing))
@@ -225,15 +224,15 @@ async fn back_up_into_subfolder(
     if let Some(existing) = &existing
         && is_intact(&store, existing).await?
     {
-        note(format!(
+        print_note(format!(
             "{}: {} already backed up",
             collection.name,
-            count(existing.images, "image", "images")
+            format_count(existing.images, "image", "images")
         ));
         return Ok(existing.clone());
     }
 
-    let snapshots = begin(omma, &collection.name).await?;
+    let snapshots = take_snapshots(omma, &collection.name).await?;
     check_same_collection(&snapshots, cluster_id, collection)?;
     if existing.is_some() {
         store.delete(MANIFEST).await?;
@@ -242,7 +241,7 @@ async fn back_up_into_subfolder(
 }
 
 /// Opens one collection's folder within a cluster backup.
-pub(super) async fn open_collection_folder(root: &Store, name: &str, purpose: Purpose) -> Result<Store, CliError> {
+pub(super) async fn open_collection_folder(root: &Store, name: &str, purpose: AccessMode) -> Result<Store, CliError> {
     let invalid_name_error = || CliError::Failed(format!("{name:?} is not the name of a collection"));
     let folder = layout::collection_folder(name).ok_or_else(invalid_name_error)?;
     Ok(Store::open(root.location.join(&folder), purpose).await?)
@@ -251,7 +250,7 @@ pub(super) async fn open_collection_folder(root: &Store, name: &str, purpose: Pu
 /// Returns whether all parts in `manifest` exist and have the right checksum.
 async fn is_intact(store: &Store, manifest: &Manifest) -> Result<bool, CliError> {
     for part in manifest.parts() {
-        match part::load(store, part).await {
+        match part::load_and_verify(store, part).await {
             Ok(_) => {}
             Err(CliError::Failed(_)) => return Ok(false),
             Err(error) => return Err(error),

@@ -6,13 +6,13 @@
 use omma_client::Omma;
 use omma_client::proto::{BackupMetadata, Collection, Field, FieldState, Model};
 use omma_common::error::Reason;
-use omma_common::models::{base_space_id, computes, is_ocr_model, recommended};
+use omma_common::models::{base_space_id, is_ocr_model, recommended, supports_vector_space};
 use omma_common::schema::{Schema, source};
 
 use super::manifest::collection_or_empty;
 use crate::exit::CliError;
 use crate::model_upload;
-use crate::output::note;
+use crate::output::print_note;
 
 /// Returns a copy of `metadata` in which each model has the name that it has in this cluster.
 ///
@@ -32,7 +32,7 @@ pub(super) async fn resolve_models(
             .iter_mut()
             .flat_map(|collection| &mut collection.fields),
     ) {
-        if saved_field.is_text() {
+        if saved_field.is_ocr_text() {
             field.model = resolve_ocr_model(omma, &saved_field.model, &mut cluster_models, without_models).await?;
             continue;
         }
@@ -40,7 +40,12 @@ pub(super) async fn resolve_models(
             continue;
         }
 
-        let is_compatible = |model: &Model| saved_field.vector_space.iter().all(|space| computes(model, space));
+        let is_compatible = |model: &Model| {
+            saved_field
+                .vector_space
+                .iter()
+                .all(|space| supports_vector_space(model, space))
+        };
         if !without_models && !cluster_models.iter().any(is_compatible) {
             cluster_models.push(upload_field_model(omma, &saved_field, &cluster_models).await?);
         }
@@ -50,7 +55,7 @@ pub(super) async fn resolve_models(
                 let source = if saved_field.is_regions() {
                     source::REGIONS
                 } else {
-                    source::SUPPLIED
+                    source::CLIENT_SUPPLIED
                 }
                 .to_owned();
                 *field = Field {
@@ -97,7 +102,7 @@ async fn upload_field_model(omma: &Omma, field: &Field, cluster_models: &[Model]
     let vector_space = field.vector_space.clone().unwrap_or_default();
     let space_id = &vector_space.id;
     let reason = match model_upload::upload_if_cached(omma, name, base_space_id(space_id)).await? {
-        Some(model) if computes(&model, &vector_space) => return Ok(model),
+        Some(model) if supports_vector_space(&model, &vector_space) => return Ok(model),
         Some(other) => {
             // The cluster reports a model's vector space only after the upload. This model has the wrong vector space,
             // so delete it again, unless the cluster already had it before.
@@ -122,13 +127,13 @@ pub(super) fn warn_about_missing_models(saved: &Collection, restored: &Collectio
         .user_fields()
         .zip(Schema::from(restored).user_fields())
     {
-        if saved_field.is_text() && saved_field.is_computed() && !restored_field.is_computed() {
-            note(format!(
+        if saved_field.is_ocr_text() && saved_field.is_computed() && !restored_field.is_computed() {
+            print_note(format!(
                 "omma: the cluster has no model for the field {}, so OCR will not run on new images",
                 restored_field.name
             ));
         } else if saved_field.is_vector() && saved_field.has_model() && !restored_field.has_model() {
-            note(format!(
+            print_note(format!(
                 "omma: the cluster has no model for the field {} of {}, so it only accepts embeddings, not images or \
                  text. To get the model back, restore again without --without-models",
                 restored_field.name, restored.name
@@ -140,8 +145,7 @@ pub(super) fn warn_about_missing_models(saved: &Collection, restored: &Collectio
 /// Starts a backfill for each computed field that is incomplete. Returns the field names and their job IDs.
 ///
 /// If the job quota is exceeded, the remaining fields stay incomplete, and a warning is printed.
-// RENAME: start_backfills
-pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
+pub(super) async fn start_backfills(omma: &Omma, name: &str) -> Result<Vec<(String, u64)>, CliError> {
     let collection = omma.get_collection(name).await?;
     let mut jobs = Vec::new();
     for field in Schema::from(&collection)
@@ -156,13 +160,13 @@ pub(super) async fn backfill(omma: &Omma, name: &str) -> Result<Vec<(String, u64
             continue;
         }
 
-        let mut settings = field.settings().clone();
+        let mut settings = field.definition().clone();
         if let Some(weights) = settings.weights_mut() {
             *weights = omma.get_field_weights(name, &field.name).await?;
         }
         match omma.add_field(name, settings).await {
             Ok(response) => jobs.push((field.name.clone(), response.job_id)),
-            Err(error) if error.reason() == Some(Reason::QuotaExceeded) => note(format!(
+            Err(error) if error.reason() == Some(Reason::QuotaExceeded) => print_note(format!(
                 "omma: some images of {name} lack the field {}, and its backfill could not be started: {error}. Add \
                  the field again to start it",
                 field.name

@@ -110,10 +110,9 @@ pub(crate) async fn write(store: &Store, name: &str, manifest: &impl Serialize) 
 }
 
 /// Completes a backup by creating its top-level manifest. If two runs share a destination, only the first succeeds.
-// RENAME: finish_backup
-pub(crate) async fn finish(store: &Store, manifest: &impl Serialize) -> Result<(), CliError> {
+pub(crate) async fn finish_backup(store: &Store, manifest: &impl Serialize) -> Result<(), CliError> {
     if store
-        .create(MANIFEST, encode(manifest).map_err(CliError::Failed)?)
+        .create_if_absent(MANIFEST, encode(manifest).map_err(CliError::Failed)?)
         .await?
     {
         return Ok(());
@@ -169,7 +168,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::store::{BackupLocation, Purpose};
+    use crate::store::{AccessMode, StoreLocation};
 
     fn example() -> Value {
         let part = json!({ "file": "group-1-00000.part", "images": 7, "bytes": 99, "blake3": "00" });
@@ -201,7 +200,7 @@ mod tests {
     #[tokio::test]
     async fn only_the_first_of_two_runs_finishes() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(BackupLocation::Folder(dir.path().to_owned()), Purpose::Writing)
+        let store = Store::open(StoreLocation::Folder(dir.path().to_owned()), AccessMode::Writing)
             .await
             .unwrap();
         let first: Manifest = serde_json::from_value(example()).unwrap();
@@ -209,7 +208,7 @@ mod tests {
             images,
             ..first.clone()
         });
-        let (a, b) = tokio::join!(finish(&store, &runs[0]), finish(&store, &runs[1]));
+        let (a, b) = tokio::join!(finish_backup(&store, &runs[0]), finish_backup(&store, &runs[1]));
         let winner = &runs[usize::from(b.is_ok())];
         assert!(a.and(b).unwrap_err().to_string().contains("another backup"));
         assert_eq!(
@@ -217,7 +216,7 @@ mod tests {
             Some(RootManifest::Collection(winner.clone().into()))
         );
 
-        finish(&store, winner)
+        finish_backup(&store, winner)
             .await
             .expect("retrying after a lost response must succeed");
     }

@@ -25,8 +25,8 @@ use summary::Summary;
 
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::store::{BackupLocation, Purpose, Store};
-use crate::text::count;
+use crate::store::{AccessMode, Store, StoreLocation};
+use crate::text::format_count;
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("source").required(true))]
@@ -57,8 +57,8 @@ fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
 
 pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliError> {
     let destination = Store::open(
-        BackupLocation::parse(&args.to).map_err(CliError::Usage)?,
-        Purpose::Writing,
+        StoreLocation::parse(&args.to).map_err(CliError::Usage)?,
+        AccessMode::Writing,
     )
     .await?;
 
@@ -75,7 +75,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
     // Do not write a single backup into the root folder of a series. Its manifest would make all later runs with
     // --keep fail the check above.
     if args.keep.is_none()
-        && series::newest_finished(&destination)
+        && series::newest_finished_backup(&destination)
             .await
             .is_ok_and(|newest| newest.is_some())
     {
@@ -88,14 +88,14 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
 
     let omma = context.connect().await?;
     let snapshots = match &args.collection {
-        Some(name) => Some(create::begin(&omma, name).await?),
+        Some(name) => Some(create::take_snapshots(&omma, name).await?),
         None => None,
     };
     let origin = match &snapshots {
-        Some(snapshots) => BackupOrigin::collection(snapshots),
+        Some(snapshots) => BackupOrigin::for_collection(snapshots),
         // Reading the cluster status fails if the API key is limited to some collections. This is intended: a backup
         // with such a key would silently omit the other collections.
-        None => BackupOrigin::cluster(omma.status().await?.cluster_id),
+        None => BackupOrigin::for_cluster(omma.status().await?.cluster_id),
     };
     series::check_origin(&destination, &origin).await?;
 
@@ -117,7 +117,7 @@ pub(crate) async fn run(context: &Context, args: BackupArgs) -> Result<(), CliEr
         Some(series_backup) => series_backup.delete_older(&destination).await,
         None => Ok(()),
     };
-    let print_result = context.output.result(|| json, || text);
+    let print_result = context.output.print_result(|| json, || text);
     cleanup_result.and(print_result)
 }
 
@@ -134,7 +134,7 @@ fn summary(store: &Store, manifest: &Manifest) -> Summary {
         json: json!({ "collection": collection, "images": images, "digest": digest, "groups": groups }),
         text: format!(
             "{} of {collection:?} in {}, digest {digest}.",
-            count(*images, "image", "images"),
+            format_count(*images, "image", "images"),
             store.location
         ),
     }
@@ -148,9 +148,9 @@ async fn back_up_all(omma: &Omma, store: &Store, cluster_id: &str) -> Result<Sum
         json: json!({ "images": images, "collections": collections, "aliases": cluster_manifest.aliases }),
         text: format!(
             "{} with {}, and {} in {}.",
-            count(manifests.len() as u64, "collection", "collections"),
-            count(images, "image", "images"),
-            count(cluster_manifest.aliases.len() as u64, "alias", "aliases"),
+            format_count(manifests.len() as u64, "collection", "collections"),
+            format_count(images, "image", "images"),
+            format_count(cluster_manifest.aliases.len() as u64, "alias", "aliases"),
             store.location
         ),
     })

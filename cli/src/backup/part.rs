@@ -58,7 +58,7 @@ pub(crate) struct PartWriter {
 
 impl PartWriter {
     pub(crate) async fn create(store: &Store, name: String) -> Result<Self, CliError> {
-        let upload = store.upload(&name).await?;
+        let upload = store.start_upload(&name).await?;
         let part = Part {
             file: name,
             images: 0,
@@ -101,8 +101,7 @@ impl PartWriter {
 }
 
 /// Reads a whole part and checks it against its manifest.
-// RENAME: load_and_verify
-pub(crate) async fn load(store: &Store, part: &Part) -> Result<Bytes, CliError> {
+pub(crate) async fn load_and_verify(store: &Store, part: &Part) -> Result<Bytes, CliError> {
     let name = store.location.display_path(&part.file);
     let bytes = part.bytes;
     if bytes > MAX_PART_BYTES {
@@ -110,7 +109,7 @@ pub(crate) async fn load(store: &Store, part: &Part) -> Result<Bytes, CliError> 
         return Err(CliError::Failed(text));
     }
     check_size(store, part).await?;
-    let content = store.read_first(&part.file, bytes).await?;
+    let content = store.read_exact(&part.file, bytes).await?;
     if blake3::hash(&content).to_hex().as_str() != part.blake3 {
         return Err(corruption_error(store, part, "its checksum is wrong"));
     }
@@ -161,7 +160,7 @@ pub(crate) fn decode_images(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{BackupLocation, Purpose};
+    use crate::store::{AccessMode, StoreLocation};
 
     fn image(n: u8) -> BackupImage {
         BackupImage {
@@ -174,15 +173,15 @@ mod tests {
     #[tokio::test]
     async fn parts_round_trip_and_corruption_is_detected() {
         let dir = tempfile::tempdir().unwrap();
-        let location = BackupLocation::Folder(dir.path().to_owned());
-        let store = Store::open(location, Purpose::Writing).await.unwrap();
+        let location = StoreLocation::Folder(dir.path().to_owned());
+        let store = Store::open(location, AccessMode::Writing).await.unwrap();
         let mut writer = PartWriter::create(&store, "p".to_owned()).await.unwrap();
         for n in 0..9 {
             writer.add(&image(n).encode_to_vec()).await.unwrap();
         }
 
         let part = writer.finish().await.unwrap();
-        let content = load(&store, &part).await.unwrap();
+        let content = load_and_verify(&store, &part).await.unwrap();
         let decoded: Vec<_> = decode_images("p".into(), &part, content.clone())
             .unwrap()
             .map(Result::unwrap)
@@ -194,7 +193,7 @@ mod tests {
             flipped[offset] ^= 1;
             std::fs::write(dir.path().join("p"), flipped).unwrap();
             assert!(
-                load(&store, &part)
+                load_and_verify(&store, &part)
                     .await
                     .unwrap_err()
                     .to_string()
@@ -204,7 +203,7 @@ mod tests {
         }
 
         std::fs::write(dir.path().join("p"), &content[..content.len() - 1]).unwrap();
-        assert!(load(&store, &part).await.is_err());
+        assert!(load_and_verify(&store, &part).await.is_err());
         let wrong_count = Part {
             images: 10,
             ..part.clone()
@@ -217,7 +216,7 @@ mod tests {
             1
         );
         assert!(
-            load(
+            load_and_verify(
                 &store,
                 &Part {
                     bytes: u64::MAX,

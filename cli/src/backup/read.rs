@@ -9,7 +9,7 @@ use prost::Message;
 use super::manifest::{self, FORMAT_VERSION, GroupManifest, collection_or_empty};
 use super::part::{self, PartWriter, SetDigest};
 use crate::exit::CliError;
-use crate::output::note;
+use crate::output::print_note;
 use crate::store::{Store, layout};
 
 /// The maximum number of attempts to back up one shard group, each with a new snapshot.
@@ -44,13 +44,13 @@ impl GroupCopier<'_> {
                 return Ok(None);
             };
             for part in &existing.parts {
-                part::load(self.store, part).await?;
+                part::load_and_verify(self.store, part).await?;
             }
             Ok::<_, CliError>(Some(existing))
         };
         match verification.await {
             Err(CliError::Failed(error)) => {
-                note(format!("{error}; the group is read again"));
+                print_note(format!("{error}; the group is read again"));
                 Ok(None)
             }
             result => result,
@@ -69,7 +69,7 @@ impl GroupCopier<'_> {
             }
             match result {
                 Err(CliError::Client(error)) if error.reason() == Some(Reason::BackupExpired) => {
-                    note(format!("group {} is read again: {error}", snapshot.group_id));
+                    print_note(format!("group {} is read again: {error}", snapshot.group_id));
                     self.bar.set_position(start_position);
                     snapshot = self.new_snapshot(snapshot.group_id).await?;
                 }
@@ -132,7 +132,7 @@ impl GroupCopier<'_> {
                 let encoded = image.encode_to_vec();
                 digest.add(&encoded);
                 images += 1;
-                let name = || layout::part(&self.store.location, group_id, parts.len());
+                let name = || layout::new_part_name(&self.store.location, group_id, parts.len());
                 let part = match writer {
                     Some(part) => part,
                     None => writer.insert(PartWriter::create(self.store, name()).await?),

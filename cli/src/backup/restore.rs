@@ -17,8 +17,8 @@ use super::{fields, send, series};
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::store::layout::{self, MANIFEST};
-use crate::store::{BackupLocation, Purpose, Store};
-use crate::text::{count, thousands};
+use crate::store::{AccessMode, Store, StoreLocation};
+use crate::text::{format_count, format_thousands};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
@@ -51,8 +51,8 @@ struct RestoreFlags {
 
 pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliError> {
     let store = Store::open(
-        BackupLocation::parse(&args.from).map_err(CliError::Usage)?,
-        Purpose::Reading,
+        StoreLocation::parse(&args.from).map_err(CliError::Usage)?,
+        AccessMode::Reading,
     )
     .await?;
     let Some(root_manifest) = manifest::read_root(&store).await? else {
@@ -75,12 +75,12 @@ pub(crate) async fn run(context: &Context, args: RestoreArgs) -> Result<(), CliE
             return Err(CliError::Usage(text));
         }
     };
-    context.output.result(|| json, || text)
+    context.output.print_result(|| json, || text)
 }
 
 /// Returns the error for a location that has no manifest.
 async fn missing_backup_error(store: &Store) -> CliError {
-    CliError::Failed(match series::newest_finished(store).await {
+    CliError::Failed(match series::newest_finished_backup(store).await {
         Ok(Some(newest)) => {
             format!(
                 "{} has a series of backups: choose one, such as the newest with --from {newest}",
@@ -108,12 +108,15 @@ async fn restore_collection(
     fields::warn_about_missing_models(manifest.collection(), &target);
 
     let expired_count = send::restore_images(omma, store, manifest, &target).await?;
-    let jobs = fields::backfill(omma, name).await?;
-    let headline = format!("{} restored into {name:?}", count(manifest.images, "image", "images"));
+    let jobs = fields::start_backfills(omma, name).await?;
+    let headline = format!(
+        "{} restored into {name:?}",
+        format_count(manifest.images, "image", "images")
+    );
     let mut text = match expired_count {
         0 => format!("{headline}."),
         1 => format!("{headline}; 1 of them has expired."),
-        _ => format!("{headline}; {} of them have expired.", thousands(expired_count)),
+        _ => format!("{headline}; {} of them have expired.", format_thousands(expired_count)),
     };
     for (field, job) in &jobs {
         text += &format!("\n{field} is missing for some of them, so job {job} backfills it. See `omma jobs`.");
@@ -166,8 +169,8 @@ async fn restore_all(
 
     lines.push(format!(
         "{} and {} restored.",
-        count(collections.len() as u64, "collection", "collections"),
-        count(cluster_manifest.aliases.len() as u64, "alias", "aliases")
+        format_count(collections.len() as u64, "collection", "collections"),
+        format_count(cluster_manifest.aliases.len() as u64, "alias", "aliases")
     ));
     Ok(Summary {
         json: json!({ "collections": collections, "aliases": cluster_manifest.aliases }),
@@ -177,7 +180,7 @@ async fn restore_all(
 
 /// Opens one collection's backup within a cluster backup, and checks that it has the expected digest.
 async fn open_collection_backup(root: &Store, name: &str, digest: &str) -> Result<(Store, Manifest), CliError> {
-    let store = open_collection_folder(root, name, Purpose::Reading).await?;
+    let store = open_collection_folder(root, name, AccessMode::Reading).await?;
     match manifest::read_root(&store).await? {
         Some(RootManifest::Collection(manifest)) if manifest.collection().name == name && manifest.digest == digest => {
             Ok((store, *manifest))
@@ -246,7 +249,7 @@ fn check_existing_collection(
         ));
     }
 
-    let differences = schema::differences(existing, manifest.collection());
+    let differences = schema::incompatible_settings(existing, manifest.collection());
     if !differences.is_empty() {
         return Err(format!(
             "the collection {name:?} exists with other settings: {}",
@@ -254,7 +257,7 @@ fn check_existing_collection(
         ));
     }
 
-    let images = count(existing.image_count(), "image", "images");
+    let images = format_count(existing.image_count(), "image", "images");
     if existing.image_count() > manifest.images {
         return Err(format!(
             "the collection {name:?} exists and has {images}, which is more than the backup has"

@@ -91,7 +91,7 @@ impl ImageUploader<'_> {
     /// Sends a part, and returns the updated totals. Retries with smaller batches if the server rejects their size.
     async fn restore_part(&mut self, part: &Part, totals: Totals) -> Result<Totals, CliError> {
         // The whole part is checked before any of its images is stored.
-        let content = part::load(self.store, part).await?;
+        let content = part::load_and_verify(self.store, part).await?;
         let position = self.bar.position();
         loop {
             match self.send(part, content.clone(), totals).await {

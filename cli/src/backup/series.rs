@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::manifest::{self, FORMAT_VERSION, collection_or_empty};
 use crate::exit::CliError;
-use crate::output::note;
+use crate::output::print_note;
 use crate::store::layout::{self, MANIFEST, ORIGIN};
-use crate::store::{ObjectInfo, Purpose, Store};
+use crate::store::{AccessMode, ObjectInfo, Store};
 
 /// An unfinished backup is considered abandoned after this much time without writes.
 const INACTIVITY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -30,16 +30,14 @@ pub(super) struct BackupOrigin {
 }
 
 impl BackupOrigin {
-    // RENAME: for_cluster
-    pub(super) fn cluster(cluster_id: String) -> Self {
+    pub(super) fn for_cluster(cluster_id: String) -> Self {
         Self {
             cluster_id,
             collection_uid: None,
         }
     }
 
-    // RENAME: for_collection
-    pub(super) fn collection(snapshots: &BeginBackupResponse) -> Self {
+    pub(super) fn for_collection(snapshots: &BeginBackupResponse) -> Self {
         let uid = collection_or_empty(snapshots.metadata.as_ref()).uid;
         Self {
             cluster_id: snapshots.cluster_id.clone(),
@@ -82,13 +80,13 @@ impl NewBackup {
             ));
         }
 
-        let folder = layout::time_folder(SystemTime::now());
+        let folder = layout::timestamped_folder(SystemTime::now());
         let record = OriginRecord {
             format: FORMAT_VERSION,
             folder,
             origin: origin.clone(),
         };
-        let store = Store::open(root.location.join(&record.folder), Purpose::Writing).await?;
+        let store = Store::open(root.location.join(&record.folder), AccessMode::Writing).await?;
         manifest::write(&store, ORIGIN, &record).await?;
         Ok(Self { store, record, keep })
     }
@@ -96,14 +94,15 @@ impl NewBackup {
     /// Deletes the earlier backups that are no longer needed. This backup must be finished.
     pub(super) async fn delete_older(&self, root: &Store) -> Result<(), CliError> {
         // Ages are measured by the store's clock, which may differ from this machine's.
-        let now = last_write_nanos(&self.store.files().await?);
+        let now = last_write_nanos(&self.store.list_files().await?);
         let mut remaining_to_keep = self.keep.get() - 1;
         for folder in list_backup_folders(root)
             .await?
             .iter()
             .filter(|folder| **folder < self.record.folder)
         {
-            let report_kept = |reason: &str| note(format!("{} is kept: {reason}.", root.location.display_path(folder)));
+            let report_kept =
+                |reason: &str| print_note(format!("{} is kept: {reason}.", root.location.display_path(folder)));
             match self.open_older(root, folder).await {
                 Ok(None) => report_kept("it is not a backup that --keep made of the same collections"),
                 Ok(Some(backup)) if backup.is_finished && remaining_to_keep > 0 => remaining_to_keep -= 1,
@@ -118,7 +117,7 @@ impl NewBackup {
 
     /// Opens the backup in `folder`. Returns `None` if it does not belong to this series.
     async fn open_older(&self, root: &Store, folder: &str) -> Result<Option<OldBackup>, CliError> {
-        let store = Store::open(root.location.join(folder), Purpose::Reading).await?;
+        let store = Store::open(root.location.join(folder), AccessMode::Reading).await?;
         let expected = OriginRecord {
             folder: folder.to_owned(),
             ..self.record.clone()
@@ -129,7 +128,7 @@ impl NewBackup {
 
         let is_finished = manifest::read_root(&store).await?.is_some();
         let files = store
-            .files()
+            .list_files()
             .await?
             .into_iter()
             .filter(|file| layout::is_backup_path(&file.name))
@@ -153,7 +152,7 @@ impl OldBackup {
         for file in &self.files {
             self.store.delete(&file.name).await?;
         }
-        note(format!("The backup {} was deleted.", self.store.location));
+        print_note(format!("The backup {} was deleted.", self.store.location));
         Ok(())
     }
 }
@@ -170,16 +169,16 @@ fn deletion_rank(path: &str) -> u8 {
 }
 
 fn last_write_nanos(files: &[ObjectInfo]) -> u64 {
-    files.iter().map(|file| file.modified).max().unwrap_or_default()
+    files.iter().map(|file| file.mtime_nanos).max().unwrap_or_default()
 }
 
 /// Lists the folders in `root` whose names are timestamps, newest first.
 async fn list_backup_folders(root: &Store) -> Result<Vec<String>, CliError> {
     let mut folders: Vec<_> = root
-        .folders()
+        .list_folders()
         .await?
         .into_iter()
-        .filter(|name| layout::is_time_folder(name))
+        .filter(|name| layout::is_timestamped_folder(name))
         .collect();
     folders.sort_unstable_by(|a, b| b.cmp(a));
     Ok(folders)
@@ -202,8 +201,7 @@ pub(super) async fn check_origin(root: &Store, origin: &BackupOrigin) -> Result<
 }
 
 /// Returns the location of the newest finished backup in the series at `root`, if there is one.
-// RENAME: newest_finished_backup
-pub(super) async fn newest_finished(root: &Store) -> Result<Option<String>, CliError> {
+pub(super) async fn newest_finished_backup(root: &Store) -> Result<Option<String>, CliError> {
     for folder in list_backup_folders(root).await? {
         if root.size(&format!("{folder}/{MANIFEST}")).await?.is_some() {
             return Ok(Some(root.location.display_path(&folder)));

@@ -38,7 +38,7 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
     match command {
         AliasCommand::Set { alias, collection } => {
             let previous = omma.set_alias(&alias, &collection).await?.previous_collection;
-            context.output.result(
+            context.output.print_result(
                 || json!({ "name": alias, "collection": collection, "previous_collection": previous }),
                 || match previous.as_str() {
                     "" => format!("{alias} now points to {collection}."),
@@ -49,16 +49,18 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
         }
         AliasCommand::Get { alias } => {
             let alias = omma.get_alias(&alias).await?;
-            context.output.result(|| json!(alias), || alias.collection.clone())
+            context
+                .output
+                .print_result(|| json!(alias), || alias.collection.clone())
         }
         AliasCommand::List => {
             let aliases = omma.list_aliases().await?;
-            context.output.result(
+            context.output.print_result(
                 || json!({ "aliases": aliases }),
                 || {
                     let mut table = Table::new(&["alias", "collection"]);
                     for alias in &aliases {
-                        table.row([alias.name.clone(), alias.collection.clone()]);
+                        table.add_row([alias.name.clone(), alias.collection.clone()]);
                     }
                     if aliases.is_empty() {
                         "There are no aliases.".into()
@@ -70,7 +72,7 @@ pub(crate) async fn run(context: &Context, command: AliasCommand) -> Result<(), 
         }
         AliasCommand::Delete { alias } => {
             omma.delete_alias(&alias).await?;
-            context.output.result(
+            context.output.print_result(
                 || json!({ "name": alias, "deleted": true }),
                 || format!("Deleted the alias {alias}. Its collection was not deleted."),
             )

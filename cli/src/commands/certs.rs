@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use omma_common::tls::PeerRole;
-use omma_common::tls::issue::{Authority, IssueError};
+use omma_common::tls::issue::{CertificateAuthority, IssueError};
 use serde_json::json;
 
 use super::Context;
@@ -38,7 +38,7 @@ pub(crate) struct CertsArgs {
 
 pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
     let to_cli_error = |error: IssueError| CliError::Failed(error.to_string());
-    std::fs::create_dir_all(&args.folder).map_err(CliError::writing(&args.folder))?;
+    std::fs::create_dir_all(&args.folder).map_err(CliError::write_error(&args.folder))?;
     let ca = open_or_create_ca(&args.folder)?;
     let kinds = [
         ("shard", Some(PeerRole::Shard)),
@@ -72,23 +72,23 @@ pub(crate) fn run(context: &Context, args: CertsArgs) -> Result<(), CliError> {
             args.days
         )
     };
-    context.output.result(
+    context.output.print_result(
         || json!({ "folder": folder, "hosts": args.hosts, "days": args.days }),
         text,
     )
 }
 
-fn open_or_create_ca(folder: &Path) -> Result<Authority, CliError> {
+fn open_or_create_ca(folder: &Path) -> Result<CertificateAuthority, CliError> {
     let to_cli_error = |error: IssueError| CliError::Failed(error.to_string());
     let cert = folder.join("ca.pem");
     let key = folder.join("ca.key");
     match (cert.exists(), key.exists()) {
         (true, true) => {
-            let read = |path: &Path| std::fs::read_to_string(path).map_err(CliError::reading(path));
-            Authority::open(read(&cert)?, &read(&key)?).map_err(to_cli_error)
+            let read = |path: &Path| std::fs::read_to_string(path).map_err(CliError::read_error(path));
+            CertificateAuthority::from_pem(read(&cert)?, &read(&key)?).map_err(to_cli_error)
         }
         (false, false) => {
-            let ca = Authority::new(Duration::from_hours(24 * CA_LIFETIME_DAYS)).map_err(to_cli_error)?;
+            let ca = CertificateAuthority::new(Duration::from_hours(24 * CA_LIFETIME_DAYS)).map_err(to_cli_error)?;
             write_atomically(&key, &ca.key(), KEY_FILE_MODE)?;
             write_atomically(&cert, ca.cert(), CERT_FILE_MODE)?;
             Ok(ca)
@@ -113,13 +113,13 @@ fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), CliError> 
         options.open(&temp_path)?.write_all(text.as_bytes())?;
         std::fs::rename(&temp_path, path)
     };
-    write().map_err(CliError::writing(path))
+    write().map_err(CliError::write_error(path))
 }
 
 #[cfg(test)]
 mod tests {
-    use omma_common::tls::args::{peer_dialer, peer_port};
-    use omma_common::tls::{PeerTls, Plaintext};
+    use omma_common::tls::args::{peer_dialer, peer_port_security};
+    use omma_common::tls::{PeerTls, PlaintextPolicy};
 
     use super::*;
     use crate::output::Output;
@@ -153,8 +153,8 @@ mod tests {
                 key,
                 ca: path("ca.pem"),
             };
-            peer_dialer(Some(&files), Plaintext::Loopback, &[]).unwrap();
-            peer_port(Some(&files), Plaintext::Loopback, ([0, 0, 0, 0], 1).into()).unwrap();
+            peer_dialer(Some(&files), PlaintextPolicy::Loopback, &[]).unwrap();
+            peer_port_security(Some(&files), PlaintextPolicy::Loopback, ([0, 0, 0, 0], 1).into()).unwrap();
         }
 
         #[cfg(unix)]

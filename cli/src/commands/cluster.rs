@@ -11,12 +11,12 @@ use omma_client::proto::{GetClusterStatusResponse, Move, NodeState, SlotMove};
 use serde_json::{Value, json};
 
 use super::Context;
-use super::status::address;
+use super::status::node_address;
 use crate::exit::CliError;
 use crate::json;
-use crate::output::note;
+use crate::output::print_note;
 use crate::table::Table;
-use crate::text::{count, duration, proto_duration, thousands};
+use crate::text::{duration_from_proto, format_count, format_duration, format_thousands};
 
 /// Interval between two status requests while waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -69,15 +69,15 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             let id = omma.drain_node(&node).await?;
             if no_wait {
                 let text = || format!("{node} is being drained; `omma cluster moves` shows the progress.");
-                return output.result(|| node_json(id, NodeState::Draining), text);
+                return output.print_result(|| node_json(id, NodeState::Draining), text);
             }
             poll_until_done(|| drain_progress(&omma, id)).await?;
             let text = || format!("{node} is drained and can be stopped.");
-            output.result(|| node_json(id, NodeState::Drained), text)
+            output.print_result(|| node_json(id, NodeState::Drained), text)
         }
         ClusterCommand::Undrain { node } => {
             let id = omma.undrain_node(&node).await?;
-            output.result(
+            output.print_result(
                 || node_json(id, NodeState::Active),
                 || format!("{node} may hold replicas again."),
             )
@@ -85,7 +85,7 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
         ClusterCommand::Remove { node } => {
             let id = omma.remove_node(&node).await?;
             let text = || format!("{node} was removed from the cluster.");
-            output.result(|| json!({ "node_id": id.to_string(), "removed": true }), text)
+            output.print_result(|| json!({ "node_id": id.to_string(), "removed": true }), text)
         }
         ClusterCommand::Groups { groups, no_wait } => {
             omma.set_group_count(groups).await?;
@@ -98,26 +98,26 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
                 } else {
                     format!(
                         "The cluster has {}.",
-                        count(groups.into(), "shard group", "shard groups")
+                        format_count(groups.into(), "shard group", "shard groups")
                     )
                 }
             };
-            output.result(|| json!({ "groups": groups, "done": !no_wait }), text)
+            output.print_result(|| json!({ "groups": groups, "done": !no_wait }), text)
         }
         ClusterCommand::Pause => {
             omma.pause_moves().await?;
-            output.result(
+            output.print_result(
                 || json!({ "paused": true }),
                 || "Moves are paused until `omma cluster resume`.".into(),
             )
         }
         ClusterCommand::Resume => {
             omma.resume_moves().await?;
-            output.result(|| json!({ "paused": false }), || "Moves are resumed.".into())
+            output.print_result(|| json!({ "paused": false }), || "Moves are resumed.".into())
         }
         ClusterCommand::Moves => {
-            let (moves, paused) = omma.moves().await?;
-            let slot_moves = omma.slot_moves().await?;
+            let (moves, paused) = omma.list_replica_moves().await?;
+            let slot_moves = omma.list_slot_moves().await?;
             let status = omma.status().await?;
             let render_json = || json!({ "paused": paused, "moves": moves, "slot_moves": slot_moves });
             let render_text = || {
@@ -127,13 +127,13 @@ pub(crate) async fn run(context: &Context, command: ClusterCommand) -> Result<()
                     slot_table(&slot_moves)
                 )
             };
-            output.result(render_json, render_text)
+            output.print_result(render_json, render_text)
         }
     }
 }
 
 fn node_json(id: u64, state: NodeState) -> Value {
-    json!({ "node_id": id.to_string(), "state": json::name(state) })
+    json!({ "node_id": id.to_string(), "state": json::enum_name(state) })
 }
 
 /// Polls `progress` until it returns `None`, and prints each change. Failed requests are retried, because the operation
@@ -145,10 +145,10 @@ async fn poll_until_done(progress: impl AsyncFn() -> Result<Option<String>, CliE
             Ok(None) => return Ok(()),
             Ok(Some(text)) if text == last_printed => {}
             Ok(Some(text)) => {
-                note(&text);
+                print_note(&text);
                 last_printed = text;
             }
-            Err(CliError::Client(error)) => note(format!("omma: {error}; trying again")),
+            Err(CliError::Client(error)) => print_note(format!("omma: {error}; trying again")),
             Err(error) => return Err(error),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -167,12 +167,15 @@ async fn drain_progress(omma: &Omma, node_id: u64) -> Result<Option<String>, Cli
         NodeState::Draining => {}
         NodeState::Drained => return Ok(None),
         state => {
-            let text = format!("the node is not being drained any more: it is {}", json::name(state));
+            let text = format!(
+                "the node is not being drained any more: it is {}",
+                json::enum_name(state)
+            );
             return Err(CliError::Failed(text));
         }
     }
 
-    let (moves, paused) = omma.moves().await?;
+    let (moves, paused) = omma.list_replica_moves().await?;
     let moves = moves
         .iter()
         .filter(|replica_move| replica_move.from_node_id == node_id)
@@ -180,13 +183,16 @@ async fn drain_progress(omma: &Omma, node_id: u64) -> Result<Option<String>, Cli
             let group = format!("group {}", replica_move.group_id);
             describe_move(
                 &group,
-                &json::name(replica_move.phase()),
+                &json::enum_name(replica_move.phase()),
                 replica_move.done,
                 replica_move.total,
                 replica_move.remaining.as_ref(),
             )
         });
-    let summary = format!("{} left", count(node.replica_count.into(), "replica", "replicas"));
+    let summary = format!(
+        "{} left",
+        format_count(node.replica_count.into(), "replica", "replicas")
+    );
     Ok(Some(progress_line(summary, moves, paused)))
 }
 
@@ -208,7 +214,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
         .map(|group| group.slot_count)
         .collect();
     let is_balanced = slot_counts.iter().max().unwrap_or(&0) - slot_counts.iter().min().unwrap_or(&0) <= 1;
-    let moves = omma.slot_moves().await?;
+    let moves = omma.list_slot_moves().await?;
     if slot_counts.len() == groups as usize && is_balanced && moves.is_empty() {
         return Ok(None);
     }
@@ -217,7 +223,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
         let groups = format!("group {} to {}", slot_move.from_group_id, slot_move.to_group_id);
         describe_move(
             &groups,
-            &json::name(slot_move.phase()),
+            &json::enum_name(slot_move.phase()),
             slot_move.done,
             slot_move.total,
             slot_move.remaining.as_ref(),
@@ -226,7 +232,7 @@ async fn reshard_progress(omma: &Omma, groups: u32) -> Result<Option<String>, Cl
 
     let summary = format!(
         "{} of {groups}",
-        count(slot_counts.len() as u64, "shard group", "shard groups")
+        format_count(slot_counts.len() as u64, "shard group", "shard groups")
     );
     Ok(Some(progress_line(summary, moves, status.moves_paused)))
 }
@@ -244,7 +250,11 @@ fn progress_line(summary: String, moves: impl Iterator<Item = String>, paused: b
 fn describe_move(label: &str, phase: &str, done: u64, total: u64, remaining: Option<&prost_types::Duration>) -> String {
     let mut text = format!("{label}: {phase}");
     if phase == "copying" {
-        text.push_str(&format!(", {} of {} images", thousands(done), thousands(total)));
+        text.push_str(&format!(
+            ", {} of {} images",
+            format_thousands(done),
+            format_thousands(total)
+        ));
         if remaining.is_some() {
             text.push_str(&format!(", about {} left", format_time(remaining)));
         }
@@ -253,7 +263,7 @@ fn describe_move(label: &str, phase: &str, done: u64, total: u64, remaining: Opt
 }
 
 fn format_time(value: Option<&prost_types::Duration>) -> String {
-    value.map_or_else(String::new, |value| duration(proto_duration(Some(value))))
+    value.map_or_else(String::new, |value| format_duration(duration_from_proto(Some(value))))
 }
 
 fn slot_table(moves: &[SlotMove]) -> String {
@@ -272,13 +282,13 @@ fn slot_table(moves: &[SlotMove]) -> String {
         ">eta",
     ]);
     for slot_move in moves {
-        table.row([
+        table.add_row([
             slot_move.from_group_id.to_string(),
             slot_move.to_group_id.to_string(),
-            thousands(slot_move.slot_count.into()),
-            json::name(slot_move.phase()),
-            thousands(slot_move.done),
-            thousands(slot_move.total),
+            format_thousands(slot_move.slot_count.into()),
+            json::enum_name(slot_move.phase()),
+            format_thousands(slot_move.done),
+            format_thousands(slot_move.total),
             format_time(slot_move.elapsed.as_ref()),
             format_time(slot_move.remaining.as_ref()),
         ]);
@@ -291,14 +301,14 @@ fn replica_table(moves: &[Move], paused: bool, status: &GetClusterStatusResponse
         "group", "from", "to", "reason", "phase", ">images", ">total", ">elapsed", ">eta",
     ]);
     for replica_move in moves {
-        table.row([
+        table.add_row([
             replica_move.group_id.to_string(),
-            address(status, replica_move.from_node_id),
-            address(status, replica_move.to_node_id),
-            json::name(replica_move.reason()),
-            json::name(replica_move.phase()),
-            thousands(replica_move.done),
-            thousands(replica_move.total),
+            node_address(status, replica_move.from_node_id),
+            node_address(status, replica_move.to_node_id),
+            json::enum_name(replica_move.reason()),
+            json::enum_name(replica_move.phase()),
+            format_thousands(replica_move.done),
+            format_thousands(replica_move.total),
             format_time(replica_move.elapsed.as_ref()),
             format_time(replica_move.remaining.as_ref()),
         ]);

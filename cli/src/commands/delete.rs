@@ -10,7 +10,7 @@ use super::{Context, missing_counts};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::job_progress;
-use crate::text::count;
+use crate::text::format_count;
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
@@ -36,8 +36,8 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
         missing_counts::print_warnings(&response.missing_counts);
         let mut job = response.job.unwrap_or_default();
         if job.state() != JobState::Done {
-            job = job_progress::follow(&omma, job.job_id).await?;
-            job_progress::outcome(&omma, &job).await?;
+            job = job_progress::follow_job(&omma, job.job_id).await?;
+            job_progress::describe_job_result(&omma, &job).await?;
         }
         let deleted_count = job.done_count;
         if deleted_count == 0 {
@@ -56,8 +56,13 @@ pub(crate) async fn run(context: &Context, args: DeleteArgs) -> Result<(), CliEr
     } else {
         String::new()
     };
-    let render_text = || format!("Deleted {}{not_found_note}.", count(deleted_count, "image", "images"));
+    let render_text = || {
+        format!(
+            "Deleted {}{not_found_note}.",
+            format_count(deleted_count, "image", "images")
+        )
+    };
     context
         .output
-        .result(|| json!({ "deleted_count": deleted_count }), render_text)
+        .print_result(|| json!({ "deleted_count": deleted_count }), render_text)
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use omma_client::proto::EmbedInput;
-use omma_sync::{Limits, scale_to_fit};
+use omma_sync::{ImageSizeLimits, scale_to_fit};
 use serde_json::json;
 
 use super::Context;
@@ -33,8 +33,8 @@ pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliErr
         ..EmbedInput::default()
     };
     if let Some(path) = &args.image {
-        let content = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
-        input.image = scale_to_fit(content.into(), &Limits::default());
+        let content = tokio::fs::read(path).await.map_err(CliError::read_error(path))?;
+        input.image = scale_to_fit(content.into(), &ImageSizeLimits::default());
     }
 
     let (field, mut outcomes) = context
@@ -47,11 +47,11 @@ pub(crate) async fn run(context: &Context, args: EmbedArgs) -> Result<(), CliErr
         .embedding
         .ok_or_else(|| CliError::Usage(format!("{field} does not know any of these words")))?;
     if !result.unknown_words.is_empty() {
-        crate::output::note(format!("Unknown words, ignored: {}.", result.unknown_words.join(", ")));
+        crate::output::print_note(format!("Unknown words, ignored: {}.", result.unknown_words.join(", ")));
     }
 
     let render_json = || json!({ "embedding": embedding, "field": field, "unknown_words": result.unknown_words });
     context
         .output
-        .result(render_json, || format!("{:?}\n", embedding.values))
+        .print_result(render_json, || format!("{:?}\n", embedding.values))
 }

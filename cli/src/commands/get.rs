@@ -13,7 +13,7 @@ use super::Context;
 use super::search::consistency_parser;
 use crate::args::CollectionArg;
 use crate::exit::CliError;
-use crate::output::note;
+use crate::output::print_note;
 use crate::table::Table;
 use crate::text::hex;
 
@@ -52,7 +52,7 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         if image.thumbnail.is_empty() {
             return Err(CliError::Failed(format!("the image {:?} has no thumbnail", image.id)));
         }
-        std::fs::write(file, &image.thumbnail).map_err(CliError::writing(file))?;
+        std::fs::write(file, &image.thumbnail).map_err(CliError::write_error(file))?;
     }
 
     let missing: Vec<&String> = args
@@ -60,24 +60,24 @@ pub(crate) async fn run(context: &Context, args: GetArgs) -> Result<(), CliError
         .iter()
         .filter(|id| !images.iter().any(|image| image.id == **id))
         .collect();
-    context.output.result(
+    context.output.print_result(
         || json!({ "images": images, "missing": missing }),
         || {
             if images.is_empty() {
                 String::new()
             } else {
-                table(&images) + &describe_file_metadata(&images)
+                image_table(&images) + &describe_file_metadata(&images)
             }
         },
     )?;
     for Image { id, .. } in images.iter().filter(|image| image.needs_content) {
-        note(format!(
+        print_note(format!(
             "omma: {id:?} is missing a field that cannot be computed from a thumbnail: index its file again"
         ));
     }
 
     for id in &missing {
-        note(format!("omma: there is no image {id:?} in {}", args.scope.collection));
+        print_note(format!("omma: there is no image {id:?} in {}", args.scope.collection));
     }
     if missing.is_empty() {
         Ok(())
@@ -95,8 +95,7 @@ fn describe_file_metadata(images: &[Image]) -> String {
         .collect()
 }
 
-// RENAME: image_table
-pub(super) fn table(images: &[Image]) -> String {
+pub(super) fn image_table(images: &[Image]) -> String {
     let mut table = Table::new(&["id", "BLAKE3", "attributes"]);
     for image in images {
         let digest = match image.content_digest.as_slice() {
@@ -108,7 +107,7 @@ pub(super) fn table(images: &[Image]) -> String {
             .iter()
             .filter(|(name, _)| !name.starts_with(built_in::PREFIX));
         let values: BTreeMap<_, _> = user_fields.chain(&image.attributes).collect();
-        table.row([image.id.clone(), digest, json!(values).to_string()]);
+        table.add_row([image.id.clone(), digest, json!(values).to_string()]);
     }
     table.render()
 }

@@ -48,7 +48,7 @@ pub(super) fn hit_table(hits: &[Hit]) -> String {
             cells.push(format_matches(hit));
         }
         cells.push(json!(hit.attributes).to_string());
-        table.row(cells);
+        table.add_row(cells);
     }
     table.render()
 }

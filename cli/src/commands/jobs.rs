@@ -7,10 +7,12 @@ use serde_json::json;
 
 use super::Context;
 use crate::exit::CliError;
-use crate::job_progress::{describe_failure, follow, outcome, rate, stall_reason, time_left};
+use crate::job_progress::{
+    describe_failure, describe_job_result, follow_job, format_throughput, format_time_left, stall_reason,
+};
 use crate::json;
 use crate::table::Table;
-use crate::text::thousands;
+use crate::text::format_thousands;
 
 #[derive(Debug, Args)]
 pub(crate) struct JobsArgs {
@@ -55,14 +57,14 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
                     job_table(&jobs)
                 }
             };
-            return context.output.result(|| json!({ "jobs": jobs }), render_text);
+            return context.output.print_result(|| json!({ "jobs": jobs }), render_text);
         }
         Some(JobCommand::Wait(JobId { job })) => {
             // Check first that the job exists. If `follow_job` failed on an unknown ID, it would wrongly tell the user
             // that the job continues in the background.
-            let job = follow(&omma, omma.get_job(job).await?.job_id).await?;
-            let text = outcome(&omma, &job).await?;
-            return context.output.result(|| json!(job), || text);
+            let job = follow_job(&omma, omma.get_job(job).await?.job_id).await?;
+            let text = describe_job_result(&omma, &job).await?;
+            return context.output.print_result(|| json!(job), || text);
         }
         Some(JobCommand::Skipped(JobId { job })) => return list_skipped(context, &omma, job).await,
         Some(JobCommand::Pause(JobId { job })) => omma.pause_job(job).await?,
@@ -71,7 +73,7 @@ pub(crate) async fn run(context: &Context, args: JobsArgs) -> Result<(), CliErro
     };
     context
         .output
-        .result(|| json!(job), || job_table(std::slice::from_ref(&job)))
+        .print_result(|| json!(job), || job_table(std::slice::from_ref(&job)))
 }
 
 async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(), CliError> {
@@ -86,7 +88,7 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
     let render_text = || {
         let mut table = Table::new(&["id", "reason"]);
         for image in &images {
-            table.row([image.id.clone(), json::name(image.reason()).replace('_', " ")]);
+            table.add_row([image.id.clone(), json::enum_name(image.reason()).replace('_', " ")]);
         }
         if images.is_empty() {
             format!("Job {job_id} has no skipped images.")
@@ -94,7 +96,7 @@ async fn list_skipped(context: &Context, omma: &Omma, job_id: u64) -> Result<(),
             table.render()
         }
     };
-    context.output.result(|| json!({ "images": images }), render_text)
+    context.output.print_result(|| json!({ "images": images }), render_text)
 }
 
 /// Renders one row per job, followed by notes about jobs that are stalled or have failed.
@@ -120,7 +122,7 @@ fn job_table(jobs: &[Job]) -> String {
             ..
         } = job;
         let has_ended = matches!(job.state(), JobState::Done | JobState::Cancelled);
-        table.row([
+        table.add_row([
             job_id.to_string(),
             collection.clone(),
             match job.kind() {
@@ -129,23 +131,23 @@ fn job_table(jobs: &[Job]) -> String {
                 JobKind::UpdateMatching => "update by filter".into(),
                 _ => "delete by filter".into(),
             },
-            json::name(job.state()),
-            thousands(job.done_count),
+            json::enum_name(job.state()),
+            format_thousands(job.done_count),
             if has_ended {
                 String::new()
             } else {
-                thousands(job.remaining_count)
+                format_thousands(job.remaining_count)
             },
             if job.skipped_count == 0 {
                 String::new()
             } else {
-                thousands(job.skipped_count)
+                format_thousands(job.skipped_count)
             },
-            rate(job).unwrap_or_default(),
-            time_left(job).unwrap_or_default(),
+            format_throughput(job).unwrap_or_default(),
+            format_time_left(job).unwrap_or_default(),
         ]);
         if !has_ended && job.skipped_count > 0 && job.kind() == JobKind::Backfill {
-            let skipped = thousands(job.skipped_count);
+            let skipped = format_thousands(job.skipped_count);
             notes += &format!(
                 "\nJob {job_id} needs files for images without a thumbnail ({skipped}): run `omma index` again."
             );

@@ -55,5 +55,5 @@ pub(crate) fn run(context: &Context, command: KeysCommand) -> Result<(), CliErro
 
     context
         .output
-        .result(|| json!({ "key": api_key.key, "line": api_key.line }), text)
+        .print_result(|| json!({ "key": api_key.key, "line": api_key.line }), text)
 }

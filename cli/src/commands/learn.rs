@@ -15,10 +15,10 @@ use super::Context;
 use crate::args::CollectionArg;
 use crate::eval::read_labels;
 use crate::exit::CliError;
-use crate::job_progress::{follow, outcome};
-use crate::output::note;
+use crate::job_progress::{describe_job_result, follow_job};
+use crate::output::print_note;
 use crate::table::Table;
-use crate::text::count;
+use crate::text::format_count;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("labels").required(true).multiple(true))]
@@ -74,7 +74,7 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
 
     let omma = context.connect().await?;
     let response = omma.learn_projection(request).await?;
-    context.output.message(render_report(&response))?;
+    context.output.print_status(render_report(&response))?;
     // A job ID of 0 means that no field was added.
     let message = match response.job_id {
         0 if args.dry_run => "Nothing was added, as this is a dry run.".to_owned(),
@@ -83,9 +83,9 @@ pub(crate) async fn run(context: &Context, args: LearnArgs) -> Result<(), CliErr
             "Job {id} backfills {}. Run `omma jobs wait {id}` to follow its progress.",
             response.field
         ),
-        id => outcome(&omma, &follow(&omma, id).await?).await?,
+        id => describe_job_result(&omma, &follow_job(&omma, id).await?).await?,
     };
-    context.output.result(|| json!(response), || message)
+    context.output.print_result(|| json!(response), || message)
 }
 
 /// Returns all labels if they fit in one request, and an even sample across the classes otherwise.
@@ -94,7 +94,7 @@ fn subsample(labels: HashMap<String, String>) -> BTreeMap<String, String> {
     const CHUNK_SIZE: usize = 10;
     let step = labels.len().div_ceil(MAX_LABELS - CHUNK_SIZE).max(1);
     if step > 1 {
-        note(format!(
+        print_note(format!(
             "Using one in {step} labels, because more would make little difference."
         ));
     }
@@ -104,20 +104,20 @@ fn subsample(labels: HashMap<String, String>) -> BTreeMap<String, String> {
 }
 
 fn render_report(response: &LearnProjectionResponse) -> String {
-    let images = count(response.image_count.into(), "image", "images");
-    let classes = count(response.class_count.into(), "class", "classes");
+    let images = format_count(response.image_count.into(), "image", "images");
+    let classes = format_count(response.class_count.into(), "class", "classes");
     let mut out = format!("Learned from {images} in {classes}, with {}.\n", response.input);
     if let Some(first) = response.unknown_ids.first() {
         out += &format!(
             "Skipped {}, such as {first}.\n",
-            count(response.unknown_count.into(), "unknown ID", "unknown IDs")
+            format_count(response.unknown_count.into(), "unknown ID", "unknown IDs")
         );
     }
 
     if response.single_count > 0 {
         out += &format!(
             "Skipped {} with only one image.\n",
-            count(response.single_count.into(), "class", "classes")
+            format_count(response.single_count.into(), "class", "classes")
         );
     }
 
@@ -133,7 +133,7 @@ fn render_report(response: &LearnProjectionResponse) -> String {
         None => ["-", "-"].map(str::to_owned),
     };
     for evaluation in &response.evaluations {
-        table.row(
+        table.add_row(
             [method_name(evaluation.method()).to_owned()]
                 .into_iter()
                 .chain(cells(evaluation.known_classes))

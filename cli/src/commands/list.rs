@@ -7,13 +7,13 @@ use omma_client::{ListOptions, filter};
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
-use super::get::table;
+use super::get::image_table;
 use super::nothing_found::{print_attribute_hint, required_attributes};
 use super::{Context, missing_counts};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::originals::print_paths;
-use crate::output::note;
+use crate::output::print_note;
 use crate::table::Table;
 
 /// The maximum number of distinct values that the server returns per attribute.
@@ -132,12 +132,13 @@ pub(crate) async fn run(context: &Context, args: ListArgs) -> Result<(), CliErro
     if args.paths {
         print_paths(&omma, collection, images.into_iter().map(|image| image.id).collect()).await?;
     } else {
-        context
-            .output
-            .result(|| json!({ "images": images, "more": has_more }), || table(&images))?;
+        context.output.print_result(
+            || json!({ "images": images, "more": has_more }),
+            || image_table(&images),
+        )?;
     }
     if has_more {
-        note(format!(
+        print_note(format!(
             "omma: there are more images; list all with -n 0, or twice as many with -n {}",
             limit.saturating_mul(2)
         ));
@@ -173,12 +174,12 @@ pub(crate) async fn count(context: &Context, args: CountArgs) -> Result<(), CliE
         } else {
             String::new()
         };
-        note(format!(
+        print_note(format!(
             "omma: {attribute} has more values than the {value_count} most frequent ones shown{hint}"
         ));
     }
 
-    context.output.result(
+    context.output.print_result(
         || json!(counts),
         || {
             let tables = counts.attributes.iter().map(|facet| value_table(facet, period));
@@ -210,7 +211,7 @@ fn value_table(counts: &AttributeCounts, period: Period) -> String {
     }
 
     for row in rows {
-        table.row(row);
+        table.add_row(row);
     }
     format!("{}:\n{}", counts.attribute, table.render())
 }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::output::note;
-use crate::text::count;
+use crate::output::print_note;
+use crate::text::format_count;
 
 /// Returns one warning for each entry of `missing_counts`, which maps a field to the number of images that lack it.
 pub(super) fn warnings(missing_counts: &BTreeMap<String, u64>) -> impl Iterator<Item = String> {
     missing_counts.iter().map(|(field, image_count)| {
-        let images = count(*image_count, "image", "images");
+        let images = format_count(*image_count, "image", "images");
         format!(
             "The result may be incomplete: {field} has no value for {images}. \
              `omma jobs` shows whether a job computes it."
@@ -19,6 +19,6 @@ pub(super) fn warnings(missing_counts: &BTreeMap<String, u64>) -> impl Iterator<
 /// Prints the warnings to standard error.
 pub(super) fn print_warnings(missing_counts: &BTreeMap<String, u64>) {
     for warning in warnings(missing_counts) {
-        note(format!("omma: {warning}"));
+        print_note(format!("omma: {warning}"));
     }
 }

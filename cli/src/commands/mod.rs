@@ -41,12 +41,11 @@ pub(crate) struct Context {
 
 impl Context {
     pub(crate) async fn connect(&self) -> Result<Omma, CliError> {
-        Ok(self.client().connect().await?)
+        Ok(self.client_builder().connect().await?)
     }
 
     /// Returns a client builder that is configured from the global options.
-    // RENAME: client_builder
-    fn client(&self) -> Builder {
+    fn client_builder(&self) -> Builder {
         let mut builder = Omma::builder(&self.global.endpoint).timeout(self.global.timeout);
         if let Some(ca) = &self.global.ca {
             builder = builder.ca(ca);

@@ -9,12 +9,12 @@ use omma_common::models::{self, RECOMMENDED, RecommendedModel};
 use serde_json::json;
 
 use super::Context;
-use crate::exit::{CliError, blocking};
+use crate::exit::{CliError, run_blocking};
 use crate::hub::{self, DownloadRecord, Repository, ocr};
 use crate::model_upload::{self, MODEL_HELP};
-use crate::output::note;
+use crate::output::print_note;
 use crate::table::Table;
-use crate::text::thousands;
+use crate::text::format_thousands;
 
 const OTHER_MODELS_HINT: &str =
     "For other variants of SigLIP, SigLIP 2, CLIP or DINOv2, use the repository name, OWNER/NAME";
@@ -78,12 +78,14 @@ pub(crate) async fn run(context: &Context, command: ModelCommand) -> Result<(), 
             let model = model_upload::ensure_model(&context.connect().await?, &model, name.as_deref()).await?;
             context
                 .output
-                .result(|| json!(model), || format!("The cluster has the model {}.", model.name))
+                .print_result(|| json!(model), || format!("The cluster has the model {}.", model.name))
         }
         ModelCommand::Delete { name } => {
             context.connect().await?.delete_model(&name).await?;
             let text = || format!("Deleted the model {name} from the cluster.");
-            context.output.result(|| json!({ "name": name, "deleted": true }), text)
+            context
+                .output
+                .print_result(|| json!({ "name": name, "deleted": true }), text)
         }
     }
 }
@@ -99,14 +101,13 @@ pub(crate) async fn fetch_if_recommended(model: &Path) -> Result<(), CliError> {
         && !model.exists()
         && !models::folder(name).is_some_and(|folder| folder.exists())
     {
-        fetch_named(name).await?;
+        fetch_model_by_name(name).await?;
     }
     Ok(())
 }
 
 /// Downloads a model with the default options of `omma model get`, and returns its folder.
-// RENAME: fetch_model_by_name
-pub(crate) async fn fetch_named(name: &str) -> Result<PathBuf, CliError> {
+pub(crate) async fn fetch_model_by_name(name: &str) -> Result<PathBuf, CliError> {
     let hub = std::env::var(hub::URL_VARIABLE).unwrap_or_else(|_| hub::DEFAULT_URL.to_owned());
     let args = GetArgs {
         name: name.to_owned(),
@@ -154,7 +155,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, DownloadRecord), CliError> {
 
     // Some recommended models, such as siglip2-160, use another model's weights with a smaller input size.
     if let Some(input_size) = models::recommended(name)
-        .and_then(|model| model.side)
+        .and_then(|model| model.input_size)
         .filter(|_| !folder.exists())
     {
         let original = GetArgs {
@@ -178,7 +179,7 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, DownloadRecord), CliError> {
     }
 
     let commit = match &args.revision {
-        Some(revision) => Some(open_repository()?.commit(revision).await?),
+        Some(revision) => Some(open_repository()?.resolve_commit(revision).await?),
         None => None,
     };
     let record =
@@ -188,13 +189,13 @@ async fn fetch(args: &GetArgs) -> Result<(PathBuf, DownloadRecord), CliError> {
                 folder.display()
             ))
         })?;
-    note(format!("Checking the files of {name} …"));
+    print_note(format!("Checking the files of {name} …"));
 
     let check = move || match omma_encoder::check_fetched_model(&folder) {
         Ok(()) => Ok((folder, record)),
         Err(error) => Err(CliError::Failed(error.message)),
     };
-    blocking("checking the model's files", check).await?
+    run_blocking("checking the model's files", check).await?
 }
 
 /// Checks that an existing folder holds the requested model, and returns the folder's download record. The error
@@ -215,7 +216,7 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
     if args.name == ocr::NAME {
         let folder = fetch_ocr(&args).await?;
         let render_text = || format!("PP-OCR is in {}.\nLicense: Apache-2.0.", folder.display());
-        return context.output.result(
+        return context.output.print_result(
             || json!({ "name": ocr::NAME, "folder": folder, "license": "Apache-2.0" }),
             render_text,
         );
@@ -246,12 +247,17 @@ async fn get(context: &Context, args: GetArgs) -> Result<(), CliError> {
             license.unwrap_or("see the repository")
         )
     };
-    context.output.result(json, render_text)
+    context.output.print_result(json, render_text)
 }
 
 async fn list(context: &Context) -> Result<(), CliError> {
     let request = async {
-        let omma = context.client().timeout(CLUSTER_TIMEOUT).retries(0).connect().await?;
+        let omma = context
+            .client_builder()
+            .timeout(CLUSTER_TIMEOUT)
+            .retries(0)
+            .connect()
+            .await?;
         tokio::try_join!(omma.list_models(), omma.list_collections())
     };
     let cluster = tokio::time::timeout(CLUSTER_TIMEOUT, request).await.ok();
@@ -265,7 +271,7 @@ async fn list(context: &Context) -> Result<(), CliError> {
                 "license": model.license,
                 "purpose": model.purpose,
                 "megabytes": model.megabytes,
-                "measured": model.is_measured,
+                "measured": model.is_benchmarked,
                 "folder": cached_folder(model),
             })
         };
@@ -288,8 +294,8 @@ async fn list(context: &Context) -> Result<(), CliError> {
         ]);
         let yes_or_no = |value| if value { "yes" } else { "no" };
         for model in &RECOMMENDED {
-            let size = thousands(model.megabytes.into());
-            let measured = yes_or_no(model.is_measured);
+            let size = format_thousands(model.megabytes.into());
+            let measured = yes_or_no(model.is_benchmarked);
             let downloaded = yes_or_no(cached_folder(model).is_some());
             let cells = [
                 model.name,
@@ -300,7 +306,7 @@ async fn list(context: &Context) -> Result<(), CliError> {
                 measured,
                 downloaded,
             ];
-            table.row(cells.map(str::to_owned));
+            table.add_row(cells.map(str::to_owned));
         }
         let built_in = "efficientnet-lite0 is built in. It finds objects by their English names, but not scenes.\n\
                         efficientnet-lite0-512 is a variant whose embeddings use less than half the memory.\n\
@@ -318,7 +324,7 @@ async fn list(context: &Context) -> Result<(), CliError> {
             table.render()
         )
     };
-    context.output.result(json, render_text)
+    context.output.print_result(json, render_text)
 }
 
 fn cluster_table(response: &ListModelsResponse, collections: &[Collection]) -> String {
@@ -333,7 +339,7 @@ fn cluster_table(response: &ListModelsResponse, collections: &[Collection]) -> S
         if model.name == response.default_model {
             used_by.push("new collections");
         }
-        table.row([
+        table.add_row([
             model.name.clone(),
             space.id,
             space.dimension.to_string(),

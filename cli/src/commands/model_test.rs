@@ -10,11 +10,11 @@ use futures::future::try_join_all;
 use image::{ImageFormat, Rgb, RgbImage};
 use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
-use omma_encoder::{Device, Encoder, EncoderConfig, Flow, Framing, GpuTest, ModelSource, Precision};
+use omma_encoder::{CropMode, Device, Encoder, EncoderConfig, Flow, GpuSelfTest, ModelSource, Precision};
 use serde_json::json;
 
 use super::Context;
-use crate::exit::{CliError, blocking};
+use crate::exit::{CliError, run_blocking};
 use crate::runtime_library;
 
 const BENCHMARK_DURATION: Duration = Duration::from_secs(3);
@@ -70,7 +70,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             advice.map_or(String::new(), |text| format!("\n{text}"))
         ))
     };
-    let encoder = blocking("loading the model", || Encoder::start(config))
+    let encoder = run_blocking("loading the model", || Encoder::start(config))
         .await?
         .map_err(to_cli_error)?;
     let throughput = measure_throughput(&encoder, test_image()?)
@@ -94,12 +94,12 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         let test = info.gpu.as_ref().ok();
         json!({
             "model": info.model,
-            "library": info.runtime,
+            "library": info.runtime_path,
             "driver": driver,
             "device": device.to_string(),
             "precision": test.and_then(|test| test.precision).map(|precision| precision.to_string()),
             "agreement": test.map(|test| test.min_similarity),
-            "batch": test.map(|test| test.batch),
+            "batch": test.map(|test| test.max_batch_size),
             "gpu_error": gpu_result.as_ref().err(),
             "images_per_second": throughput,
         })
@@ -109,7 +109,7 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
         let driver_text = driver.as_deref().unwrap_or("no NVIDIA driver");
         let header = format!(
             "model      {}\nlibrary    {}\ndriver     {driver_text}",
-            info.model, info.runtime
+            info.model, info.runtime_path
         );
         let speed = format!("speed      {throughput:.1} images/s at {IMAGE_WIDTH} × {IMAGE_HEIGHT} pixels");
         match &gpu_result {
@@ -124,16 +124,16 @@ pub(super) async fn run(context: &Context, args: TestArgs) -> Result<(), CliErro
             }
         }
     };
-    context.output.result(json, render_text)
+    context.output.print_result(json, render_text)
 }
 
 fn describe_gpu(
     device: Device,
-    GpuTest {
+    GpuSelfTest {
         precision,
         min_similarity,
-        batch,
-    }: &GpuTest,
+        max_batch_size: batch,
+    }: &GpuSelfTest,
 ) -> String {
     let precision = precision.map_or(String::new(), |precision| format!(", in {precision}"));
     format!("device     {device}{precision}, batch size {batch}\nagreement  cosine {min_similarity:.5} to the CPU")
@@ -197,13 +197,13 @@ fn test_image() -> Result<Bytes, CliError> {
 
 /// Returns the throughput in images per second, including decoding, with enough concurrency to saturate the device.
 async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiError> {
-    let models = [encoder.default_model().with_framing(Framing::Whole)];
+    let models = [encoder.default_model().with_crop_mode(CropMode::WholeImage)];
     let create_thumbnail = false;
     let encode = || {
         encoder.encode(
             image.clone(),
             &models,
-            Flow::COMMON,
+            Flow::DEFAULT,
             Deadline::after(Duration::from_mins(5)),
             create_thumbnail,
         )
@@ -214,7 +214,7 @@ async fn measure_throughput(encoder: &Encoder, image: Bytes) -> Result<f64, ApiE
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let start = Instant::now();
     // Keep two images per core in flight, or three batches on a GPU.
-    let gpu_concurrency = models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.batch);
+    let gpu_concurrency = models[0].info().gpu.as_ref().map_or(0, |test| 3 * test.max_batch_size);
     let concurrency = (2 * cores).max(gpu_concurrency).min(MAX_CONCURRENCY);
     let worker = async |_| {
         let mut count = 0;

@@ -8,7 +8,7 @@ use omma_common::schema::Schema;
 use omma_proto::v1::query::Target;
 
 use crate::exit::CliError;
-use crate::output::note;
+use crate::output::print_note;
 use crate::text::describe_type;
 
 /// The maximum number of attributes to check.
@@ -17,8 +17,12 @@ const MAX_ATTRIBUTES: usize = 8;
 const SAMPLE_SIZE: u32 = 100;
 
 /// Returns a sentence that explains why `query` has no hits. Falls back to a generic one if the diagnosis fails.
-// RENAME: explain_empty_result
-pub(super) async fn reason(omma: &Omma, collection: &str, query: &Query, options: &SearchOptions) -> String {
+pub(super) async fn explain_empty_result(
+    omma: &Omma,
+    collection: &str,
+    query: &Query,
+    options: &SearchOptions,
+) -> String {
     let explanation = diagnose_query(omma, collection, query, options).await;
     explanation.unwrap_or_else(|_| "No image is similar enough, or none satisfies the filter.".into())
 }
@@ -83,7 +87,7 @@ pub(super) async fn print_attribute_hint(
     attributes: Vec<(&str, Option<&AttributeValue>)>,
 ) -> Result<(), CliError> {
     if let Some(hint) = diagnose_attributes(omma, collection, attributes).await? {
-        note(format!("omma: {hint}"));
+        print_note(format!("omma: {hint}"));
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use super::hit_table::hit_table;
 use super::search::{PageArgs, float_in_range};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
-use crate::text::count;
+use crate::text::format_count;
 
 #[derive(Debug, Args)]
 pub(crate) struct RecommendArgs {
@@ -80,13 +80,17 @@ pub(crate) async fn run(context: &Context, args: RecommendArgs) -> Result<(), Cl
         ..RecommendRequest::default()
     };
     let response = context.connect().await?.recommend(request).await?;
-    context.output.result(|| json!(response), || render_text(&response))
+    context
+        .output
+        .print_result(|| json!(response), || render_text(&response))
 }
 
 /// Returns `ids` followed by the non-empty lines of `file`.
 async fn append_ids_from_file(mut ids: Vec<String>, file: Option<&Path>) -> Result<Vec<String>, CliError> {
     if let Some(path) = file {
-        let text = tokio::fs::read_to_string(path).await.map_err(CliError::reading(path))?;
+        let text = tokio::fs::read_to_string(path)
+            .await
+            .map_err(CliError::read_error(path))?;
         ids.extend(text.lines().filter(|line| !line.is_empty()).map(str::to_owned));
     }
     Ok(ids)
@@ -102,7 +106,7 @@ fn render_text(response: &RecommendResponse) -> String {
         out += &format!("No image has an attribute {name:?}.\n");
     }
     if let Some(first) = response.unknown_ids.first() {
-        let unknown = count(response.unknown_ids.len() as u64, "ID", "IDs");
+        let unknown = format_count(response.unknown_ids.len() as u64, "ID", "IDs");
         out += &format!(
             "\nIgnored {unknown} without an embedding in {}, such as {first}.\n",
             response.field

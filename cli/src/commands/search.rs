@@ -16,8 +16,8 @@ use omma_common::boxes;
 use omma_common::error::Reason;
 use omma_common::ids::check_collection_name;
 use omma_common::limits::{DEFAULT_K, MAX_K};
-use omma_common::models::SENTENCES_ADVICE;
-use omma_sync::{Limits, scale_to_fit};
+use omma_common::models::ADD_TEXT_MODEL_HINT;
+use omma_sync::{ImageSizeLimits, scale_to_fit};
 use serde_json::json;
 
 use super::hit_table::hit_table;
@@ -25,7 +25,7 @@ use super::{Context, duplicates, nothing_found};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::originals::print_paths;
-use crate::text::{duration, proto_duration};
+use crate::text::{duration_from_proto, format_duration};
 
 /// The weight of every target that is not negative.
 const POSITIVE_WEIGHT: f32 = 1.0;
@@ -208,7 +208,7 @@ fn filter_help() -> String {
 
 pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliError> {
     let mut targets = read_targets(args.target).await?;
-    shrink_images(&mut targets, Limits::default()).await;
+    shrink_images(&mut targets, ImageSizeLimits::default()).await;
     if args.copies {
         return duplicates::search_duplicates(context, &args.scope.collection, targets).await;
     }
@@ -249,7 +249,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         && error.reason() == Some(Reason::ImageTooLarge)
     {
         // The server's limits are lower than the defaults. Retry once with the limits from its error.
-        shrink_images(&mut targets, Limits::from_errors(std::iter::once(error))).await;
+        shrink_images(&mut targets, ImageSizeLimits::from_errors(std::iter::once(error))).await;
         let smaller_query = build_query(targets, args.crop, args.k)?;
         query.target = smaller_query.target;
         query.targets = smaller_query.targets;
@@ -266,14 +266,14 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         } else if response.fields.is_empty() && !response.unknown_words.is_empty() {
             "The model does not know any of these words, and keyword search found no matches.".to_owned()
         } else {
-            nothing_found::reason(&omma, collection, &query, &options).await
+            nothing_found::explain_empty_result(&omma, collection, &query, &options).await
         };
         let render_json = || {
             let mut value = json!(response);
             value["nothing_found"] = json!(reason);
             value
         };
-        return context.output.result(render_json, || {
+        return context.output.print_result(render_json, || {
             render_text(collection, &response, format!("{reason}\n"))
         });
     }
@@ -287,7 +287,7 @@ pub(crate) async fn run(context: &Context, args: SearchArgs) -> Result<(), CliEr
         nothing_found::print_attribute_hint(&omma, collection, vec![(attribute.as_str(), None)]).await?;
     }
 
-    context.output.result(
+    context.output.print_result(
         || json!(response),
         || render_text(collection, &response, hit_table(&response.hits)),
     )
@@ -321,11 +321,13 @@ async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> 
     let positive_files = args.image.iter().map(|path| (path, POSITIVE_WEIGHT));
     let negative_files = args.negative.iter().map(|path| (path, negative_weight));
     for (path, weight) in positive_files.chain(negative_files) {
-        let bytes = tokio::fs::read(path).await.map_err(CliError::reading(path))?;
+        let bytes = tokio::fs::read(path).await.map_err(CliError::read_error(path))?;
         targets.push((Target::Image(bytes.into()), weight));
     }
     for path in &args.embedding {
-        let text = tokio::fs::read_to_string(path).await.map_err(CliError::reading(path))?;
+        let text = tokio::fs::read_to_string(path)
+            .await
+            .map_err(CliError::read_error(path))?;
         targets.push((
             Target::Embedding(Embedding {
                 values: parse_embedding(&text, path)?,
@@ -350,7 +352,7 @@ async fn read_targets(args: TargetArgs) -> Result<Vec<(Target, f32)>, CliError> 
 }
 
 /// Scales down the image files that exceed `limits`.
-async fn shrink_images(targets: &mut [(Target, f32)], limits: Limits) {
+async fn shrink_images(targets: &mut [(Target, f32)], limits: ImageSizeLimits) {
     for (target, _) in targets {
         let Target::Image(image) = target else { continue };
         let original = image.clone();
@@ -407,7 +409,7 @@ pub(crate) fn float_in_range(min: f32, max: f32) -> impl Fn(&str) -> Result<f32,
 fn render_text(collection: &str, response: &SearchResponse, body: String) -> String {
     let mut out = body;
     if !response.unknown_words.is_empty() {
-        let advice = SENTENCES_ADVICE.replace("COLLECTION", collection);
+        let advice = ADD_TEXT_MODEL_HINT.replace("COLLECTION", collection);
         out.push_str(&format!(
             "\nUnknown words, ignored: {}.\n{advice}.\n",
             response.unknown_words.join(", ")
@@ -437,8 +439,8 @@ fn render_text(collection: &str, response: &SearchResponse, body: String) -> Str
 /// Formats the total latency and its breakdown on one line. Steps with zero duration are omitted.
 pub(crate) fn format_timings(timings: &SearchTimings) -> String {
     let step = |name: &str, value: &Option<prost_types::Duration>| {
-        let elapsed = proto_duration(value.as_ref());
-        (!elapsed.is_zero()).then(|| format!("{name} {}", duration(elapsed)))
+        let elapsed = duration_from_proto(value.as_ref());
+        (!elapsed.is_zero()).then(|| format!("{name} {}", format_duration(elapsed)))
     };
     let join_steps = |steps: &[Option<String>], prefix: &str, suffix: &str| {
         let steps = steps.iter().flatten().cloned().collect::<Vec<_>>().join(", ");
@@ -465,7 +467,10 @@ pub(crate) fn format_timings(timings: &SearchTimings) -> String {
         ": ",
         "",
     );
-    format!("Took {}{steps}.", duration(proto_duration(timings.total.as_ref())))
+    format!(
+        "Took {}{steps}.",
+        format_duration(duration_from_proto(timings.total.as_ref()))
+    )
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use omma_common::admin::{self, Admin, Probes};
 use omma_common::deadline::Deadline;
-use omma_common::rpc::InProcess;
+use omma_common::rpc::InProcessChannel;
 use omma_common::shutdown::{self, Shutdown};
 use omma_common::telemetry::TelemetryArgs;
 use omma_common::tls::Dialer;
@@ -25,8 +25,10 @@ use super::model::fetch_if_recommended;
 use crate::args::EncoderArgs;
 use crate::exit::CliError;
 use crate::originals::{OriginalsFolders, parse_originals_folder};
-use crate::output::{Output, note};
-use crate::processes::{bind, coordinator_flags, optional_flags, run_coordinator, run_shard, shard_flags, telemetry};
+use crate::output::{Output, print_note};
+use crate::processes::{
+    bind, coordinator_flags, init_telemetry, optional_flags, run_coordinator, run_shard, shard_flags,
+};
 use crate::runtime_library;
 
 /// A warning is printed if the server is not ready after this time.
@@ -152,7 +154,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         log_json: args.telemetry.log_json || context.global.json,
         ..args.telemetry.clone()
     };
-    let _telemetry = telemetry("omma", &logging)?;
+    let _telemetry = init_telemetry("omma", &logging)?;
     let shard_probes = Probes::default();
     let coordinator_probes = Probes::default();
     let _admin = Admin::serve(
@@ -160,7 +162,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
         vec![shard_probes.clone(), coordinator_probes.clone()],
     )
     .await?;
-    std::fs::create_dir_all(&args.data).map_err(CliError::writing(&args.data))?;
+    std::fs::create_dir_all(&args.data).map_err(CliError::write_error(&args.data))?;
 
     let encoder = tokio::select! {
         encoder = args.encoder.fetch_missing() => encoder?,
@@ -190,7 +192,7 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
     let http_address = http.as_ref().and_then(|http| http.local_addr().ok());
     let (stop_coordinator, coordinator_shutdown) = shutdown::channel();
     let (stop_shard, shard_shutdown) = shutdown::channel();
-    let in_process = InProcess::at(&args.shard_listen);
+    let in_process = InProcessChannel::new(&args.shard_listen);
     let originals = Some(Arc::new(OriginalsFolders(args.originals)) as Arc<_>);
     let servers = async {
         // If either server exits, stop the other one. On a signal, the coordinator stops first, because its in-flight
@@ -218,10 +220,10 @@ pub(crate) async fn run(context: &Context, args: ServeArgs) -> Result<(), CliErr
 
     let signals = async {
         tokio::select! {
-            () = Shutdown::on_signals().begun() => {}
+            () = Shutdown::on_signals().wait() => {}
             () = stdin_eof(), if args.exit_on_stdin_eof => {}
         }
-        note("omma: stopping …");
+        print_note("omma: stopping …");
         stop_coordinator.fire();
     };
     let ready_message = async {
@@ -264,7 +266,7 @@ async fn bind_http(address: Option<&str>) -> Result<Option<TcpListener>, CliErro
         None => match bind(DEFAULT_HTTP_ADDRESS).await {
             Ok(listener) => Ok(Some(listener)),
             Err(error) => {
-                note(format!(
+                print_note(format!(
                     "omma: the REST API and web UI are disabled: {error}; choose another port with --http"
                 ));
                 Ok(None)
@@ -290,7 +292,7 @@ async fn print_when_ready(output: Output, text: &str, dialer: &Dialer, shard: &s
     let Ok(endpoint) = dialer.endpoint(shard) else { return };
     let mut node = MetadataServiceClient::new(endpoint.connect_with_connector_lazy(dialer.clone()));
     loop {
-        let request = Deadline::after(READINESS_REQUEST_TIMEOUT).request(GetMetadataRequest::default());
+        let request = Deadline::after(READINESS_REQUEST_TIMEOUT).wrap_request(GetMetadataRequest::default());
         // Wait until the metadata group and at least one shard group exist, and all have a leader (0 means none).
         if let Ok(response) = node.get_metadata(request).await
             && let leaders = response.into_inner().leaders
@@ -299,7 +301,7 @@ async fn print_when_ready(output: Output, text: &str, dialer: &Dialer, shard: &s
             && probes.not_ready_reason().is_none()
         {
             // The servers run even if the output is closed.
-            let _ = output.message(text);
+            let _ = output.print_status(text);
             return;
         }
         if !has_warned && start.elapsed() > SLOW_START_THRESHOLD {
@@ -307,7 +309,7 @@ async fn print_when_ready(output: Output, text: &str, dialer: &Dialer, shard: &s
             let reason = probes
                 .not_ready_reason()
                 .unwrap_or_else(|| "the log above may say why".to_owned());
-            note(format!("omma: not ready after {SLOW_START_THRESHOLD:?}; {reason}"));
+            print_note(format!("omma: not ready after {SLOW_START_THRESHOLD:?}; {reason}"));
         }
         tokio::time::sleep(READINESS_POLL_INTERVAL).await;
     }

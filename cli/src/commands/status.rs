@@ -17,7 +17,7 @@ use super::collection::show;
 use crate::exit::CliError;
 use crate::json;
 use crate::table::Table;
-use crate::text::{duration, hex, proto_duration, thousands};
+use crate::text::{duration_from_proto, format_duration, format_thousands, hex};
 
 /// The maximum number of collections to show.
 const MAX_COLLECTIONS: usize = 20;
@@ -40,7 +40,7 @@ pub(crate) async fn run(context: &Context) -> Result<(), CliError> {
     };
     context
         .output
-        .result(|| serde_json::json!(status), || render_text(&status) + &collections)
+        .print_result(|| serde_json::json!(status), || render_text(&status) + &collections)
 }
 
 /// Renders the first few collections with their fields. Anything that cannot be fetched in time is omitted.
@@ -61,7 +61,7 @@ async fn collection_table(omma: &Omma) -> String {
     if collections.is_empty() {
         String::new()
     } else {
-        format!("\n{}{hint}", show::table(&collections))
+        format!("\n{}{hint}", show::field_table(&collections))
     }
 }
 
@@ -143,12 +143,12 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
             .map(|replica| replica.thumbnail_bytes)
             .sum();
         let encoder = node.encoder.clone().unwrap_or_default();
-        table.row([
+        table.add_row([
             short_id(node.node_id),
             node.address.clone(),
             describe_node_state(node),
             if node.reachable {
-                duration(proto_duration(node.uptime.as_ref()))
+                format_duration(duration_from_proto(node.uptime.as_ref()))
             } else {
                 String::new()
             },
@@ -156,7 +156,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
             encoder.model,
             default_model(node).map(format_throughput).unwrap_or_default(),
             if node.encoder.is_some() {
-                thousands(encoder.images_encoded)
+                format_thousands(encoder.images_encoded)
             } else {
                 String::new()
             },
@@ -176,7 +176,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
             .find(|model| Some(&model.name) == default_model_name)
             .cloned()
             .unwrap_or_default();
-        let encoded_count = thousands(
+        let encoded_count = format_thousands(
             node.models
                 .iter()
                 .fold(0, |sum, model| model.images_encoded.saturating_add(sum)),
@@ -184,7 +184,7 @@ fn node_table(status: &GetClusterStatusResponse) -> String {
         let id = short_id(node.node_id);
         let state = "up, encoder only".into();
         let throughput = format_throughput(&model);
-        table.row([
+        table.add_row([
             id,
             node.name.clone(),
             state,
@@ -208,7 +208,7 @@ fn format_throughput(model: &ModelStatus) -> String {
     match model.images_per_second {
         _ if !model.loaded => String::new(),
         rate @ ..10.0 => format!("{rate:.1}"),
-        rate => thousands(rate.round() as u64),
+        rate => format_thousands(rate.round() as u64),
     }
 }
 
@@ -243,10 +243,10 @@ fn model_table(status: &GetClusterStatusResponse) -> String {
             *node,
             &model.device,
             &format_throughput(model),
-            &thousands(model.images_encoded),
+            &format_thousands(model.images_encoded),
             &state,
         ];
-        table.row(cells.map(String::clone));
+        table.add_row(cells.map(String::clone));
     }
     table.render() + "\n"
 }
@@ -274,27 +274,27 @@ fn group_table(status: &GetClusterStatusResponse) -> String {
         let mut group_cells = [name, group.slot_count.to_string(), describe_sync_state(group)];
         for replica in &group.replicas {
             let mut row = Vec::from(std::mem::take(&mut group_cells));
-            row.push(address(status, replica.node_id));
+            row.push(node_address(status, replica.node_id));
             if replica.reachable {
                 row.extend([
-                    json::name(replica.role()),
-                    thousands(replica.applied_index),
-                    thousands(replica.image_count),
-                    thousands(replica.graph_count),
-                    thousands(replica.unindexed_count),
+                    json::enum_name(replica.role()),
+                    format_thousands(replica.applied_index),
+                    format_thousands(replica.image_count),
+                    format_thousands(replica.graph_count),
+                    format_thousands(replica.unindexed_count),
                     hex(&replica.digest[..replica.digest.len().min(DIGEST_PREFIX_BYTES)]),
                 ]);
             } else {
                 row.push("unreachable".into());
             }
-            table.row(row);
+            table.add_row(row);
         }
     }
     table.render()
 }
 
 fn describe_sync_state(group: &GroupStatus) -> String {
-    match json::name(group.sync_state()).as_str() {
+    match json::enum_name(group.sync_state()).as_str() {
         _ if group.leader_node_id == NO_LEADER => "NO LEADER".into(),
         "diverged" => "DIVERGED".into(),
         other => other.replace('_', " "),
@@ -306,13 +306,12 @@ fn describe_node_state(node: &NodeStatus) -> String {
     let reachability = if node.reachable { "up" } else { "unreachable" };
     match node.state() {
         NodeState::Active | NodeState::Unspecified => reachability.to_owned(),
-        state => format!("{reachability}, {}", json::name(state)),
+        state => format!("{reachability}, {}", json::enum_name(state)),
     }
 }
 
 /// Returns a node's address, or its shortened ID if the node is not in `status`.
-// RENAME: node_address
-pub(super) fn address(status: &GetClusterStatusResponse, node_id: u64) -> String {
+pub(super) fn node_address(status: &GetClusterStatusResponse, node_id: u64) -> String {
     let node = status.nodes.iter().find(|node| node.node_id == node_id);
     node.map_or_else(|| short_id(node_id), |node| node.address.clone())
 }

@@ -9,16 +9,16 @@ use futures::TryStreamExt;
 use omma_client::proto::filter::Condition;
 use omma_client::proto::{BoundingBox, CreateSubscriptionRequest, Filter, ListEventsRequest, Subscription};
 use omma_client::{Omma, filter};
-use omma_sync::{Limits, scale_to_fit};
+use omma_sync::{ImageSizeLimits, scale_to_fit};
 use serde_json::json;
 
 use super::Context;
 use super::search::{float_in_range, parse_box};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
-use crate::output::{note, print};
+use crate::output::{print_line, print_note};
 use crate::table::Table;
-use crate::text::proto_duration;
+use crate::text::duration_from_proto;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SubscriptionCommand {
@@ -116,7 +116,7 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
                 format!("with a score of {min_score:.3} or more")
             };
             let text = || format!("Created the subscription {name} for images {criterion}. {hint}.");
-            context.output.result(|| json!(subscription), text)
+            context.output.print_result(|| json!(subscription), text)
         }
         SubscriptionCommand::List(scope) => {
             let subscriptions = omma.list_subscriptions(&scope.collection).await?;
@@ -129,13 +129,15 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
             };
             context
                 .output
-                .result(|| json!({ "subscriptions": subscriptions }), text)
+                .print_result(|| json!({ "subscriptions": subscriptions }), text)
         }
         SubscriptionCommand::Follow(args) => follow(&omma, args).await,
         SubscriptionCommand::Delete(NameArgs { name, scope }) => {
             omma.delete_subscription(&scope.collection, &name).await?;
             let text = || format!("Deleted the subscription {name} and its events.");
-            context.output.result(|| json!({ "name": name, "deleted": true }), text)
+            context
+                .output
+                .print_result(|| json!({ "name": name, "deleted": true }), text)
         }
     }
 }
@@ -143,8 +145,8 @@ pub(crate) async fn run(context: &Context, command: SubscriptionCommand) -> Resu
 async fn build_create_request(args: CreateArgs) -> Result<CreateSubscriptionRequest, CliError> {
     let image = match &args.image {
         Some(path) => scale_to_fit(
-            tokio::fs::read(path).await.map_err(CliError::reading(path))?.into(),
-            &Limits::default(),
+            tokio::fs::read(path).await.map_err(CliError::read_error(path))?.into(),
+            &ImageSizeLimits::default(),
         ),
         None => Default::default(),
     };
@@ -173,14 +175,14 @@ fn subscription_table(subscriptions: &[Subscription]) -> String {
             ("", id) => format!("the image {id}"),
             (text, _) => format!("{text:?}"),
         };
-        let retention = humantime::format_duration(proto_duration(subscription.retention.as_ref())).to_string();
+        let retention = humantime::format_duration(duration_from_proto(subscription.retention.as_ref())).to_string();
         let filter = json!(subscription.filter).as_str().unwrap_or_default().to_owned();
         let min_score = if subscription.field.is_empty() {
             String::new()
         } else {
             format!("{:.3}", subscription.min_score)
         };
-        table.row([
+        table.add_row([
             subscription.name.clone(),
             target,
             subscription.field.clone(),
@@ -224,11 +226,11 @@ async fn follow(omma: &Omma, args: FollowArgs) -> Result<(), CliError> {
             pages.try_next().await?.unwrap_or_default()
         };
         if page.missed {
-            note("omma: some events after the cursor have expired");
-            print(&json!({ "missed": true }).to_string())?;
+            print_note("omma: some events after the cursor have expired");
+            print_line(&json!({ "missed": true }).to_string())?;
         }
         for event in &page.events {
-            print(&json!(event).to_string())?;
+            print_line(&json!(event).to_string())?;
         }
         if no_wait && page.events.is_empty() {
             return Ok(());

@@ -12,8 +12,8 @@ use super::{Context, missing_counts};
 use crate::args::CollectionArg;
 use crate::exit::CliError;
 use crate::job_progress;
-use crate::output::note;
-use crate::text::{count, printable};
+use crate::output::print_note;
+use crate::text::{format_count, sanitize_for_terminal};
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("images").required(true))]
@@ -62,7 +62,7 @@ fn parse_assignment(text: &str) -> Result<(String, AttributeValue), &'static str
 pub(crate) async fn run(context: &Context, args: UpdateArgs) -> Result<(), CliError> {
     let omma = context.connect().await?;
     for name in args.remove.iter().filter(|name| file_attributes::is_known(name)) {
-        note(format!(
+        print_note(format!(
             "{name} is also a file attribute. --remove only removes a value that you have set: a value that comes from \
              the image's file stays, and filters still match it. To override it, use --set {name}=VALUE."
         ));
@@ -93,8 +93,8 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
             Ok(WriteEffect::Unchanged) => unchanged_count += 1,
             Ok(_) => updated_count += 1,
             Err(error) => {
-                note(printable(&format!("failed: {}: {error}", outcome.id)));
-                failures.push(json!({ "id": outcome.id, "error": crate::json::error(&error) }));
+                print_note(sanitize_for_terminal(&format!("failed: {}: {error}", outcome.id)));
+                failures.push(json!({ "id": outcome.id, "error": crate::json::error_object(&error) }));
             }
         }
     }
@@ -104,9 +104,14 @@ async fn update_by_ids(context: &Context, omma: &Omma, args: UpdateArgs) -> Resu
     } else {
         String::new()
     };
-    context.output.result(
+    context.output.print_result(
         || json!({ "updated_count": updated_count, "unchanged_count": unchanged_count, "failed": failures }),
-        || format!("Updated {}{unchanged_note}.", count(updated_count, "image", "images")),
+        || {
+            format!(
+                "Updated {}{unchanged_note}.",
+                format_count(updated_count, "image", "images")
+            )
+        },
     )?;
     if failures.is_empty() {
         Ok(())
@@ -129,10 +134,10 @@ async fn update_by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> R
 
     let mut job = response.job.unwrap_or_default();
     if job.state() != JobState::Done {
-        job = job_progress::follow(omma, job.job_id).await?;
+        job = job_progress::follow_job(omma, job.job_id).await?;
     }
 
-    let message = job_progress::outcome(omma, &job).await?;
+    let message = job_progress::describe_job_result(omma, &job).await?;
     if job.done_count == 0
         && let Some(filter) = args.filter
     {
@@ -142,5 +147,5 @@ async fn update_by_filter(context: &Context, omma: &Omma, args: UpdateArgs) -> R
 
     context
         .output
-        .result(|| json!({ "updated_count": job.done_count }), || message)
+        .print_result(|| json!({ "updated_count": job.done_count }), || message)
 }

@@ -37,14 +37,14 @@ impl ServerProcess {
 
     /// Starts the process, or restarts it after `kill`.
     pub(super) fn start(&mut self) -> Result<(), CliError> {
-        let start_error = || CliError::io(format!("start {}", self.name));
+        let start_error = || CliError::io_error(format!("start {}", self.name));
         let binary = std::env::current_exe().map_err(start_error())?;
         let log = OpenOptions::new()
             .create(true)
             .append(true)
             .open(&self.log)
-            .map_err(CliError::writing(&self.log))?;
-        let stderr_log = log.try_clone().map_err(CliError::writing(&self.log))?;
+            .map_err(CliError::write_error(&self.log))?;
+        let stderr_log = log.try_clone().map_err(CliError::write_error(&self.log))?;
         let child = Command::new(binary)
             .args(&self.arguments)
             // The demo's own settings must not reach its servers.
@@ -71,26 +71,24 @@ impl ServerProcess {
             child
                 .kill()
                 .await
-                .map_err(CliError::io(format!("kill {}", self.name)))?;
+                .map_err(CliError::io_error(format!("kill {}", self.name)))?;
         }
         Ok(())
     }
 
     /// Returns an error with the last lines of the log if the process has exited.
-    // RENAME: check_running
-    pub(super) fn check(&mut self) -> Result<(), CliError> {
+    pub(super) fn check_running(&mut self) -> Result<(), CliError> {
         let Some(status) = self.child.as_mut().and_then(|child| child.try_wait().ok().flatten()) else {
             return Ok(());
         };
         let name = &self.name;
-        let tail = self.tail();
+        let tail = self.log_tail();
         Err(CliError::Failed(format!(
             "{name} exited unexpectedly ({status}). Last lines of its log:\n{tail}"
         )))
     }
 
-    // RENAME: log_tail
-    pub(super) fn tail(&self) -> String {
+    pub(super) fn log_tail(&self) -> String {
         match std::fs::read(&self.log) {
             Ok(text) => last_lines(&String::from_utf8_lossy(&text), TAIL_LINES),
             Err(error) => format!("  (cannot read {}: {error})", self.log.display()),
@@ -126,7 +124,7 @@ mod tests {
         let mut process = ServerProcess::new("x".into(), "a:1", "shard", flags, folder.path().join("log"));
         process.start().unwrap();
         for _ in 0..200 {
-            if let Err(error) = process.check() {
+            if let Err(error) = process.check_running() {
                 assert!(error.to_string().contains("no-such-flag"), "{error}");
                 return;
             }

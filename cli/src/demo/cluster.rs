@@ -91,7 +91,7 @@ impl Cluster {
             .connect_lazily()?;
         loop {
             for server in &mut self.servers {
-                server.check()?;
+                server.check_running()?;
             }
             let last_state = match client.status().await {
                 Ok(status) if condition(&status) => return Ok((status, start.elapsed())),
@@ -106,7 +106,7 @@ impl Cluster {
     }
 
     fn timeout_error(&self, description: &str, timeout: Duration, last_state: &str) -> CliError {
-        let tail = |server: &ServerProcess| format!("Last log lines of {}:\n{}", server.name, server.tail());
+        let tail = |server: &ServerProcess| format!("Last log lines of {}:\n{}", server.name, server.log_tail());
         let tails: Vec<String> = self.servers.iter().map(tail).collect();
         CliError::Failed(format!(
             "timed out after {timeout:?}, waiting until {description}. Last seen: {last_state}\n{}",
@@ -163,7 +163,7 @@ fn summary(status: &GetClusterStatusResponse) -> String {
 
 /// Returns ports that are currently free. If another process takes one first, the server fails and logs the error.
 fn free_ports(count: usize) -> Result<Vec<u16>, CliError> {
-    let to_cli_error = || CliError::io("find free ports on 127.0.0.1");
+    let to_cli_error = || CliError::io_error("find free ports on 127.0.0.1");
     // Keep all listeners open until the end, so that the ports are distinct.
     let listeners = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))

@@ -8,15 +8,14 @@ use super::image_search::{alter_image, evenly_spaced_indexes};
 use super::transforms::TRANSFORMS;
 use crate::commands::duplicates::{group_table, list_groups};
 use crate::exit::CliError;
-use crate::job_progress::outcome;
+use crate::job_progress::describe_job_result;
 use crate::output::Output;
 
 const MAX_PRINTED_GROUPS: usize = 12;
 
 /// Stores altered copies of some images, runs duplicate detection, and prints the duplicate groups. Returns the groups
 /// and a one-sentence summary.
-// RENAME: detect_altered_copies
-pub(super) async fn find(
+pub(super) async fn detect_altered_copies(
     omma: &Omma,
     collection: &str,
     stored_files: &[SourceFile],
@@ -39,7 +38,7 @@ pub(super) async fn find(
     let job = omma
         .wait_for_job(omma.find_duplicates(collection).await?.job_id, |_| {})
         .await?;
-    outcome(omma, &job).await?;
+    describe_job_result(omma, &job).await?;
 
     let groups = list_groups(omma, collection, DuplicateKind::Unspecified).await?;
     let contains = |group: &DuplicateGroup, id: &String| group.images.iter().any(|image| image.id == *id);
@@ -53,6 +52,6 @@ pub(super) async fn find(
     );
 
     let table = group_table(&groups[..groups.len().min(MAX_PRINTED_GROUPS)]);
-    output.message(format!("\n{summary} The web UI shows them under Duplicates.\n{table}"))?;
+    output.print_status(format!("\n{summary} The web UI shows them under Duplicates.\n{table}"))?;
     Ok((groups, summary))
 }

@@ -5,13 +5,13 @@ use omma_client::{Omma, SearchOptions, query};
 use omma_sync::SourceFile;
 use serde_json::{Value, json};
 
-use super::transforms::{TRANSFORMS, Transform, open, thumbnail};
+use super::transforms::{TRANSFORMS, Transform, open_image, thumbnail};
 use crate::commands::search::format_timings;
 use crate::exit::CliError;
-use crate::output::{Output, note};
+use crate::output::{Output, print_note};
 use crate::sheet::{Query, Row, Tile};
 use crate::table::Table;
-use crate::text::{duration, proto_duration};
+use crate::text::{duration_from_proto, format_duration};
 
 /// The number of hits to show for each query.
 pub(super) const TOP_K: u32 = 5;
@@ -39,7 +39,7 @@ pub(super) async fn search_altered_copies(
     {
         let original = &stored_files[i];
         let Some((query, query_thumbnail)) = alter_image(original, transform).await else {
-            note(format!(
+            print_note(format!(
                 "omma: {} could not be altered for a query; skipped",
                 original.id
             ));
@@ -56,7 +56,7 @@ pub(super) async fn search_altered_copies(
         results.top_rank_count += usize::from(rank == Some(1));
         let timings = response.timings.as_ref().map(format_timings).unwrap_or_default();
         let title = format!("{}, {}", original.id, transform.label);
-        output.message(format!("\n{title}: {}  {timings}", describe_rank(rank, &response)))?;
+        output.print_status(format!("\n{title}: {}  {timings}", describe_rank(rank, &response)))?;
         results.json.push(json!({
             "original": original.id,
             "transform": transform.label,
@@ -70,7 +70,7 @@ pub(super) async fn search_altered_copies(
                 caption: format!("made from {}", original.id),
                 thumbnail: Some(query_thumbnail),
             },
-            hits: tiles(&response, Some(&original.id), stored_files).await,
+            hits: build_hit_tiles(&response, Some(&original.id), stored_files).await,
         });
     }
     Ok(results)
@@ -86,7 +86,7 @@ pub(super) fn evenly_spaced_indexes(count: usize, limit: usize) -> Vec<usize> {
 pub(super) async fn alter_image(original: &SourceFile, transform: &'static Transform) -> Option<(Vec<u8>, Vec<u8>)> {
     let path = original.path.clone();
     let task = tokio::task::spawn_blocking(move || {
-        let altered = transform.encode(&open(&path)?)?;
+        let altered = transform.apply_and_encode(&open_image(&path)?)?;
         let preview = thumbnail(&image::load_from_memory(&altered)?)?;
         Ok::<_, image::ImageError>((altered, preview))
     });
@@ -94,15 +94,18 @@ pub(super) async fn alter_image(original: &SourceFile, transform: &'static Trans
 }
 
 /// Builds the contact sheet's tiles for the hits. The hit whose ID is `original` is highlighted.
-// RENAME: build_hit_tiles
-pub(super) async fn tiles(response: &SearchResponse, original: Option<&str>, stored_files: &[SourceFile]) -> Vec<Tile> {
+pub(super) async fn build_hit_tiles(
+    response: &SearchResponse,
+    original: Option<&str>,
+    stored_files: &[SourceFile],
+) -> Vec<Tile> {
     let mut tiles = Vec::new();
     for hit in &response.hits {
         let path = stored_files
             .iter()
             .find(|file| file.id == hit.id)
             .map(|file| file.path.clone());
-        let task = tokio::task::spawn_blocking(move || thumbnail(&open(&path?).ok()?).ok());
+        let task = tokio::task::spawn_blocking(move || thumbnail(&open_image(&path?).ok()?).ok());
         tiles.push(Tile {
             caption: hit.id.clone(),
             score: hit.score,
@@ -114,11 +117,11 @@ pub(super) async fn tiles(response: &SearchResponse, original: Option<&str>, sto
 }
 
 fn describe_rank(rank: Option<usize>, response: &SearchResponse) -> String {
-    let total = proto_duration(response.timings.as_ref().and_then(|timings| timings.total.as_ref()));
+    let total = duration_from_proto(response.timings.as_ref().and_then(|timings| timings.total.as_ref()));
     let verdict = match rank {
-        Some(1) => format!("found at rank 1 in {}", duration(total)),
-        Some(rank) => format!("found at rank {rank} in {}", duration(total)),
-        None => format!("not among the first {TOP_K}, in {}", duration(total)),
+        Some(1) => format!("found at rank 1 in {}", format_duration(total)),
+        Some(rank) => format!("found at rank {rank} in {}", format_duration(total)),
+        None => format!("not among the first {TOP_K}, in {}", format_duration(total)),
     };
     format!("{verdict}\n{}", hits_table(response))
 }
@@ -126,7 +129,7 @@ fn describe_rank(rank: Option<usize>, response: &SearchResponse) -> String {
 pub(super) fn hits_table(response: &SearchResponse) -> String {
     let mut table = Table::new(&[">  rank", ">score", "id"]);
     for (i, hit) in response.hits.iter().enumerate() {
-        table.row([(i + 1).to_string(), format!("{:.4}", hit.score), hit.id.clone()]);
+        table.add_row([(i + 1).to_string(), format!("{:.4}", hit.score), hit.id.clone()]);
     }
     table.render()
 }

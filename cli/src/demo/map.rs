@@ -8,8 +8,7 @@ use crate::exit::CliError;
 use crate::output::Output;
 
 /// Adds a map field, waits until it is computed, and prints the names of its clusters.
-// RENAME: compute_and_print
-pub(super) async fn draw(omma: &Omma, collection: &str, output: Output) -> Result<(), CliError> {
+pub(super) async fn compute_and_print(omma: &Omma, collection: &str, output: Output) -> Result<(), CliError> {
     let response = omma
         .add_field(
             collection,
@@ -27,7 +26,7 @@ pub(super) async fn draw(omma: &Omma, collection: &str, output: Output) -> Resul
         .unwrap_or_default()
         .class_names()
         .join(", ");
-    output.message(format!(
+    output.print_status(format!(
         "\nThe web UI shows all images under Map, in these clusters: {names}."
     ))
 }

@@ -22,7 +22,7 @@ use clap::Args;
 use cluster::{Cluster, GROUP_COUNT, NODE_COUNT, is_ready};
 use image_search::search_altered_copies;
 use omma_common::shutdown::Shutdown;
-use omma_sync::{AttributesById, Failure, SourceFile, Tally, list_image_files};
+use omma_sync::{AttributesById, Failure, PassResults, SourceFile, list_image_files};
 use outage::simulate_outage;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -30,11 +30,11 @@ use text_search::{GENERIC_QUERIES, SAMPLE_QUERIES, search_by_text};
 
 use crate::args::EncoderArgs;
 use crate::commands::Context;
-use crate::exit::{CliError, blocking};
+use crate::exit::{CliError, run_blocking};
 use crate::progress;
 use crate::samples::{DemoImages, download_samples};
 use crate::sheet::ContactSheet;
-use crate::text::{count, duration};
+use crate::text::{format_count, format_duration};
 
 const COLLECTION: &str = "photos";
 /// The maximum time for the cluster to become ready. Loading the model takes most of the startup time.
@@ -65,16 +65,16 @@ pub(crate) async fn run(context: &Context, args: DemoArgs) -> Result<(), CliErro
     // The tuple's drop order kills the servers before their temporary folder is removed.
     let cluster_and_folder = tokio::select! {
         result = run_steps(context, args) => result?,
-        () = Shutdown::on_signals().begun() => return Err(CliError::Interrupted),
+        () = Shutdown::on_signals().wait() => return Err(CliError::Interrupted),
     };
     // Only keep the cluster running for the web UI in an interactive session.
     if std::io::stdout().is_terminal() && !context.output.json {
         let url = format!("{}/?collection={COLLECTION}", cluster_and_folder.0.web_ui_url);
-        context.output.message(format!(
+        context.output.print_status(format!(
             "Browse your images at {url} while the demo is running. Press Ctrl-C to stop."
         ))?;
         open_browser(&url);
-        Shutdown::on_signals().begun().await;
+        Shutdown::on_signals().wait().await;
     }
     Ok(())
 }
@@ -95,14 +95,14 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
     let temp_dir = tempfile::Builder::new()
         .prefix("omma-demo-")
         .tempdir()
-        .map_err(CliError::io("make a temporary folder"))?;
+        .map_err(CliError::io_error("make a temporary folder"))?;
     let data = args.data.unwrap_or_else(|| temp_dir.path().to_owned());
-    std::fs::create_dir_all(&data).map_err(CliError::writing(&data))?;
+    std::fs::create_dir_all(&data).map_err(CliError::write_error(&data))?;
 
-    let (files, images) = blocking("listing images", || find_images(args.folder)).await??;
-    output.message(format!(
+    let (files, images) = run_blocking("listing images", || find_images(args.folder)).await??;
+    output.print_status(format!(
         "{}: {}.",
-        count(files.len() as u64, "image", "images"),
+        format_count(files.len() as u64, "image", "images"),
         images.description
     ))?;
 
@@ -116,11 +116,11 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
         .first()
         .and_then(|node| node.encoder.clone())
         .unwrap_or_default();
-    output.message(format!(
+    output.print_status(format!(
         "Started 1 coordinator ({}) and {NODE_COUNT} shard nodes with {GROUP_COUNT} shard groups, \
          replication 3: ready in {}. Encoder: {} on {}.",
         cluster.endpoint,
-        duration(startup_time),
+        format_duration(startup_time),
         encoder.model,
         encoder.device
     ))?;
@@ -128,7 +128,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
     let (mut stored_files, held_back) = split_off_outage_files(files);
     let ingest_results = ingest(&cluster, stored_files.clone()).await?;
     let ingest_summary = describe_ingest(&ingest_results);
-    output.message(&ingest_summary)?;
+    output.print_status(&ingest_summary)?;
     stored_files.retain(|file| !ingest_results.failures.iter().any(|failure| failure.id == file.id));
 
     let query_file = stored_files
@@ -145,12 +145,13 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
     let image_results = search_altered_copies(&cluster.omma, COLLECTION, &stored_files, output).await?;
     let success_rate = format!("{} of {}", image_results.top_rank_count, image_results.rows.len());
     let search_summary = format!("{success_rate} altered copies were found at rank 1.");
-    output.message(format!("\n{search_summary}"))?;
+    output.print_status(format!("\n{search_summary}"))?;
     let outage = simulate_outage(&mut cluster, COLLECTION, query_file, held_back, output).await?;
 
-    let (duplicates, duplicates_summary) = duplicates::find(&cluster.omma, COLLECTION, &stored_files, output).await?;
+    let (duplicates, duplicates_summary) =
+        duplicates::detect_altered_copies(&cluster.omma, COLLECTION, &stored_files, output).await?;
 
-    map::draw(&cluster.omma, COLLECTION, output).await?;
+    map::compute_and_print(&cluster.omma, COLLECTION, output).await?;
 
     let observations = [ingest_summary, search_summary]
         .into_iter()
@@ -178,7 +179,7 @@ async fn run_steps(context: &Context, args: DemoArgs) -> Result<(Cluster, TempDi
     };
 
     let advice = if has_text_encoder { "" } else { TEXT_SEARCH_HINT };
-    output.result(summary, || format!("\nContact sheet: {}{advice}", sheet.display()))?;
+    output.print_result(summary, || format!("\nContact sheet: {}{advice}", sheet.display()))?;
     Ok((cluster, temp_dir))
 }
 
@@ -226,7 +227,7 @@ fn split_off_outage_files(files: Vec<SourceFile>) -> (Vec<SourceFile>, Vec<Sourc
     (initial_files, outage_files)
 }
 
-async fn ingest(cluster: &Cluster, files: Vec<SourceFile>) -> Result<Tally, CliError> {
+async fn ingest(cluster: &Cluster, files: Vec<SourceFile>) -> Result<PassResults, CliError> {
     cluster.omma.create_collection(COLLECTION, None).await?;
     let bar = progress::bar(files.len() as u64, "ingest");
     let attributes_by_id: AttributesById = files.iter().map(|file| (file.id.clone(), attributes(file))).collect();
@@ -235,24 +236,24 @@ async fn ingest(cluster: &Cluster, files: Vec<SourceFile>) -> Result<Tally, CliE
     Ok(ingest_results?)
 }
 
-fn ingest_json(ingest_results: &Tally) -> Value {
+fn ingest_json(ingest_results: &PassResults) -> Value {
     let failure_json = |failure: &Failure| json!({ "id": failure.id, "reason": failure.reason });
     json!({
-        "images": ingest_results.stored(),
+        "images": ingest_results.stored_count(),
         "bytes": ingest_results.bytes_sent,
         "seconds": ingest_results.elapsed.as_secs_f64(),
         "failed": ingest_results.failures.iter().map(failure_json).collect::<Vec<_>>(),
     })
 }
 
-fn describe_ingest(ingest_results: &Tally) -> String {
+fn describe_ingest(ingest_results: &PassResults) -> String {
     // The lower bound prevents division by zero.
     let seconds = ingest_results.elapsed.as_secs_f64().max(1e-6);
     let mut text = format!(
         "Ingested {} in {}: {:.1} images/s, {:.1} MB/s. Each is searchable, and durable on at least two nodes.",
-        count(ingest_results.stored(), "image", "images"),
-        duration(ingest_results.elapsed),
-        ingest_results.stored() as f64 / seconds,
+        format_count(ingest_results.stored_count(), "image", "images"),
+        format_duration(ingest_results.elapsed),
+        ingest_results.stored_count() as f64 / seconds,
         ingest_results.bytes_sent as f64 / 1e6 / seconds,
     );
     for failure in &ingest_results.failures {

@@ -15,7 +15,7 @@ use super::cluster::{Cluster, all_in_sync, has_leaders, is_ready};
 use super::probe::{ProbeStats, probe};
 use crate::exit::CliError;
 use crate::output::Output;
-use crate::text::{count, duration};
+use crate::text::{format_count, format_duration};
 
 /// The maximum time to wait for new leaders. Elections are normally much faster.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -99,11 +99,11 @@ pub(super) async fn simulate_outage(
         .unwrap_or_default();
     let measurements = kill_and_measure(cluster, collection, &victim, vector, held_back, output).await?;
     let lines = measurements.describe();
-    output.message(lines.join("\n"))?;
+    output.print_status(lines.join("\n"))?;
 
     let process = cluster.server_at(&victim.address)?;
     let name = process.name.clone();
-    output.message(format!("\nStarting {name} again …"))?;
+    output.print_status(format!("\nStarting {name} again …"))?;
     process.start()?;
 
     let (status, catch_up_time) = cluster
@@ -118,18 +118,18 @@ pub(super) async fn simulate_outage(
     let restart_summary = format!(
         "{name} was restarted. After {}, all replicas of each group had the same applied index and digest, with {} in \
          total.",
-        duration(catch_up_time),
-        count(images, "image", "images")
+        format_duration(catch_up_time),
+        format_count(images, "image", "images")
     );
 
     let durability_summary = match missing.len() {
         0 => "Every image that was acknowledged during the outage is there.".into(),
         n => format!(
             "LOST: {} that had been acknowledged.",
-            count(n as u64, "image", "images")
+            format_count(n as u64, "image", "images")
         ),
     };
-    output.message(format!("{restart_summary}\n{durability_summary}"))?;
+    output.print_status(format!("{restart_summary}\n{durability_summary}"))?;
 
     let json = json!({
         "killed": { "address": victim.address, "node_id": victim.node_id.to_string(), "led_groups": victim.led_groups },
@@ -188,7 +188,7 @@ async fn kill_and_measure(
         let name = &process.name;
         let pid = process.pid().unwrap_or_default();
         let led_groups = format_groups(&victim.led_groups);
-        output.message(format!(
+        output.print_status(format!(
             "\nKilling {name} (process {pid}, {}) with SIGKILL. It led {led_groups}.",
             victim.address
         ))?;
@@ -233,7 +233,7 @@ struct WriteStats {
 
 /// Waits for `start_signal`, and then upserts the files one at a time.
 async fn upsert_files(omma: &Omma, collection: &str, files: Vec<SourceFile>, start_signal: Shutdown) -> WriteStats {
-    start_signal.begun().await;
+    start_signal.wait().await;
     let mut writes = WriteStats::default();
     for file in files {
         let start = Instant::now();
@@ -282,11 +282,11 @@ impl Measurements {
                 "{name} searches: {} succeeded, {} failed; the longest gap between responses was {}.",
                 stats.successes,
                 stats.failures,
-                duration(stats.longest_gap)
+                format_duration(stats.longest_gap)
             )
         };
         let writes = &self.writes;
-        let election_time = duration(self.election_time);
+        let election_time = format_duration(self.election_time);
         let mut lines = vec![
             format!("The status showed a leader for every group {election_time} after the kill."),
             describe_searches("ANY", &self.any),
@@ -295,8 +295,8 @@ impl Measurements {
         if !writes.ids.is_empty() || !writes.errors.is_empty() {
             lines.push(format!(
                 "{} acknowledged after the kill, with a maximum latency of {}.",
-                count(writes.ids.len() as u64, "more image was", "more images were"),
-                duration(writes.max_latency)
+                format_count(writes.ids.len() as u64, "more image was", "more images were"),
+                format_duration(writes.max_latency)
             ));
         }
         lines.extend(writes.errors.iter().map(|error| format!("Not stored: {error}")));

@@ -4,7 +4,7 @@ use omma_client::{Omma, SearchOptions, query};
 use omma_sync::SourceFile;
 use serde_json::json;
 
-use super::image_search::{SearchResults, TOP_K, hits_table, tiles};
+use super::image_search::{SearchResults, TOP_K, build_hit_tiles, hits_table};
 use crate::commands::search::format_timings;
 use crate::exit::CliError;
 use crate::output::Output;
@@ -63,13 +63,13 @@ pub(super) async fn search_by_text(
                 ". No good match; showing the nearest images"
             }
         );
-        output.message(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&response)))?;
+        output.print_status(format!("\n\"{text}\", {title}\n{}  {timings}", hits_table(&response)))?;
         results.json.push(json!({ "text": text, "response": response }));
         results.rows.push(Row {
             title: title.into(),
             note: timings,
             query: Query::Text(text.into()),
-            hits: tiles(&response, None, stored_files).await,
+            hits: build_hit_tiles(&response, None, stored_files).await,
         });
     }
     Ok(results)

@@ -57,8 +57,7 @@ fn crop(image: &DynamicImage, percent: u32, offset: fn(u32, u32) -> u32) -> Dyna
 }
 
 impl Transform {
-    // RENAME: apply_and_encode
-    pub(super) fn encode(&self, image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
+    pub(super) fn apply_and_encode(&self, image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
         encode_jpeg(&(self.alter)(image), self.quality)
     }
 }
@@ -68,8 +67,7 @@ pub(super) fn thumbnail(image: &DynamicImage) -> image::ImageResult<Vec<u8>> {
 }
 
 /// Decodes a file and applies its EXIF orientation.
-// RENAME: open_image
-pub(super) fn open(path: &Path) -> image::ImageResult<DynamicImage> {
+pub(super) fn open_image(path: &Path) -> image::ImageResult<DynamicImage> {
     let mut decoder = ImageReader::open(path)?.with_guessed_format()?.into_decoder()?;
     let orientation = decoder.orientation()?;
     let mut image = DynamicImage::from_decoder(decoder)?;
@@ -99,7 +97,7 @@ mod tests {
     fn every_transform_produces_the_expected_size() {
         let image = gradient();
         for transform in &TRANSFORMS {
-            let decoded = image::load_from_memory(&transform.encode(&image).unwrap()).unwrap();
+            let decoded = image::load_from_memory(&transform.apply_and_encode(&image).unwrap()).unwrap();
             let expected = match transform.label {
                 "cropped to the middle 70 %" => (224, 168),
                 "cropped to its lower right" => (240, 180),
@@ -126,7 +124,7 @@ mod tests {
     fn tiny_and_transparent_images_are_supported() {
         let dot = DynamicImage::new_rgba8(1, 1);
         for transform in &TRANSFORMS {
-            assert!(transform.encode(&dot).is_ok(), "{}", transform.label);
+            assert!(transform.apply_and_encode(&dot).is_ok(), "{}", transform.label);
         }
         assert!(thumbnail(&dot).is_ok());
     }

@@ -11,9 +11,9 @@ use omma_common::limits::MAX_IDS;
 use omma_sync::read_column;
 
 use super::measure::Labels;
-use crate::exit::{CliError, blocking};
-use crate::output::note;
-use crate::text::count;
+use crate::exit::{CliError, run_blocking};
+use crate::output::print_note;
+use crate::text::format_count;
 
 /// The default names of the class column, in order of preference.
 const CLASS_COLUMNS: [&str; 3] = ["label", "class", "category"];
@@ -21,7 +21,9 @@ const CLASS_COLUMNS: [&str; 3] = ["label", "class", "category"];
 /// Reads each image's class from `column` of a table file. Image IDs are the file names with `prefix` prepended.
 pub(crate) async fn read_labels(path: PathBuf, column: Option<String>, prefix: &str) -> Result<Labels, CliError> {
     let read = move || read_column(&path, column.as_deref(), &CLASS_COLUMNS);
-    let classes_by_name = blocking("reading the table", read).await?.map_err(CliError::Usage)?;
+    let classes_by_name = run_blocking("reading the table", read)
+        .await?
+        .map_err(CliError::Usage)?;
     Ok(key_by_id(classes_by_name, prefix))
 }
 
@@ -59,8 +61,8 @@ pub(super) async fn from_attribute(omma: &Omma, collection: &str, attribute: &st
     }
 
     if skipped_count > 0 {
-        let images = count(skipped_count, "image", "images");
-        note(format!(
+        let images = format_count(skipped_count, "image", "images");
+        print_note(format!(
             "omma: skipped {images} whose {attribute:?} is not a string, integer or boolean"
         ));
     }

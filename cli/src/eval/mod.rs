@@ -25,8 +25,8 @@ use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::commands::search::float_in_range;
 use crate::exit::CliError;
-use crate::output::note;
-use crate::text::count;
+use crate::output::print_note;
+use crate::text::format_count;
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("labels").required(true).multiple(true))]
@@ -97,7 +97,7 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
             return Err(CliError::Failed(format!(
                 "{} has none of the {}, such as {example:?}: index them, or pass the --prefix of their IDs",
                 variant.name,
-                count(labels.len() as u64, "labeled image", "labeled images")
+                format_count(labels.len() as u64, "labeled image", "labeled images")
             )));
         }
         let (query_count, _) = variant_result.metrics.overall();
@@ -114,9 +114,9 @@ pub(crate) async fn run(context: &Context, args: EvalArgs) -> Result<(), CliErro
 
     let sheet = match args.worst {
         0 => None,
-        _ => Some(worst::write(&variants[0], &variant_results[0], &labels, &args.sheet).await?),
+        _ => Some(worst::write_contact_sheet(&variants[0], &variant_results[0], &labels, &args.sheet).await?),
     };
-    context.output.result(
+    context.output.print_result(
         || {
             let runs: Vec<_> = variants
                 .iter()
@@ -145,9 +145,9 @@ async fn build_variants(context: &Context, args: &EvalArgs) -> Result<Vec<Varian
     let has_comparison = args.against.is_some() || args.against_endpoint.is_some() || args.against_accuracy.is_some();
     let collection_info = baseline.omma.get_collection(collection).await?;
     let (combinations, warnings) =
-        models::choose(&collection_info, !has_comparison, &args.combinations).map_err(CliError::Usage)?;
+        models::choose_combinations(&collection_info, !has_comparison, &args.combinations).map_err(CliError::Usage)?;
     for warning in warnings {
-        note(format!("omma: {warning}"));
+        print_note(format!("omma: {warning}"));
     }
 
     let to_variant = |FieldCombination { name, fields }| {
@@ -216,7 +216,7 @@ fn warn_about_labels(
         } else {
             &variant.collection
         };
-        note(format!(
+        print_note(format!(
             "omma: {name} is missing {missing} of {} labeled images",
             labels.len()
         ));
@@ -225,15 +225,15 @@ fn warn_about_labels(
     if variant_result.singleton_count > 0
         && previous.is_none_or(|previous| previous.singleton_count != variant_result.singleton_count)
     {
-        note(format!(
+        print_note(format!(
             "omma: {} skipped, because no other image has the same class",
-            count(variant_result.singleton_count as u64, "image was", "images were")
+            format_count(variant_result.singleton_count as u64, "image was", "images were")
         ));
     }
     if variant_result.mostly_unlabeled_count > 0 {
-        note(format!(
+        print_note(format!(
             "omma: the metrics are underestimated: for {}, nearly all of the top {MAX_K} hits have no label",
-            count(variant_result.mostly_unlabeled_count as u64, "query", "queries")
+            format_count(variant_result.mostly_unlabeled_count as u64, "query", "queries")
         ));
     }
 }

@@ -4,7 +4,7 @@ use omma_client::proto::{Collection, FieldState, WeightedField};
 use omma_common::schema::{FieldView, Schema};
 
 use crate::commands::search::parse_weighted_field;
-use crate::text::thousands;
+use crate::text::format_thousands;
 
 /// One or more weighted fields that are searched together.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,8 +38,7 @@ impl FieldCombination {
 ///
 /// The default field comes first. If `include_all` is set, all other fully backfilled fields follow. The `requested`
 /// combinations come last.
-// RENAME: choose_combinations
-pub(super) fn choose(
+pub(super) fn choose_combinations(
     collection: &Collection,
     include_all: bool,
     requested: &[FieldCombination],
@@ -88,8 +87,8 @@ pub(super) fn choose(
         } else {
             "it is skipped"
         };
-        let field_count = thousands(field.image_count());
-        let total = thousands(collection.image_count());
+        let field_count = format_thousands(field.image_count());
+        let total = format_thousands(collection.image_count());
         (field.image_count() < collection.image_count() && (include_all || is_chosen)).then(|| {
             format!(
                 "{} has only {field_count} of {total} images, so {consequence}",
@@ -155,7 +154,7 @@ mod tests {
                 .iter()
                 .map(|text| FieldCombination::parse(text).unwrap())
                 .collect();
-            let (combinations, warnings) = choose(&collection, include_all, &requested)?;
+            let (combinations, warnings) = choose_combinations(&collection, include_all, &requested)?;
             Ok::<_, String>(
                 combinations
                     .into_iter()

@@ -39,7 +39,7 @@ pub(super) fn render_json(variant: &Variant, variant_result: &VariantResult) -> 
         "images": variant_result.image_count,
         "all": quality_json(variant_result.metrics.overall()),
         "classes": classes,
-        "worst": variant_result.worst.iter().map(query_json).collect::<Vec<_>>(),
+        "worst": variant_result.worst_queries.iter().map(query_json).collect::<Vec<_>>(),
     })
 }
 
@@ -80,7 +80,7 @@ pub(super) fn render_table(variants: &[Variant], variant_results: &[VariantResul
                 variant.name,
                 if learned_fields.is_empty() { "" } else { " (!)" }
             );
-            table.row([
+            table.add_row([
                 class.unwrap_or("all").to_owned(),
                 name,
                 queries.to_string(),

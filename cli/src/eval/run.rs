@@ -43,8 +43,7 @@ pub(super) struct QueryResult {
 pub(super) struct VariantResult {
     pub(super) metrics: Metrics,
     /// The queries with the lowest average precision, worst first.
-    // RENAME: worst_queries
-    pub(super) worst: Vec<QueryResult>,
+    pub(super) worst_queries: Vec<QueryResult>,
     /// The number of labeled images that exist in the collection.
     pub(super) image_count: usize,
     /// The number of queries that were skipped because no other image has their class.
@@ -167,7 +166,7 @@ impl Variant {
                 .then(a.id.cmp(&b.id))
         });
         results.truncate(worst_count);
-        variant_result.worst = results;
+        variant_result.worst_queries = results;
         Ok(variant_result)
     }
 }

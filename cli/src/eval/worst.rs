@@ -13,15 +13,14 @@ use crate::sheet::{ContactSheet, Query, Row, Tile};
 const MAX_HITS_PER_QUERY: usize = 10;
 
 /// Writes the sheet. Returns its full path.
-// RENAME: write_contact_sheet
-pub(super) async fn write(
+pub(super) async fn write_contact_sheet(
     variant: &Variant,
     variant_result: &VariantResult,
     labels: &Labels,
     path: &Path,
 ) -> Result<PathBuf, CliError> {
     let mut rows = Vec::new();
-    for result in &variant_result.worst {
+    for result in &variant_result.worst_queries {
         rows.push(build_row(variant, result, labels).await?);
     }
 

@@ -43,16 +43,14 @@ impl CachedRepository {
     }
 
     /// Returns the commit that a branch or tag pointed to when it was last fetched.
-    // RENAME: resolve_commit
-    pub(super) fn commit(&self, revision: &str) -> Option<String> {
+    pub(super) fn resolve_commit(&self, revision: &str) -> Option<String> {
         std::fs::read_to_string(self.folder.join("refs").join(revision))
             .ok()
             .filter(|commit| is_digest(commit))
     }
 
     /// Lists the cached files of `commit`. The list may be incomplete.
-    // RENAME: list_files
-    pub(super) fn listing(&self, commit: &str) -> Vec<HubFile> {
+    pub(super) fn list_files(&self, commit: &str) -> Vec<HubFile> {
         let file = |link: PathBuf| {
             let blob = link.read_link().ok()?;
             HubFile::new(
@@ -69,8 +67,7 @@ impl CachedRepository {
     }
 
     /// Returns the path of the cached copy of `file`, if there is one with the right size. Its content is not verified.
-    // RENAME: blob_path
-    pub(super) fn blob(&self, file: &HubFile) -> Option<PathBuf> {
+    pub(super) fn blob_path(&self, file: &HubFile) -> Option<PathBuf> {
         let blob = self.folder.join("blobs").join(&file.digest).canonicalize().ok()?;
         (blob.metadata().ok()?.len() == file.size).then_some(blob)
     }
@@ -81,7 +78,7 @@ impl CachedRepository {
         let snapshot = self.folder.join("snapshots").join(commit);
         fs::create_dir_all(&blobs).await?;
         fs::create_dir_all(&snapshot).await?;
-        if self.blob(file).is_none() {
+        if self.blob_path(file).is_none() {
             fs::hard_link(from, blobs.join(&file.digest)).await?;
         }
         fs::symlink(Path::new("../../blobs").join(&file.digest), snapshot.join(&file.path)).await

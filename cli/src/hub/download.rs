@@ -10,7 +10,7 @@ use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufWriter};
 
 use super::listing::HubFile;
-use super::request::{connection_error, get};
+use super::request::{connection_error, get_from_offset};
 use crate::causes::root_cause;
 use crate::exit::CliError;
 use crate::http_client::HttpClient;
@@ -49,7 +49,7 @@ pub(super) async fn download(
             Err(error) => return Err(error),
         }
     }
-    std::fs::rename(&partial_path, to).map_err(CliError::writing(to))
+    std::fs::rename(&partial_path, to).map_err(CliError::write_error(to))
 }
 
 /// Appends the missing bytes to `partial_path`, and verifies the whole file. `start_position` is the position of the
@@ -67,9 +67,9 @@ async fn resume_download(
     } else {
         (file.hasher(), 0)
     };
-    let write_error = || CliError::writing(partial_path);
+    let write_error = || CliError::write_error(partial_path);
     if bytes_written < file.size {
-        let mut response = get(client, url, bytes_written).await?;
+        let mut response = get_from_offset(client, url, bytes_written).await?;
         if bytes_written > 0 && response.status() != StatusCode::PARTIAL_CONTENT {
             // The server has ignored the Range header, and sends the whole file.
             hasher = file.hasher();
@@ -122,10 +122,10 @@ async fn resume_download(
 async fn hash_file(path: &Path, file: &HubFile) -> Result<(Context, u64), CliError> {
     let mut hasher = file.hasher();
     let mut bytes = 0;
-    let mut content = File::open(path).await.map_err(CliError::writing(path))?;
+    let mut content = File::open(path).await.map_err(CliError::write_error(path))?;
     let mut buffer = vec![0; BUFFER_BYTES];
     loop {
-        match content.read(&mut buffer).await.map_err(CliError::writing(path))? {
+        match content.read(&mut buffer).await.map_err(CliError::write_error(path))? {
             0 => return Ok((hasher, bytes)),
             n => {
                 hasher.update(&buffer[..n]);

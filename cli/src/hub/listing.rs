@@ -5,7 +5,7 @@ use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA256};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::request::{protocol_error, read};
+use super::request::{get_bytes, protocol_error};
 use crate::exit::CliError;
 use crate::http_client::HttpClient;
 use crate::text::hex;
@@ -89,8 +89,7 @@ struct Blob {
 }
 
 /// Resolves the branch or tag `revision` to a commit hash.
-// RENAME: resolve_commit
-pub(super) async fn commit(
+pub(super) async fn resolve_commit(
     client: &HttpClient,
     hub: &str,
     repository: &str,
@@ -111,8 +110,7 @@ pub(super) async fn commit(
 }
 
 /// Lists the files in the root folder of `repository`.
-// RENAME: list_files
-pub(super) async fn files(
+pub(super) async fn list_files(
     client: &HttpClient,
     hub: &str,
     repository: &str,
@@ -144,7 +142,7 @@ pub(super) fn is_digest(text: &str) -> bool {
 }
 
 async fn get_json<T: DeserializeOwned>(client: &HttpClient, url: &str) -> Result<T, CliError> {
-    serde_json::from_slice(&read(client, url).await?).map_err(|error| protocol_error(url, error))
+    serde_json::from_slice(&get_bytes(client, url).await?).map_err(|error| protocol_error(url, error))
 }
 
 #[cfg(test)]

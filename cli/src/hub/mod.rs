@@ -17,9 +17,9 @@ use std::path::{Path, PathBuf};
 
 use crate::exit::CliError;
 use crate::http_client::{HttpClient, Settings, without_password};
-use crate::output::note;
+use crate::output::print_note;
 use crate::progress;
-use crate::text::thousands;
+use crate::text::format_thousands;
 use cache::CachedRepository;
 use listing::HubFile;
 pub(crate) use record::DownloadRecord;
@@ -68,10 +68,10 @@ impl<'a> Repository<'a> {
     /// end. Unsupported models are rejected before anything is written.
     pub(crate) async fn fetch(&self, revision: &str, folder: &Path) -> Result<DownloadRecord, CliError> {
         // Resolve the commit first, so that all files come from the same one.
-        let commit = self.commit(revision).await?;
-        let files = self.files(&commit).await?;
+        let commit = self.resolve_commit(revision).await?;
+        let files = self.list_model_files(&commit).await?;
         let staging_folder = folder.with_added_extension("unfinished");
-        let _lock = lock(&staging_folder)?;
+        let _lock = create_and_lock_folder(&staging_folder)?;
         self.download_files(&staging_folder, &commit, &files).await?;
 
         let files = files
@@ -83,79 +83,77 @@ impl<'a> Repository<'a> {
             revision: commit,
             files,
         };
-        remove_stale_files(&staging_folder, &record).map_err(CliError::writing(&staging_folder))?;
+        remove_stale_files(&staging_folder, &record).map_err(CliError::write_error(&staging_folder))?;
         record.write(&staging_folder)?;
-        std::fs::rename(&staging_folder, folder).map_err(CliError::writing(folder))?;
+        std::fs::rename(&staging_folder, folder).map_err(CliError::write_error(folder))?;
         Ok(record)
     }
 
     /// Resolves `revision` to a commit hash. Falls back to the cache if the request fails.
-    // RENAME: resolve_commit
-    pub(crate) async fn commit(&self, revision: &str) -> Result<String, CliError> {
+    pub(crate) async fn resolve_commit(&self, revision: &str) -> Result<String, CliError> {
         if listing::is_digest(revision) {
             return Ok(revision.to_owned());
         }
-        let result = listing::commit(&self.client, self.hub, self.name, revision).await;
+        let result = listing::resolve_commit(&self.client, self.hub, self.name, revision).await;
         result.or_else(|error| {
             self.cached
                 .as_ref()
-                .and_then(|cached| cached.commit(revision))
+                .and_then(|cached| cached.resolve_commit(revision))
                 .ok_or(error)
         })
     }
 
     /// Lists the files that the model needs. The cache is only used if the request to the Hub fails, because the cache
     /// cannot tell whether a file is truncated.
-    // RENAME: list_model_files
-    async fn files(&self, commit: &str) -> Result<Vec<HubFile>, CliError> {
-        match listing::files(&self.client, self.hub, self.name, commit).await {
-            Ok(listing) => self.select(commit, &listing).await,
+    async fn list_model_files(&self, commit: &str) -> Result<Vec<HubFile>, CliError> {
+        match listing::list_files(&self.client, self.hub, self.name, commit).await {
+            Ok(listing) => self.select_files(commit, &listing).await,
             Err(error) => {
                 let cached = self
                     .cached
                     .as_ref()
-                    .map(|cached| cached.listing(commit))
+                    .map(|cached| cached.list_files(commit))
                     .unwrap_or_default();
-                self.select(commit, &cached).await.map_err(|_| error)
+                self.select_files(commit, &cached).await.map_err(|_| error)
             }
         }
     }
 
     /// Selects the files that the model needs from `listing`.
-    // RENAME: select_files
-    async fn select(&self, commit: &str, listing: &[HubFile]) -> Result<Vec<HubFile>, CliError> {
+    async fn select_files(&self, commit: &str, listing: &[HubFile]) -> Result<Vec<HubFile>, CliError> {
         let to_cli_error = |reason| CliError::Failed(format!("{} cannot be used: {reason}", self.name));
         if !self.paths.is_empty() {
             return self
                 .paths
                 .iter()
-                .map(|path| selection::find(listing, path).cloned().map_err(to_cli_error))
+                .map(|path| selection::find_file(listing, path).cloned().map_err(to_cli_error))
                 .collect();
         }
 
         let config = self
-            .read(
+            .read_text_file(
                 commit,
-                selection::find(listing, selection::CONFIG_FILE).map_err(to_cli_error)?,
+                selection::find_file(listing, selection::CONFIG_FILE).map_err(to_cli_error)?,
             )
             .await?;
-        let weights_index = match selection::index(listing) {
-            Some(weights_index) => Some(self.read(commit, weights_index).await?),
+        let weights_index = match selection::find_weights_index(listing) {
+            Some(weights_index) => Some(self.read_text_file(commit, weights_index).await?),
             None => None,
         };
-        selection::select(listing, &config, weights_index.as_deref()).map_err(to_cli_error)
+        selection::select_model_files(listing, &config, weights_index.as_deref()).map_err(to_cli_error)
     }
 
     /// Reads a small text file, from the cache if it has an intact copy.
-    // RENAME: read_text_file
-    async fn read(&self, commit: &str, file: &HubFile) -> Result<String, CliError> {
-        let blob = self.blob(file).filter(|_| file.size <= request::MAX_BODY_BYTES as u64);
+    async fn read_text_file(&self, commit: &str, file: &HubFile) -> Result<String, CliError> {
+        let blob = self
+            .cached_blob_path(file)
+            .filter(|_| file.size <= request::MAX_BODY_BYTES as u64);
         let bytes = match blob
             .and_then(|blob| std::fs::read(blob).ok())
             .filter(|bytes| file.has_content(bytes))
         {
             Some(bytes) => bytes.into(),
-            None => request::read(&self.client, &self.url(commit, file)).await?,
+            None => request::get_bytes(&self.client, &self.url(commit, file)).await?,
         };
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
@@ -164,22 +162,24 @@ impl<'a> Repository<'a> {
     async fn download_files(&self, folder: &Path, commit: &str, files: &[HubFile]) -> Result<(), CliError> {
         let name = self.name;
         let hub = without_password(self.hub);
-        match total_size(files.iter().filter(|file| self.blob(file).is_none())) {
-            0 => note(format!(
+        match total_size(files.iter().filter(|file| self.cached_blob_path(file).is_none())) {
+            0 => print_note(format!(
                 "{name} is in the local Hugging Face cache; checking its files …"
             )),
-            bytes => note(format!(
+            bytes => print_note(format!(
                 "Fetching {} MB from {hub}/{name} …",
-                thousands((bytes / 1_000_000).max(1))
+                format_thousands((bytes / 1_000_000).max(1))
             )),
         }
 
-        let progress = progress::bytes(total_size(files.iter()));
+        let progress = progress::byte_bar(total_size(files.iter()));
         for file in files {
             let to = folder.join(&file.path);
             progress.set_message(file.path.clone());
-            if let Some(blob) = self.blob(file) {
-                cache::link_or_copy(&blob, &to).await.map_err(CliError::writing(&to))?;
+            if let Some(blob) = self.cached_blob_path(file) {
+                cache::link_or_copy(&blob, &to)
+                    .await
+                    .map_err(CliError::write_error(&to))?;
             }
             download::download(&self.client, &self.url(commit, file), file, &to, &progress).await?;
             if let Some(cached) = &self.cached {
@@ -191,9 +191,8 @@ impl<'a> Repository<'a> {
         Ok(())
     }
 
-    // RENAME: cached_blob_path
-    fn blob(&self, file: &HubFile) -> Option<PathBuf> {
-        self.cached.as_ref()?.blob(file)
+    fn cached_blob_path(&self, file: &HubFile) -> Option<PathBuf> {
+        self.cached.as_ref()?.blob_path(file)
     }
 
     fn url(&self, commit: &str, file: &HubFile) -> String {
@@ -206,11 +205,10 @@ fn total_size<'a>(files: impl Iterator<Item = &'a HubFile>) -> u64 {
 }
 
 /// Creates `folder` and locks it against concurrent downloads, until the returned file is dropped.
-// RENAME: create_and_lock_folder
-fn lock(folder: &Path) -> Result<File, CliError> {
+fn create_and_lock_folder(folder: &Path) -> Result<File, CliError> {
     let file = std::fs::create_dir_all(folder)
         .and_then(|()| File::open(folder))
-        .map_err(CliError::writing(folder))?;
+        .map_err(CliError::write_error(folder))?;
     // Some network file systems cannot lock folders. Continue in that case, because digests still detect corruption.
     if let Err(TryLockError::WouldBlock) = file.try_lock() {
         let folder = folder.display();

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::Repository;
-use crate::exit::{CliError, blocking};
+use crate::exit::{CliError, run_blocking};
 
 /// The model's name on the command line.
 pub(crate) const NAME: &str = "ocr";
@@ -21,7 +21,7 @@ pub(crate) async fn fetch(hub: &str, cache: Option<&Path>, folder: &Path) -> Res
         if subfolder.exists() {
             let check =
                 move || omma_encoder::check_fetched_model(&subfolder).map_err(|error| CliError::Failed(error.message));
-            blocking("checking the model's files", check).await??;
+            run_blocking("checking the model's files", check).await??;
         } else {
             Repository::new(hub, source.repository, cache)?
                 .with_files(&FILES)

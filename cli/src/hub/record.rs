@@ -25,6 +25,6 @@ impl DownloadRecord {
 
     pub(super) fn write(&self, folder: &Path) -> Result<(), CliError> {
         let path = folder.join(MODEL_MANIFEST_FILE);
-        std::fs::write(&path, format!("{:#}\n", serde_json::json!(self))).map_err(CliError::writing(&path))
+        std::fs::write(&path, format!("{:#}\n", serde_json::json!(self))).map_err(CliError::write_error(&path))
     }
 }

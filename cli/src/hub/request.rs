@@ -33,8 +33,7 @@ pub(super) fn protocol_error(url: &str, reason: impl Display) -> CliError {
 
 /// Requests the bytes of `url` starting at `offset`. A server without range support returns the whole file with status
 /// 200.
-// RENAME: get_from_offset
-pub(super) async fn get(client: &HttpClient, url: &str, offset: u64) -> Result<Response, CliError> {
+pub(super) async fn get_from_offset(client: &HttpClient, url: &str, offset: u64) -> Result<Response, CliError> {
     // Disable compression, because a range would refer to the compressed bytes.
     let mut headers = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))]);
     if offset > 0 {
@@ -78,14 +77,13 @@ pub(super) async fn get(client: &HttpClient, url: &str, offset: u64) -> Result<R
     Err(error(format!(
         "{} returned {status}{}{advice}",
         without_password(final_url.as_str()),
-        client.route(final_url)
+        client.describe_proxy(final_url)
     )))
 }
 
 /// Reads a small response body into memory.
-// RENAME: get_bytes
-pub(super) async fn read(client: &HttpClient, url: &str) -> Result<Bytes, CliError> {
-    let mut response = get(client, url, 0).await?;
+pub(super) async fn get_bytes(client: &HttpClient, url: &str) -> Result<Bytes, CliError> {
+    let mut response = get_from_offset(client, url, 0).await?;
     let body = tokio::time::timeout(BODY_TIMEOUT, read_at_most(&mut response, MAX_BODY_BYTES)).await;
     let body = body
         .map_err(|error| connection_error(url, error))?

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{DownloadRecord, cache, lock};
+use super::{DownloadRecord, cache, create_and_lock_folder};
 use crate::exit::CliError;
 
 const PREPROCESSOR_CONFIG: &str = "preprocessor_config.json";
@@ -20,22 +20,22 @@ pub(crate) async fn create_resized(
     folder: &Path,
 ) -> Result<DownloadRecord, CliError> {
     let staging_folder = folder.with_added_extension("unfinished");
-    let _lock = lock(&staging_folder)?;
+    let _lock = create_and_lock_folder(&staging_folder)?;
     record.files.remove(PREPROCESSOR_CONFIG);
     for file in record.files.keys() {
         let to = staging_folder.join(file);
         cache::link_or_copy(&original.join(file), &to)
             .await
-            .map_err(CliError::writing(&to))?;
+            .map_err(CliError::write_error(&to))?;
     }
 
     let from = original.join(PREPROCESSOR_CONFIG);
     let to = staging_folder.join(PREPROCESSOR_CONFIG);
     let parsed = std::fs::read(&from).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-    let mut config: serde_json::Map<String, Value> = parsed.map_err(CliError::reading(&from))?;
+    let mut config: serde_json::Map<String, Value> = parsed.map_err(CliError::read_error(&from))?;
     config.insert("size".into(), json!({ "height": side, "width": side }));
-    std::fs::write(&to, format!("{:#}\n", Value::Object(config))).map_err(CliError::writing(&to))?;
+    std::fs::write(&to, format!("{:#}\n", Value::Object(config))).map_err(CliError::write_error(&to))?;
     record.write(&staging_folder)?;
-    std::fs::rename(&staging_folder, folder).map_err(CliError::writing(folder))?;
+    std::fs::rename(&staging_folder, folder).map_err(CliError::write_error(folder))?;
     Ok(record)
 }

@@ -18,8 +18,7 @@ struct Index {
     weight_map: BTreeMap<String, String>,
 }
 
-// RENAME: find_file
-pub(super) fn find<'a>(listing: &'a [HubFile], path: &str) -> Result<&'a HubFile, String> {
+pub(super) fn find_file<'a>(listing: &'a [HubFile], path: &str) -> Result<&'a HubFile, String> {
     listing
         .iter()
         .find(|file| file.path == path)
@@ -27,18 +26,20 @@ pub(super) fn find<'a>(listing: &'a [HubFile], path: &str) -> Result<&'a HubFile
 }
 
 /// Returns the safetensors index file, if the weights are split into several files.
-// RENAME: find_weights_index
-pub(super) fn index(listing: &[HubFile]) -> Option<&HubFile> {
-    find(listing, INDEX_FILE)
+pub(super) fn find_weights_index(listing: &[HubFile]) -> Option<&HubFile> {
+    find_file(listing, INDEX_FILE)
         .ok()
-        .filter(|_| find(listing, WEIGHTS_FILE).is_err())
+        .filter(|_| find_file(listing, WEIGHTS_FILE).is_err())
 }
 
 /// Returns the files that the model needs, with the weights last. The error says why the model is unsupported.
 ///
 /// `config` is the content of `config.json`. `index` is the content of the safetensors index, if the model has one.
-// RENAME: select_model_files
-pub(super) fn select(listing: &[HubFile], config: &str, index: Option<&str>) -> Result<Vec<HubFile>, String> {
+pub(super) fn select_model_files(
+    listing: &[HubFile],
+    config: &str,
+    index: Option<&str>,
+) -> Result<Vec<HubFile>, String> {
     omma_encoder::check_architecture(config)?;
     let mut paths = vec![CONFIG_FILE, "preprocessor_config.json"];
     if serde_json::from_str::<Value>(config).is_ok_and(|config| config.get("text_config").is_some()) {
@@ -49,7 +50,10 @@ pub(super) fn select(listing: &[HubFile], config: &str, index: Option<&str>) -> 
         Some(weight_paths) => paths.extend([INDEX_FILE].into_iter().chain(weight_paths.iter().map(String::as_str))),
         None => paths.push(WEIGHTS_FILE),
     }
-    paths.into_iter().map(|path| find(listing, path).cloned()).collect()
+    paths
+        .into_iter()
+        .map(|path| find_file(listing, path).cloned())
+        .collect()
 }
 
 /// Returns the names of the weight files in `index`. They are untrusted and are used as paths, so they are validated.

@@ -170,7 +170,7 @@ async fn second_run_resumes_after_the_lock_is_released() {
     let hub = FakeHub::start(model(), Faults::default());
     let home = tempdir().unwrap();
     let staging_folder = home.path().join("model.unfinished");
-    let first_run_lock = lock(&staging_folder).unwrap();
+    let first_run_lock = create_and_lock_folder(&staging_folder).unwrap();
     let part = format!("{WEIGHTS}.{}.part", &hub_digest(WEIGHTS, &weights())[..16]);
     std::fs::write(staging_folder.join(part), &weights()[..299_999]).unwrap();
     std::fs::write(staging_folder.join("tokenizer.json"), "tokens").unwrap();

@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::path::Path;
 
-use omma_decode::{SNIFFED_BYTES, Sniffed, sniff};
+use omma_decode::{SNIFFED_BYTES, SniffResult, sniff};
 
 /// What a file contains, which determines how it is indexed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -157,8 +157,8 @@ fn classify(extension: &str, header: &[u8]) -> FileKind {
 /// Classifies a file by its first bytes alone.
 pub(super) fn classify_bytes(header: &[u8]) -> FileKind {
     match sniff(header) {
-        Some(Sniffed::Supported) => FileKind::Image,
-        Some(Sniffed::Unsupported(format)) => FileKind::Unsupported(format),
+        Some(SniffResult::Supported) => FileKind::Image,
+        Some(SniffResult::Unsupported(format)) => FileKind::Unsupported(format),
         None => FileKind::Other,
     }
 }

@@ -50,14 +50,14 @@ pub use error::{SyncError, is_unavailable};
 use job::IndexJob;
 pub use observer::{Event, Observer};
 pub use options::Options;
-pub use pass_results::{ContainerOutcome, KeepReason, MissingImages, Tally};
+pub use pass_results::{ContainerOutcome, KeepReason, MissingImages, PassResults};
 pub use send::store_image_files;
 pub use sources::container::ContainerKind;
-pub use sources::failure::{Failure, Unreadable};
+pub use sources::failure::{Failure, UnsupportedFile};
 pub use sources::file_stat::FileStat;
 pub use sources::listing::{SourceFile, list_image_files};
-pub use sources::prepare::{Limits, scale_to_fit};
-pub use sources::skipped::{Examples, SkipReason, SkippedFiles};
+pub use sources::prepare::{ImageSizeLimits, scale_to_fit};
+pub use sources::skipped::{CountWithExample, SkipReason, SkippedFiles};
 use watch::{FolderHistory, watch};
 
 /// Indexes the source in `options`, once or (with `watch`) until stopped. Creates the collection if it does not exist.
@@ -79,19 +79,19 @@ pub async fn run(
     let mut inputs = listing.inputs();
     let mut history = FolderHistory::default();
     if options.watch.is_some() {
-        history.begin(&mut listing, &mut inputs);
+        history.record_first_listing(&mut listing, &mut inputs);
     }
 
-    let (results, prune_result) = job.index(listing, inputs, trust, &stop).await;
+    let (results, prune_result) = job.run_pass(listing, inputs, trust, &stop).await;
     job.report(&results)?;
     history.schedule_retries(&results);
 
-    let failure_count = results.failed();
+    let failure_count = results.failure_count();
     let has_no_images = results.indexed_nothing();
     let result = match (results.fatal_error, prune_result) {
         (Some(error), _) => Err(error.into()),
         (None, Ok(())) if has_no_images => Err(SyncError::Incomplete(failure_count)),
-        (None, prune_result) => prune_result.and_then(|()| job.result(failure_count)),
+        (None, prune_result) => prune_result.and_then(|()| job.final_result(failure_count)),
     };
 
     match (options.watch, result) {

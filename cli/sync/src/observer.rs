@@ -7,7 +7,7 @@ use std::time::Duration;
 use indicatif::ProgressBar;
 use omma_client::proto::AttributeValue;
 
-use crate::pass_results::Tally;
+use crate::pass_results::PassResults;
 
 /// Reports the progress of a run to the user. Strings may contain any character that is valid in a file name.
 pub trait Observer: Debug + Send + Sync {
@@ -41,8 +41,7 @@ pub enum Event<'a> {
     Indexed {
         /// The name of the collection, after resolving any alias.
         collection: &'a str,
-        // RENAME: results
-        tally: &'a Tally,
+        results: &'a PassResults,
     },
     /// The first pass is over, and the folder is watched from now on.
     Watching,
@@ -50,13 +49,9 @@ pub enum Event<'a> {
     /// failures includes it.
     WatchStopped {
         elapsed: Duration,
-        // RENAME: created_count
-        created: u64,
-        // RENAME: replaced_count
-        replaced: u64,
-        // RENAME: deleted_count
-        deleted: u64,
-        // RENAME: failure_count
-        failed: usize,
+        created_count: u64,
+        replaced_count: u64,
+        deleted_count: u64,
+        failure_count: usize,
     },
 }

@@ -12,14 +12,14 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use omma_client::proto::{Collection, Image};
-use omma_common::duplicates::File;
+use omma_common::duplicates::FileAttributesView;
 use omma_common::file_attributes::FILE_DIGEST;
 use omma_decode::Renderer;
 
 use crate::clean::folders::{IndexedFolders, is_safe_relative_path};
 use crate::error::SyncError;
 use crate::ids::{page_index, source_file_id};
-use crate::sources::prepare::Limits;
+use crate::sources::prepare::ImageSizeLimits;
 
 /// The maximum size of an original file.
 const MAX_FILE_BYTES: u64 = 512 << 20;
@@ -38,7 +38,7 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
     let was_uploaded_unchanged = original_digest(image).is_some_and(|digest| digest == image.content_digest[..]);
     if page > 0 || !was_uploaded_unchanged {
         let is_file_cached = false;
-        let rendition = renderer.render(&bytes, is_file_cached, page, Limits::default().into());
+        let rendition = renderer.render(&bytes, is_file_cached, page, ImageSizeLimits::default().into());
         if !rendition.is_ok_and(|rendition| blake3::hash(&rendition.jpeg) == image.content_digest[..]) {
             return Err(
                 "the stored copy differs from what this version of `omma index` renders from the file".to_owned(),
@@ -47,7 +47,7 @@ pub fn render<'a>(folders: impl Iterator<Item = &'a Path>, image: &Image, size: 
     }
 
     renderer
-        .view(&bytes, page, size)
+        .render_preview(&bytes, page, size)
         .map_err(|reason| format!("its file cannot be shown: {reason}"))
 }
 
@@ -84,8 +84,8 @@ fn read(path: &Path) -> Option<Vec<u8>> {
 
 /// Returns the digest of the original file, even if only a downscaled copy or a part of it was uploaded.
 pub(crate) fn original_digest(image: &Image) -> Option<blake3::Hash> {
-    let original_digest = File(&image.file_attributes)
-        .text(FILE_DIGEST)
+    let original_digest = FileAttributesView(&image.file_attributes)
+        .string(FILE_DIGEST)
         .and_then(|hex| blake3::Hash::from_hex(hex).ok());
     original_digest.or_else(|| blake3::Hash::from_slice(&image.content_digest).ok())
 }
@@ -95,8 +95,7 @@ pub(crate) fn original_digest(image: &Image) -> Option<blake3::Hash> {
 ///
 /// # Errors
 /// Fails if this machine has not indexed any folder into the collection.
-// RENAME: find_paths
-pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<PathBuf>>, SyncError> {
+pub fn find_paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<PathBuf>>, SyncError> {
     let no_folders_error = |_| {
         SyncError::Usage(format!(
             "this machine has not indexed any folder into {}, so the paths of its files are unknown",
@@ -119,7 +118,7 @@ pub fn paths(collection: &Collection, images: &[Image]) -> Result<Vec<Option<Pat
     let find_path = |image: &Image| {
         let digest = Some(original_digest(image)?);
         folders
-            .files(source_file_id(&image.id))
+            .paths_for_id(source_file_id(&image.id))
             .into_iter()
             .find(|path| *digests.entry(path.clone()).or_insert_with(|| hash(path)) == digest)
     };

@@ -11,9 +11,9 @@ use omma_common::error::Reason;
 
 use crate::error::is_unavailable;
 use crate::sources::container::ContainerKind;
-use crate::sources::failure::{Failure, Unreadable};
+use crate::sources::failure::{Failure, UnsupportedFile};
 use crate::sources::file_stat::FileStat;
-use crate::sources::skipped::{Examples, SkippedFiles};
+use crate::sources::skipped::{CountWithExample, SkippedFiles};
 use crate::state::indexed_file::IndexedFile;
 
 /// The result of indexing a container: a video, an archive or a multi-page file.
@@ -22,8 +22,7 @@ pub struct ContainerOutcome {
     /// The kind of container.
     pub kind: ContainerKind,
     /// The number of images in the container, not counting the first page of a multi-page file.
-    // RENAME: part_count
-    pub parts: u64,
+    pub part_count: u64,
     /// The file's size and modification time, if this pass decoded it.
     pub(crate) stat_when_decoded: Option<FileStat>,
 }
@@ -71,8 +70,7 @@ impl MissingImages {
 
 /// The results of one pass over the files. While the pass runs, this also tracks the uploads in flight.
 #[derive(Debug, Default)]
-// RENAME: PassResults
-pub struct Tally {
+pub struct PassResults {
     /// Videos, archives and multi-page files, by ID.
     pub containers: BTreeMap<String, ContainerOutcome>,
     /// The page count of each file that was read and whose format supports pages, by ID.
@@ -80,20 +78,18 @@ pub struct Tally {
     /// The number of images that the listing did not count: parts of containers, and unreadable containers.
     pub(crate) unlisted_count: u64,
     /// The number of new images.
-    // RENAME: created_count
-    pub created: u64,
+    pub created_count: u64,
     /// Images whose content was replaced.
-    pub replaced: Examples,
+    pub replaced: CountWithExample,
     /// By field name, the images that lost their value for that field, such as a user-supplied embedding, when their
     /// content was replaced.
-    pub dropped_fields: BTreeMap<String, Examples>,
+    pub dropped_fields: BTreeMap<String, CountWithExample>,
     /// Images whose attributes changed while their content stayed the same.
-    pub updated: Examples,
+    pub updated: CountWithExample,
     /// The IDs of the images that were sent only to update their attributes.
     pub(crate) attribute_updates: HashSet<String>,
     /// The number of unchanged images that got new embeddings, because of a new model or `--reencode`.
-    // RENAME: reencoded_count
-    pub reencoded: u64,
+    pub reencoded_count: u64,
     /// The IDs of the images that were sent only to be encoded again.
     pub(crate) to_reencode: HashSet<String>,
     /// The IDs of the images that were uploaded again because a new model must encode them and they have no thumbnail.
@@ -101,27 +97,23 @@ pub struct Tally {
     /// The IDs of the parts that were deleted because their container changed.
     pub deleted_parts: Vec<String>,
     /// Images that are no longer in their archives, but were kept because `--prune` is not set.
-    pub missing_members: Examples,
+    pub missing_members: CountWithExample,
     /// The IDs of the files that were not stored because the ID may belong to another folder.
     pub conflicts: Vec<String>,
     /// The number of images that were already up to date.
-    // RENAME: unchanged_count
-    pub unchanged: u64,
+    pub unchanged_count: u64,
     /// Images that have expired, and were not stored again.
-    pub expired: Examples,
+    pub expired: CountWithExample,
     /// The total size of the uploaded image files.
     pub bytes_sent: u64,
     /// The IDs of the images that were downscaled before the upload.
-    // RENAME: downscaled_ids
-    pub scaled: BTreeSet<String>,
+    pub downscaled_ids: BTreeSet<String>,
     /// Files that could not be read or stored.
     pub failures: Vec<Failure>,
     /// The IDs of the failed files for which a retry may succeed even if the file does not change.
-    // RENAME: transient_failure_ids
-    pub(crate) unavailable: Vec<String>,
+    pub(crate) transient_failure_ids: Vec<String>,
     /// Images in formats that Omma cannot decode.
-    // RENAME: unsupported_files
-    pub unreadable: Vec<Unreadable>,
+    pub unsupported_files: Vec<UnsupportedFile>,
     /// Files whose images are stored or have expired, by ID.
     pub(crate) indexed: Vec<(String, IndexedFile)>,
     /// Files that were sent, but have no response yet.
@@ -134,24 +126,21 @@ pub struct Tally {
     pub fatal_error: Option<ClientError>,
     /// Whether the user stopped the run.
     pub interrupted: bool,
-    // RENAME: total_count
     /// The total number of images in the source.
-    pub total: u64,
+    pub total_count: u64,
     /// Files and folders that were skipped on purpose.
     pub skipped: SkippedFiles,
     /// Images whose files are gone.
     pub missing_images: MissingImages,
     /// The number of images that were pruned, or `None` without `--prune`.
-    // RENAME: deleted_count
-    pub deleted: Option<u64>,
+    pub deleted_count: Option<u64>,
     /// Values in the attribute file that were skipped because they have the wrong type.
-    pub invalid_values: Examples,
+    pub invalid_values: CountWithExample,
     /// The file names in the attribute file, if none of them matches an image.
-    // RENAME: unmatched_names
-    pub unmatched: Examples,
+    pub unmatched_names: CountWithExample,
 }
 
-impl Tally {
+impl PassResults {
     /// Records the result for one image. Returns the error if it would also affect all other images.
     pub(crate) fn record_result(
         &mut self,
@@ -167,12 +156,12 @@ impl Tally {
         }
 
         match result {
-            Ok(WriteEffect::Unchanged) if self.content_needed.contains(&id) => self.reencoded += 1,
-            Ok(WriteEffect::Unchanged) => self.unchanged += 1,
-            Ok(WriteEffect::Updated) if self.to_reencode.contains(&id) => self.reencoded += 1,
+            Ok(WriteEffect::Unchanged) if self.content_needed.contains(&id) => self.reencoded_count += 1,
+            Ok(WriteEffect::Unchanged) => self.unchanged_count += 1,
+            Ok(WriteEffect::Updated) if self.to_reencode.contains(&id) => self.reencoded_count += 1,
             Ok(WriteEffect::Updated) if self.attribute_updates.contains(&id) => self.updated.add(&id),
             Ok(WriteEffect::Updated) => self.replaced.add(&id),
-            Ok(WriteEffect::Created | WriteEffect::Unspecified) => self.created += 1,
+            Ok(WriteEffect::Created | WriteEffect::Unspecified) => self.created_count += 1,
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) if matches!(error.reason(), Some(Reason::ImageTooLarge | Reason::ImageChanged)) => {
                 self.attribute_updates.remove(&id);
@@ -188,22 +177,20 @@ impl Tally {
     }
 
     /// Returns the number of images that this pass created or changed.
-    // RENAME: stored_count
-    pub fn stored(&self) -> u64 {
-        self.created + self.replaced.count + self.updated.count + self.reencoded
+    pub fn stored_count(&self) -> u64 {
+        self.created_count + self.replaced.count + self.updated.count + self.reencoded_count
     }
 
     /// Returns whether none of the files is in the collection, and the pass deleted nothing either.
     pub fn indexed_nothing(&self) -> bool {
-        self.stored() + self.unchanged + self.expired.count + self.deleted.unwrap_or(0) == 0
+        self.stored_count() + self.unchanged_count + self.expired.count + self.deleted_count.unwrap_or(0) == 0
             && self.deleted_parts.is_empty()
     }
 
     /// Returns the number of images and attribute values that could not be stored.
-    // RENAME: failure_count
-    pub fn failed(&self) -> usize {
-        let failed_files = self.failures.len() + self.unreadable.len() + self.conflicts.len();
-        failed_files + (self.invalid_values.count + self.unmatched.count) as usize
+    pub fn failure_count(&self) -> usize {
+        let failed_files = self.failures.len() + self.unsupported_files.len() + self.conflicts.len();
+        failed_files + (self.invalid_values.count + self.unmatched_names.count) as usize
     }
 }
 
@@ -232,7 +219,7 @@ mod tests {
 
     #[test]
     fn only_fatal_errors_end_the_run() {
-        let mut results = Tally::default();
+        let mut results = PassResults::default();
         let error = |reason| Err(ClientError::from(ApiError::new(reason, "x").to_status()));
         assert!(results.record_result("a".into(), error(Reason::DiskFull)).is_err());
         assert!(results.record_result("b".into(), error(Reason::InvalidImage)).is_ok());
@@ -244,7 +231,7 @@ mod tests {
         assert!(results.record_result("f".into(), Ok(WriteEffect::Updated)).is_ok());
         assert!(results.record_result("g".into(), error(Reason::ImageChanged)).is_ok());
         assert_eq!(
-            (results.failures.len(), results.to_retry.len(), results.stored()),
+            (results.failures.len(), results.to_retry.len(), results.stored_count()),
             (1, 2, 3)
         );
         assert_eq!(

@@ -19,7 +19,7 @@ use crate::changes::moves::MoveTracker;
 use crate::error::{SyncError, is_unavailable, run_blocking};
 use crate::job::IndexJob;
 use crate::observer::Event;
-use crate::pass_results::Tally;
+use crate::pass_results::PassResults;
 use crate::send::SyncStateTrust;
 use crate::sources::file_stat::{FileStat, unix_nanos};
 use crate::sources::listing::{InputFiles, Listing, SourceFile};
@@ -38,8 +38,7 @@ pub(crate) struct FolderHistory {
     /// The size and modification time of each file when it was indexed or failed.
     processed: HashMap<String, FileStat>,
     /// The IDs of files that could not be opened, or changed while they were read.
-    // RENAME: transient_failure_ids
-    unavailable: HashSet<String>,
+    transient_failure_ids: HashSet<String>,
     /// The IDs of files that are absent from the previous listing, but do not count as deleted yet.
     recently_removed: Vec<String>,
     moves: MoveTracker,
@@ -49,14 +48,12 @@ pub(crate) struct FolderHistory {
     /// Whether the next pass must check for images whose files are missing.
     has_missing_files: bool,
     /// The IDs of files that were already reported as unsupported.
-    // RENAME: reported_unsupported_ids
-    unreadable: BTreeSet<String>,
+    reported_unsupported_ids: BTreeSet<String>,
 }
 
 impl FolderHistory {
     /// Records the first listing, and removes files that may still be incomplete from `inputs`.
-    // RENAME: record_first_listing
-    pub(crate) fn begin(&mut self, listing: &mut Listing, inputs: &mut InputFiles) {
+    pub(crate) fn record_first_listing(&mut self, listing: &mut Listing, inputs: &mut InputFiles) {
         let now = unix_nanos(SystemTime::now());
         for files in [&mut inputs.files, &mut inputs.containers] {
             let growing = files.extract_if(.., |file| {
@@ -70,7 +67,7 @@ impl FolderHistory {
         self.listed = file_stats(&listing.inputs());
         self.processed = file_stats(inputs);
         self.uncertain_folders = uncertain_folders(listing);
-        self.unreadable = listing.unreadable.iter().map(|file| file.id.clone()).collect();
+        self.reported_unsupported_ids = listing.unsupported_files.iter().map(|file| file.id.clone()).collect();
     }
 
     /// Compares a listing with the earlier ones, and returns the new or changed files that are ready to index.
@@ -88,7 +85,7 @@ impl FolderHistory {
         self.recently_removed.retain(|id| !listed.contains_key(id));
         for id in self.recently_removed.extract_if(.., |id| !postponed_ids.contains(id)) {
             self.processed.remove(&id);
-            self.unavailable.remove(&id);
+            self.transient_failure_ids.remove(&id);
             self.has_missing_files = true;
         }
         self.has_missing_files |= self.uncertain_folders != uncertain_folders(listing);
@@ -106,7 +103,7 @@ impl FolderHistory {
     async fn skip_unavailable(&self, inputs: &mut InputFiles) -> Result<(), SyncError> {
         let retries: Vec<_> = inputs
             .files
-            .extract_if(.., |file| self.unavailable.contains(&file.id))
+            .extract_if(.., |file| self.transient_failure_ids.contains(&file.id))
             .collect();
         let open = move || {
             retries
@@ -119,19 +116,18 @@ impl FolderHistory {
     }
 
     /// Records the files that a pass has processed.
-    // RENAME: record_pass
-    fn finish(&mut self, processed: HashMap<String, FileStat>, results: &Tally) {
-        self.unavailable.retain(|id| !processed.contains_key(id));
+    fn record_pass(&mut self, processed: HashMap<String, FileStat>, results: &PassResults) {
+        self.transient_failure_ids.retain(|id| !processed.contains_key(id));
         self.processed.extend(processed);
         self.schedule_retries(results);
         self.has_missing_files = false;
     }
 
     /// Schedules the files with transient failures for the next pass.
-    pub(crate) fn schedule_retries(&mut self, results: &Tally) {
-        for id in &results.unavailable {
+    pub(crate) fn schedule_retries(&mut self, results: &PassResults) {
+        for id in &results.transient_failure_ids {
             self.processed.remove(id);
-            self.unavailable.insert(id.clone());
+            self.transient_failure_ids.insert(id.clone());
         }
     }
 }
@@ -173,13 +169,13 @@ pub(crate) async fn watch(
                 history.processed.clear();
             }
             let listing_start = Instant::now();
-            let listing = job.list().await;
+            let listing = job.list_source().await;
             pause = interval.max(listing_start.elapsed() * MIN_PAUSE_FACTOR);
             listing
         };
         let listing = tokio::select! {
             listing = next_listing => listing,
-            () = stop.clone().begun() => break,
+            () = stop.clone().wait() => break,
         };
 
         let outcome = async { index_changes(job, listing?, &mut history, &mut last_problem, &stop).await };
@@ -193,10 +189,10 @@ pub(crate) async fn watch(
             Err(error) => return Err(error),
         };
 
-        created_count += results.created;
+        created_count += results.created_count;
         replaced_count += results.replaced.count;
-        deleted_count += results.deleted.unwrap_or(0) + results.deleted_parts.len() as u64;
-        failure_count += results.failed();
+        deleted_count += results.deleted_count.unwrap_or(0) + results.deleted_parts.len() as u64;
+        failure_count += results.failure_count();
         if should_report(&results) {
             job.report(&results)?;
         }
@@ -218,7 +214,7 @@ pub(crate) async fn watch(
         deleted: deleted_count,
         failed: failure_count,
     })?;
-    job.result(failure_count)
+    job.final_result(failure_count)
 }
 
 /// Indexes the changes since the previous listings, and returns `None` if there are none. The inner result is the
@@ -229,32 +225,32 @@ async fn index_changes(
     history: &mut FolderHistory,
     last_problem: &mut String,
     stop: &Shutdown,
-) -> Result<Option<(Tally, Result<(), SyncError>)>, SyncError> {
+) -> Result<Option<(PassResults, Result<(), SyncError>)>, SyncError> {
     // Only the first pass reports skipped files. Unreadable folders are retried on the next pass.
     listing.skipped = Default::default();
     if let Some(failure) = listing.failures.drain(..).next() {
         report_once(job, last_problem, format!("{}: {}", failure.id, failure.reason));
     }
     listing
-        .unreadable
-        .retain(|file| history.unreadable.insert(file.id.clone()));
+        .unsupported_files
+        .retain(|file| history.reported_unsupported_ids.insert(file.id.clone()));
 
     let mut inputs = history.compare(&mut listing);
     history.skip_unavailable(&mut inputs).await?;
     if inputs.files.is_empty()
         && inputs.containers.is_empty()
         && !history.has_missing_files
-        && listing.unreadable.is_empty()
+        && listing.unsupported_files.is_empty()
     {
         return Ok(None);
     }
 
     let processed = file_stats(&inputs);
-    let (mut results, prune_result) = job.index(listing, inputs, SyncStateTrust::DigestsOnly, stop).await;
+    let (mut results, prune_result) = job.run_pass(listing, inputs, SyncStateTrust::DigestsOnly, stop).await;
     if let Some(error) = results.fatal_error.take() {
         return Err(error.into());
     }
-    history.finish(processed, &results);
+    history.record_pass(processed, &results);
     Ok(Some((results, prune_result)))
 }
 
@@ -266,11 +262,11 @@ fn report_once(job: &IndexJob<'_>, last: &mut String, problem: String) {
     }
 }
 
-fn should_report(results: &Tally) -> bool {
+fn should_report(results: &PassResults) -> bool {
     let missing = &results.missing_images;
-    let changes = results.stored() + results.deleted.unwrap_or(0) + missing.kept_count() as u64;
+    let changes = results.stored_count() + results.deleted_count.unwrap_or(0) + missing.kept_count() as u64;
     let changes = changes + results.deleted_parts.len() as u64 + results.missing_members.count;
-    results.interrupted || changes > 0 || results.failed() > 0 || !missing.ids.is_empty()
+    results.interrupted || changes > 0 || results.failure_count() > 0 || !missing.ids.is_empty()
 }
 
 #[cfg(test)]
@@ -298,7 +294,7 @@ mod tests {
     fn next_changes(history: &mut FolderHistory, files: &[(&str, u64)]) -> (Vec<String>, bool) {
         let inputs = history.compare(&mut listing(files));
         let has_missing_files = history.has_missing_files;
-        history.finish(file_stats(&inputs), &Tally::default());
+        history.record_pass(file_stats(&inputs), &PassResults::default());
         (
             inputs.files.into_iter().map(|file| file.id).collect(),
             has_missing_files,
@@ -310,7 +306,7 @@ mod tests {
         let mut history = FolderHistory::default();
         let mut first = listing(&[("a", 1)]);
         let mut inputs = first.inputs();
-        history.begin(&mut first, &mut inputs);
+        history.record_first_listing(&mut first, &mut inputs);
         let nothing = (vec![], false);
         assert_eq!(next_changes(&mut history, &[("a", 1), ("b", 1)]), nothing);
         assert_eq!(
@@ -337,7 +333,7 @@ mod tests {
         let mut history = FolderHistory::default();
         let mut first = listing(&[("a", 1), ("b", 2)]);
         let mut inputs = first.inputs();
-        history.begin(&mut first, &mut inputs);
+        history.record_first_listing(&mut first, &mut inputs);
         let file = |(id, bytes, mtime_nanos)| SourceFile {
             id,
             stat: FileStat { bytes, mtime_nanos },
@@ -349,7 +345,7 @@ mod tests {
                 ..listing(&[])
             });
             let deletions = history.has_missing_files.then_some("-");
-            history.finish(file_stats(&inputs), &Tally::default());
+            history.record_pass(file_stats(&inputs), &PassResults::default());
             inputs
                 .files
                 .iter()

@@ -85,7 +85,7 @@ impl Driver {
             if self.failures > self.options.reconnects || !is_retryable(&error) {
                 return self.give_up(error).await;
             }
-            let wait = error.retry_after().unwrap_or_default().max(self.backoff.next_wait());
+            let wait = error.retry_after().unwrap_or_default().max(self.backoff.next_delay());
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
                 () = self.outcomes.closed() => return,

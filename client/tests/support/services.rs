@@ -282,7 +282,7 @@ impl ImageService for Shared {
         let mut requests = request.into_inner();
         // Like some real servers, do not respond until the first message arrives.
         let Some(first) = requests.message().await? else {
-            return Err(ApiError::field("collection", "is missing").into());
+            return Err(ApiError::invalid_field("collection", "is missing").into());
         };
         let (break_after, silent) = {
             let mut state = self.lock();

@@ -20,7 +20,7 @@ const FIELD: &str = "fake";
 /// "broken".
 pub fn embed(content: &[u8]) -> Result<Vec<f32>, ApiError> {
     if content.starts_with(b"broken") || content.is_empty() {
-        return Err(ApiError::bad_field(
+        return Err(ApiError::invalid_field_with_reason(
             Reason::InvalidImage,
             "content",
             "is not an image in a known format",
@@ -47,7 +47,7 @@ impl StoredImage {
     fn merge_file_attributes(&mut self, attributes: BTreeMap<String, AttributeValue>) {
         omma_common::file_attributes::merge(&mut self.file_attributes, attributes);
         self.file_attributes
-            .retain(|name, _| !omma_common::file_attributes::is_evidence(name));
+            .retain(|name, _| !omma_common::file_attributes::is_internal_attribute(name));
     }
 
     fn etag(&self) -> String {
@@ -73,7 +73,7 @@ pub fn space() -> VectorSpace {
 
 impl Store {
     pub fn create(&mut self, name: &str, vector_space: Option<VectorSpace>) -> Result<Collection, ApiError> {
-        omma_common::ids::check_collection_name(name).map_err(|error| ApiError::field("collection", error))?;
+        omma_common::ids::check_collection_name(name).map_err(|error| ApiError::invalid_field("collection", error))?;
         if self.collections.contains_key(name) {
             return Err(ApiError::new(
                 Reason::CollectionExists,
@@ -165,7 +165,7 @@ impl Store {
             .collections
             .get_mut(collection)
             .ok_or_else(|| collection_not_found(collection))?;
-        omma_common::ids::check_image_id(&image.id).map_err(|error| ApiError::field("image.id", error))?;
+        omma_common::ids::check_image_id(&image.id).map_err(|error| ApiError::invalid_field("image.id", error))?;
 
         let key = format!("{request_id}/{}", image.id);
         if let Some(&effect) = self.effects.get(&key).filter(|_| !request_id.is_empty()) {
@@ -176,11 +176,12 @@ impl Store {
             Some(new_image::Data::Content(bytes)) => (embed(&bytes)?, content_digest(&bytes)),
             Some(new_image::Data::Embedding(embedding)) => {
                 let mut values = embedding.values;
-                normalize(&mut values, DIMENSION)
-                    .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", error))?;
+                normalize(&mut values, DIMENSION).map_err(|error| {
+                    ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, "embedding", error)
+                })?;
                 (values, Vec::new())
             }
-            None => return Err(ApiError::field("image.content", "must be set")),
+            None => return Err(ApiError::invalid_field("image.content", "must be set")),
         };
 
         let mut stored = StoredImage {
@@ -315,8 +316,9 @@ impl Store {
             Some(query::Target::Image(bytes)) => (embed(bytes)?, None),
             Some(query::Target::Embedding(embedding)) => {
                 let mut values = embedding.values.clone();
-                normalize(&mut values, DIMENSION)
-                    .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "query.embedding", error))?;
+                normalize(&mut values, DIMENSION).map_err(|error| {
+                    ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, "query.embedding", error)
+                })?;
                 (values, None)
             }
             Some(query::Target::ImageId(id)) => {
@@ -324,7 +326,7 @@ impl Store {
                 (stored.embedding.clone(), Some(id.as_str()))
             }
             None | Some(query::Target::Text(_)) => {
-                return Err(ApiError::field(
+                return Err(ApiError::invalid_field(
                     "query.target",
                     "is missing, or not supported by the fake server",
                 ));
@@ -338,7 +340,10 @@ impl Store {
             Some(Some(Condition::Equals(condition))) => {
                 Ok(stored.attributes.get(&condition.attribute) == condition.value.as_ref())
             }
-            Some(other) => Err(ApiError::field("query.filter", format!("is not supported: {other:?}"))),
+            Some(other) => Err(ApiError::invalid_field(
+                "query.filter",
+                format!("is not supported: {other:?}"),
+            )),
         };
         for (id, stored) in images.iter().filter(|(id, _)| Some(id.as_str()) != excluded_id) {
             if !matches_filter(stored)? {

@@ -148,7 +148,7 @@ crate::metrics! {
     EVENT_LOOP_DELAY: Histogram = Histogram::new(
         "omma_event_loop_delay_seconds",
         "Delay with which the event loop wakes a task.",
-        SECONDS,
+        DURATION_BUCKETS,
     );
 }
 
@@ -182,7 +182,7 @@ mod tests {
     #[tokio::test]
     async fn probes_and_metrics_are_served() {
         let probes = Probes::default();
-        probes.step("reading 3 of 5");
+        probes.set_startup_step("reading 3 of 5");
         let admin = Admin::serve("127.0.0.1:0", vec![probes]).await.unwrap().unwrap();
         for (path, status, body) in [
             ("/livez", "200 OK", "ok"),

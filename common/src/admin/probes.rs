@@ -41,20 +41,17 @@ impl std::fmt::Debug for Probes {
 
 impl Probes {
     /// Sets the startup step to report until [`Probes::set_health_source`] is called.
-    // RENAME: set_startup_step
-    pub fn step(&self, step: impl Into<String>) {
+    pub fn set_startup_step(&self, step: impl Into<String>) {
         *self.0.step.write() = step.into();
     }
 
     /// Delegates health reporting to `source`. Only a weak reference is kept.
-    // RENAME: set_health_source
-    pub fn watch(&self, source: &Arc<dyn HealthSource>) {
+    pub fn set_health_source(&self, source: &Arc<dyn HealthSource>) {
         *self.0.source.write() = Some(Arc::downgrade(source));
     }
 
     /// Marks the server as shutting down, which fails the readiness probe.
-    // RENAME: mark_stopping
-    pub fn stopping(&self) {
+    pub fn mark_stopping(&self) {
         self.0.stopping.store(true, Ordering::Release);
     }
 
@@ -118,7 +115,7 @@ mod tests {
     #[test]
     fn a_server_starts_once_and_is_ready_until_it_stops() {
         let probes = Probes::default();
-        probes.step("opening");
+        probes.set_startup_step("opening");
         assert_eq!(probes.startup_step().as_deref(), Some("opening"));
 
         let server = Arc::new(Server {
@@ -126,7 +123,7 @@ mod tests {
             ready: true,
         });
         let source: Arc<dyn HealthSource> = server.clone();
-        probes.watch(&source);
+        probes.set_health_source(&source);
         assert_eq!(probes.not_ready_reason().as_deref(), Some("3 of 5"));
 
         server.starting.store(false, Ordering::Relaxed);
@@ -135,7 +132,7 @@ mod tests {
         server.starting.store(true, Ordering::Relaxed);
         assert_eq!(probes.startup_step(), None, "a completed startup stays complete");
 
-        probes.stopping();
+        probes.mark_stopping();
         assert_eq!(
             (probes.startup_step(), probes.not_ready_reason().as_deref()),
             (None, Some("shutting down"))
@@ -149,7 +146,7 @@ mod tests {
             starting: AtomicBool::new(false),
             ready: false,
         });
-        probes.watch(&source);
+        probes.set_health_source(&source);
         assert_eq!(probes.not_ready_reason().as_deref(), Some("no map"));
         drop(source);
         assert_eq!(probes.not_ready_reason().as_deref(), Some("stopped"));

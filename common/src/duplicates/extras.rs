@@ -1,8 +1,10 @@
 //! Finds the data that would be lost by deleting a duplicate file. Throughout this module, `copy` is the file that may
 //! be deleted, and `kept` is the file that stays.
 
-use super::File;
-use crate::file_attributes::{Attributes, NOTES, SIDECAR_NOTES, SOURCE, UTC, differ_by_zone};
+use super::FileAttributesView;
+use crate::file_attributes::{
+    Attributes, METADATA_DIGESTS, SIDECAR_DIGESTS, SOURCE_UTC, TAKEN_SOURCE, differ_only_by_time_zone,
+};
 
 /// String attributes that count as lost unless the kept file has the same value.
 const STRING_ATTRIBUTES: [&str; 4] = ["title", "caption", "camera", "exposure"];
@@ -22,11 +24,14 @@ const COORDINATE_TOLERANCE: f64 = 1e-4;
 /// repetitions.
 ///
 /// `is_identical` says that both files have the same bytes. Their sidecar files may still differ.
-// RENAME: find_extra_data
-pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a str> {
-    let kept_keywords = kept.texts("keywords");
+pub fn find_extra_data<'a>(
+    copy: FileAttributesView<'a>,
+    kept: FileAttributesView<'_>,
+    is_identical: bool,
+) -> Vec<&'a str> {
+    let kept_keywords = kept.string_list("keywords");
     let loses_keyword = copy
-        .texts("keywords")
+        .string_list("keywords")
         .iter()
         .any(|keyword| !kept_keywords.contains(keyword));
     let rating = copy.integer("rating").filter(|stars| *stars != 0);
@@ -45,7 +50,7 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
         .collect();
 
     for name in STRING_ATTRIBUTES {
-        if copy.text(name).is_some() && copy.text(name) != kept.text(name) {
+        if copy.string(name).is_some() && copy.string(name) != kept.string(name) {
             lost.push(name);
         }
     }
@@ -68,19 +73,20 @@ pub fn extras<'a>(copy: File<'a>, kept: File<'_>, is_identical: bool) -> Vec<&'a
 }
 
 /// Counts the items of metadata in `file` that another copy could lack.
-// RENAME: metadata_item_count
-pub fn description_count(file: File<'_>) -> usize {
+pub fn metadata_item_count(file: FileAttributesView<'_>) -> usize {
     let empty = Attributes::new();
     let is_identical = false;
-    extras(file, File(&empty), is_identical).len() + file.texts("keywords").len()
+    find_extra_data(file, FileAttributesView(&empty), is_identical).len() + file.string_list("keywords").len()
 }
 
 /// Returns the digests of the metadata in the file and in its sidecars. Each has the form `NAME=DIGEST`.
-fn metadata_digests(file: File<'_>) -> impl Iterator<Item = &String> {
-    file.texts(NOTES).iter().chain(file.texts(SIDECAR_NOTES))
+fn metadata_digests(file: FileAttributesView<'_>) -> impl Iterator<Item = &String> {
+    file.string_list(METADATA_DIGESTS)
+        .iter()
+        .chain(file.string_list(SIDECAR_DIGESTS))
 }
 
-fn loses_location(copy: File<'_>, kept: File<'_>) -> bool {
+fn loses_location(copy: FileAttributesView<'_>, kept: FileAttributesView<'_>) -> bool {
     let loses_coordinate = |name| match (copy.float(name), kept.float(name)) {
         (None, _) => false,
         (Some(_), None) => true,
@@ -92,26 +98,26 @@ fn loses_location(copy: File<'_>, kept: File<'_>) -> bool {
         || loses_coordinate("place.longitude")
 }
 
-fn loses_capture_time(copy: File<'_>, kept: File<'_>) -> bool {
-    let Some(copy_time) = copy.taken() else {
+fn loses_capture_time(copy: FileAttributesView<'_>, kept: FileAttributesView<'_>) -> bool {
+    let Some(copy_time) = copy.capture_time() else {
         return false;
     };
-    let Some(kept_time) = kept.taken() else {
+    let Some(kept_time) = kept.capture_time() else {
         return true;
     };
 
     // A UTC time adds nothing if the kept file has the same moment in any time zone.
-    if copy.text(SOURCE) == Some(UTC) {
-        return !differ_by_zone(copy_time.seconds, kept_time.seconds);
+    if copy.string(TAKEN_SOURCE) == Some(SOURCE_UTC) {
+        return !differ_only_by_time_zone(copy_time.seconds, kept_time.seconds);
     }
     // The other sources are a file's creation time and a date in its name. Unless such a time is earlier than the kept
     // file's time, it only says when the copy was made.
-    if copy.text(SOURCE).is_some() && copy_time.seconds >= kept_time.seconds {
+    if copy.string(TAKEN_SOURCE).is_some() && copy_time.seconds >= kept_time.seconds {
         return false;
     }
     // A date from the file name only matters if the kept file has no recorded date either.
-    if !copy.has_date() {
-        return !kept.has_date() && copy_time.seconds != kept_time.seconds;
+    if !copy.has_recorded_date() {
+        return !kept.has_recorded_date() && copy_time.seconds != kept_time.seconds;
     }
     copy_time.seconds != kept_time.seconds || (copy_time.nanos != 0 && copy_time.nanos != kept_time.nanos)
 }
@@ -154,7 +160,10 @@ mod tests {
                 &["caption", "keywords", "rating", "video"],
             ),
         ] {
-            assert_eq!(extras(File(&attributes(copy)), File(&kept), false), expected);
+            assert_eq!(
+                find_extra_data(FileAttributesView(&attributes(copy)), FileAttributesView(&kept), false),
+                expected
+            );
         }
     }
 }

@@ -3,7 +3,7 @@
 use omma_proto::v1::attribute_value::Kind;
 use prost_types::Timestamp;
 
-use crate::file_attributes::{Attributes, GUESSED, SOURCE, TAKEN};
+use crate::file_attributes::{Attributes, SOURCE_FILE_NAME, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
 
 /// Substrings that identify an image editor in the attribute `software`. The presence of that attribute alone proves
 /// nothing, because cameras store their firmware version in it.
@@ -28,10 +28,9 @@ const EDITORS: [&str; 16] = [
 
 /// The attributes of a file. The getters treat an attribute of an unexpected type as absent.
 #[derive(Debug, Clone, Copy)]
-// RENAME: FileAttributesView
-pub struct File<'a>(pub &'a Attributes);
+pub struct FileAttributesView<'a>(pub &'a Attributes);
 
-impl<'a> File<'a> {
+impl<'a> FileAttributesView<'a> {
     fn kind(self, name: &str) -> Option<&'a Kind> {
         self.0.get(name)?.kind.as_ref()
     }
@@ -53,8 +52,7 @@ impl<'a> File<'a> {
     }
 
     /// Returns the string attribute `name`.
-    // RENAME: string
-    pub fn text(self, name: &str) -> Option<&'a str> {
+    pub fn string(self, name: &str) -> Option<&'a str> {
         match self.kind(name)? {
             Kind::StringValue(text) => Some(text),
             _ => None,
@@ -62,8 +60,7 @@ impl<'a> File<'a> {
     }
 
     /// Returns the string list attribute `name`, or an empty list if it is absent.
-    // RENAME: string_list
-    pub fn texts(self, name: &str) -> &'a [String] {
+    pub fn string_list(self, name: &str) -> &'a [String] {
         match self.kind(name) {
             Some(Kind::StringListValue(list)) => &list.values,
             _ => &[],
@@ -76,9 +73,8 @@ impl<'a> File<'a> {
     }
 
     /// Returns the capture time.
-    // RENAME: capture_time
-    pub fn taken(self) -> Option<Timestamp> {
-        match self.kind(TAKEN)? {
+    pub fn capture_time(self) -> Option<Timestamp> {
+        match self.kind(TAKEN_ATTRIBUTE)? {
             Kind::TimestampValue(time) => Some(*time),
             _ => None,
         }
@@ -86,19 +82,17 @@ impl<'a> File<'a> {
 
     /// Whether the attribute `traits`, which lists properties such as `animation` or `transparency`, contains `name`.
     pub fn has_trait(self, name: &str) -> bool {
-        self.texts("traits").iter().any(|item| item == name)
+        self.string_list("traits").iter().any(|item| item == name)
     }
 
     /// Whether the file has a capture time that was not guessed from its name.
-    // RENAME: has_recorded_date
-    pub fn has_date(self) -> bool {
-        self.taken().is_some() && self.text(SOURCE) != Some(GUESSED)
+    pub fn has_recorded_date(self) -> bool {
+        self.capture_time().is_some() && self.string(TAKEN_SOURCE) != Some(SOURCE_FILE_NAME)
     }
 
     /// Whether the attribute `software` names a known image editor.
-    // RENAME: was_saved_by_editor
-    pub fn names_editor(self) -> bool {
-        let software = self.text("software").unwrap_or_default().to_lowercase();
+    pub fn was_saved_by_editor(self) -> bool {
+        let software = self.string("software").unwrap_or_default().to_lowercase();
         EDITORS.iter().any(|editor| software.contains(editor))
     }
 

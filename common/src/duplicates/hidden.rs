@@ -14,16 +14,15 @@ use omma_proto::internal::v1::GetKeptCopiesResponse;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, EqualsCondition, ExistsCondition, Filter, InCondition};
 
-use super::state::{HIDDEN, KEPT_COPY};
+use super::state::{HIDDEN_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
 use crate::filter::{all_of, exists, is_in, not};
 
 /// The content keys of the kept copies that a read cannot return, because they are deleted or filtered out. A marked
 /// image that refers to one of these keys stays visible in that read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-// RENAME: OrphanedKeys
-pub struct Orphans(BTreeSet<i64>);
+pub struct OrphanedKeys(BTreeSet<i64>);
 
-impl Orphans {
+impl OrphanedKeys {
     /// Combines the responses of all shard groups to one request.
     ///
     /// A response covers several *selections* of images: one for the filter, and one for each keyword of the query. A
@@ -60,18 +59,17 @@ impl Orphans {
 
     /// Returns a filter for the images that are actually hidden.
     pub fn hidden_filter(&self) -> Filter {
-        let mut filter = exists(HIDDEN);
-        self.restrict(&mut filter);
+        let mut filter = exists(HIDDEN_ATTRIBUTE);
+        self.exclude_orphans_from(&mut filter);
         filter
     }
 
     /// Restricts a condition on the hidden mark to the images that have a kept copy.
-    // RENAME: exclude_orphans_from
-    pub fn restrict(&self, condition: &mut Filter) {
+    pub fn exclude_orphans_from(&self, condition: &mut Filter) {
         if self.0.is_empty() {
             return;
         }
-        let is_orphan = is_in(KEPT_COPY, self.0.iter().copied().map(integer));
+        let is_orphan = is_in(KEPT_COPY_ATTRIBUTE, self.0.iter().copied().map(integer));
         *condition = all_of([std::mem::take(condition), not(is_orphan)]);
     }
 }
@@ -85,8 +83,7 @@ pub struct HiddenCondition<'a> {
     pub is_negated: bool,
     /// The filter that a kept copy must satisfy, or `None` if there is no such requirement. For `not hidden and x and y`
     /// it is `x and y`, because a duplicate may only be left out of results that include its kept copy.
-    // RENAME: kept_copy_filter
-    pub scope: Option<Filter>,
+    pub kept_copy_filter: Option<Filter>,
 }
 
 /// Returns all conditions on the hidden mark in a parsed filter.
@@ -107,7 +104,7 @@ fn collect_conditions<'a>(
         conditions.push(HiddenCondition {
             condition: filter,
             is_negated,
-            scope,
+            kept_copy_filter: scope,
         });
         return;
     }
@@ -173,7 +170,7 @@ fn is_hidden_condition(filter: &Filter) -> bool {
             Condition::Equals(EqualsCondition { attribute, .. })
             | Condition::In(InCondition { attribute, .. })
             | Condition::Exists(ExistsCondition { attribute }),
-        ) => attribute == HIDDEN,
+        ) => attribute == HIDDEN_ATTRIBUTE,
         _ => false,
     }
 }
@@ -204,8 +201,8 @@ mod tests {
     fn a_key_is_an_orphan_unless_some_group_has_a_kept_copy() {
         let groups = [response(&[(&[1, 2, 3], &[3, 9])]), response(&[(&[2, 4], &[1])])];
 
-        assert_eq!(Orphans::from_responses(&groups), Orphans([2, 4].into()));
-        assert_eq!(Orphans::from_responses(&groups[..1]), Orphans([1, 2].into()));
+        assert_eq!(OrphanedKeys::from_responses(&groups), OrphanedKeys([2, 4].into()));
+        assert_eq!(OrphanedKeys::from_responses(&groups[..1]), OrphanedKeys([1, 2].into()));
     }
 
     #[test]
@@ -215,15 +212,15 @@ mod tests {
             response(&[(&[], &[1, 2]), (&[], &[2])]),
         ];
 
-        assert_eq!(Orphans::from_responses(&groups), Orphans([1].into()));
+        assert_eq!(OrphanedKeys::from_responses(&groups), OrphanedKeys([1].into()));
     }
 
     #[test]
     fn a_restricted_condition_leaves_out_the_orphans() {
         let mut restricted = filter("a = 1 or not (HIDDEN)");
         for hidden in hidden_conditions(&mut restricted) {
-            Orphans::default().restrict(hidden.condition);
-            Orphans([2, 4].into()).restrict(hidden.condition);
+            OrphanedKeys::default().exclude_orphans_from(hidden.condition);
+            OrphanedKeys([2, 4].into()).exclude_orphans_from(hidden.condition);
         }
 
         let expected = "a = 1 or not (HIDDEN and not (omma.duplicates.kept_copy in (2, 4)))";
@@ -251,7 +248,7 @@ mod tests {
             let conditions = hidden_conditions(&mut parsed);
             assert_eq!(conditions.len(), 1, "{text}");
             assert_eq!(conditions[0].is_negated, is_negated, "{text}");
-            assert_eq!(conditions[0].scope, scope.map(filter), "{text}");
+            assert_eq!(conditions[0].kept_copy_filter, scope.map(filter), "{text}");
         }
     }
 }

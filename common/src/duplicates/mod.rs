@@ -7,6 +7,6 @@ mod quality;
 pub mod relation;
 pub mod state;
 
-pub use extras::{description_count, extras};
-pub use file::File;
+pub use extras::{find_extra_data, metadata_item_count};
+pub use file::FileAttributesView;
 pub use quality::FileQuality;

@@ -12,8 +12,8 @@ mod tests;
 use omma_proto::v1::KeepReason;
 
 use self::detail::Detail;
-use super::File;
-use crate::file_attributes::{Attributes, MISSING};
+use super::FileAttributesView;
+use crate::file_attributes::{Attributes, MISSING_FLAG};
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
 const ASSUMED_QUALITY: u8 = 60;
@@ -33,8 +33,7 @@ pub struct FileQuality {
     /// The image is not a page of a document or a frame of a video.
     pub is_whole_file: bool,
     /// Width times height, or 0 if unknown.
-    // RENAME: pixel_count
-    pub pixels: u64,
+    pub pixel_count: u64,
     /// The file records a capture time or a camera.
     pub has_camera_data: bool,
     /// The file's `software` attribute is not a known image editor.
@@ -53,16 +52,16 @@ pub struct FileQuality {
 impl FileQuality {
     /// Reads the quality of the image `id` from its file attributes.
     pub fn new(id: &str, attributes: &Attributes) -> Self {
-        let file = File(attributes);
+        let file = FileAttributesView(attributes);
         let side = |name| file.integer(name).map_or(0, i64::unsigned_abs);
         let is_video_frame = id.contains("#t=");
 
         Self {
-            is_intact: !file.flag(MISSING) && !file.has_trait("damage"),
+            is_intact: !file.flag(MISSING_FLAG) && !file.has_trait("damage"),
             is_whole_file: file.integer("page").is_none() && !is_video_frame,
-            pixels: side("width").saturating_mul(side("height")),
-            has_camera_data: file.has_date() || file.text("camera").is_some(),
-            is_unedited: !file.names_editor(),
+            pixel_count: side("width").saturating_mul(side("height")),
+            has_camera_data: file.has_recorded_date() || file.string("camera").is_some(),
+            is_unedited: !file.was_saved_by_editor(),
             has_orientation: file.integer("evidence.upright").is_some(),
             jpeg_quality: file.integer("quality").and_then(|quality| quality.try_into().ok()),
             pixel_hash: file.integer("evidence.pixels"),
@@ -72,8 +71,7 @@ impl FileQuality {
     }
 
     /// Whether this file makes the pixels of `copy` redundant. The caller must have verified that both show the same image.
-    // RENAME: makes_redundant
-    pub fn replaces(&self, copy: &Self) -> bool {
+    pub fn makes_redundant(&self, copy: &Self) -> bool {
         self.has_same_pixels(copy) || self.advantage_over(copy) == Some(KeepReason::MorePixels)
     }
 
@@ -81,7 +79,7 @@ impl FileQuality {
     pub fn has_same_pixels(&self, other: &Self) -> bool {
         self.pixel_hash.is_some()
             && self.pixel_hash == other.pixel_hash
-            && self.pixels == other.pixels
+            && self.pixel_count == other.pixel_count
             && self.jpeg_quality == other.jpeg_quality
             // The same stored values show different colors under different color profiles.
             && self.mean_color == other.mean_color
@@ -96,15 +94,15 @@ impl FileQuality {
         }
         if [self, other]
             .iter()
-            .any(|file| file.pixels == 0 || file.pixel_hash.is_none())
+            .any(|file| file.pixel_count == 0 || file.pixel_hash.is_none())
         {
             return None;
         }
 
-        let scale = (self.pixels as f32 / other.pixels as f32).sqrt();
-        if self.pixels > other.pixels && self.detail.is_source_of(&other.detail, scale) {
+        let scale = (self.pixel_count as f32 / other.pixel_count as f32).sqrt();
+        if self.pixel_count > other.pixel_count && self.detail.is_source_of(&other.detail, scale) {
             Some(KeepReason::MorePixels)
-        } else if self.pixels < other.pixels && other.detail.is_upscaled_from(&self.detail, 1.0 / scale) {
+        } else if self.pixel_count < other.pixel_count && other.detail.is_upscaled_from(&self.detail, 1.0 / scale) {
             Some(KeepReason::NotUpscaled)
         } else {
             None

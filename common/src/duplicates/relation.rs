@@ -61,7 +61,7 @@ pub fn reversed(relation: &Relation) -> Relation {
     let transform = relation.transform[..]
         .try_into()
         .ok()
-        .and_then(inverse)
+        .and_then(invert_transform)
         .map(Vec::from)
         .unwrap_or_default();
     let is_edited = relation.other_is_edited;
@@ -76,8 +76,7 @@ pub fn reversed(relation: &Relation) -> Relation {
 }
 
 /// Inverts a [`Relation::transform`]. Returns `None` if it is singular.
-// RENAME: invert_transform
-pub fn inverse([a, b, c, d, e, f]: [f32; 6]) -> Option<[f32; 6]> {
+pub fn invert_transform([a, b, c, d, e, f]: [f32; 6]) -> Option<[f32; 6]> {
     let determinant = a * d - b * c;
     let inverse = [d, -b, -c, a, c * f - d * e, b * e - a * f].map(|x| x / determinant);
     inverse.iter().all(|x| x.is_finite()).then_some(inverse)
@@ -113,6 +112,6 @@ mod tests {
             kind: DuplicateKind::SimilarShot.into(),
             ..identical()
         }));
-        assert_eq!(inverse([1.0, 2.0, 2.0, 4.0, 0.0, 0.0]), None);
+        assert_eq!(invert_transform([1.0, 2.0, 2.0, 4.0, 0.0, 0.0]), None);
     }
 }

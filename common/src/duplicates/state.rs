@@ -12,40 +12,32 @@ use prost::Message;
 
 use crate::file_attributes::Attributes;
 use crate::limits::MAX_SEPARATIONS;
-use crate::schema::built_in::{DUPLICATES, MATCHES};
+use crate::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES};
 use crate::schema::values::{self, Values};
 
 /// The ID of the image's duplicate group.
-// RENAME: GROUP_ATTRIBUTE
-pub const GROUP: &str = "omma.duplicates.group";
+pub const GROUP_ATTRIBUTE: &str = "omma.duplicates.group";
 /// How the image relates to its group's representative. See [`kind_name`].
-// RENAME: KIND_ATTRIBUTE
-pub const KIND: &str = "omma.duplicates.kind";
+pub const KIND_ATTRIBUTE: &str = "omma.duplicates.kind";
 /// Set on a representative: the kinds of duplicates in its group.
-// RENAME: MEMBER_KINDS_ATTRIBUTE
-pub const KINDS: &str = "omma.duplicates.kinds";
+pub const MEMBER_KINDS_ATTRIBUTE: &str = "omma.duplicates.kinds";
 /// The image is marked as hidden. [`super::hidden`] decides whether a particular read omits it.
-// RENAME: HIDDEN_ATTRIBUTE
-pub const HIDDEN: &str = "omma.duplicates.hidden";
+pub const HIDDEN_ATTRIBUTE: &str = "omma.duplicates.hidden";
 /// Set on a hidden image: the [`CONTENT_KEY_ATTRIBUTE`] of its kept copy.
-// RENAME: KEPT_COPY_ATTRIBUTE
-pub const KEPT_COPY: &str = "omma.duplicates.kept_copy";
+pub const KEPT_COPY_ATTRIBUTE: &str = "omma.duplicates.kept_copy";
 /// Set on a visible group member: a hash of its content, by which hidden images refer to it.
-// RENAME: CONTENT_KEY_ATTRIBUTE
-pub const CONTENT_KEY: &str = "omma.duplicates.content_key";
+pub const CONTENT_KEY_ATTRIBUTE: &str = "omma.duplicates.content_key";
 /// A job has found copies of the image.
-// RENAME: HAS_MATCHES_ATTRIBUTE
-pub const MATCHED: &str = "omma.duplicates.matched";
+pub const HAS_MATCHES_ATTRIBUTE: &str = "omma.duplicates.matched";
 /// The numeric [`SkipReason`] for which a job skipped the image. The next job processes it again.
-// RENAME: SKIP_REASON_ATTRIBUTE
-pub const SKIPPED: &str = "omma.duplicates.skipped";
+pub const SKIP_REASON_ATTRIBUTE: &str = "omma.duplicates.skipped";
 
 /// The maximum length of `Membership.unedited_copies`.
 pub const MAX_UNEDITED_COPIES: usize = 8;
 
 /// Whether an attribute holds a result of the last duplicates job. Such results may refer to deleted images.
 pub fn is_job_result(attribute: &str) -> bool {
-    attribute.starts_with("omma.duplicates.") && attribute != HIDDEN
+    attribute.starts_with("omma.duplicates.") && attribute != HIDDEN_ATTRIBUTE
 }
 
 /// Returns the attribute value for a kind of duplicate, such as `same_image`.
@@ -55,12 +47,11 @@ pub fn kind_name(kind: DuplicateKind) -> String {
 
 /// Reads the duplicate state from an image's field values. An undecodable state is treated as absent.
 pub fn read(values: &Values) -> DuplicateState {
-    DuplicateState::decode(values::attributes_value(values, DUPLICATES).payload).unwrap_or_default()
+    DuplicateState::decode(values::decode_attributes(values, DUPLICATES).payload).unwrap_or_default()
 }
 
 /// Encodes the state as a field value, together with its filterable attributes.
-// RENAME: encode_state
-pub fn to_value(state: &DuplicateState) -> Bytes {
+pub fn encode_state(state: &DuplicateState) -> Bytes {
     let mut attributes = Attributes::new();
     let mut add = |name: &str, value| {
         attributes.insert(name.to_owned(), value);
@@ -68,18 +59,20 @@ pub fn to_value(state: &DuplicateState) -> Bytes {
 
     let is_hidden = state.decision() == Decision::Hidden;
     if is_hidden {
-        add(HIDDEN, boolean(true));
-        add(KEPT_COPY, integer(state.kept_copy));
+        add(HIDDEN_ATTRIBUTE, boolean(true));
+        add(KEPT_COPY_ATTRIBUTE, integer(state.kept_copy_key));
     }
     if let Some(membership) = &state.membership {
         match &membership.relation {
-            Some(_) if membership.has_identical_copy => add(KIND, string(kind_name(DuplicateKind::Identical))),
-            Some(relation) => add(KIND, string(kind_name(relation.kind()))),
-            None => add(KINDS, strings(membership.kinds().map(kind_name))),
+            Some(_) if membership.has_identical_copy => {
+                add(KIND_ATTRIBUTE, string(kind_name(DuplicateKind::Identical)))
+            }
+            Some(relation) => add(KIND_ATTRIBUTE, string(kind_name(relation.kind()))),
+            None => add(MEMBER_KINDS_ATTRIBUTE, strings(membership.kinds().map(kind_name))),
         }
-        add(GROUP, string(&membership.group_id));
+        add(GROUP_ATTRIBUTE, string(&membership.group_id));
         if !is_hidden {
-            add(CONTENT_KEY, integer(membership.content_key));
+            add(CONTENT_KEY_ATTRIBUTE, integer(membership.content_key));
         }
     }
 
@@ -88,18 +81,20 @@ pub fn to_value(state: &DuplicateState) -> Bytes {
 
 /// Reads the matches from an image's field values.
 pub fn read_matches(values: &Values) -> Matches {
-    Matches::decode(values::attributes_value(values, MATCHES).payload).unwrap_or_default()
+    Matches::decode(values::decode_attributes(values, DUPLICATE_MATCHES).payload).unwrap_or_default()
 }
 
 /// Encodes the matches as a field value, together with their filterable attributes.
-// RENAME: encode_matches
-pub fn matches_value(matches: &Matches) -> Bytes {
+pub fn encode_matches(matches: &Matches) -> Bytes {
     let mut attributes = Attributes::new();
     if !matches.matches.is_empty() {
-        attributes.insert(MATCHED.to_owned(), boolean(true));
+        attributes.insert(HAS_MATCHES_ATTRIBUTE.to_owned(), boolean(true));
     }
     if matches.skip_reason() != SkipReason::Unspecified {
-        attributes.insert(SKIPPED.to_owned(), integer(i64::from(matches.skip_reason)));
+        attributes.insert(
+            SKIP_REASON_ATTRIBUTE.to_owned(),
+            integer(i64::from(matches.skip_reason)),
+        );
     }
     values::encode_attributes(attributes, matches.encode_to_vec().into())
 }
@@ -120,7 +115,7 @@ pub fn apply_change(mut state: DuplicateState, change: &DuplicateChange) -> Dupl
         && (state.membership.is_some() || change.decision() == Decision::Unspecified)
     {
         state.decision = decision;
-        state.kept_copy = change.kept_copy;
+        state.kept_copy_key = change.kept_copy_key;
     }
 
     if !change.separation.is_empty() {
@@ -139,7 +134,7 @@ pub fn apply_change(mut state: DuplicateState, change: &DuplicateChange) -> Dupl
         state.set_decision(Decision::Unspecified);
     }
     if state.decision() != Decision::Hidden {
-        state.kept_copy = 0;
+        state.kept_copy_key = 0;
     }
     state
 }
@@ -167,16 +162,16 @@ mod tests {
     fn hide() -> DuplicateChange {
         DuplicateChange {
             decision: Some(Decision::Hidden.into()),
-            kept_copy: 9,
+            kept_copy_key: 9,
             ..Default::default()
         }
     }
 
     fn attributes(changes: &[DuplicateChange]) -> Vec<String> {
         let state = changes.iter().fold(DuplicateState::default(), apply_change);
-        let values = Values::from([(DUPLICATES, to_value(&state))]);
+        let values = Values::from([(DUPLICATES, encode_state(&state))]);
         assert_eq!(read(&values), state);
-        values::attributes_value(&values, DUPLICATES)
+        values::decode_attributes(&values, DUPLICATES)
             .attributes
             .into_keys()
             .collect()
@@ -185,8 +180,14 @@ mod tests {
     #[test]
     fn only_group_members_can_be_hidden_and_hidden_images_are_not_kept_copies() {
         assert!(attributes(&[hide()]).is_empty());
-        assert_eq!(attributes(&[member()]), [CONTENT_KEY, GROUP, KIND]);
-        assert_eq!(attributes(&[member(), hide()]), [GROUP, HIDDEN, KEPT_COPY, KIND]);
+        assert_eq!(
+            attributes(&[member()]),
+            [CONTENT_KEY_ATTRIBUTE, GROUP_ATTRIBUTE, KIND_ATTRIBUTE]
+        );
+        assert_eq!(
+            attributes(&[member(), hide()]),
+            [GROUP_ATTRIBUTE, HIDDEN_ATTRIBUTE, KEPT_COPY_ATTRIBUTE, KIND_ATTRIBUTE]
+        );
         let leave = DuplicateChange {
             membership: Some(Membership::default()),
             ..Default::default()
@@ -207,12 +208,12 @@ mod tests {
                     ..Default::default()
                 }
             ]),
-            [CONTENT_KEY, GROUP, KIND]
+            [CONTENT_KEY_ATTRIBUTE, GROUP_ATTRIBUTE, KIND_ATTRIBUTE]
         );
     }
 
     #[test]
     fn the_default_state_encodes_to_an_empty_value() {
-        assert!(to_value(&DuplicateState::default()).is_empty());
+        assert!(encode_state(&DuplicateState::default()).is_empty());
     }
 }

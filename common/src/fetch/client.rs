@@ -6,18 +6,18 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{FetchError, Pin};
+use super::{FetchError, PinnedPackage};
 
 /// Timeout for one run of a package manager.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Formats the pin as `name==version`, for pip and for error messages.
-pub(super) fn spec(pin: &Pin) -> String {
+pub(super) fn spec(pin: &PinnedPackage) -> String {
     format!("{}=={}", pin.name, pin.version)
 }
 
 /// Runs `pip download` for one wheel into `folder`.
-pub(super) fn pip_download(pin: &Pin, folder: &Path, log: &Path) -> Result<(), FetchError> {
+pub(super) fn pip_download(pin: &PinnedPackage, folder: &Path, log: &Path) -> Result<(), FetchError> {
     let clients = ["python3 -m pip", "pip3", "pip", "python -m pip"];
     let mut arguments: Vec<String> = [
         "download",
@@ -44,7 +44,7 @@ pub(super) fn pip_download(pin: &Pin, folder: &Path, log: &Path) -> Result<(), F
 }
 
 /// Runs `npm pack` for one package into `folder`, without the package's scripts.
-pub(super) fn npm_pack(pin: &Pin, folder: &Path, log: &Path) -> Result<(), FetchError> {
+pub(super) fn npm_pack(pin: &PinnedPackage, folder: &Path, log: &Path) -> Result<(), FetchError> {
     let package = format!("{}@{}", pin.name, pin.version);
     let arguments = [
         "pack",
@@ -61,7 +61,7 @@ pub(super) fn npm_pack(pin: &Pin, folder: &Path, log: &Path) -> Result<(), Fetch
 /// Tries each of the package manager commands in `clients`, and runs the first one that is installed. A Python without
 /// pip counts as not installed.
 fn run_first_installed(
-    pin: &Pin,
+    pin: &PinnedPackage,
     clients: &[&str],
     arguments: &[String],
     folder: &Path,
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn the_error_names_the_missing_client() {
         let folder = tempfile::tempdir().unwrap();
-        let pin = Pin {
+        let pin = PinnedPackage {
             name: "x",
             version: "1",
             sha256: "",

@@ -2,21 +2,17 @@
 
 use omma_proto::v1::attribute_value::Kind;
 
-use super::{Attributes, TAKEN};
+use super::{Attributes, TAKEN_ATTRIBUTE};
 
 /// The attribute that says where `taken` comes from: [`SOURCE_UTC`], [`SOURCE_CREATION_TIME`] or [`SOURCE_FILE_NAME`]. It is absent if `taken` is
 /// the capture time on the camera's local clock.
-// RENAME: TAKEN_SOURCE
-pub const SOURCE: &str = "taken_source";
+pub const TAKEN_SOURCE: &str = "taken_source";
 /// The capture time in UTC, as recorded in videos and by Google Takeout.
-// RENAME: SOURCE_UTC
-pub const UTC: &str = "utc";
+pub const SOURCE_UTC: &str = "utc";
 /// The time at which the file was created, or the photo was scanned.
-// RENAME: SOURCE_CREATION_TIME
-pub const CREATED: &str = "created";
+pub const SOURCE_CREATION_TIME: &str = "created";
 /// A date in the file's name.
-// RENAME: SOURCE_FILE_NAME
-pub const GUESSED: &str = "guessed";
+pub const SOURCE_FILE_NAME: &str = "guessed";
 
 /// Time zone offsets are multiples of 15 minutes.
 const ZONE_STEP_SECONDS: u64 = 15 * 60;
@@ -26,8 +22,7 @@ const TOLERANCE_SECONDS: u64 = 3;
 
 /// Whether the `incoming` capture time should replace the `existing` one. The more reliable time wins. If both are
 /// equally reliable, the incoming time wins, because it may be a correction from a sidecar file.
-// RENAME: prefers_incoming_time
-pub(super) fn replaces(incoming: &Attributes, existing: &Attributes) -> bool {
+pub(super) fn prefers_incoming_time(incoming: &Attributes, existing: &Attributes) -> bool {
     let Some((new, new_source)) = capture_time(incoming) else {
         return false;
     };
@@ -35,21 +30,24 @@ pub(super) fn replaces(incoming: &Attributes, existing: &Attributes) -> bool {
         return true;
     };
 
-    let new_is_utc = new_source == UTC;
-    let old_is_utc = old_source == UTC;
+    let new_is_utc = new_source == SOURCE_UTC;
+    let old_is_utc = old_source == SOURCE_UTC;
     // If both are the same moment, prefer the local time, because the UTC time may fall on a different calendar day.
-    if new_is_utc != old_is_utc && differ_by_zone(new, old) {
+    if new_is_utc != old_is_utc && differ_only_by_time_zone(new, old) {
         return old_is_utc;
     }
 
     // A lower rank is more reliable. Real capture times have the lowest rank, `None`.
-    let rank = |source| [CREATED, GUESSED].iter().position(|candidate| *candidate == source);
+    let rank = |source| {
+        [SOURCE_CREATION_TIME, SOURCE_FILE_NAME]
+            .iter()
+            .position(|candidate| *candidate == source)
+    };
     rank(new_source) <= rank(old_source)
 }
 
 /// Whether two timestamps, in seconds, could be the same moment in different time zones.
-// RENAME: differ_only_by_time_zone
-pub(crate) fn differ_by_zone(first: i64, second: i64) -> bool {
+pub(crate) fn differ_only_by_time_zone(first: i64, second: i64) -> bool {
     let difference = first.abs_diff(second);
     difference <= MAX_ZONE_OFFSET_SECONDS + TOLERANCE_SECONDS
         && (difference + TOLERANCE_SECONDS) % ZONE_STEP_SECONDS <= 2 * TOLERANCE_SECONDS
@@ -57,10 +55,10 @@ pub(crate) fn differ_by_zone(first: i64, second: i64) -> bool {
 
 /// Returns the capture time in Unix seconds, and its source.
 fn capture_time(file: &Attributes) -> Option<(i64, &str)> {
-    let Some(Kind::TimestampValue(time)) = file.get(TAKEN)?.kind else {
+    let Some(Kind::TimestampValue(time)) = file.get(TAKEN_ATTRIBUTE)?.kind else {
         return None;
     };
-    match file.get(SOURCE).and_then(|source| source.kind.as_ref()) {
+    match file.get(TAKEN_SOURCE).and_then(|source| source.kind.as_ref()) {
         Some(Kind::StringValue(source)) => Some((time.seconds, source)),
         _ => Some((time.seconds, "")),
     }

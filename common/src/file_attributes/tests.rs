@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::schema::built_in::{ATTRIBUTES, FILE};
+use crate::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
 use crate::schema::values::{self, Values};
 
 fn attributes(values: Value) -> Attributes {
@@ -13,13 +13,13 @@ fn the_users_attributes_win_and_nothing_is_lost() {
     let mut file = attributes(json!({ "taken": "2019-12-31T23:59:59Z", "camera": "X", "width": 4 }));
     let mut user = attributes(json!({ "taken": 1_700_000_000 }));
     user.insert("camera".to_owned(), integer(7));
-    let taken = file[TAKEN].clone();
+    let taken = file[TAKEN_ATTRIBUTE].clone();
     set_year(&mut file, &taken);
     let stored = |user: &Attributes| {
-        let both = [(ATTRIBUTES, user), (FILE, &file)];
+        let both = [(ATTRIBUTES, user), (FILE_ATTRIBUTES, &file)];
         Values::from(both.map(|(id, entries)| (id, values::encode_attributes(entries.clone(), Default::default()))))
     };
-    let filterable = values::filterable(&Default::default(), &stored(&user));
+    let filterable = values::filterable_attributes(&Default::default(), &stored(&user));
     assert_eq!(
         [&filterable["camera"], &filterable["width"], &filterable["year"]],
         [&integer(7), &integer(4), &integer(2023)]
@@ -28,7 +28,7 @@ fn the_users_attributes_win_and_nothing_is_lost() {
     with_user_year.insert("year".to_owned(), integer(2023));
     assert_eq!(values::user_and_file_attributes(&stored(&user)), (user, with_user_year));
 
-    let filterable = values::filterable(&Default::default(), &stored(&Attributes::new()));
+    let filterable = values::filterable_attributes(&Default::default(), &stored(&Attributes::new()));
     assert_eq!(
         (&filterable["camera"], &filterable["year"]),
         (&string("X"), &integer(2019))
@@ -44,9 +44,9 @@ fn unknown_and_oversized_values_are_dropped() {
         attributes(invalid),
         [("keywords".to_owned(), strings(&many[..19]))].into()
     );
-    let mut file = attributes(json!({ "place.latitude": 1, "taken": 5, NOTES: ["place=1", "title=2"] }));
+    let mut file = attributes(json!({ "place.latitude": 1, "taken": 5, METADATA_DIGESTS: ["place=1", "title=2"] }));
     apply_gps_setting(&mut file, false);
-    assert_eq!(file, attributes(json!({ "taken": 5, NOTES: ["title=2"] })));
+    assert_eq!(file, attributes(json!({ "taken": 5, METADATA_DIGESTS: ["title=2"] })));
 }
 
 #[test]
@@ -56,29 +56,32 @@ fn the_more_reliable_time_wins_in_either_order() {
     };
     let camera = taken_at("12-30T21:30", None);
     for (better, worse) in [
-        (camera.clone(), taken_at("01-01T10:07", Some(CREATED))),
+        (camera.clone(), taken_at("01-01T10:07", Some(SOURCE_CREATION_TIME))),
         (
-            taken_at("01-01T10:07", Some(CREATED)),
-            taken_at("12-30T21:30", Some(GUESSED)),
+            taken_at("01-01T10:07", Some(SOURCE_CREATION_TIME)),
+            taken_at("12-30T21:30", Some(SOURCE_FILE_NAME)),
         ),
-        (camera.clone(), taken_at("12-31T05:30", Some(UTC))),
+        (camera.clone(), taken_at("12-31T05:30", Some(SOURCE_UTC))),
         (
-            taken_at("12-30T21:30", Some(GUESSED)),
-            taken_at("12-30T15:45", Some(UTC)),
+            taken_at("12-30T21:30", Some(SOURCE_FILE_NAME)),
+            taken_at("12-30T15:45", Some(SOURCE_UTC)),
         ),
         (
-            taken_at("01-01T10:07", Some(UTC)),
-            taken_at("12-30T21:30", Some(CREATED)),
+            taken_at("01-01T10:07", Some(SOURCE_UTC)),
+            taken_at("12-30T21:30", Some(SOURCE_CREATION_TIME)),
         ),
     ] {
         for (mut file, incoming) in [(better.clone(), worse.clone()), (worse.clone(), better.clone())] {
             merge(&mut file, incoming);
-            assert_eq!((&file[TAKEN], file.get(SOURCE)), (&better[TAKEN], better.get(SOURCE)));
+            assert_eq!(
+                (&file[TAKEN_ATTRIBUTE], file.get(TAKEN_SOURCE)),
+                (&better[TAKEN_ATTRIBUTE], better.get(TAKEN_SOURCE))
+            );
             assert!(is_up_to_date(&file, &worse) && is_up_to_date(&file, &better));
         }
     }
     assert!(
-        !is_up_to_date(&camera, &taken_at("06-01T12:00", Some(UTC))),
+        !is_up_to_date(&camera, &taken_at("06-01T12:00", Some(SOURCE_UTC))),
         "a corrected time must replace the camera's"
     );
 }

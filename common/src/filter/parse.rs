@@ -160,8 +160,8 @@ fn to_id_filter(filter: Filter) -> Option<Filter> {
     match filter.condition? {
         Condition::Equals(condition) => Some(ids([id(condition.value?)?])),
         Condition::In(list) => list.values.into_iter().map(id).collect::<Option<Vec<_>>>().map(ids),
-        Condition::HasWords(condition) => Some(has_words(words::ID, condition.text)),
-        Condition::BeginsWith(condition) => Some(begins_with(words::ID, condition.text)),
+        Condition::HasWords(condition) => Some(has_words(words::ID_ATTRIBUTE, condition.text)),
+        Condition::BeginsWith(condition) => Some(begins_with(words::ID_ATTRIBUTE, condition.text)),
         Condition::Not(part) => to_id_filter(*part).map(not),
         _ => None,
     }

@@ -18,13 +18,11 @@ pub use process::{ProcessUsage, process_usage};
 pub use scrape::Scrape;
 
 /// Buckets for durations in seconds: 0.25 ms to 10 s.
-// RENAME: DURATION_BUCKETS
-pub const SECONDS: &[f64] = &[
+pub const DURATION_BUCKETS: &[f64] = &[
     0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
 /// Buckets for counts: 1 to 1024.
-// RENAME: COUNT_BUCKETS
-pub const COUNTS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0];
+pub const COUNT_BUCKETS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0];
 
 /// All metrics of this process.
 static REGISTRY: LazyLock<Registry> = LazyLock::new(Registry::new);
@@ -285,7 +283,7 @@ mod tests {
     fn all_kinds_of_metrics_are_rendered() {
         let family = Counters::new("omma_test_things_total", "Things.", &["kind"]);
         family.with(&["a"]).add(3);
-        let seconds = Histogram::new("omma_test_seconds", "Time.", SECONDS);
+        let seconds = Histogram::new("omma_test_seconds", "Time.", DURATION_BUCKETS);
         seconds.observe_duration(Duration::from_millis(3));
         let mut scrape = Scrape::default();
         scrape.gauge("omma_test_now", "Now.", &[("group", "2")], 1.5);

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
-use super::previous_pages::{Fingerprint, fingerprint, unpack};
+use super::previous_pages::{Fingerprint, fingerprint, split_fingerprints};
 use crate::attribute_keys::value_key;
 
 /// Collapses a ranking by an attribute. Hits must be offered in rank order.
@@ -28,9 +28,11 @@ impl Collapser {
 
     /// Also counts the hits of earlier pages.
     #[must_use]
-    // RENAME: with_previous_pages
-    pub fn after(mut self, previous_pages: Option<&PreviousPages>) -> Self {
-        for value in previous_pages.iter().flat_map(|pages| unpack(&pages.values)) {
+    pub fn with_previous_pages(mut self, previous_pages: Option<&PreviousPages>) -> Self {
+        for value in previous_pages
+            .iter()
+            .flat_map(|pages| split_fingerprints(&pages.values))
+        {
             *self.counts.entry(*value).or_default() += 1;
         }
         self
@@ -39,7 +41,7 @@ impl Collapser {
     /// Admits and counts the next hit, unless one of its [`value_fingerprints`] has reached the limit. A hit without
     /// values is always admitted.
     pub fn try_admit(&mut self, values: &[u8]) -> bool {
-        self.admit(unpack(values), usize::MAX)
+        self.admit(split_fingerprints(values), usize::MAX)
     }
 
     /// Like [`Collapser::try_admit`], but for a shard group, which sees only some of the hits. It only rejects hits
@@ -47,10 +49,9 @@ impl Collapser {
     ///
     /// A hit with several values, say A and B, is admitted but not counted. Hits from another group may use up the limit
     /// for A. The coordinator then drops this hit, so it must not have displaced a later hit with the value B.
-    // RENAME: try_admit_in_shard
-    pub fn try_admit_partial(&mut self, values: &[u8]) -> bool {
+    pub fn try_admit_in_shard(&mut self, values: &[u8]) -> bool {
         let max_values = 1;
-        self.admit(unpack(values), max_values)
+        self.admit(split_fingerprints(values), max_values)
     }
 
     /// Returns whether all `values` are below the limit. If so, counts the hit, unless it has more than `max_values`.
@@ -69,8 +70,7 @@ impl Collapser {
     }
 
     /// Returns the values of a hit that have reached the limit.
-    // RENAME: values_at_limit
-    pub fn full_among(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
+    pub fn values_at_limit(&self, value: Option<&AttributeValue>) -> Vec<AttributeValue> {
         single_values(value)
             .into_iter()
             .filter(|value| self.is_full(&fingerprint(value_key(value))))
@@ -139,7 +139,7 @@ mod tests {
             );
         }
         assert_eq!(
-            collapser.full_among(list(&["7", "5"]).as_ref()),
+            collapser.values_at_limit(list(&["7", "5"]).as_ref()),
             single_values(list(&["5"]).as_ref())
         );
     }

@@ -33,7 +33,7 @@ pub struct Score {
 pub fn whole_image_input(retriever: usize) -> SignalInput {
     SignalInput {
         retriever: retriever as u32,
-        share: 1.0,
+        factor: 1.0,
     }
 }
 
@@ -41,25 +41,25 @@ pub fn whole_image_input(retriever: usize) -> SignalInput {
 pub fn region_input(retriever: usize) -> SignalInput {
     SignalInput {
         retriever: retriever as u32,
-        share: REGION_FACTOR,
+        factor: REGION_FACTOR,
     }
 }
 
 /// Converts a retriever's `score` to its value in the signal. The conversion is monotonic.
 pub fn to_signal_score(signal: &Signal, input: &SignalInput, score: f32) -> f32 {
-    if input.share == 1.0 {
+    if input.factor == 1.0 {
         score
     } else {
-        signal.baseline + input.share * (score - signal.baseline)
+        signal.baseline + input.factor * (score - signal.baseline)
     }
 }
 
 /// Returns the retriever score that is needed to reach `signal_score`. This is the inverse of [`to_signal_score`].
 pub fn to_retriever_score(signal: &Signal, input: &SignalInput, signal_score: f32) -> f32 {
-    if input.share == 1.0 {
+    if input.factor == 1.0 {
         signal_score
     } else {
-        signal.baseline + (signal_score - signal.baseline) / input.share
+        signal.baseline + (signal_score - signal.baseline) / input.factor
     }
 }
 
@@ -82,17 +82,16 @@ pub fn evaluate_signal(signal: &Signal, scores: &[Option<Score>]) -> Option<Scor
 
 /// Returns the final score of an image. Its region is taken from the first signal that has one.
 pub fn fuse(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
-    let visual = without_bonus(fusion, scores);
+    let visual = visual_score(fusion, scores);
     let keyword = fusion.bonus.and_then(|bonus| *scores.get(bonus.retriever as usize)?);
     keyword.map_or(visual, |keyword| Score {
-        value: with_bonus(fusion, visual.value, keyword.value),
+        value: add_keyword_bonus(fusion, visual.value, keyword.value),
         ..visual
     })
 }
 
 /// Combines the `visual` score of an image with its `keyword` score. The result increases with both.
-// RENAME: add_keyword_bonus
-pub fn with_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
+pub fn add_keyword_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
     let baseline: f32 = fusion
         .signals
         .iter()
@@ -104,8 +103,7 @@ pub fn with_bonus(fusion: &Fusion, visual: f32, keyword: f32) -> f32 {
 }
 
 /// Returns the visual score of an image, which excludes the keyword bonus.
-// RENAME: visual_score
-pub fn without_bonus(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
+pub fn visual_score(fusion: &Fusion, scores: &[Option<Score>]) -> Score {
     let mut fused = Score {
         value: 0.0,
         region: None,

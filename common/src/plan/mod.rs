@@ -13,11 +13,10 @@ use omma_proto::internal::v1::{Fusion, GroupHit, GroupQuery, Knn, Retriever, Sig
 use omma_proto::v1::Filter;
 
 use crate::ids::FieldId;
-use crate::topk::rank;
+use crate::topk::compare_by_rank;
 
 /// Returns a nearest-neighbor retriever on a field. `embedding` holds little-endian floats.
-// RENAME: knn_retriever
-pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
+pub fn knn_retriever(field_id: FieldId, embedding: Bytes) -> Retriever {
     Retriever {
         kind: Some(Kind::Knn(Knn { field_id, embedding })),
         extra_hits: 0,
@@ -25,8 +24,7 @@ pub fn knn(field_id: FieldId, embedding: Bytes) -> Retriever {
 }
 
 /// Returns a retriever for the images that match `filter`.
-// RENAME: filter_retriever
-pub fn condition(filter: Filter) -> Retriever {
+pub fn filter_retriever(filter: Filter) -> Retriever {
     Retriever {
         kind: Some(Kind::Condition(filter)),
         extra_hits: 0,
@@ -34,8 +32,7 @@ pub fn condition(filter: Filter) -> Retriever {
 }
 
 /// Returns a keyword retriever.
-// RENAME: keyword_retriever
-pub fn words(words: Words) -> Retriever {
+pub fn keyword_retriever(words: Words) -> Retriever {
     Retriever {
         kind: Some(Kind::Words(words)),
         extra_hits: 0,
@@ -43,8 +40,7 @@ pub fn words(words: Words) -> Retriever {
 }
 
 /// Returns the index and the keywords of a query's keyword retriever, if it has one.
-// RENAME: find_keyword_retriever
-pub fn words_of(query: &GroupQuery) -> Option<(usize, &Words)> {
+pub fn find_keyword_retriever(query: &GroupQuery) -> Option<(usize, &Words)> {
     query
         .retrievers
         .iter()
@@ -56,8 +52,7 @@ pub fn words_of(query: &GroupQuery) -> Option<(usize, &Words)> {
 }
 
 /// Returns a query for the top `limit` hits of a single retriever.
-// RENAME: single_retriever_query
-pub fn single(retriever: Retriever, limit: usize) -> GroupQuery {
+pub fn single_retriever_query(retriever: Retriever, limit: usize) -> GroupQuery {
     let retriever_index = 0;
     let signal = Signal {
         weight: 1.0,
@@ -78,7 +73,7 @@ pub fn single(retriever: Retriever, limit: usize) -> GroupQuery {
 
 /// Orders hits by descending score, and then by ID.
 pub fn by_rank(a: &GroupHit, b: &GroupHit) -> Ordering {
-    rank(a.score, &a.id, b.score, &b.id)
+    compare_by_rank(a.score, &a.id, b.score, &b.id)
 }
 
 /// Merges the hits of several shard groups, and returns the top `limit` in rank order.

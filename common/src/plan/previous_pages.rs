@@ -14,8 +14,7 @@ pub fn fingerprint(bytes: impl AsRef<[u8]>) -> Fingerprint {
 }
 
 /// Splits concatenated fingerprints.
-// RENAME: split_fingerprints
-pub fn unpack(packed: &[u8]) -> &[Fingerprint] {
+pub fn split_fingerprints(packed: &[u8]) -> &[Fingerprint] {
     packed.as_chunks().0
 }
 
@@ -26,7 +25,7 @@ pub struct PreviousPageIds(HashSet<Fingerprint>);
 impl PreviousPageIds {
     /// Creates the set. `previous_pages` is `None` for the first page.
     pub fn new(previous_pages: Option<&PreviousPages>) -> Self {
-        let fingerprints = previous_pages.iter().flat_map(|pages| unpack(&pages.ids));
+        let fingerprints = previous_pages.iter().flat_map(|pages| split_fingerprints(&pages.ids));
         Self(fingerprints.copied().collect())
     }
 

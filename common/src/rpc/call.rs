@@ -61,8 +61,7 @@ impl Call {
     }
 
     /// Ends the call if these headers or trailers contain a gRPC status, and returns whether they do.
-    // RENAME: end_if_status_present
-    pub(super) fn end_with(&mut self, headers: &HeaderMap) -> bool {
+    pub(super) fn end_if_status_present(&mut self, headers: &HeaderMap) -> bool {
         match headers.get("grpc-status").map(|code| code.as_bytes()) {
             None => return false,
             Some(b"0") => self.end(None),
@@ -72,8 +71,7 @@ impl Call {
     }
 
     /// Passes a body through, within the call's span, and ends the call when the body ends or is dropped.
-    // RENAME: end_after_body
-    pub(super) fn end_with_body(mut self, mut body: Body) -> Body {
+    pub(super) fn end_after_body(mut self, mut body: Body) -> Body {
         Body::new(StreamBody::new(stream::poll_fn(move |context| {
             let frame = ready!(
                 self.rpc_span
@@ -83,7 +81,7 @@ impl Call {
             match &frame {
                 Some(Ok(frame)) => {
                     if let Some(trailers) = frame.trailers_ref() {
-                        self.end_with(trailers);
+                        self.end_if_status_present(trailers);
                     }
                 }
                 Some(Err(status)) => self.end(Some(status)),

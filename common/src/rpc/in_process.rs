@@ -29,17 +29,15 @@ const MAX_IN_FLIGHT: u32 = 1 << 16;
 ///
 /// Before [`InProcessChannel::open`] and after [`InProcessChannel::close`], calls fail as if the port were closed.
 #[derive(Debug, Clone)]
-// RENAME: InProcessChannel
-pub struct InProcess {
+pub struct InProcessChannel {
     address: Arc<str>,
     services: Arc<Mutex<Option<Services>>>,
     permits: Arc<Semaphore>,
 }
 
-impl InProcess {
+impl InProcessChannel {
     /// Creates a connection that is not open yet. `address` is the `host:port` by which callers know the services.
-    // RENAME: new
-    pub fn at(address: &str) -> Self {
+    pub fn new(address: &str) -> Self {
         Self {
             address: address.into(),
             services: Arc::default(),
@@ -69,7 +67,7 @@ impl InProcess {
     }
 }
 
-impl Service<Request<Body>> for InProcess {
+impl Service<Request<Body>> for InProcessChannel {
     type Response = Response<Body>;
     type Error = BoxError;
     type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, BoxError>> + Send>>;
@@ -106,7 +104,7 @@ mod tests {
 
     #[tokio::test]
     async fn requests_fail_before_open_and_after_close() {
-        let services = InProcess::at("127.0.0.1:1");
+        let services = InProcessChannel::new("127.0.0.1:1");
         let assert_connect_error = |error: BoxError| assert!(error.is::<ConnectError>(), "{error}");
         assert_connect_error(services.clone().oneshot(request()).await.unwrap_err());
 
@@ -122,7 +120,7 @@ mod tests {
 
     #[tokio::test]
     async fn closing_waits_for_running_calls() {
-        let services = InProcess::at("127.0.0.1:1");
+        let services = InProcessChannel::new("127.0.0.1:1");
         let (release, released) = oneshot::channel::<()>();
         let released = Arc::new(Mutex::new(Some(released)));
         services.open(tower::service_fn(move |_| {

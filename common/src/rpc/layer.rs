@@ -18,20 +18,17 @@ use crate::telemetry;
 
 /// Which requests a server traces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: TracePolicy
-pub enum Traces {
+pub enum TracePolicy {
     /// Trace all requests. A request without trace context starts a new trace.
-    // RENAME: AllRequests
-    Begin,
+    AllRequests,
     /// Trace only requests that carry trace context.
-    // RENAME: OnlyWithParent
-    Continue,
+    OnlyWithParent,
 }
 
 /// Counts, times and traces every call of a server. Must be the outermost layer.
 #[derive(Debug, Clone)]
 pub struct RpcLayer {
-    traces: Traces,
+    traces: TracePolicy,
     /// Metrics by method name. A method's series are created on its first request.
     by_method: Arc<HashMap<String, OnceLock<Arc<MethodMetrics>>>>,
     /// Metrics shared by health checks, reflection and unknown methods.
@@ -40,7 +37,7 @@ pub struct RpcLayer {
 
 impl RpcLayer {
     /// Creates the layer for the methods of Omma's protocol.
-    pub fn new(traces: Traces) -> Self {
+    pub fn new(traces: TracePolicy) -> Self {
         super::init();
         let by_method = methods().into_iter().map(|(rpc, _)| (rpc, OnceLock::new())).collect();
         Self {
@@ -68,11 +65,11 @@ impl RpcLayer {
     }
 
     fn span<B>(&self, rpc: &str, request: &Request<B>) -> RpcSpan {
-        if self.traces == Traces::Continue && !telemetry::is_traced(request.headers()) {
+        if self.traces == TracePolicy::OnlyWithParent && !telemetry::is_traced(request.headers()) {
             return RpcSpan::none();
         }
         let rpc_span = RpcSpan::server(rpc, request.extensions().get::<ConnectInfo>().map(|info| info.address));
-        telemetry::follow(rpc_span.span(), request.headers());
+        telemetry::set_remote_parent(rpc_span.span(), request.headers());
         rpc_span
     }
 }
@@ -118,11 +115,11 @@ where
                 .await
                 .inspect_err(|_| call.end(Some(&Status::unknown(""))))?;
             // If the call failed without a body, the status is in the headers.
-            let ended = call.end_with(response.headers());
+            let ended = call.end_if_status_present(response.headers());
             Ok::<_, S::Error>(if ended {
                 response
             } else {
-                response.map(|body| call.end_with_body(body))
+                response.map(|body| call.end_after_body(body))
             })
         };
         Box::pin(tracked.instrument(span))
@@ -176,7 +173,7 @@ mod tests {
 
     #[tokio::test]
     async fn each_call_is_counted_once_however_it_ends() {
-        let layer = RpcLayer::new(Traces::Begin);
+        let layer = RpcLayer::new(TracePolicy::AllRequests);
         let handler = |request: Request<NoBody<bytes::Bytes>>| async move {
             let mut trailers = HeaderMap::new();
             trailers.insert("grpc-status", "0".parse().unwrap());

@@ -5,8 +5,8 @@ mod call;
 mod in_process;
 mod layer;
 
-pub use in_process::InProcess;
-pub use layer::{RpcLayer, Traces};
+pub use in_process::InProcessChannel;
+pub use layer::{RpcLayer, TracePolicy};
 
 crate::metrics! {
     REQUESTS: Counters =
@@ -18,13 +18,12 @@ crate::metrics! {
         "omma_rpc_duration_seconds",
         "Time from a call's arrival to the end of its response.",
         &["rpc"],
-        SECONDS,
+        DURATION_BUCKETS,
     );
 }
 
 /// Returns the latency histogram, in seconds, of each RPC that this process has served. The label is the method name,
 /// such as `omma.v1.SearchService/Search`.
-// RENAME: latency_histograms
-pub fn durations() -> Vec<Distribution> {
+pub fn latency_histograms() -> Vec<Distribution> {
     DURATION.distributions()
 }

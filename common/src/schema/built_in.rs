@@ -10,8 +10,7 @@ use crate::ids::FieldId;
 /// The attributes that clients set.
 pub const ATTRIBUTES: FieldId = 1;
 /// The file metadata: see [`crate::file_attributes`].
-// RENAME: FILE_ATTRIBUTES
-pub const FILE: FieldId = 2;
+pub const FILE_ATTRIBUTES: FieldId = 2;
 /// A small JPEG of the image.
 pub const THUMBNAIL: FieldId = 3;
 /// The names of the dominant colors in the center of the image.
@@ -19,11 +18,9 @@ pub const COLORS: FieldId = 4;
 /// The image's duplicate group, and the user's decisions: see [`crate::duplicates::state`].
 pub const DUPLICATES: FieldId = 5;
 /// The verified duplicate candidates that a job has found.
-// RENAME: DUPLICATE_MATCHES
-pub const MATCHES: FieldId = 6;
+pub const DUPLICATE_MATCHES: FieldId = 6;
 /// The highest ID that is reserved for built-in fields.
-// RENAME: LAST_RESERVED_ID
-pub const LAST_RESERVED: FieldId = 15;
+pub const LAST_RESERVED_ID: FieldId = 15;
 
 /// The reserved prefix of the names of built-in fields and their attributes.
 pub const PREFIX: &str = "omma.";
@@ -35,12 +32,12 @@ pub const COLORS_NAME: &str = "omma.colors";
 /// The ID, source name, kind and origin of each built-in field. A field's name is [`PREFIX`] followed by its source
 /// name. Its [`Origin`] says whether the values are sent by clients, computed from the image, or attached later.
 const ALL: [(FieldId, &str, FieldKind, Origin); 6] = [
-    (ATTRIBUTES, "attributes", FieldKind::Attributes, Origin::Caller),
-    (FILE, "file", FieldKind::Attributes, Origin::Content),
+    (ATTRIBUTES, "attributes", FieldKind::Attributes, Origin::Client),
+    (FILE_ATTRIBUTES, "file", FieldKind::Attributes, Origin::Content),
     (THUMBNAIL, "thumbnail", FieldKind::Bytes, Origin::Content),
     (COLORS, "colors", FieldKind::Keywords, Origin::Content),
     (DUPLICATES, "duplicates", FieldKind::Attributes, Origin::Annotation),
-    (MATCHES, "matches", FieldKind::Attributes, Origin::Annotation),
+    (DUPLICATE_MATCHES, "matches", FieldKind::Attributes, Origin::Annotation),
 ];
 
 pub(super) fn fields() -> &'static [Field] {

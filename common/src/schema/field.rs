@@ -10,13 +10,12 @@ use omma_proto::v1::{Field, FieldKind, FieldState};
 
 use super::built_in;
 use crate::limits::MAP_PCA_DIMENSION;
-use crate::models::has_views;
+use crate::models::is_uncropped_space;
 
 /// The values of `Field.source` that need special handling outside the shard node's source registry.
 pub mod source {
     /// Clients send the values.
-    // RENAME: CLIENT_SUPPLIED
-    pub const SUPPLIED: &str = "supplied";
+    pub const CLIENT_SUPPLIED: &str = "supplied";
     /// A model embeds the image.
     pub const MODEL: &str = "model";
     /// The input field's model embeds regions of the image.
@@ -46,8 +45,7 @@ impl Deref for FieldView<'_> {
 
 impl<'a> FieldView<'a> {
     /// Returns the field's definition, with the lifetime of the schema.
-    // RENAME: definition
-    pub fn settings(self) -> &'a Field {
+    pub fn definition(self) -> &'a Field {
         self.field
     }
 
@@ -80,7 +78,7 @@ impl<'a> FieldView<'a> {
 
     /// Whether `float_count` matches the shape that `field.proto` specifies for this field's weights.
     pub fn is_valid_weight_count(self, float_count: usize) -> bool {
-        let input_dimension = self.base().dimension();
+        let input_dimension = self.base_field().dimension();
         // All weights begin with one row that holds the mean embedding.
         match self.source.as_str() {
             source::TAGS => float_count == input_dimension * (1 + self.class_names().len()),
@@ -99,8 +97,7 @@ impl<'a> FieldView<'a> {
     }
 
     /// Whether the field holds OCR text. Keyword search covers it, and it cannot be computed from a thumbnail.
-    // RENAME: is_ocr_text
-    pub fn is_text(self) -> bool {
+    pub fn is_ocr_text(self) -> bool {
         self.kind() == FieldKind::Text
     }
 
@@ -131,8 +128,7 @@ impl<'a> FieldView<'a> {
     }
 
     /// Returns the field whose model embeds queries for this one: the input of a derived field, or else this field.
-    // RENAME: base_field
-    pub fn base(self) -> Self {
+    pub fn base_field(self) -> Self {
         self.computed_from().unwrap_or(self)
     }
 
@@ -155,19 +151,18 @@ impl<'a> FieldView<'a> {
     }
 
     /// Whether the field can hold embeddings of regions or crops.
-    // RENAME: has_regions_or_crops
-    pub fn has_parts(self) -> bool {
-        self.is_regions() || has_views(self.base().space_id())
+    pub fn has_regions_or_crops(self) -> bool {
+        self.is_regions() || is_uncropped_space(self.base_field().space_id())
     }
 
     /// Whether the field is computed after the write is acknowledged, because it or its input is a background field.
     pub fn is_background(self) -> bool {
-        self.background || self.base().background
+        self.background || self.base_field().background
     }
 
     /// Whether `other` would run the same model in the same way, and so be redundant.
     pub fn computes_same_values_as(self, other: &Field) -> bool {
-        (self.has_model() || self.is_regions() || self.is_text())
+        (self.has_model() || self.is_regions() || self.is_ocr_text())
             && (&self.source, &self.vector_space) == (&other.source, &other.vector_space)
     }
 
@@ -175,10 +170,10 @@ impl<'a> FieldView<'a> {
     pub fn origin(self) -> Origin {
         match built_in::origin(self.id) {
             Some(origin) => origin,
-            None if self.computed_from().is_some() => Origin::Input,
-            None if self.has_embeddings() && !self.has_model() => Origin::Caller,
+            None if self.computed_from().is_some() => Origin::InputField,
+            None if self.has_embeddings() && !self.has_model() => Origin::Client,
             // An OCR field that was restored without its model.
-            None if self.is_text() && self.model.is_empty() => Origin::Caller,
+            None if self.is_ocr_text() && self.model.is_empty() => Origin::Client,
             None => Origin::Content,
         }
     }
@@ -190,6 +185,6 @@ impl<'a> FieldView<'a> {
 
     /// Whether the cluster computes the field's values, so that a job can backfill them.
     pub fn is_computed(self) -> bool {
-        matches!(self.origin(), Origin::Content | Origin::Input)
+        matches!(self.origin(), Origin::Content | Origin::InputField)
     }
 }

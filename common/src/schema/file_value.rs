@@ -6,9 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use super::built_in::FILE;
+use super::built_in::FILE_ATTRIBUTES;
 use super::values::{self, Values};
-use crate::file_attributes::{self, Attributes, FILE_DIGEST, FROM_INDEXER, LINK, MISSING, SOURCE, TAKEN};
+use crate::file_attributes::{
+    self, Attributes, FILE_DIGEST, FROM_INDEXER, MISSING_FLAG, SYMLINK_FLAG, TAKEN_ATTRIBUTE, TAKEN_SOURCE,
+};
 
 /// Attributes that describe one file or its location, and not what the image shows. A renamed image does not inherit them.
 const FILE_SPECIFIC: [&str; 11] = [
@@ -17,8 +19,8 @@ const FILE_SPECIFIC: [&str; 11] = [
     "folder",
     "format",
     "height",
-    LINK,
-    MISSING,
+    SYMLINK_FLAG,
+    MISSING_FLAG,
     "page",
     "pages",
     "quality",
@@ -27,14 +29,13 @@ const FILE_SPECIFIC: [&str; 11] = [
 
 /// The decoded value of `omma.file`.
 #[derive(Debug, Clone, Default, PartialEq)]
-// RENAME: StoredFileAttributes
-pub struct FileValue {
+pub struct StoredFileAttributes {
     attributes: Attributes,
     /// Names of the attributes whose current value a caller supplied. Stored in the value's payload, one per line.
     supplied_names: BTreeSet<String>,
 }
 
-impl FileValue {
+impl StoredFileAttributes {
     /// Creates a value from the attributes that the decoder extracted.
     pub fn from_extracted(attributes: Attributes) -> Self {
         Self {
@@ -45,7 +46,7 @@ impl FileValue {
 
     /// Reads the value from an image's values. It is empty if the image has no file attributes.
     pub fn from_values(values: &Values) -> Self {
-        let stored = values::attributes_value(values, FILE);
+        let stored = values::decode_attributes(values, FILE_ATTRIBUTES);
         let supplied_names = String::from_utf8_lossy(&stored.payload)
             .lines()
             .filter(|name| stored.attributes.contains_key(*name))
@@ -70,8 +71,8 @@ impl FileValue {
         let has_changed = |name: &str| previous.get(name) != self.attributes.get(name);
         for name in incoming.into_keys() {
             // A time and its source only make sense together.
-            let is_changed = if name == TAKEN || name == SOURCE {
-                has_changed(TAKEN) || has_changed(SOURCE)
+            let is_changed = if name == TAKEN_ATTRIBUTE || name == TAKEN_SOURCE {
+                has_changed(TAKEN_ATTRIBUTE) || has_changed(TAKEN_SOURCE)
             } else {
                 has_changed(&name)
             };
@@ -85,24 +86,22 @@ impl FileValue {
     }
 
     /// Removes the location, unless the collection keeps it.
-    // RENAME: apply_gps_setting
-    pub fn retain_kept(&mut self, keep_gps: bool) {
+    pub fn apply_gps_setting(&mut self, keep_gps: bool) {
         file_attributes::apply_gps_setting(&mut self.attributes, keep_gps);
     }
 
     /// Returns the attributes that a caller supplied. The image keeps them when it is re-encoded.
-    // RENAME: client_supplied
-    pub fn supplied(&self) -> Attributes {
+    pub fn client_supplied(&self) -> Attributes {
         let mut supplied = self.attributes.clone();
         supplied.retain(|name, _| self.supplied_names.contains(name));
         supplied
     }
 
     /// Returns the supplied attributes that the image keeps when it is renamed.
-    // RENAME: inherited_on_rename
-    pub fn supplied_for_rename(&self) -> Attributes {
-        let mut supplied = self.supplied();
-        supplied.retain(|name, _| !FILE_SPECIFIC.contains(&name.as_str()) && !file_attributes::is_evidence(name));
+    pub fn inherited_on_rename(&self) -> Attributes {
+        let mut supplied = self.client_supplied();
+        supplied
+            .retain(|name, _| !FILE_SPECIFIC.contains(&name.as_str()) && !file_attributes::is_internal_attribute(name));
         supplied
     }
 
@@ -127,29 +126,29 @@ mod tests {
         prop::collection::btree_map(name, "[a-c]".prop_map(string), 0..4)
     }
 
-    fn store_and_load(value: FileValue) -> FileValue {
-        FileValue::from_values(&[(FILE, value.encode())].into())
+    fn store_and_load(value: StoredFileAttributes) -> StoredFileAttributes {
+        StoredFileAttributes::from_values(&[(FILE_ATTRIBUTES, value.encode())].into())
     }
 
     proptest! {
         #[test]
         fn reencoding_keeps_the_result_of_any_writes(extracted in attributes(), writes in prop::collection::vec(attributes(), 0..5)) {
-            let mut stored = FileValue::from_extracted(extracted.clone());
+            let mut stored = StoredFileAttributes::from_extracted(extracted.clone());
             for incoming in writes {
                 stored.merge(incoming);
                 stored = store_and_load(stored);
             }
 
-            let mut reencoded = FileValue::from_extracted(extracted);
-            reencoded.merge(stored.supplied());
+            let mut reencoded = StoredFileAttributes::from_extracted(extracted);
+            reencoded.merge(stored.client_supplied());
 
             prop_assert_eq!(&reencoded.attributes, &stored.attributes);
-            prop_assert!(!stored.supplied_for_rename().contains_key("folder"));
+            prop_assert!(!stored.inherited_on_rename().contains_key("folder"));
         }
 
         #[test]
         fn what_the_indexer_changes_is_not_supplied(supplied in attributes(), indexed in attributes()) {
-            let mut stored = FileValue::default();
+            let mut stored = StoredFileAttributes::default();
             stored.merge(supplied.clone());
             let mut incoming = indexed.clone();
             incoming.insert(FROM_INDEXER.to_owned(), boolean(true));
@@ -158,13 +157,13 @@ mod tests {
 
             let mut expected = supplied;
             expected.retain(|name, value| indexed.get(name).is_none_or(|new| new == value));
-            prop_assert_eq!(stored.supplied(), expected);
+            prop_assert_eq!(stored.client_supplied(), expected);
             prop_assert!(!stored.attributes.contains_key(FROM_INDEXER));
         }
 
         #[test]
         fn sending_the_stored_values_changes_nothing(extracted in attributes()) {
-            let stored = FileValue::from_extracted(extracted.clone());
+            let stored = StoredFileAttributes::from_extracted(extracted.clone());
             let mut repeated = stored.clone();
             repeated.merge(extracted);
 

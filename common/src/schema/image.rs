@@ -8,8 +8,8 @@ use omma_proto::v1::{Collection, Embedding, Image, NewImage};
 use prost::Message;
 use prost_types::Timestamp;
 
-use super::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
-use super::file_value::FileValue;
+use super::built_in::{ATTRIBUTES, FILE_ATTRIBUTES, THUMBNAIL};
+use super::file_value::StoredFileAttributes;
 use super::inheritance::{Transition, is_inherited};
 use super::values::{self, Values};
 use super::{FieldView, Schema};
@@ -33,13 +33,13 @@ impl ImageSelection {
     /// Returns the fields that must be read in order to build these parts.
     pub fn field_ids(self, schema: Schema) -> Vec<FieldId> {
         let is_needed = |field: &FieldView| {
-            [ATTRIBUTES, FILE].contains(&field.id)
+            [ATTRIBUTES, FILE_ATTRIBUTES].contains(&field.id)
                 || field.attribute_names().next().is_some()
                 || (self.embeddings && field.is_vector())
                 || (self.thumbnail && field.id == THUMBNAIL)
                 || (self.rename_token && is_in_rename_token(*field))
         };
-        schema.all().filter(is_needed).map(|field| field.id).collect()
+        schema.all_fields().filter(is_needed).map(|field| field.id).collect()
     }
 
     /// Builds the public message from an image that was read with [`Self::field_ids`].
@@ -47,13 +47,15 @@ impl ImageSelection {
         let schema = Schema::from(collection);
         let values = &image.values;
         let (attributes, file_attributes) = values::user_and_file_attributes(values);
-        let text_fields = schema.user_fields().filter(|field| field.is_text());
-        let lines = text_fields.flat_map(|field| values::lines(values, field.id)).collect();
+        let text_fields = schema.user_fields().filter(|field| field.is_ocr_text());
+        let lines = text_fields
+            .flat_map(|field| values::decode_lines(values, field.id))
+            .collect();
 
         let mut embeddings = BTreeMap::new();
         if self.embeddings {
             for field in schema.user_fields().filter(|field| field.is_vector()) {
-                if let Some(values) = values::whole_embedding(values, field.id) {
+                if let Some(values) = values::whole_image_embedding(values, field.id) {
                     embeddings.insert(field.name.clone(), Embedding { values });
                 }
             }
@@ -68,13 +70,13 @@ impl ImageSelection {
             id: image.id,
             attributes,
             file_attributes,
-            fields: scalars(schema, values),
+            fields: scalar_field_values(schema, values),
             lines,
             embeddings,
             thumbnail: values.get(&THUMBNAIL).map(|jpeg| jpeg.to_vec()).unwrap_or_default(),
             rename_token,
             content_digest: image.content_digest.to_vec(),
-            create_time: Some(timestamp(image.create_micros)),
+            create_time: Some(micros_to_timestamp(image.create_micros)),
             etag: image.etag,
             needs_content: image.needs_content,
         }
@@ -88,9 +90,12 @@ fn encode_rename_token(collection: &Collection, image: &GroupImage) -> Vec<u8> {
     let mut inherited = image.values.clone();
     inherited.retain(|id, _| schema.get(*id).is_some_and(is_in_rename_token));
 
-    let file_attributes = FileValue::from_values(&image.values).supplied_for_rename();
+    let file_attributes = StoredFileAttributes::from_values(&image.values).inherited_on_rename();
     if !file_attributes.is_empty() {
-        inherited.insert(FILE, values::encode_attributes(file_attributes, Bytes::new()));
+        inherited.insert(
+            FILE_ATTRIBUTES,
+            values::encode_attributes(file_attributes, Bytes::new()),
+        );
     }
     if inherited.is_empty() {
         return Vec::new();
@@ -111,23 +116,21 @@ pub fn is_in_rename_token(field: FieldView) -> bool {
 }
 
 /// Returns the contents of `Image.fields`: the scalar fields, and the attributes of user-defined fields.
-// RENAME: scalar_field_values
-pub fn scalars(schema: Schema, values: &Values) -> Attributes {
+pub fn scalar_field_values(schema: Schema, values: &Values) -> Attributes {
     let mut scalars = Attributes::new();
-    for field in schema.all().filter(|field| field.is_scalar()) {
-        if let Some(value) = values::scalar(values, field.id) {
+    for field in schema.all_fields().filter(|field| field.is_scalar()) {
+        if let Some(value) = values::decode_scalar(values, field.id) {
             scalars.insert(field.name.clone(), value);
         }
     }
     for field in schema.user_fields().filter(|field| !field.attributes.is_empty()) {
-        scalars.extend(values::attributes_value(values, field.id).attributes);
+        scalars.extend(values::decode_attributes(values, field.id).attributes);
     }
     scalars
 }
 
 /// Converts microseconds since the Unix epoch to a timestamp.
-// RENAME: micros_to_timestamp
-pub fn timestamp(micros: i64) -> Timestamp {
+pub fn micros_to_timestamp(micros: i64) -> Timestamp {
     Timestamp {
         seconds: micros.div_euclid(MICROS_PER_SECOND),
         nanos: (micros.rem_euclid(MICROS_PER_SECOND) * 1000) as i32,
@@ -135,8 +138,7 @@ pub fn timestamp(micros: i64) -> Timestamp {
 }
 
 /// The inverse of [`micros_to_timestamp`].
-// RENAME: timestamp_to_micros
-pub fn micros(time: Timestamp) -> i64 {
+pub fn timestamp_to_micros(time: Timestamp) -> i64 {
     time.seconds
         .saturating_mul(MICROS_PER_SECOND)
         .saturating_add(i64::from(time.nanos) / 1000)

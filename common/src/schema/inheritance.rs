@@ -34,8 +34,8 @@ pub enum Transition {
 pub fn is_inherited(origin: Origin, transition: Transition) -> bool {
     match transition {
         Transition::SameContent => true,
-        Transition::Reencoded | Transition::Renamed => matches!(origin, Origin::Caller | Origin::Annotation),
-        Transition::ContentAdded => origin == Origin::Caller,
+        Transition::Reencoded | Transition::Renamed => matches!(origin, Origin::Client | Origin::Annotation),
+        Transition::ContentAdded => origin == Origin::Client,
         Transition::EmbeddingUpdated => origin != Origin::Annotation,
         Transition::Replaced => false,
     }
@@ -43,8 +43,7 @@ pub fn is_inherited(origin: Origin, transition: Transition) -> bool {
 
 /// The stored image that a write applies to. An expired image counts as absent.
 #[derive(Debug, Clone, Copy)]
-// RENAME: ImageBeforeWrite
-pub struct Predecessor<'a> {
+pub struct ImageBeforeWrite<'a> {
     /// The image's ID, digest and creation time.
     pub record: &'a StoredRecord,
     /// The values of all its fields.
@@ -53,8 +52,7 @@ pub struct Predecessor<'a> {
 
 /// The image after a write.
 #[derive(Debug, Clone, PartialEq)]
-// RENAME: ImageAfterWrite
-pub struct Successor {
+pub struct ImageAfterWrite {
     /// The values of all its fields. Fields without a value have no entry.
     pub values: Values,
     /// Whether the image keeps its document ID.
@@ -64,8 +62,11 @@ pub struct Successor {
 }
 
 /// Returns the image that results from applying `write` to `old`, or `None` for an update of a missing image.
-// RENAME: image_after_write
-pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &UpsertRecord) -> Option<Successor> {
+pub fn image_after_write(
+    schema: &StoredSchema,
+    old: Option<ImageBeforeWrite>,
+    write: &UpsertRecord,
+) -> Option<ImageAfterWrite> {
     let written_value = |id: &FieldId| write.values.get(id).filter(|value| !value.is_empty());
     let written_values = || {
         schema
@@ -76,7 +77,7 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
     };
 
     let Some(old) = old else {
-        let created = Successor {
+        let created = ImageAfterWrite {
             values: written_values(),
             is_same_document: false,
             effect: WriteEffect::Created,
@@ -88,7 +89,7 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
         let values = written_values();
         let has_same_time = write.create_micros == 0 || write.create_micros == old.record.create_micros;
         let is_same = has_same_time && write.content_digest == old.record.content_digest && values == *old.values;
-        return Some(Successor {
+        return Some(ImageAfterWrite {
             values,
             is_same_document: is_same,
             effect: effect(is_same),
@@ -102,8 +103,8 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
         let stored = old.values.get(id);
         let value = match (field.origin(), values.get(&field.input_id)) {
             // A derived value needs an input, and is only kept if that input is unchanged.
-            (Origin::Input, None) => None,
-            (Origin::Input, input) => stored
+            (Origin::InputField, None) => None,
+            (Origin::InputField, input) => stored
                 .filter(|_| input == old.values.get(&field.input_id))
                 .or(written_value(id)),
             _ if is_unchanged => stored.or(written_value(id)),
@@ -114,7 +115,7 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
             values.insert(*id, value.clone());
         }
     }
-    Some(Successor {
+    Some(ImageAfterWrite {
         values,
         is_same_document: transition == Transition::SameContent,
         effect: effect(is_unchanged),
@@ -124,7 +125,7 @@ pub fn successor(schema: &StoredSchema, old: Option<Predecessor>, write: &Upsert
 /// Returns the fields whose values are lost as a side effect of `write`: the write does not mention them, and no job
 /// can recompute them from the `new` values.
 pub fn dropped_fields(schema: &StoredSchema, old: &Values, write: &UpsertRecord, new: &Values) -> Vec<FieldId> {
-    let is_lost = |origin| origin == Origin::Caller || (origin == Origin::Content && !new.contains_key(&THUMBNAIL));
+    let is_lost = |origin| origin == Origin::Client || (origin == Origin::Content && !new.contains_key(&THUMBNAIL));
     let removed = old
         .keys()
         .filter(|id| !new.contains_key(id) && !write.values.contains_key(id));
@@ -142,7 +143,7 @@ fn effect(is_unchanged: bool) -> WriteEffect {
     }
 }
 
-fn classify_write(schema: &StoredSchema, old: Predecessor, write: &UpsertRecord) -> Transition {
+fn classify_write(schema: &StoredSchema, old: ImageBeforeWrite, write: &UpsertRecord) -> Transition {
     let had_content = !old.record.content_digest.is_empty();
     let has_content = !write.content_digest.is_empty();
     let is_update = write.mode() == UpsertMode::Update;
@@ -178,7 +179,7 @@ fn classify_write(schema: &StoredSchema, old: Predecessor, write: &UpsertRecord)
 }
 
 /// Whether a write with the same content differs from the stored image only in values that the cluster computes.
-fn changes_only_computed_values(schema: &StoredSchema, old: Predecessor, write: &UpsertRecord) -> bool {
+fn changes_only_computed_values(schema: &StoredSchema, old: ImageBeforeWrite, write: &UpsertRecord) -> bool {
     write.values.iter().all(|(id, new)| {
         let Some(field) = schema.fields.get(id) else {
             return true;

@@ -53,8 +53,7 @@ impl<'a> Schema<'a> {
     }
 
     /// Returns the built-in fields, followed by the user-defined ones.
-    // RENAME: all_fields
-    pub fn all(self) -> impl Iterator<Item = FieldView<'a>> + Clone {
+    pub fn all_fields(self) -> impl Iterator<Item = FieldView<'a>> + Clone {
         built_in::fields()
             .iter()
             .chain(self.user_fields)
@@ -82,7 +81,7 @@ impl<'a> Schema<'a> {
 
     /// Returns the user-defined or built-in field with this ID.
     pub fn get(self, id: FieldId) -> Option<FieldView<'a>> {
-        self.all().find(|field| field.id == id)
+        self.all_fields().find(|field| field.id == id)
     }
 
     /// Returns the field that a search uses if it names none.
@@ -105,7 +104,7 @@ impl<'a> Schema<'a> {
             .filter(is_complete_model_field)
             .find(|field| field.model == built_in_model);
         // If the default field is a projection, use its input: a projection ignores the differences within a class.
-        let default = self.default_field().map(FieldView::base);
+        let default = self.default_field().map(FieldView::base_field);
         built_in
             .or(default.filter(|field| field.has_model()))
             .or_else(|| self.user_fields().find(is_complete_model_field))
@@ -115,8 +114,7 @@ impl<'a> Schema<'a> {
 
 /// Builds the collection's part of the header for requests to shard groups. `last_field_id` is the highest field ID
 /// that the collection has ever had.
-// RENAME: group_request_header
-pub fn header(collection: &Collection, last_field_id: FieldId) -> GroupRequestHeader {
+pub fn group_request_header(collection: &Collection, last_field_id: FieldId) -> GroupRequestHeader {
     GroupRequestHeader {
         collection_uid: collection.uid,
         fields: collection.fields.clone(),
@@ -133,8 +131,7 @@ pub fn header(collection: &Collection, last_field_id: FieldId) -> GroupRequestHe
 
 /// Lists the settings that prevent restoring a backup of `expected` into `actual`, in the form
 /// `without_thumbnails is true instead of false`.
-// RENAME: incompatible_settings
-pub fn differences(actual: &Collection, expected: &Collection) -> Vec<String> {
+pub fn incompatible_settings(actual: &Collection, expected: &Collection) -> Vec<String> {
     describe_settings(actual)
         .into_iter()
         .zip(describe_settings(expected))

@@ -22,11 +22,11 @@ pub fn from_header(header: &GroupRequestHeader) -> StoredSchema {
         attributes: field.attributes.clone(),
     };
     let fields = Schema::from(header)
-        .all()
+        .all_fields()
         .map(|field| (field.id, stored(field)))
         .collect();
     StoredSchema {
-        last_id: header.last_field_id,
+        last_field_id: header.last_field_id,
         fields,
         quantization: header.quantization,
     }
@@ -46,8 +46,7 @@ pub fn is_filterable(field: &StoredField) -> bool {
 }
 
 /// Returns the IDs of the fields whose values are in the attribute index.
-// RENAME: filterable_field_ids
-pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clone {
+pub fn filterable_field_ids(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clone {
     schema
         .fields
         .iter()
@@ -59,8 +58,7 @@ pub fn filterable(schema: &StoredSchema) -> impl Iterator<Item = FieldId> + Clon
 ///
 /// Tokens (names, list items and words) are counted without decoding the value. One starts at each change of the
 /// character class, and at each non-ASCII character, because some scripts have a word per character.
-// RENAME: indexing_cost
-pub fn cost(value: &[u8]) -> usize {
+pub fn indexing_cost(value: &[u8]) -> usize {
     const COST_PER_TOKEN: usize = 32;
     const MIN_UTF8_LEAD_BYTE: u8 = 0xC0;
     let class = |byte: u8| (byte.is_ascii_alphabetic(), byte.is_ascii_digit());
@@ -83,8 +81,8 @@ pub fn is_computable_from_thumbnail(field: &StoredField) -> bool {
 /// client, even in a field that a model normally computes.
 pub fn is_client_supplied(field: &StoredField, content_digest: &[u8]) -> bool {
     match field.origin() {
-        Origin::Caller => true,
+        Origin::Client => true,
         Origin::Content => content_digest.is_empty() && has_embeddings(field),
-        Origin::Input | Origin::Annotation | Origin::Unspecified => false,
+        Origin::InputField | Origin::Annotation | Origin::Unspecified => false,
     }
 }

@@ -34,7 +34,7 @@ fn collection() -> Collection {
         },
         field("regions", FieldKind::MultiVector, source::REGIONS, "model"),
         field("projection", FieldKind::Vector, source::PROJECTION, "model"),
-        field("supplied", FieldKind::Vector, source::SUPPLIED, ""),
+        field("supplied", FieldKind::Vector, source::CLIENT_SUPPLIED, ""),
         // A restore without models leaves such regions.
         field("supplied-regions", FieldKind::MultiVector, source::REGIONS, "supplied"),
         field("supplied-projection", FieldKind::Vector, source::PROJECTION, "supplied"),
@@ -46,7 +46,7 @@ fn collection() -> Collection {
         field("number", FieldKind::Number, "sharpness", ""),
         field("keywords", FieldKind::Keywords, "tags", ""),
     ];
-    for (id, field) in (built_in::LAST_RESERVED + 1..).zip(&mut fields) {
+    for (id, field) in (built_in::LAST_RESERVED_ID + 1..).zip(&mut fields) {
         field.id = id;
     }
     Collection {
@@ -59,8 +59,8 @@ fn collection() -> Collection {
 /// Returns the space-separated names of the fields that satisfy `predicate`.
 fn fields_where(predicate: impl Fn(FieldView) -> bool) -> String {
     let collection = collection();
-    let fields = Schema::from(&collection).all().filter(|field| predicate(*field));
-    let names: Vec<&str> = fields.map(|field| field.settings().name.as_str()).collect();
+    let fields = Schema::from(&collection).all_fields().filter(|field| predicate(*field));
+    let names: Vec<&str> = fields.map(|field| field.definition().name.as_str()).collect();
     names.join(" ")
 }
 
@@ -80,23 +80,26 @@ fn the_kind_decides_how_a_field_is_searched() {
     );
     assert_eq!(fields_where(|f| f.is_scalar()), "omma.colors number keywords");
     assert_eq!(fields_where(|f| f.is_regions()), "regions supplied-regions");
-    assert_eq!(fields_where(|f| f.has_parts()), "regions supplied-regions");
+    assert_eq!(fields_where(|f| f.has_regions_or_crops()), "regions supplied-regions");
 }
 
 #[test]
 fn the_source_decides_where_values_come_from() {
     let from = |origin| fields_where(|f| f.origin() == origin);
-    assert_eq!(from(Origin::Caller), "omma.attributes supplied supplied-regions");
+    assert_eq!(from(Origin::Client), "omma.attributes supplied supplied-regions");
     assert_eq!(
         from(Origin::Content),
         "omma.file omma.thumbnail omma.colors model regions slow number keywords"
     );
-    assert_eq!(from(Origin::Input), "projection supplied-projection slow-projection");
+    assert_eq!(
+        from(Origin::InputField),
+        "projection supplied-projection slow-projection"
+    );
     assert_eq!(from(Origin::Annotation), "omma.duplicates omma.matches");
     assert_eq!(fields_where(|f| f.needs_content()), from(Origin::Content));
     assert_eq!(
         fields_where(|f| f.is_computed() && !f.needs_content()),
-        from(Origin::Input)
+        from(Origin::InputField)
     );
     assert_eq!(fields_where(|f| f.has_model()), "model regions slow");
     assert_eq!(fields_where(|f| f.is_background()), "slow slow-projection");
@@ -117,11 +120,11 @@ fn related_fields_are_resolved() {
         let related = [
             field.input(),
             field.computed_from(),
-            Some(field.base()),
+            Some(field.base_field()),
             field.regions_field(),
         ];
         assert_eq!(
-            related.map(|other| other.map_or("", |other| other.settings().name.as_str())),
+            related.map(|other| other.map_or("", |other| other.definition().name.as_str())),
             expected,
             "{name}"
         );
@@ -132,7 +135,7 @@ fn related_fields_are_resolved() {
 fn only_model_fields_can_be_redundant() {
     let renamed = |field: FieldView| Field {
         name: "other".into(),
-        ..field.settings().clone()
+        ..field.definition().clone()
     };
     assert_eq!(
         fields_where(|f| f.computes_same_values_as(&renamed(f))),
@@ -167,7 +170,7 @@ fn duplicates_are_found_by_a_model_and_never_by_a_projection() {
 #[test]
 fn replicas_know_names_of_scalars_and_inputs_of_projections() {
     let collection = collection();
-    let stored = stored::from_header(&header(&collection, 30));
+    let stored = stored::from_header(&group_request_header(&collection, 30));
     assert_eq!(
         fields_where(|f| stored.fields[&f.id].name == f.name),
         "omma.colors number keywords"
@@ -178,7 +181,7 @@ fn replicas_know_names_of_scalars_and_inputs_of_projections() {
     );
     let filterable = "omma.attributes omma.file omma.colors omma.duplicates omma.matches number keywords";
     assert_eq!(
-        fields_where(|f| stored::filterable(&stored).any(|id| id == f.id)),
+        fields_where(|f| stored::filterable_field_ids(&stored).any(|id| id == f.id)),
         filterable
     );
     let sent = |digest: &[u8]| fields_where(|f| stored::is_client_supplied(&stored.fields[&f.id], digest));

@@ -6,9 +6,9 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeUpdate, AttributeValue};
 use prost::Message;
 
-use super::built_in::{ATTRIBUTES, FILE};
-use super::file_value::FileValue;
-use super::inheritance::Predecessor;
+use super::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use super::file_value::StoredFileAttributes;
+use super::inheritance::ImageBeforeWrite;
 use super::values::{self, Values};
 use crate::file_attributes::Attributes;
 
@@ -35,20 +35,20 @@ pub fn list_string_count(attributes: &Attributes) -> usize {
 /// # Errors
 /// Fails if the attributes would grow beyond a limit, or if an image without content would get file attributes.
 pub fn apply_update(
-    old: Predecessor,
+    old: ImageBeforeWrite,
     update: &AttributeUpdate,
     limits: AttributeLimits,
 ) -> Result<Values, RecordProblem> {
     let sizes = |attributes: &Attributes| [attributes.len(), byte_count(attributes), list_string_count(attributes)];
-    let mut attributes = values::attributes_value(old.values, ATTRIBUTES).attributes;
+    let mut attributes = values::decode_attributes(old.values, ATTRIBUTES).attributes;
     let before = sizes(&attributes);
     attributes.retain(|name, _| !update.remove_others && !update.remove.contains(name));
     attributes.extend(update.set.iter().map(|(name, value)| (name.clone(), value.clone())));
 
     let limits = [
-        (limits.attributes, RecordProblem::TooManyAttributes),
-        (limits.bytes, RecordProblem::TooManyBytes),
-        (limits.list_strings, RecordProblem::TooManyStrings),
+        (limits.max_attributes, RecordProblem::TooManyAttributes),
+        (limits.max_bytes, RecordProblem::TooManyBytes),
+        (limits.max_list_strings, RecordProblem::TooManyStrings),
     ];
     for ((after, before), (limit, problem)) in sizes(&attributes).into_iter().zip(before).zip(limits) {
         // An image that already exceeds a lowered limit may still be updated, as long as it does not grow.
@@ -63,9 +63,9 @@ pub fn apply_update(
         if old.record.content_digest.is_empty() {
             return Err(RecordProblem::NoContent);
         }
-        let mut file = FileValue::from_values(old.values);
+        let mut file = StoredFileAttributes::from_values(old.values);
         file.merge(update.file_attributes.clone());
-        new.insert(FILE, file.encode());
+        new.insert(FILE_ATTRIBUTES, file.encode());
     }
     new.retain(|_, value| !value.is_empty());
     Ok(new)

@@ -8,7 +8,7 @@ use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, AttributesValue, FieldKind, TextLine, TextValue};
 use prost::Message;
 
-use super::built_in::{ATTRIBUTES, FILE};
+use super::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
 use crate::embeddings::Embeddings;
 use crate::file_attributes::{self, Attributes};
 use crate::ids::FieldId;
@@ -28,8 +28,7 @@ pub fn encode_scalar(value: &AttributeValue) -> Bytes {
 }
 
 /// Decodes the value of an `ATTRIBUTES` field. A missing value decodes as empty.
-// RENAME: decode_attributes
-pub fn attributes_value(values: &Values, field: FieldId) -> AttributesValue {
+pub fn decode_attributes(values: &Values, field: FieldId) -> AttributesValue {
     values
         .get(&field)
         .and_then(|value| AttributesValue::decode(value.clone()).ok())
@@ -58,8 +57,7 @@ pub fn encode_lines(lines: impl IntoIterator<Item = TextLine>) -> Bytes {
 }
 
 /// Decodes the value of a `TEXT` field.
-// RENAME: decode_lines
-pub fn lines(values: &Values, field: FieldId) -> Vec<TextLine> {
+pub fn decode_lines(values: &Values, field: FieldId) -> Vec<TextLine> {
     let value = values
         .get(&field)
         .and_then(|value| TextValue::decode(value.clone()).ok())
@@ -72,24 +70,22 @@ pub fn lines(values: &Values, field: FieldId) -> Vec<TextLine> {
 }
 
 /// Decodes the value of a `NUMBER`, `KEYWORDS` or `TEXT` field.
-// RENAME: decode_scalar
-pub fn scalar(values: &Values, field: FieldId) -> Option<AttributeValue> {
+pub fn decode_scalar(values: &Values, field: FieldId) -> Option<AttributeValue> {
     AttributeValue::decode(values.get(&field)?.clone()).ok()
 }
 
 /// Decodes the embedding of the whole image in a field, if it has one.
-// RENAME: whole_image_embedding
-pub fn whole_embedding(values: &Values, field: FieldId) -> Option<Vec<f32>> {
-    let embedding = Embeddings::from_value(values.get(&field)?).ok()?.whole;
+pub fn whole_image_embedding(values: &Values, field: FieldId) -> Option<Vec<f32>> {
+    let embedding = Embeddings::from_value(values.get(&field)?).ok()?.whole_image;
     (!embedding.is_empty()).then_some(embedding)
 }
 
 /// Returns the attributes that the client set, and the publicly visible file attributes.
 pub fn user_and_file_attributes(values: &Values) -> (Attributes, Attributes) {
-    let user_attributes = attributes_value(values, ATTRIBUTES).attributes;
-    let mut file = attributes_value(values, FILE).attributes;
-    file.retain(|name, _| !file_attributes::is_evidence(name));
-    if let Some(taken) = user_attributes.get(file_attributes::TAKEN) {
+    let user_attributes = decode_attributes(values, ATTRIBUTES).attributes;
+    let mut file = decode_attributes(values, FILE_ATTRIBUTES).attributes;
+    file.retain(|name, _| !file_attributes::is_internal_attribute(name));
+    if let Some(taken) = user_attributes.get(file_attributes::TAKEN_ATTRIBUTE) {
         file_attributes::set_year(&mut file, taken);
     }
     (user_attributes, file)
@@ -97,14 +93,17 @@ pub fn user_and_file_attributes(values: &Values) -> (Attributes, Attributes) {
 
 /// Returns all attributes by which an image can be filtered, counted and sorted. If names collide, the client's
 /// attributes take precedence.
-// RENAME: filterable_attributes
-pub fn filterable(schema: &StoredSchema, values: &Values) -> Attributes {
+pub fn filterable_attributes(schema: &StoredSchema, values: &Values) -> Attributes {
     let (mut user_attributes, mut all) = user_and_file_attributes(values);
-    for (&id, field) in schema.fields.iter().filter(|(id, _)| ![ATTRIBUTES, FILE].contains(id)) {
+    for (&id, field) in schema
+        .fields
+        .iter()
+        .filter(|(id, _)| ![ATTRIBUTES, FILE_ATTRIBUTES].contains(id))
+    {
         match field.kind() {
-            FieldKind::Attributes => all.extend(attributes_value(values, id).attributes),
+            FieldKind::Attributes => all.extend(decode_attributes(values, id).attributes),
             FieldKind::Number | FieldKind::Keywords | FieldKind::Text => {
-                if let Some(value) = scalar(values, id) {
+                if let Some(value) = decode_scalar(values, id) {
                     all.insert(field.name.clone(), value);
                 }
             }

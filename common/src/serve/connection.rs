@@ -25,8 +25,7 @@ pub struct ConnectInfo {
     /// Address of the client.
     pub address: SocketAddr,
     /// The role in the client's certificate, or `None` if the port does not require client certificates.
-    // RENAME: peer_role
-    pub kind: Option<PeerRole>,
+    pub peer_role: Option<PeerRole>,
     /// When the connection stops accepting new requests.
     drains_at: Instant,
     usage: Arc<Usage>,
@@ -35,8 +34,7 @@ pub struct ConnectInfo {
 impl ConnectInfo {
     /// Completes when the connection starts draining. Long-lived streams should then end, so that they restart on
     /// another connection before this one is closed.
-    // RENAME: wait_until_draining
-    pub fn retired(&self) -> impl Future<Output = ()> + Send + 'static {
+    pub fn wait_until_draining(&self) -> impl Future<Output = ()> + Send + 'static {
         sleep_until(self.drains_at)
     }
 
@@ -74,8 +72,8 @@ impl Connection {
 
         let info = ConnectInfo {
             address,
-            kind: peer_role,
-            drains_at: now + limits.age() + DRAIN_DELAY,
+            peer_role,
+            drains_at: now + limits.max_age() + DRAIN_DELAY,
             usage,
         };
         Self {

@@ -22,15 +22,14 @@ pub struct ConnectionLimits {
 
 impl ConnectionLimits {
     /// Returns the age at which a connection stops accepting new requests.
-    // RENAME: max_age
-    pub fn age(&self) -> Duration {
+    pub fn max_age(&self) -> Duration {
         Duration::from_secs(self.max_connection_age_seconds)
     }
 
     /// Returns the age at which a connection is closed even if requests are running. The grace period is longer than
     /// any request may take, and long enough to finish sending a snapshot.
     pub(super) fn hard_max_age(&self) -> Duration {
-        self.age() + (self.age() / 4).max(Duration::from_secs(60))
+        self.max_age() + (self.max_age() / 4).max(Duration::from_secs(60))
     }
 }
 

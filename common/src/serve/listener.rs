@@ -38,27 +38,24 @@ pub enum Security {
     /// Plain TCP.
     Plain,
     /// TLS. Any client may connect.
-    // RENAME: Tls
-    Public(Reloadable<ServerConfig>),
+    Tls(Reloadable<ServerConfig>),
     /// TLS for HTTP/1.1 only. Browsers would choose HTTP/2 if the handshake offered it.
-    // RENAME: Http1Tls
-    Web(Reloadable<ServerConfig>),
+    Http1Tls(Reloadable<ServerConfig>),
     /// Mutual TLS. Clients need a certificate from a cluster CA that states their role.
-    // RENAME: MutualTls
-    Peers(Reloadable<PeerConfigs>),
+    MutualTls(Reloadable<PeerConfigs>),
 }
 
 impl Security {
     fn config(&self) -> Option<Arc<ServerConfig>> {
         match self {
             Self::Plain => None,
-            Self::Public(config) => Some(config.get()),
-            Self::Web(config) => {
+            Self::Tls(config) => Some(config.get()),
+            Self::Http1Tls(config) => {
                 let mut config = ServerConfig::clone(&config.get());
                 config.alpn_protocols = vec![HTTP_1.to_vec()];
                 Some(Arc::new(config))
             }
-            Self::Peers(configs) => Some(configs.get().server.clone()),
+            Self::MutualTls(configs) => Some(configs.get().server.clone()),
         }
     }
 }

@@ -14,7 +14,7 @@ mod propagation;
 #[cfg(feature = "server")]
 pub use args::{DEFAULT_FILTER, Telemetry, TelemetryArgs, TelemetryError};
 pub use parent_span::ParentSpan;
-pub use propagation::{child, follow, inject, is_traced, link, trace_id};
+pub use propagation::{child_span_if_traced, inject, is_traced, link, set_remote_parent, trace_id};
 
 /// Name of the instrumentation library.
 const TRACER: &str = "omma";

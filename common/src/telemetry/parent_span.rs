@@ -16,22 +16,19 @@ pub struct ParentSpan(Option<Context>);
 
 impl ParentSpan {
     /// Captures the current span.
-    // RENAME: current
-    pub fn here() -> Self {
+    pub fn current() -> Self {
         let context = Span::current().context();
         let sampled = context.span().span_context().is_sampled();
         Self(sampled.then_some(context))
     }
 
     /// Returns whether the request is sampled.
-    // RENAME: is_sampled
-    pub fn is_recorded(&self) -> bool {
+    pub fn is_sampled(&self) -> bool {
         self.0.is_some()
     }
 
     /// Records the interval from `start` to `end` as a child span named `name`.
-    // RENAME: record_child
-    pub fn interval(&self, name: &'static str, start: Instant, end: Instant, attributes: &[(&'static str, i64)]) {
+    pub fn record_child(&self, name: &'static str, start: Instant, end: Instant, attributes: &[(&'static str, i64)]) {
         let Some(context) = &self.0 else { return };
 
         // OpenTelemetry expects wall-clock times.

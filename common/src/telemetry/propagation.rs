@@ -39,8 +39,7 @@ pub fn inject(metadata: &mut MetadataMap) {
 }
 
 /// Makes `span` a child of the context in an incoming request, if there is one.
-// RENAME: set_remote_parent
-pub fn follow(span: &Span, headers: &HeaderMap) {
+pub fn set_remote_parent(span: &Span, headers: &HeaderMap) {
     if is_traced(headers) {
         let context = TraceContextPropagator::new().extract(&HeaderExtractor(headers));
         // Fails only if no OpenTelemetry layer is installed: then there is nothing to link.
@@ -61,8 +60,7 @@ pub fn trace_id() -> Option<String> {
 
 /// Calls `create_span` if there is a current span, and otherwise returns a no-op span. This keeps background work, which
 /// belongs to no request, from starting a new trace for each operation.
-// RENAME: child_span_if_traced
-pub fn child(create_span: impl FnOnce() -> Span) -> Span {
+pub fn child_span_if_traced(create_span: impl FnOnce() -> Span) -> Span {
     if Span::current().is_none() {
         Span::none()
     } else {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use super::{Dialer, PeerTls, Plaintext, PublicTls, SecurityError};
+use super::{Dialer, PeerTls, PlaintextPolicy, PublicTls, SecurityError};
 use crate::serve::Security;
 
 /// Flags for TLS on the public ports.
@@ -61,8 +61,8 @@ impl PeerTlsArgs {
     }
 
     /// Returns the policy for connections without TLS.
-    pub fn plaintext(&self) -> Plaintext {
-        Plaintext::from_flag(self.insecure_plaintext)
+    pub fn plaintext(&self) -> PlaintextPolicy {
+        PlaintextPolicy::from_flag(self.insecure_plaintext)
     }
 }
 
@@ -70,7 +70,11 @@ const PUBLIC_FLAGS: &str = "--tls-cert and --tls-key";
 const PEER_FLAGS: &str = "--peer-tls-cert, --peer-tls-key and --peer-tls-ca";
 
 /// Checks that a port at `address` may run without TLS. The error suggests `flags` to enable TLS.
-fn plaintext_port_security(plaintext: Plaintext, address: SocketAddr, flags: &str) -> Result<Security, SecurityError> {
+fn plaintext_port_security(
+    plaintext: PlaintextPolicy,
+    address: SocketAddr,
+    flags: &str,
+) -> Result<Security, SecurityError> {
     plaintext
         .check("the listening address", &address.to_string(), flags)
         .map(|()| Security::Plain)
@@ -80,14 +84,13 @@ fn plaintext_port_security(plaintext: Plaintext, address: SocketAddr, flags: &st
 ///
 /// # Errors
 /// Fails if the files are invalid, or if plaintext would be open to other machines without `--insecure-plaintext`.
-// RENAME: public_port_security
-pub fn public_port(
+pub fn public_port_security(
     files: Option<&PublicTls>,
-    plaintext: Plaintext,
+    plaintext: PlaintextPolicy,
     address: SocketAddr,
 ) -> Result<Security, SecurityError> {
     match files {
-        Some(files) => files.watch().map(Security::Public),
+        Some(files) => files.watch().map(Security::Tls),
         None => plaintext_port_security(plaintext, address, PUBLIC_FLAGS),
     }
 }
@@ -96,10 +99,13 @@ pub fn public_port(
 ///
 /// # Errors
 /// Fails if plaintext would be open to other machines without `--insecure-plaintext`.
-// RENAME: http_port_security
-pub fn http_port(public: &Security, plaintext: Plaintext, address: SocketAddr) -> Result<Security, SecurityError> {
+pub fn http_port_security(
+    public: &Security,
+    plaintext: PlaintextPolicy,
+    address: SocketAddr,
+) -> Result<Security, SecurityError> {
     match public {
-        Security::Public(config) => Ok(Security::Web(config.clone())),
+        Security::Tls(config) => Ok(Security::Http1Tls(config.clone())),
         _ => plaintext_port_security(plaintext, address, PUBLIC_FLAGS),
     }
 }
@@ -108,14 +114,13 @@ pub fn http_port(public: &Security, plaintext: Plaintext, address: SocketAddr) -
 ///
 /// # Errors
 /// Fails if the files are invalid, or if plaintext would be open to other machines without `--insecure-plaintext`.
-// RENAME: peer_port_security
-pub fn peer_port(
+pub fn peer_port_security(
     files: Option<&PeerTls>,
-    plaintext: Plaintext,
+    plaintext: PlaintextPolicy,
     address: SocketAddr,
 ) -> Result<Security, SecurityError> {
     match files {
-        Some(files) => files.watch().map(Security::Peers),
+        Some(files) => files.watch().map(Security::MutualTls),
         None => plaintext_port_security(plaintext, address, PEER_FLAGS),
     }
 }
@@ -126,7 +131,7 @@ pub fn peer_port(
 /// Fails if the files are invalid, or if plaintext would go to other machines without `--insecure-plaintext`.
 pub fn peer_dialer(
     files: Option<&PeerTls>,
-    plaintext: Plaintext,
+    plaintext: PlaintextPolicy,
     addresses: &[String],
 ) -> Result<Dialer, SecurityError> {
     let Some(files) = files else {

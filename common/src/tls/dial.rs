@@ -16,7 +16,7 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint};
 
 use super::files::{PeerConfigs, PeerTls, ServerTrust};
-use super::plaintext::Plaintext;
+use super::plaintext::PlaintextPolicy;
 use super::reloadable::Reloadable;
 use super::{SecurityError, alpn};
 
@@ -63,14 +63,14 @@ pub struct Dialer(DialMode);
 
 #[derive(Debug, Clone)]
 enum DialMode {
-    Plain(Plaintext),
+    Plain(PlaintextPolicy),
     Peer(Reloadable<PeerConfigs>),
     Client(Reloadable<ClientConfig>),
 }
 
 impl Default for Dialer {
     fn default() -> Self {
-        Self::plain(Plaintext::Loopback)
+        Self::plain(PlaintextPolicy::Loopback)
     }
 }
 
@@ -94,7 +94,7 @@ impl Dialer {
     }
 
     /// Creates a dialer that connects without TLS, to the addresses that `plaintext` allows.
-    pub fn plain(plaintext: Plaintext) -> Self {
+    pub fn plain(plaintext: PlaintextPolicy) -> Self {
         Self(DialMode::Plain(plaintext))
     }
 

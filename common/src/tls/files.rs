@@ -136,7 +136,7 @@ impl ServerTrust {
     pub(super) fn watch(&self, alpn: Vec<Vec<u8>>) -> Result<Reloadable<ClientConfig>, SecurityError> {
         let trust = self.clone();
         let files = self.ca.iter().cloned().collect();
-        Reloadable::watch_files(ReloadedFiles::Authorities, files, move || trust.load(alpn.clone()))
+        Reloadable::watch_files(ReloadedFiles::CaCertificates, files, move || trust.load(alpn.clone()))
     }
 
     /// Builds the configuration for connections to web servers, over HTTP/1.1.

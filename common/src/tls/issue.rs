@@ -19,8 +19,7 @@ pub struct IssueError(#[from] rcgen::Error);
 
 /// A certificate and its private key, as PEM.
 #[derive(Debug, Clone)]
-// RENAME: IssuedCertificate
-pub struct Issued {
+pub struct IssuedCertificate {
     /// The certificate.
     pub cert: String,
     /// The certificate's private key.
@@ -29,13 +28,12 @@ pub struct Issued {
 
 /// A certificate authority.
 #[derive(Debug)]
-// RENAME: CertificateAuthority
-pub struct Authority {
+pub struct CertificateAuthority {
     cert: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Creates an authority that is valid for `lifetime`.
     ///
     /// # Errors
@@ -54,8 +52,7 @@ impl Authority {
     ///
     /// # Errors
     /// Fails if `key` is not a private key.
-    // RENAME: from_pem
-    pub fn open(cert: String, key: &str) -> Result<Self, IssueError> {
+    pub fn from_pem(cert: String, key: &str) -> Result<Self, IssueError> {
         Ok(Self {
             cert,
             issuer: Issuer::new(authority_params(), KeyPair::from_pem(key)?),
@@ -84,7 +81,7 @@ impl Authority {
         hosts: &[String],
         valid_from: SystemTime,
         lifetime: Duration,
-    ) -> Result<Issued, IssueError> {
+    ) -> Result<IssuedCertificate, IssueError> {
         let mut params = with_validity(CertificateParams::new(hosts.to_vec())?, valid_from, lifetime);
         params.distinguished_name = Default::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -95,7 +92,7 @@ impl Authority {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let key = KeyPair::generate()?;
         let cert = params.signed_by(&key, &self.issuer)?;
-        Ok(Issued {
+        Ok(IssuedCertificate {
             cert: cert.pem(),
             key: key.serialize_pem(),
         })

@@ -22,7 +22,7 @@ use rustls::crypto::CryptoProvider;
 
 pub use dial::{DialError, Dialer, InvalidAddress, Io, MaybeTlsStream};
 pub use files::{PeerConfigs, PeerTls, PublicTls, ServerTrust, config_with_empty_trust_store};
-pub use plaintext::Plaintext;
+pub use plaintext::PlaintextPolicy;
 pub use reload_failure::ReloadedFiles;
 #[cfg(feature = "server")]
 pub(crate) use reload_failure::init as register_reload_metrics;

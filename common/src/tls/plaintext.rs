@@ -6,8 +6,7 @@ use super::SecurityError;
 
 /// The policy for connections without TLS.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-// RENAME: PlaintextPolicy
-pub enum Plaintext {
+pub enum PlaintextPolicy {
     /// Plaintext is allowed only on loopback.
     #[default]
     Loopback,
@@ -15,7 +14,7 @@ pub enum Plaintext {
     Anywhere,
 }
 
-impl Plaintext {
+impl PlaintextPolicy {
     /// Returns the policy for a flag such as `--insecure-plaintext`.
     pub fn from_flag(insecure: bool) -> Self {
         if insecure { Self::Anywhere } else { Self::Loopback }
@@ -64,14 +63,14 @@ mod tests {
             ("shard-0:1", false),
         ] {
             assert_eq!(
-                Plaintext::Loopback.check("", address, "").is_ok(),
+                PlaintextPolicy::Loopback.check("", address, "").is_ok(),
                 is_loopback,
                 "{address}"
             );
-            assert!(Plaintext::Anywhere.check("", address, "").is_ok());
+            assert!(PlaintextPolicy::Anywhere.check("", address, "").is_ok());
         }
 
-        let error = Plaintext::Loopback.check("the port", "0.0.0.0:7700", "--tls-cert and --tls-key");
+        let error = PlaintextPolicy::Loopback.check("the port", "0.0.0.0:7700", "--tls-cert and --tls-key");
         let text = error.unwrap_err().to_string();
         assert!(text.contains("0.0.0.0:7700") && text.contains("--tls-cert") && text.contains("--insecure-plaintext"));
     }

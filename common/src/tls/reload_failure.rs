@@ -9,15 +9,13 @@ pub enum ReloadedFiles {
     /// API keys of clients.
     ApiKeys,
     /// Public keys that verify clients' JSON Web Tokens.
-    // RENAME: JwtKeySet
-    KeySet,
+    JwtKeySet,
     /// Certificate of the public port.
     PublicCertificate,
     /// Certificate and authorities for connections between peers.
     PeerCertificate,
     /// Certificate authorities that a client trusts.
-    // RENAME: CaCertificates
-    Authorities,
+    CaCertificates,
 }
 
 impl ReloadedFiles {
@@ -25,10 +23,10 @@ impl ReloadedFiles {
     pub(super) fn description(self) -> &'static str {
         match self {
             Self::ApiKeys => "the API keys",
-            Self::KeySet => "the key set",
+            Self::JwtKeySet => "the key set",
             Self::PublicCertificate => "the public certificate",
             Self::PeerCertificate => "the peer certificate",
-            Self::Authorities => "the certificate authorities",
+            Self::CaCertificates => "the certificate authorities",
         }
     }
 
@@ -36,10 +34,10 @@ impl ReloadedFiles {
     fn metric_label(self) -> &'static str {
         match self {
             Self::ApiKeys => "api_keys",
-            Self::KeySet => "key_set",
+            Self::JwtKeySet => "key_set",
             Self::PublicCertificate => "public_certificate",
             Self::PeerCertificate => "peer_certificate",
-            Self::Authorities => "authorities",
+            Self::CaCertificates => "authorities",
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::issue::{Authority, Issued};
+use super::issue::{CertificateAuthority, IssuedCertificate};
 use super::{PeerRole, PeerTls, PublicTls};
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -31,7 +31,7 @@ impl TempFolder {
         path
     }
 
-    fn peer(&self, name: &str, ca: &Authority, issued: &Issued) -> PeerTls {
+    fn peer(&self, name: &str, ca: &CertificateAuthority, issued: &IssuedCertificate) -> PeerTls {
         PeerTls {
             cert: self.file(&format!("{name}.pem"), &issued.cert),
             key: self.file(&format!("{name}.key"), &issued.key),
@@ -40,7 +40,7 @@ impl TempFolder {
     }
 }
 
-fn issue(ca: &Authority, kind: Option<PeerRole>, host: &str) -> Issued {
+fn issue(ca: &CertificateAuthority, kind: Option<PeerRole>, host: &str) -> IssuedCertificate {
     ca.issue("x", kind, &[host.into()], SystemTime::now(), DAY).unwrap()
 }
 
@@ -81,8 +81,8 @@ async fn round_trip(server: &PeerTls, client: &PeerTls) -> Result<(), String> {
 #[tokio::test]
 async fn peers_are_verified_by_authority_host_and_kind() {
     let folder = TempFolder::new("peers");
-    let ca = Authority::new(DAY).unwrap();
-    let other_ca = Authority::new(DAY).unwrap();
+    let ca = CertificateAuthority::new(DAY).unwrap();
+    let other_ca = CertificateAuthority::new(DAY).unwrap();
     let issue_valid = |kind| issue(&ca, Some(kind), "127.0.0.1");
     let shard = folder.peer("shard", &ca, &issue_valid(PeerRole::Shard));
     let coordinator = folder.peer("coordinator", &ca, &issue_valid(PeerRole::Coordinator));
@@ -144,7 +144,7 @@ async fn peers_are_verified_by_authority_host_and_kind() {
 #[tokio::test]
 async fn a_client_certificate_without_a_role_is_rejected() {
     let folder = TempFolder::new("client");
-    let ca = Authority::new(DAY).unwrap();
+    let ca = CertificateAuthority::new(DAY).unwrap();
     let shard = folder.peer("shard", &ca, &issue(&ca, Some(PeerRole::Shard), "127.0.0.1"));
     let without_role = folder.peer("plain", &ca, &issue(&ca, None, "127.0.0.1"));
     // Omma does not start with this certificate, but an attacker could present it, so the client is built by hand.
@@ -177,7 +177,7 @@ async fn a_client_certificate_without_a_role_is_rejected() {
 #[test]
 fn errors_name_the_invalid_file() {
     let folder = TempFolder::new("files");
-    let ca = Authority::new(DAY).unwrap();
+    let ca = CertificateAuthority::new(DAY).unwrap();
     let issued = issue(&ca, None, "a.example");
     let unrelated = issue(&ca, None, "a.example");
     let cert = folder.file("cert", &issued.cert);
@@ -207,8 +207,8 @@ fn errors_name_the_invalid_file() {
 #[test]
 fn an_authority_is_restored_from_its_files() {
     let folder = TempFolder::new("authority");
-    let ca = Authority::new(DAY).unwrap();
-    let restored = Authority::open(ca.cert().to_owned(), &ca.key()).unwrap();
+    let ca = CertificateAuthority::new(DAY).unwrap();
+    let restored = CertificateAuthority::from_pem(ca.cert().to_owned(), &ca.key()).unwrap();
     let original_cert = issue(&ca, Some(PeerRole::Shard), "127.0.0.1");
     let restored_cert = issue(&restored, Some(PeerRole::Shard), "127.0.0.1");
     let runtime = tokio::runtime::Builder::new_current_thread()

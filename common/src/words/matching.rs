@@ -3,7 +3,7 @@
 use omma_proto::internal::v1::Word;
 use omma_proto::v1::TextMatchKind;
 
-use super::is_unspaced;
+use super::is_unspaced_script;
 
 /// The minimum length for prefix matching. Shorter prefixes match too many words.
 const MIN_PREFIX_CHARS: usize = 3;
@@ -16,10 +16,10 @@ pub fn match_word(query: &Word, indexed: &str) -> Option<TextMatchKind> {
         text if text == indexed || query.compounds.iter().any(|compound| compound == indexed) => {
             Some(TextMatchKind::Exact)
         }
-        text if (is_prefix(query) && indexed.starts_with(text)) || singular(query) == Some(indexed) => {
+        text if (allows_prefix_match(query) && indexed.starts_with(text)) || singular(query) == Some(indexed) => {
             Some(TextMatchKind::Prefix)
         }
-        text => (may_be_mistyped(query) && is_one_edit_apart(text, indexed)).then_some(TextMatchKind::Typo),
+        text => (allows_typo(query) && is_one_edit_apart(text, indexed)).then_some(TextMatchKind::Typo),
     }
 }
 
@@ -41,8 +41,7 @@ pub fn add_compounds(words: &mut [Word]) {
 }
 
 /// Whether the query word also matches words that begin with it.
-// RENAME: allows_prefix_match
-pub fn is_prefix(query: &Word) -> bool {
+pub fn allows_prefix_match(query: &Word) -> bool {
     !query.is_quoted && query.text.chars().count() >= MIN_PREFIX_CHARS
 }
 
@@ -56,13 +55,12 @@ pub fn singular(query: &Word) -> Option<&str> {
 
 /// Whether the query word tolerates one typo. Common words and numbers do not: "horse" must not match "house", nor 0417
 /// match 0471.
-// RENAME: allows_typo
-pub fn may_be_mistyped(query: &Word) -> bool {
+pub fn allows_typo(query: &Word) -> bool {
     !query.is_quoted && !query.is_common && query.text.chars().count() >= MIN_TYPO_CHARS && is_alphabetic(&query.text)
 }
 
 fn is_alphabetic(word: &str) -> bool {
-    word.chars().all(|c| !c.is_numeric() && !is_unspaced(c))
+    word.chars().all(|c| !c.is_numeric() && !is_unspaced_script(c))
 }
 
 /// Whether two different words have a Damerau-Levenshtein distance of 1.

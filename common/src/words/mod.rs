@@ -10,20 +10,25 @@ mod split;
 use omma_proto::v1::AttributeValue;
 use omma_proto::v1::attribute_value::Kind;
 
-pub use self::matching::{add_compounds, is_one_edit_apart, is_prefix, match_word, may_be_mistyped, singular};
-pub use self::split::{MAX_WORD_BYTES, is_unspaced, tokenize_document, tokenize_query};
+pub use self::matching::{add_compounds, allows_prefix_match, allows_typo, is_one_edit_apart, match_word, singular};
+pub use self::split::{MAX_WORD_BYTES, is_unspaced_script, tokenize_document, tokenize_query};
 
 /// The pseudo attribute name that refers to the image ID.
-// RENAME: ID_ATTRIBUTE
-pub const ID: &str = "";
+pub const ID_ATTRIBUTE: &str = "";
 /// The attribute with the folder of an image's file.
 const FOLDER: &str = "folder";
 /// The attributes that keyword search always covers.
-pub const DEFAULT_ATTRIBUTES: [&str; 6] = [ID, FOLDER, "title", "caption", "keywords", crate::file_attributes::TEXT];
+pub const DEFAULT_ATTRIBUTES: [&str; 6] = [
+    ID_ATTRIBUTE,
+    FOLDER,
+    "title",
+    "caption",
+    "keywords",
+    crate::file_attributes::PAGE_TEXT,
+];
 
 /// Returns the strings of a string or list value, and none for other types.
-// RENAME: string_values
-pub fn strings(value: &AttributeValue) -> &[String] {
+pub fn string_values(value: &AttributeValue) -> &[String] {
     match &value.kind {
         Some(Kind::StringValue(text)) => std::slice::from_ref(text),
         Some(Kind::StringListValue(list)) => &list.values,
@@ -32,14 +37,12 @@ pub fn strings(value: &AttributeValue) -> &[String] {
 }
 
 /// Parses a query word as an integer, so that it can match integer attributes such as product numbers.
-// RENAME: parse_integer
-pub fn integer(word: &str) -> Option<i64> {
+pub fn parse_integer(word: &str) -> Option<i64> {
     word.parse().ok()
 }
 
 /// Whether `texts` together contain all words of `query`. Returns `false` if `query` has no words.
-// RENAME: contains_all_words
-pub fn has_all<'a>(texts: impl Iterator<Item = &'a str>, query: &str) -> bool {
+pub fn contains_all_words<'a>(texts: impl Iterator<Item = &'a str>, query: &str) -> bool {
     let mut missing_words = tokenize_query(query);
     let has_words = !missing_words.is_empty();
     for text in texts {

@@ -9,7 +9,7 @@ use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{AttributeValue, TextMatch, TextMatchKind};
 
-use super::{FOLDER, ID, integer, is_unspaced, match_word, strings, tokenize_document};
+use super::{FOLDER, ID_ATTRIBUTE, is_unspaced_script, match_word, parse_integer, string_values, tokenize_document};
 use crate::file_attributes::Attributes;
 
 /// The share of a perfect match.
@@ -24,15 +24,13 @@ const LONG_BYTES: usize = 256;
 const MOST_SHOWN: (usize, usize) = (8, 128);
 
 /// Whether all values of an attribute have everyday words by chance.
-// RENAME: is_path_attribute
-pub fn is_path(attribute: &str) -> bool {
-    [ID, FOLDER].contains(&attribute)
+pub fn is_path_attribute(attribute: &str) -> bool {
+    [ID_ATTRIBUTE, FOLDER].contains(&attribute)
 }
 
 /// Whether this value has.
-// RENAME: has_long_text
-pub fn is_long(value: &AttributeValue) -> bool {
-    strings(value).iter().any(|text| text.len() > LONG_BYTES)
+pub fn has_long_text(value: &AttributeValue) -> bool {
+    string_values(value).iter().any(|text| text.len() > LONG_BYTES)
 }
 
 /// Stands in for the rarity of a word, which would differ between shard groups, and change with each write.
@@ -40,7 +38,7 @@ fn weight(word: &Word) -> u32 {
     let length = word.text.chars().count() as u32;
     let first = word.text.chars().next().unwrap_or_default();
     match length {
-        _ if is_unspaced(first) => 4,
+        _ if is_unspaced_script(first) => 4,
         1 => 1,
         2 if first.is_numeric() => 4,
         _ if first.is_numeric() => 12,
@@ -49,8 +47,7 @@ fn weight(word: &Word) -> u32 {
 }
 
 /// What a match of one word brings. `is_casual`: it is in a path, or in a long text.
-// RENAME: match_points
-pub fn points(word: &Word, fit: TextMatchKind, is_casual: bool) -> u32 {
+pub fn match_points(word: &Word, fit: TextMatchKind, is_casual: bool) -> u32 {
     let share = match (fit, word.is_common, is_casual) {
         (TextMatchKind::Exact, _, false) => FULL,
         (TextMatchKind::Exact, false, true) => 19,
@@ -65,14 +62,12 @@ pub fn points(word: &Word, fit: TextMatchKind, is_casual: bool) -> u32 {
 }
 
 /// The points of an image that has all `words` perfectly.
-// RENAME: max_points
-pub fn most_points(words: &[Word]) -> u32 {
+pub fn max_points(words: &[Word]) -> u32 {
     FULL * words.iter().map(weight).sum::<u32>()
 }
 
 /// The score of an image with so many of the `most` points: more than 0, up to 1. `None` if they are too few.
-// RENAME: points_to_score
-pub fn of_points(points: u32, most: u32) -> Option<f32> {
+pub fn points_to_score(points: u32, most: u32) -> Option<f32> {
     let steps = (u64::from(STEPS) * u64::from(points).pow(2)).checked_div(u64::from(most).pow(2))?;
     (steps >= u64::from(LEAST_STEPS)).then_some(steps as f32 / STEPS as f32)
 }
@@ -81,13 +76,13 @@ pub fn of_points(points: u32, most: u32) -> Option<f32> {
 fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(TextMatchKind, &'a str)>> {
     if let Some(Kind::IntegerValue(own)) = value.kind {
         let equal = |asked: &'a Word| {
-            (integer(&asked.text) == Some(own)).then_some((TextMatchKind::Exact, asked.text.as_str()))
+            (parse_integer(&asked.text) == Some(own)).then_some((TextMatchKind::Exact, asked.text.as_str()))
         };
         return words.iter().map(equal).collect();
     }
     let mut best = vec![None; words.len()];
     let mut fitting = Vec::new();
-    for part in strings(value)
+    for part in string_values(value)
         .iter()
         .flat_map(|text| text.split(|c: char| c.is_whitespace() || c == '/'))
     {
@@ -112,23 +107,26 @@ fn best_parts<'a>(words: &'a [Word], value: &'a AttributeValue) -> Vec<Option<(T
 }
 
 /// The score of an image, and where it matches. This defines what the index must find.
-// RENAME: score_image
-pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32, Vec<TextMatch>)> {
+pub fn score_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32, Vec<TextMatch>)> {
     let id = omma_proto::attributes::string(id);
     let mut best = vec![0; query.words.len()];
     let mut matches = Vec::new();
     for name in &query.attributes {
-        let Some(value) = (if name == ID { Some(&id) } else { attributes.get(name) }) else {
+        let Some(value) = (if name == ID_ATTRIBUTE {
+            Some(&id)
+        } else {
+            attributes.get(name)
+        }) else {
             continue;
         };
-        let is_casual = is_path(name) || is_long(value);
+        let is_casual = is_path_attribute(name) || has_long_text(value);
         let mut own = TextMatch {
-            attribute: if name == ID { "id" } else { name }.to_owned(),
+            attribute: if name == ID_ATTRIBUTE { "id" } else { name }.to_owned(),
             ..TextMatch::default()
         };
         for ((asked, best), found) in query.words.iter().zip(&mut best).zip(best_parts(&query.words, value)) {
             let Some((fit, part)) = found else { continue };
-            *best = points(asked, fit, is_casual).max(*best);
+            *best = match_points(asked, fit, is_casual).max(*best);
             own.kind = own.kind.max(fit.into());
             let part = part[..part.floor_char_boundary(MOST_SHOWN.1)].to_owned();
             if !own.words.contains(&part) && own.words.len() < MOST_SHOWN.0 {
@@ -141,7 +139,7 @@ pub fn of_image(query: &Words, id: &str, attributes: &Attributes) -> Option<(f32
             matches.push(own);
         }
     }
-    Some((of_points(best.iter().sum(), most_points(&query.words))?, matches))
+    Some((points_to_score(best.iter().sum(), max_points(&query.words))?, matches))
 }
 
 #[cfg(test)]
@@ -168,7 +166,7 @@ mod tests {
             ("folder", string("2019/Oberdorf")),
             ("brand", string("Acme")),
         ];
-        of_image(
+        score_image(
             &query,
             "2019/Oberdorf/dog_0417.jpg",
             &attributes.map(|(name, value)| (name.to_owned(), value)).into(),

@@ -26,17 +26,16 @@ enum Class {
 /// is included because it attaches suffixes to words. These scripts are tokenized into bigrams, which needs no
 /// dictionary.
 #[inline]
-// RENAME: is_unspaced_script
-pub fn is_unspaced(c: char) -> bool {
+pub fn is_unspaced_script(c: char) -> bool {
     matches!(u32::from(c), 0xE00..=0xEFF | 0x1000..=0x109F | 0x1780..=0x17FF | 0x2E80..=0x9FFF | 0xAC00..=0xD7AF | 0x20000..=0x3FFFF)
 }
 
 #[inline]
 fn class(c: char) -> Class {
     match c {
-        _ if c.is_numeric() && !is_unspaced(c) => Class::Digit,
+        _ if c.is_numeric() && !is_unspaced_script(c) => Class::Digit,
         _ if !c.is_alphanumeric() => Class::Separator,
-        _ if is_unspaced(c) => Class::Unspaced,
+        _ if is_unspaced_script(c) => Class::Unspaced,
         _ => Class::Letter,
     }
 }
@@ -156,7 +155,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::words::has_all;
+    use crate::words::contains_all_words;
 
     #[test]
     fn words_end_at_punctuation_and_digits() {
@@ -176,11 +175,11 @@ mod tests {
 
     #[test]
     fn joined_words_and_parts_of_an_unspaced_text_are_found() {
-        assert!(has_all(
+        assert!(contains_all_words(
             ["A T-Shirt", "photo\u{2010}synthesis"].into_iter(),
             "tshirt photosynthesis synthesis"
         ));
-        let has = |query| has_all(["我的猫在睡觉"].into_iter(), query);
+        let has = |query| contains_all_words(["我的猫在睡觉"].into_iter(), query);
         assert!(has("猫") && has("睡觉") && has("猫在睡") && !has("觉睡") && !has("狗") && !has("!"));
     }
 
@@ -188,7 +187,7 @@ mod tests {
         #[test]
         fn every_text_matches_itself(text in "\\PC{0,80}") {
             let words = tokenize_query(&text);
-            prop_assert_eq!(has_all([text.as_str()].into_iter(), &text), !words.is_empty());
+            prop_assert_eq!(contains_all_words([text.as_str()].into_iter(), &text), !words.is_empty());
             prop_assert!(words.iter().all(|word| (1..=MAX_WORD_BYTES).contains(&word.len())));
         }
     }

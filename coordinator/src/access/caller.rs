@@ -149,8 +149,7 @@ impl Caller {
     ///
     /// This is the caller's own tenant, if it has one. Otherwise, the tenant is named after the first collection that
     /// the credentials list, or after the new collection if they cover all collections.
-    // RENAME: default_tenant_for
-    pub(crate) fn tenant_for<'a>(&'a self, collection: &'a str) -> &'a str {
+    pub(crate) fn default_tenant_for<'a>(&'a self, collection: &'a str) -> &'a str {
         match (&self.tenant, &self.collections) {
             (Some(tenant), _) => tenant,
             (None, Collections::Named(names)) => names.first().map_or(collection, String::as_str),
@@ -166,7 +165,7 @@ impl Caller {
             "this request needs the role {}, which these credentials do not have",
             role.name()
         );
-        Err(ApiError::new(Reason::PermissionDenied, message).with("role", role.name()))
+        Err(ApiError::new(Reason::PermissionDenied, message).with_metadata("role", role.name()))
     }
 
     /// Returns whether the caller has access to `collection`. A caller without access must not learn that it exists.
@@ -186,14 +185,14 @@ impl Caller {
         // The error must not reveal whether the collection exists, or what an alias points to.
         let name = truncate_collection_name(requested_name);
         let message = format!("these credentials do not grant access to the collection {name:?}");
-        Err(ApiError::new(Reason::PermissionDenied, message).with("collection", name))
+        Err(ApiError::new(Reason::PermissionDenied, message).with_metadata("collection", name))
     }
 
     /// Checks that the caller has access to `scope`. Unlike [`crate::context::Context::authorize`], it resolves no
     /// aliases.
     pub(crate) fn authorize(&self, scope: &Scope<'_>) -> Result<(), ApiError> {
         match scope {
-            Scope::Collection(name) | Scope::CollectionOrAlias(name) | Scope::Pinned(name, _) => {
+            Scope::Collection(name) | Scope::CollectionOrAlias(name) | Scope::CollectionUid(name, _) => {
                 self.authorize_collection(name, name)
             }
             Scope::Cluster if self.has_all_collections() => Ok(()),

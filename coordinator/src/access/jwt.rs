@@ -61,7 +61,7 @@ struct Claims {
 impl JwtConfig {
     pub(super) fn watch(&self) -> Result<Reloadable<TokenValidator>, AccessError> {
         let config = self.clone();
-        Reloadable::watch_files(ReloadedFiles::KeySet, vec![self.jwks.clone()], move || config.load())
+        Reloadable::watch_files(ReloadedFiles::JwtKeySet, vec![self.jwks.clone()], move || config.load())
     }
 
     fn load(&self) -> Result<TokenValidator, AccessError> {
@@ -168,7 +168,7 @@ impl TokenValidator {
 
         let header = decode_header(token).map_err(|error| error.to_string())?;
         let key = self
-            .key(header.kid.as_deref())
+            .find_key(header.kid.as_deref())
             .ok_or("the key set has no key with its kid")?;
         // The key determines the allowed algorithms, not the token.
         if !key.algorithms.contains(&header.alg) {
@@ -205,8 +205,7 @@ impl TokenValidator {
         Ok(caller)
     }
 
-    // RENAME: find_key
-    fn key(&self, id: Option<&str>) -> Option<&TokenKey> {
+    fn find_key(&self, id: Option<&str>) -> Option<&TokenKey> {
         match (id, self.keys.as_slice()) {
             (Some(id), keys) => keys.iter().find(|key| key.id.as_deref() == Some(id)),
             // A token without a key ID is only unambiguous if there is a single key.

@@ -43,8 +43,7 @@ pub(crate) struct AdmittedRequest {
 #[derive(Debug, Clone)]
 pub(crate) struct AdmissionLayer {
     pub(crate) access: Access,
-    // RENAME: limiters
-    pub(crate) limits: Arc<Limiters>,
+    pub(crate) limiters: Arc<Limiters>,
     /// Returns the roles for the RPC at a path, or `None` for an unknown RPC. The caller needs any one of them.
     pub(crate) roles_for_path: fn(&str) -> Option<&'static [Role]>,
 }
@@ -88,8 +87,8 @@ impl AdmissionLayer {
         let address = request.extensions().get::<ConnectInfo>().map(|info| info.address);
         let client = ClientId::new(&caller, address);
         let count_rejection = |rejection: &ApiError| count_request(caller.tenant.as_deref(), rejection.reason.name());
-        let permit = Arc::new(self.limits.admit(client).await.inspect_err(count_rejection)?);
-        let memory = RequestMemory::new(&self.limits, client);
+        let permit = Arc::new(self.limiters.admit(client).await.inspect_err(count_rejection)?);
+        let memory = RequestMemory::new(&self.limiters, client);
         request.extensions_mut().insert(AdmittedRequest {
             caller,
             client,
@@ -111,7 +110,7 @@ impl AdmissionLayer {
         let message_type = roles.map(|_| format!("{}Request", path.rsplit('/').next().unwrap_or_default()).into());
         let is_read = roles.is_some_and(|roles| roles.starts_with(&[Role::Read]));
         Ok(BodyAdmission {
-            limits: self.limits.clone(),
+            limiters: self.limiters.clone(),
             client,
             memory,
             message_type,
@@ -141,7 +140,7 @@ where
                 };
                 let memory = admission.memory.clone();
 
-                let timeout = RequestTimeout::new(request.headers(), layer.limits.max_request_time);
+                let timeout = RequestTimeout::new(request.headers(), layer.limiters.max_request_time);
                 request.extensions_mut().insert(timeout);
                 let request = request.map(|body| admission.wrap_body(body));
                 let Ok(response) = tokio::time::timeout(timeout.duration(), inner.oneshot(request)).await else {
@@ -149,7 +148,7 @@ where
                         Reason::DeadlineExceeded,
                         "the request was not received and processed in time",
                     );
-                    return Ok(timeout.explain(error).to_status().into_http());
+                    return Ok(timeout.add_limit_to_error(error).to_status().into_http());
                 };
 
                 memory.set_field_permits(None);

@@ -44,8 +44,7 @@ pub(crate) struct Limiters {
     /// Requests that decode and resize an original image file.
     pub(crate) renders: FairSemaphore,
     /// Requests that upload a field's learned weights or read all cluster metadata. Each client can run one at a time.
-    // RENAME: large_transfers
-    transfers: ClientSemaphores,
+    large_transfers: ClientSemaphores,
     /// Decoded protobuf fields of reads. See [`super::messages`].
     read_fields: ClientSemaphores,
     /// Decoded protobuf fields of all other requests. They are counted separately, so that reads do not wait for
@@ -69,7 +68,7 @@ impl Limiters {
             scheduler: FairScheduler::new(SCHEDULER_PERMITS_PER_CORE * cores),
             training: FairSemaphore::new(MAX_CONCURRENT_TRAININGS, MAX_QUEUED_TRAININGS),
             renders: FairSemaphore::new(MAX_CONCURRENT_RENDERS, MAX_QUEUED_RENDERS),
-            transfers: ClientSemaphores::new(1),
+            large_transfers: ClientSemaphores::new(1),
             read_fields: ClientSemaphores::new(MAX_DECODED_FIELDS),
             write_fields: ClientSemaphores::new(MAX_DECODED_FIELDS),
             computations: Arc::new(ClientSemaphores::new(cores.div_ceil(2))),
@@ -81,13 +80,12 @@ impl Limiters {
 
     /// Runs CPU-bound work on a blocking thread. Use it for any work whose size the client controls, which would
     /// otherwise stall other requests on the async workers.
-    // RENAME: run_blocking
-    pub(crate) async fn compute<T: Send + 'static>(
+    pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         client: ClientId,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        let output = self.compute_any(client, Box::new(move || Box::new(work()))).await;
+        let output = self.run_type_erased(client, Box::new(move || Box::new(work()))).await;
         output
             .and_then(|output| Some(*output.downcast().ok()?))
             .ok_or_else(|| ApiError::new(Reason::Internal, "a computation has failed"))
@@ -95,8 +93,7 @@ impl Limiters {
 
     /// Runs type-erased `work`, so that tokio's task code is not instantiated for every caller. Returns `None` on a
     /// panic.
-    // RENAME: run_type_erased
-    async fn compute_any(
+    async fn run_type_erased(
         &self,
         client: ClientId,
         work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>,
@@ -118,12 +115,11 @@ impl Limiters {
 
     /// Waits until `client` may start a large transfer, such as uploading weights or reading all cluster metadata.
     pub(crate) async fn acquire_transfer_permit(&self, client: ClientId) -> Option<OwnedSemaphorePermit> {
-        self.transfers.acquire(client.0, 1).await
+        self.large_transfers.acquire(client.0, 1).await
     }
 
     /// Waits until `client` may decode `fields` more protobuf fields.
-    // RENAME: acquire_field_permits
-    pub(crate) async fn admit_fields(
+    pub(crate) async fn acquire_field_permits(
         &self,
         client: ClientId,
         is_read: bool,
@@ -135,7 +131,7 @@ impl Limiters {
 
     /// Takes a permit for one request, or fails with `OVERLOADED`. Frequent rejections of a client are delayed.
     pub(super) async fn admit(&self, client: ClientId) -> Result<QuotaGuard, ApiError> {
-        if let Some(permit) = self.requests.take(client.0, 1) {
+        if let Some(permit) = self.requests.try_reserve(client.0, 1) {
             return Ok(permit);
         }
 
@@ -143,9 +139,9 @@ impl Limiters {
         let used = self.requests.used();
         let total = self.requests.total();
         if let Ok(_permit) = self.delayed_rejections.try_acquire() {
-            let delay = self
-                .rejections
-                .delay(client, RejectionCost::UNREAD, tokio::time::Instant::now());
+            let delay =
+                self.rejections
+                    .record_rejection(client, RejectionCost::BEFORE_BODY_READ, tokio::time::Instant::now());
             tokio::time::sleep(delay).await;
         }
 
@@ -174,7 +170,7 @@ struct Reservation {
 impl RequestMemory {
     pub(crate) fn new(limiters: &Limiters, client: ClientId) -> Self {
         Self(Arc::new(Mutex::new(Reservation {
-            guard: limiters.memory.guard(client.0),
+            guard: limiters.memory.empty_reservation(client.0),
             largest_message_bytes: 0,
             pending_bytes: 0,
             field_permits: None,
@@ -187,7 +183,7 @@ impl RequestMemory {
     /// Fails with `OVERLOADED` if the client has used up its share.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<(), ApiError> {
         let mut reservation = self.0.lock();
-        if bytes <= MIN_COUNTED_BYTES || reservation.guard.grow(bytes) {
+        if bytes <= MIN_COUNTED_BYTES || reservation.guard.try_grow(bytes) {
             return Ok(());
         }
         Err(out_of_memory(reservation.guard.total()))
@@ -195,8 +191,7 @@ impl RequestMemory {
 
     /// Accumulates small sizes, which [`Self::reserve`] ignores, and reserves them once their sum exceeds
     /// [`MIN_COUNTED_BYTES`].
-    // RENAME: reserve_cumulative
-    pub(crate) fn reserve_part(&self, bytes: usize) -> Result<(), ApiError> {
+    pub(crate) fn reserve_cumulative(&self, bytes: usize) -> Result<(), ApiError> {
         let mut reservation = self.0.lock();
         reservation.pending_bytes += bytes;
         let bytes_to_reserve = if reservation.pending_bytes > MIN_COUNTED_BYTES {
@@ -248,12 +243,12 @@ mod tests {
     async fn unpolled_computations_hold_no_permit() {
         let limiters = Limiters::new(&Limits::default());
         let mut unpolled: Vec<_> = (0..256)
-            .map(|_| Box::pin(limiters.compute(ClientId(1), || ())))
+            .map(|_| Box::pin(limiters.run_blocking(ClientId(1), || ())))
             .collect();
         for computation in &mut unpolled {
             let _ = futures::poll!(computation);
         }
-        tokio::time::timeout(Duration::from_secs(30), limiters.compute(ClientId(1), || ()))
+        tokio::time::timeout(Duration::from_secs(30), limiters.run_blocking(ClientId(1), || ()))
             .await
             .unwrap()
             .unwrap();

@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use omma_common::error::{ApiError, Reason};
-use omma_proto::codec::weight;
+use omma_proto::codec::processing_cost;
 use omma_proto::v1::IngestImagesRequest;
 use prost::Name;
 use tonic::Status;
@@ -27,8 +27,7 @@ const MAX_FIELDS_WITHOUT_PERMITS: usize = 256;
 
 /// Admits the messages of one request.
 pub(super) struct BodyAdmission {
-    // RENAME: limiters
-    pub(super) limits: Arc<Limiters>,
+    pub(super) limiters: Arc<Limiters>,
     pub(super) client: ClientId,
     pub(super) memory: RequestMemory,
     /// The name of the protobuf type. `None` for health checks and reflection, whose messages are small.
@@ -58,7 +57,7 @@ impl BodyAdmission {
 
     fn max_message_bytes(&self) -> usize {
         if self.message_type.is_some() {
-            self.limits.max_message_bytes
+            self.limiters.max_message_bytes
         } else {
             MIN_COUNTED_BYTES
         }
@@ -115,7 +114,7 @@ impl BodyAdmission {
         }
         self.memory.reserve_message(size)?;
         let inflate = move || gzip::inflate(&message[HEADER_BYTES..], header);
-        Ok(self.limits.compute(self.client, inflate).await??.into())
+        Ok(self.limiters.run_blocking(self.client, inflate).await??.into())
     }
 
     async fn acquire_field_permits(&self, message: Bytes) -> Result<(), ApiError> {
@@ -124,17 +123,20 @@ impl BodyAdmission {
         };
 
         let bytes = message.len();
-        let count_fields = move || weight(&name, &message).unwrap_or(bytes);
+        let count_fields = move || processing_cost(&name, &message).unwrap_or(bytes);
         let fields = if bytes <= MIN_COUNTED_BYTES {
             count_fields()
         } else {
-            self.limits.compute(self.client, count_fields).await?
+            self.limiters.run_blocking(self.client, count_fields).await?
         };
 
         // A stream can be idle for a long time, so its handler acquires permits for each write instead.
         if fields > MAX_FIELDS_WITHOUT_PERMITS && !self.is_stream() {
-            self.memory
-                .set_field_permits(self.limits.admit_fields(self.client, self.is_read, fields).await);
+            self.memory.set_field_permits(
+                self.limiters
+                    .acquire_field_permits(self.client, self.is_read, fields)
+                    .await,
+            );
         }
         Ok(())
     }
@@ -167,7 +169,7 @@ mod tests {
             .into_iter()
             .map(|chunk| Ok::<_, Status>(Frame::data(Bytes::from(chunk))));
         let admission = BodyAdmission {
-            limits: limiters.clone(),
+            limiters: limiters.clone(),
             client,
             memory: memory.clone(),
             message_type,
@@ -208,7 +210,7 @@ mod tests {
         let limiters = limiters();
         let header = message(600 << 10)[..HEADER_BYTES].to_vec();
         assert_eq!(reserved_bytes(&limiters, vec![header.clone()]).unwrap(), 600 << 10);
-        let _other = limiters.memory.take(2, 500 << 10).unwrap();
+        let _other = limiters.memory.try_reserve(2, 500 << 10).unwrap();
         let status = reserved_bytes(&limiters, vec![header]).unwrap_err();
         assert_eq!(omma_common::error::reason_of(&status), Some(Reason::Overloaded));
         assert_eq!(

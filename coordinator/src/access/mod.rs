@@ -60,7 +60,7 @@ pub(crate) struct Access {
 impl Access {
     pub(crate) fn new(args: &AccessArgs) -> Result<Self, AccessError> {
         let keys = args.api_keys.as_ref().map(|file| Keys::watch(file)).transpose()?;
-        let tokens = args.jwt().as_ref().map(JwtConfig::watch).transpose()?;
+        let tokens = args.jwt_config().as_ref().map(JwtConfig::watch).transpose()?;
         Ok(Self {
             keys,
             tokens,

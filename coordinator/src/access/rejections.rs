@@ -25,21 +25,19 @@ const MAX_DELAY: Duration = Duration::from_secs(10);
 pub(crate) enum RejectionCost {
     /// The client was told to wait this long before a retry. If it retries sooner and is rejected again, the response
     /// is delayed for the rest of this time.
-    // RENAME: RetryAfter
-    Retry(Duration),
+    RetryAfter(Duration),
     /// The size of the rejected request.
     Bytes(usize),
 }
 
 impl RejectionCost {
     /// The cost of a request that is rejected before its body is read. It allows 1,024 rejections per second.
-    // RENAME: BEFORE_BODY_READ
-    pub(super) const UNREAD: Self = Self::Bytes(16 << 10);
+    pub(super) const BEFORE_BODY_READ: Self = Self::Bytes(16 << 10);
 
     /// Returns the cost of rejecting a request of `bytes` with `error`.
     pub(crate) fn from_error(error: &ApiError, bytes: usize) -> Option<Self> {
         match (error.reason, error.reason.retry_millis()) {
-            (Reason::Overloaded, Some(millis)) => Some(Self::Retry(Duration::from_millis(millis))),
+            (Reason::Overloaded, Some(millis)) => Some(Self::RetryAfter(Duration::from_millis(millis))),
             _ => Self::from_code(error.reason.code(), bytes),
         }
     }
@@ -60,8 +58,7 @@ pub(crate) struct RejectionThrottle(Mutex<HashMap<ClientId, Instant>>);
 
 impl RejectionThrottle {
     /// Records a rejection, and returns how long to delay its response. Only earlier rejections add to this delay.
-    // RENAME: record_rejection
-    pub(crate) fn delay(&self, client: ClientId, cost: RejectionCost, now: Instant) -> Duration {
+    pub(crate) fn record_rejection(&self, client: ClientId, cost: RejectionCost, now: Instant) -> Duration {
         let mut clients = self.0.lock();
         if clients.len() >= MAX_CLIENTS {
             clients.retain(|_, delayed_until| *delayed_until > now);
@@ -70,7 +67,7 @@ impl RejectionThrottle {
         let delayed_until = clients.entry(client).or_insert(now);
         let wait = delayed_until.saturating_duration_since(now);
         *delayed_until = match cost {
-            RejectionCost::Retry(time) => now + wait.max(time),
+            RejectionCost::RetryAfter(time) => now + wait.max(time),
             RejectionCost::Bytes(bytes) => {
                 now + (wait + Duration::from_secs_f64(bytes as f64 / REJECTED_BYTES_PER_SECOND)).min(MAX_DELAY)
             }
@@ -89,7 +86,9 @@ mod tests {
     fn only_clients_that_retry_too_early_are_delayed() {
         let throttle = RejectionThrottle::default();
         let now = Instant::now();
-        let reject = |client, after| throttle.delay(ClientId(client), RejectionCost::Retry(RETRY_DELAY), now + after);
+        let reject = |client, after| {
+            throttle.record_rejection(ClientId(client), RejectionCost::RetryAfter(RETRY_DELAY), now + after)
+        };
         assert_eq!(reject(1, Duration::ZERO), Duration::ZERO);
         assert_eq!(reject(1, RETRY_DELAY / 4), RETRY_DELAY * 3 / 4);
         assert_eq!(reject(2, RETRY_DELAY / 4), Duration::ZERO);
@@ -105,7 +104,9 @@ mod tests {
         let throttle = RejectionThrottle::default();
         let now = Instant::now();
         let bytes_per_second = REJECTED_BYTES_PER_SECOND as usize;
-        let reject = |client, bytes, after| throttle.delay(ClientId(client), RejectionCost::Bytes(bytes), now + after);
+        let reject = |client, bytes, after| {
+            throttle.record_rejection(ClientId(client), RejectionCost::Bytes(bytes), now + after)
+        };
         assert_eq!(
             reject(1, bytes_per_second, Duration::ZERO),
             Duration::ZERO,
@@ -135,7 +136,7 @@ mod tests {
         }
         assert_eq!(
             RejectionCost::from_error(&ApiError::new(Reason::Overloaded, "busy"), 0),
-            Some(RejectionCost::Retry(RETRY_DELAY))
+            Some(RejectionCost::RetryAfter(RETRY_DELAY))
         );
     }
 }

@@ -66,8 +66,7 @@ impl RequestTimeout {
     }
 
     /// Adds the server's limit to a `DEADLINE_EXCEEDED` error, unless it was the client's timeout that expired.
-    // RENAME: add_limit_to_error
-    pub(crate) fn explain(self, error: ApiError) -> ApiError {
+    pub(crate) fn add_limit_to_error(self, error: ApiError) -> ApiError {
         if error.reason != Reason::DeadlineExceeded || self.client_timeout == Some(self.duration()) {
             return error;
         }
@@ -115,7 +114,7 @@ mod tests {
             );
             assert!(
                 timeout
-                    .explain(ApiError::new(Reason::DeadlineExceeded, "late"))
+                    .add_limit_to_error(ApiError::new(Reason::DeadlineExceeded, "late"))
                     .message
                     .ends_with(expected_suffix)
             );

@@ -9,15 +9,14 @@ pub(crate) enum Scope<'a> {
     CollectionOrAlias(&'a str),
     /// A collection that is identified by its UID, so that an operation with several requests stays on the same
     /// collection if an alias changes. The string is the name or alias with which the operation started.
-    // RENAME: CollectionUid
-    Pinned(&'a str, u64),
+    CollectionUid(&'a str, u64),
     /// The cluster as a whole.
     Cluster,
     /// The handler checks access itself: the collection arrives later in a stream, or the response is filtered.
     Deferred,
 }
 
-use Scope::{Cluster, Collection, CollectionOrAlias, Deferred, Pinned};
+use Scope::{Cluster, Collection, CollectionOrAlias, CollectionUid, Deferred};
 
 impl<'a> Scope<'a> {
     /// Returns the scope of a request with the fields `collection` and `collection_uid`. A UID of 0 means unset.
@@ -25,15 +24,14 @@ impl<'a> Scope<'a> {
         if uid == 0 {
             CollectionOrAlias(name)
         } else {
-            Pinned(name, uid)
+            CollectionUid(name, uid)
         }
     }
 
     /// Returns the collection name or alias from the request, or an empty string if there is none.
-    // RENAME: collection_name
-    pub(crate) fn collection(self) -> &'a str {
+    pub(crate) fn collection_name(self) -> &'a str {
         match self {
-            Collection(name) | CollectionOrAlias(name) | Pinned(name, _) => name,
+            Collection(name) | CollectionOrAlias(name) | CollectionUid(name, _) => name,
             Cluster | Deferred => "",
         }
     }

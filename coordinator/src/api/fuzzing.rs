@@ -52,8 +52,8 @@ mod tests {
         let seed_dir = std::env::var_os("OMMA_FUZZ_SEEDS").map(|folder| PathBuf::from(folder).join("requests"));
         let mut seeds = seeds();
         for (rpc_index, entry) in (0u8..).zip(&RPC_TABLE.entries) {
-            let name = entry.rpc.name;
-            let seed = seeds.remove(format!("{}Request", entry.rpc.name).as_str());
+            let name = entry.info.name;
+            let seed = seeds.remove(format!("{}Request", entry.info.name).as_str());
             if let Some(seed) = &seed {
                 (entry.fuzz)(seed).unwrap_or_else(|error| panic!("{name}: {error}"));
             }

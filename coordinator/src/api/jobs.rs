@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use omma_common::duplicates::state::read_matches;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::METADATA_GROUP;
-use omma_common::schema::built_in::MATCHES;
+use omma_common::schema::built_in::DUPLICATE_MATCHES;
 use omma_common::session::Session;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::metadata_command::Command;
@@ -16,7 +16,7 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::{self as pb, JobKind, JobState, SkipReason};
 
 use super::rpc::propose::propose;
-use super::rpc::rejections::other_rejection;
+use super::rpc::rejections::generic_rejection_error;
 use crate::access::{Role, Scope};
 use crate::api::rpc::request_id::request_identity;
 use crate::context::Context;
@@ -31,7 +31,7 @@ const UNREPORTED_GROUP: u32 = 0;
 pub(super) async fn list(context: Context, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ApiError> {
     let name = Some(request.collection.as_str()).filter(|name| !name.is_empty());
     if let Some(name) = name {
-        validate::collection_name("collection", name)?;
+        validate::resource_name("collection", name)?;
     }
 
     let map = context.cluster().fresh_map(context.deadline).await?;
@@ -66,17 +66,17 @@ pub(super) async fn list_skipped(
     context: Context,
     request: pb::ListSkippedImagesRequest,
 ) -> Result<pb::ListSkippedImagesResponse, ApiError> {
-    let count = pages::size(request.page_size)? as u32;
+    let count = pages::validate_page_size(request.page_size)? as u32;
     let after = pages::decode_token(&request.page_token)?.into();
     let map = context.cluster().fresh_map(context.deadline).await?;
     let job = find(&context, &map.jobs, request.job_id)?;
     let field_id = match job.work {
         Some(Work::Backfill(field)) => field,
         // A duplicate detection job stores its results in this built-in field.
-        Some(Work::FindDuplicates(_)) => MATCHES,
+        Some(Work::FindDuplicates(_)) => DUPLICATE_MATCHES,
         Some(Work::UpdateMatching(_)) if job.parts.iter().any(|part| part.skipped_count > 0) => {
             let advice = "list the images that match its filter and lack the new values";
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 "job_id",
                 format!("refers to an update, which only counts the images that it skips: {advice}"),
             ));
@@ -87,7 +87,7 @@ pub(super) async fn list_skipped(
     };
 
     let collection = context
-        .collection(Scope::Pinned(&job.collection, job.collection_uid))
+        .collection(Scope::CollectionUid(&job.collection, job.collection_uid))
         .await?;
     let reader = GroupReader {
         context: &context,
@@ -100,10 +100,10 @@ pub(super) async fn list_skipped(
         skipped_by,
         count,
         after,
-        field_ids: vec![MATCHES],
+        field_ids: vec![DUPLICATE_MATCHES],
         ..Default::default()
     };
-    let (images, last_key) = reads::list::read(reader, &list_request).await?;
+    let (images, last_key) = reads::list::read_merged_page(reader, &list_request).await?;
 
     let to_skipped_image = |image: GroupImage| {
         let GroupImage {
@@ -113,9 +113,15 @@ pub(super) async fn list_skipped(
             ..
         } = image;
         let reason = match (field_id, read_matches(&values).skip_reason()) {
-            (MATCHES, SkipReason::Unspecified) => SkipReason::NoThumbnail,
-            (MATCHES, reason) => reason,
-            _ if collection.schema().get(field_id).is_some_and(|field| field.is_text()) => SkipReason::NeedsContent,
+            (DUPLICATE_MATCHES, SkipReason::Unspecified) => SkipReason::NoThumbnail,
+            (DUPLICATE_MATCHES, reason) => reason,
+            _ if collection
+                .schema()
+                .get(field_id)
+                .is_some_and(|field| field.is_ocr_text()) =>
+            {
+                SkipReason::NeedsContent
+            }
             _ if needs_content => SkipReason::NoThumbnail,
             _ => SkipReason::Unusable,
         };
@@ -193,7 +199,7 @@ async fn set_state(
         Ok(_) => read(context, job_id).await,
         Err(MetadataRejection::JobNotFound) => Err(not_found(job_id)),
         Err(MetadataRejection::JobEnded) => Err(ApiError::new(Reason::JobEnded, format!("job {job_id} has ended"))),
-        Err(other) => Err(other_rejection(other)),
+        Err(other) => Err(generic_rejection_error(other)),
     }
 }
 

@@ -45,73 +45,89 @@ pub(crate) static RPC_TABLE: LazyLock<RpcTable> = LazyLock::new(|| {
 
 fn add_image_rpcs(table: &mut RpcTable) {
     table
-        .in_collection(Read, search::search_one, |request| {
+        .unary_in_collection(Read, search::search_one, |request| {
             Scope::new(
                 &request.collection,
                 PageToken::parse_collection_uid(&request.page_token),
             )
         })
-        .route(POST, "/v1/collections/{collection}/search", http::search::by_body())
         .route(
-            GET,
+            POST,
             "/v1/collections/{collection}/search",
-            http::search::by_parameters(),
+            http::search::post_endpoint(),
+        )
+        .route(GET, "/v1/collections/{collection}/search", http::search::get_endpoint());
+    table
+        .unary_in_collection(Read, search::batch_search, |request| {
+            CollectionOrAlias(&request.collection)
+        })
+        .route(
+            POST,
+            "/v1/collections/{collection}/search/batch",
+            http::search::batch_endpoint(),
         );
     table
-        .in_collection(Read, search::batch_search, |request| {
+        .unary_in_collection(Write, upsert::upsert_images, |request| {
             CollectionOrAlias(&request.collection)
         })
-        .route(POST, "/v1/collections/{collection}/search/batch", http::search::batch());
-    table
-        .in_collection(Write, upsert::upsert_images, |request| {
-            CollectionOrAlias(&request.collection)
-        })
-        .route(POST, "/v1/collections/{collection}/images", http::images::upsert_many())
-        .route(PUT, "/v1/collections/{collection}/images/{id}", http::images::upsert());
+        .route(
+            POST,
+            "/v1/collections/{collection}/images",
+            http::images::upsert_many_endpoint(),
+        )
+        .route(
+            PUT,
+            "/v1/collections/{collection}/images/{id}",
+            http::images::upsert_endpoint(),
+        );
     ingest::registration::add_stream(table, Write).route(
         POST,
         "/v1/collections/{collection}/ingest",
-        http::ingest::ingest(),
+        http::ingest::ingest_endpoint(),
     );
     table
-        .in_collection(Read, read::get_image, |request| CollectionOrAlias(&request.collection))
+        .unary_in_collection(Read, read::get_image, |request| CollectionOrAlias(&request.collection))
         .json_route(GET, "/v1/collections/{collection}/images/{id}")
         .route(
             GET,
             "/v1/collections/{collection}/images/{id}/thumbnail",
-            http::images::thumbnail(),
+            http::images::thumbnail_endpoint(),
         )
         .route(
             GET,
             "/v1/collections/{collection}/images/{id}/original",
-            http::originals::original(),
+            http::originals::original_endpoint(),
         );
     table
-        .in_collection(Read, read::batch_get_images, |request| {
+        .unary_in_collection(Read, read::batch_get_images, |request| {
             CollectionOrAlias(&request.collection)
         })
         .json_route(POST, "/v1/collections/{collection}/get");
     table
-        .in_collection(Read, read::list_images, |request| {
+        .unary_in_collection(Read, read::list_images, |request| {
             CollectionOrAlias(&request.collection)
         })
-        .route(GET, "/v1/collections/{collection}/images", http::lists::by_parameters())
-        .route(POST, "/v1/collections/{collection}/list", http::lists::by_body());
+        .route(GET, "/v1/collections/{collection}/images", http::lists::get_endpoint())
+        .route(POST, "/v1/collections/{collection}/list", http::lists::post_endpoint());
     table
-        .in_collection(Read, read::count_images, |request| {
+        .unary_in_collection(Read, read::count_images, |request| {
             CollectionOrAlias(&request.collection)
         })
         .json_route(GET, "/v1/collections/{collection}/count")
-        .route(POST, "/v1/collections/{collection}/count", http::lists::count_by_body());
+        .route(
+            POST,
+            "/v1/collections/{collection}/count",
+            http::lists::count_post_endpoint(),
+        );
     table
-        .in_collection(Write, delete::delete_images, |request| {
+        .unary_in_collection(Write, delete::delete_images, |request| {
             Scope::new(&request.collection, request.collection_uid)
         })
         .json_route(POST, "/v1/collections/{collection}/delete")
         .route(
             DELETE,
             "/v1/collections/{collection}/images/{id}",
-            http::images::delete(),
+            http::images::delete_endpoint(),
         );
     table
         .idempotent_in_collection(Write, matching::delete_matching_images, |request| {
@@ -122,14 +138,14 @@ fn add_image_rpcs(table: &mut RpcTable) {
 
 fn add_update_rpcs(table: &mut RpcTable) {
     table
-        .in_collection(Write, update::update_attributes, |request| {
+        .unary_in_collection(Write, update::update_attributes, |request| {
             Scope::new(&request.collection, request.collection_uid)
         })
         .json_route(POST, "/v1/collections/{collection}/update")
         .route(
             PATCH,
             "/v1/collections/{collection}/images/{id}",
-            http::update::update_image(),
+            http::update::update_endpoint(),
         );
     table
         .idempotent_in_collection(Write, matching::update_matching_images, |request| {
@@ -140,15 +156,15 @@ fn add_update_rpcs(table: &mut RpcTable) {
 
 fn add_backup_rpcs(table: &mut RpcTable) {
     table
-        .in_collection(Admin, snapshots::begin, |request| {
+        .unary_in_collection(Admin, snapshots::begin, |request| {
             CollectionOrAlias(&request.collection)
         })
         .json_route(POST, "/v1/collections/{collection}/backup");
     table
-        .in_collection(Admin, snapshots::read, snapshots::read_scope)
+        .unary_in_collection(Admin, snapshots::read, snapshots::scope_of_read_request)
         .json_route(GET, "/v1/collections/{collection}/backup");
     table
-        .in_collection(Admin, restore::images, |request| {
+        .unary_in_collection(Admin, restore::images, |request| {
             Scope::new(&request.collection, request.collection_uid)
         })
         .json_route(POST, "/v1/collections/{collection}/restore/images");
@@ -161,16 +177,16 @@ fn add_cluster_rpcs(table: &mut RpcTable) {
     table
         .unary(Admin, cluster::cluster_status, |_| Cluster)
         .treat_as_read()
-        .route(GET, "/v1/cluster", http::cluster::status());
+        .route(GET, "/v1/cluster", http::cluster::status_endpoint());
     table
         .unary(Admin, nodes::list_moves, |_| Cluster)
         .treat_as_read()
         .json_route(GET, "/v1/cluster/moves");
     table
-        .idempotent(Admin, nodes::pause, |_| Cluster)
+        .idempotent(Admin, nodes::pause_moves, |_| Cluster)
         .json_route(POST, "/v1/cluster/moves/pause");
     table
-        .idempotent(Admin, nodes::resume, |_| Cluster)
+        .idempotent(Admin, nodes::resume_moves, |_| Cluster)
         .json_route(POST, "/v1/cluster/moves/resume");
     table
         .idempotent(Admin, nodes::set_group_count, |_| Cluster)
@@ -279,7 +295,7 @@ fn add_duplicate_rpcs(table: &mut RpcTable) {
         .or_role(Admin)
         .json_route(POST, "/v1/collections/{collection}/duplicates");
     table
-        .in_collection(Read, duplicates::list, |request| CollectionOrAlias(&request.collection))
+        .unary_in_collection(Read, duplicates::list, |request| CollectionOrAlias(&request.collection))
         .json_route(GET, "/v1/collections/{collection}/duplicates");
     table
         .idempotent_in_collection(Write, duplicates::decide, |request| {
@@ -287,21 +303,21 @@ fn add_duplicate_rpcs(table: &mut RpcTable) {
         })
         .json_route(POST, "/v1/collections/{collection}/duplicates/decisions");
     table
-        .in_collection(Read, duplicates::search_duplicates, |request| {
+        .unary_in_collection(Read, duplicates::search_duplicates, |request| {
             CollectionOrAlias(&request.collection)
         })
         .route(
             POST,
             "/v1/collections/{collection}/duplicates/search",
-            http::duplicates::by_body(),
+            http::duplicates::post_endpoint(),
         )
         .route(
             GET,
             "/v1/collections/{collection}/duplicates/search",
-            http::duplicates::by_parameters(),
+            http::duplicates::get_endpoint(),
         );
     table
-        .in_collection(Read, duplicates::compare_collections, |request| {
+        .unary_in_collection(Read, duplicates::compare_collections, |request| {
             CollectionOrAlias(&request.collection)
         })
         .json_route(GET, "/v1/collections/{collection}/compare/{reference}");
@@ -309,7 +325,7 @@ fn add_duplicate_rpcs(table: &mut RpcTable) {
 
 fn add_learning_rpcs(table: &mut RpcTable) {
     table
-        .in_collection(Read, search::recommend, |request| {
+        .unary_in_collection(Read, search::recommend, |request| {
             Scope::new(
                 &request.collection,
                 PageToken::parse_collection_uid(&request.page_token),
@@ -320,13 +336,13 @@ fn add_learning_rpcs(table: &mut RpcTable) {
         .idempotent(Admin, learn::learn, |request| Collection(&request.collection))
         .json_route(POST, "/v1/collections/{collection}/learn");
     table
-        .in_collection(Read, stored_weights::get, |request| {
+        .unary_in_collection(Read, stored_weights::get, |request| {
             CollectionOrAlias(&request.collection)
         })
         .or_role(Admin)
         .json_route(GET, "/v1/collections/{collection}/fields/{field}/weights");
     table
-        .in_collection(Read, search::embed, |request| CollectionOrAlias(&request.collection))
+        .unary_in_collection(Read, search::embed, |request| CollectionOrAlias(&request.collection))
         .json_route(POST, "/v1/collections/{collection}/embed");
 }
 
@@ -338,7 +354,7 @@ fn add_subscription_rpcs(table: &mut RpcTable) {
         .or_role(Admin)
         .json_route(PUT, "/v1/collections/{collection}/subscriptions/{subscription}");
     table
-        .in_collection(Read, subscriptions::list, |request| {
+        .unary_in_collection(Read, subscriptions::list, |request| {
             CollectionOrAlias(&request.collection)
         })
         .or_role(Write)
@@ -351,12 +367,12 @@ fn add_subscription_rpcs(table: &mut RpcTable) {
         .or_role(Admin)
         .json_route(DELETE, "/v1/collections/{collection}/subscriptions/{subscription}");
     table
-        .in_collection(Read, events::list, |request| CollectionOrAlias(&request.collection))
+        .unary_in_collection(Read, events::list, |request| CollectionOrAlias(&request.collection))
         .json_route(GET, "/v1/collections/{collection}/subscriptions/{subscription}/events");
     events::add_stream(table, Read).route(
         GET,
         "/v1/collections/{collection}/subscriptions/{subscription}/stream",
-        http::events::stream(),
+        http::events::stream_endpoint(),
     );
 }
 
@@ -403,10 +419,10 @@ mod tests {
                 "Embed",
             ]
             .iter()
-            .any(|verb| entry.rpc.name.trim_start_matches("Batch").starts_with(verb));
-            let is_upload = entry.rpc.name == "UploadModelFile";
+            .any(|verb| entry.info.name.trim_start_matches("Batch").starts_with(verb));
+            let is_upload = entry.info.name == "UploadModelFile";
             assert!(
-                (is_read || is_upload) == entry.rpc.is_read && (is_read || !entry.roles.contains(&Read)),
+                (is_read || is_upload) == entry.info.is_read && (is_read || !entry.roles.contains(&Read)),
                 "{}",
                 entry.path
             );

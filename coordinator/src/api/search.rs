@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::metrics::{FAN_OUT_SECONDS, MERGE_SECONDS};
 use crate::router::GroupReader;
 use crate::scatter::freshness::Freshness;
-use crate::search::{self, MAX_CONCURRENT_ENCODINGS, Options, PageToken, Plan};
+use crate::search::{self, MAX_CONCURRENT_ENCODINGS, PageToken, Plan, SearchOptions};
 use crate::validate::{self, filter};
 
 /// Limits on all filters of a batch together, after parameter substitution. Each group receives them in one message.
@@ -26,7 +26,7 @@ pub(super) async fn search_one(
     collection: Arc<Collection>,
     request: Arc<pb::SearchRequest>,
 ) -> Result<pb::SearchResponse, ApiError> {
-    let mut options = Options::new(
+    let mut options = SearchOptions::new(
         request.include_attributes,
         &request.attribute_names,
         request.include_thumbnail,
@@ -41,7 +41,7 @@ pub(super) async fn search_one(
     let query = request
         .query
         .as_ref()
-        .ok_or_else(|| ApiError::field("query", "must be set"))?;
+        .ok_or_else(|| ApiError::invalid_field("query", "must be set"))?;
 
     let mut plan = search::plan(reader, "query", query).await?;
     let token = PageToken::first_page(&request.collection, &collection, query)
@@ -67,7 +67,7 @@ pub(super) async fn batch_search(
     request: Arc<pb::BatchSearchRequest>,
 ) -> Result<pb::BatchSearchResponse, ApiError> {
     validate::query_count(request.queries.len(), &context.coordinator.limits)?;
-    let mut options = Options::new(
+    let mut options = SearchOptions::new(
         request.include_attributes,
         &request.attribute_names,
         request.include_thumbnail,
@@ -82,7 +82,7 @@ pub(super) async fn batch_search(
 
     let plans = plan_all(
         GroupReader {
-            context: &context.with_deadline(context.deadline.for_parts()),
+            context: &context.with_deadline(context.deadline.for_batch_items()),
             ..reader
         },
         &request.queries,
@@ -114,7 +114,7 @@ pub(super) async fn batch_search(
         }
         let result = plan_results.next().unwrap_or_default();
         // If no model can encode the text and no keyword matches it, only this query fails, not the whole batch.
-        if let Some(error) = &result.rejection {
+        if let Some(error) = &result.encoding_error {
             results.push(failure(error.to_rpc_status()));
             continue;
         }
@@ -199,7 +199,7 @@ async fn fail_if_collection_is_stale<T>(
         return Ok(());
     };
 
-    let scope = Scope::Pinned(&reader.collection.entry.name, reader.collection.entry.uid);
+    let scope = Scope::CollectionUid(&reader.collection.entry.name, reader.collection.entry.uid);
     let was_stale = reader
         .context
         .reload_collection(scope, reader.collection, error.clone())
@@ -237,7 +237,7 @@ pub(super) async fn embed(
     };
     let (field, outcomes) = search::embed(
         GroupReader {
-            context: &context.with_deadline(context.deadline.for_parts()),
+            context: &context.with_deadline(context.deadline.for_batch_items()),
             ..reader
         },
         &request,
@@ -273,7 +273,7 @@ mod tests {
     async fn a_search_takes_little_memory_while_it_waits() {
         use crate::api::rpc::{fuzz_support, unary};
         let api = crate::api::Api(fuzz_support::coordinator());
-        let rpc = unary::Rpc {
+        let rpc = unary::RpcInfo {
             name: "Search",
             is_read: true,
         };

@@ -88,14 +88,13 @@ impl ClusterCache {
     }
 
     /// Returns the time since a node last confirmed the map.
-    // RENAME: time_since_last_contact
-    pub(crate) fn age(&self) -> Option<Duration> {
+    pub(crate) fn time_since_last_contact(&self) -> Option<Duration> {
         self.last_contact.lock().map(|instant| instant.elapsed())
     }
 
     /// Returns why requests cannot be routed, or `None` if the map is known and any shard node is reachable.
     pub(crate) fn disconnected_reason(&self) -> Option<String> {
-        disconnected_reason(self.map.borrow().is_some(), self.age())
+        disconnected_reason(self.map.borrow().is_some(), self.time_since_last_contact())
     }
 
     /// Returns the cached map, without fetching one.
@@ -105,19 +104,18 @@ impl ClusterCache {
 
     /// Returns the score calibration and text support of a field's model or projection. Returns `None` if the field has
     /// neither a model nor a projection, or if no node has loaded the model.
-    // RENAME: model_traits
-    pub(crate) fn traits(&self, field: FieldView) -> Option<ModelTraits> {
+    pub(crate) fn model_traits(&self, field: FieldView) -> Option<ModelTraits> {
         if let Some(projection) = &field.projection {
             let scale = ScoreScale {
-                unrelated: projection.unrelated_score,
+                unrelated_score: projection.unrelated_score,
                 match_threshold: projection.match_threshold,
             };
-            let is_calibrated = scale.match_threshold - scale.unrelated >= MIN_CALIBRATION_RANGE;
+            let is_calibrated = scale.match_threshold - scale.unrelated_score >= MIN_CALIBRATION_RANGE;
             let image_scale = is_calibrated.then_some(scale);
             return Some(ModelTraits {
                 calibration: Some(Calibration {
-                    images: image_scale,
-                    texts: None,
+                    image_queries: image_scale,
+                    text_queries: None,
                 }),
                 supports_text: false,
             });
@@ -131,7 +129,7 @@ impl ClusterCache {
 
     /// Returns the score calibration of a field, which is empty if it is unknown.
     pub(crate) fn calibration(&self, field: FieldView) -> Calibration {
-        self.traits(field)
+        self.model_traits(field)
             .and_then(|traits| traits.calibration)
             .unwrap_or_default()
     }
@@ -205,7 +203,7 @@ impl ClusterCache {
         let addresses = map.replicas(group).iter().filter_map(|id| map.address(*id));
         let mut nodes: Vec<_> = addresses.filter_map(|address| self.nodes.get(address).ok()).collect();
         nodes.shuffle(&mut rand::rng());
-        nodes.sort_by_cached_key(|node| (node.is_avoided(), node.in_flight()));
+        nodes.sort_by_cached_key(|node| (node.is_in_cooldown(), node.in_flight()));
         nodes
     }
 
@@ -219,8 +217,7 @@ impl ClusterCache {
     }
 
     /// Returns a map whose epoch is at least `epoch`.
-    // RENAME: map_with_min_epoch
-    pub(crate) async fn map_since(&self, epoch: u64, deadline: Deadline) -> Result<Arc<ClusterMap>, ApiError> {
+    pub(crate) async fn map_with_min_epoch(&self, epoch: u64, deadline: Deadline) -> Result<Arc<ClusterMap>, ApiError> {
         if self.map().await?.epoch < epoch {
             self.refresh().await;
         }
@@ -277,7 +274,7 @@ impl ClusterCache {
         while let Ok(Some(response)) = tokio::time::timeout_at(wait_until.instant(), responses.next()).await {
             if let Ok(response) = response {
                 has_response |= self.apply_metadata(response);
-                wait_until = wait_until.within(POLL_GRACE_PERIOD);
+                wait_until = wait_until.capped_at(POLL_GRACE_PERIOD);
             }
         }
         has_response
@@ -290,7 +287,7 @@ impl ClusterCache {
         }
 
         *self.last_contact.lock() = Some(Instant::now());
-        self.traits.lock().extend(response.traits);
+        self.traits.lock().extend(response.model_traits);
         self.leaders.send_if_modified(|leaders| {
             let mut is_modified = false;
             for hint in &response.leaders {
@@ -358,7 +355,11 @@ impl ClusterCache {
         else {
             return true;
         };
-        if metadata.cluster_id.is_empty() || self.age().is_some_and(|age| age <= DISCONNECT_TIMEOUT) {
+        if metadata.cluster_id.is_empty()
+            || self
+                .time_since_last_contact()
+                .is_some_and(|age| age <= DISCONNECT_TIMEOUT)
+        {
             return false;
         }
 
@@ -383,7 +384,8 @@ fn disconnected_reason(has_map: bool, map_age: Option<Duration>) -> Option<Strin
 
 /// Returns the error for a collection that does not exist.
 pub(crate) fn unknown_collection(name: &str) -> ApiError {
-    ApiError::new(Reason::CollectionNotFound, format!("there is no collection {name:?}")).with("collection", name)
+    ApiError::new(Reason::CollectionNotFound, format!("there is no collection {name:?}"))
+        .with_metadata("collection", name)
 }
 
 /// Coalesces concurrent refreshes. All callers that arrive while a refresh is running wait for one further refresh.

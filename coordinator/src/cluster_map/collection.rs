@@ -29,7 +29,7 @@ impl Collection {
                 "refers to the unknown field {name:.64?}; the collection has {}",
                 self.field_names()
             );
-            ApiError::bad_field(Reason::FieldNotFound, path, problem)
+            ApiError::invalid_field_with_reason(Reason::FieldNotFound, path, problem)
         })
     }
 
@@ -37,14 +37,14 @@ impl Collection {
     pub(crate) fn vector_field(&self, path: &str, name: &str) -> Result<FieldView<'_>, ApiError> {
         match self.field(path, name)? {
             field if field.is_vector() => Ok(field),
-            field if field.is_regions() => Err(ApiError::field(
+            field if field.is_regions() => Err(ApiError::invalid_field(
                 path,
                 format!(
                     "refers to {name:?}, which only has the regions of {:?}: use that field instead",
                     field.input
                 ),
             )),
-            _ => Err(ApiError::field(
+            _ => Err(ApiError::invalid_field(
                 path,
                 format!("refers to {name:?}, which has no embeddings: use it in a filter"),
             )),
@@ -58,14 +58,13 @@ impl Collection {
 
     /// Returns the field to use for a client-supplied embedding that names no field. This is the collection's first
     /// field.
-    // RENAME: default_embedding_field
-    pub(crate) fn embedding_field(&self, path: &str) -> Result<FieldView<'_>, ApiError> {
+    pub(crate) fn default_embedding_field(&self, path: &str) -> Result<FieldView<'_>, ApiError> {
         self.schema().embedding_field().ok_or_else(|| {
             let problem = format!(
                 "must specify its field, because the collection's first field was dropped; the collection has {}",
                 self.field_names()
             );
-            ApiError::bad_field(Reason::InvalidEmbedding, path, problem)
+            ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, path, problem)
         })
     }
 
@@ -85,12 +84,11 @@ impl Collection {
 
     /// Returns the header of a request to `group`. [`super::ClusterMap::prepare_request`] completes it for each
     /// attempt.
-    // RENAME: request_header
-    pub(crate) fn header(&self, group: GroupId) -> GroupRequestHeader {
+    pub(crate) fn request_header(&self, group: GroupId) -> GroupRequestHeader {
         GroupRequestHeader {
             group_id: group,
             cluster_id: self.cluster_id.clone(),
-            ..schema::header(&self.entry, self.last_field_id)
+            ..schema::group_request_header(&self.entry, self.last_field_id)
         }
     }
 }

@@ -13,7 +13,7 @@ use omma_common::retry::Backoff;
 
 use super::leaders::{Leader, Leaders, next_node};
 use super::{ClusterCache, ClusterMap};
-use crate::error::{NodeRequestError, RetryAction, SLOTS_MOVED_KEY, group_removed, is_transient};
+use crate::error::{NodeRequestError, RetryAction, SLOTS_MOVED_KEY, group_removed_error, is_transient};
 use crate::node_client::{NodeClient, NodeRequest, RequestKind};
 
 /// The state that a request keeps between attempts.
@@ -103,9 +103,9 @@ impl Attempts {
             (Reason::GroupUnavailable, "could not be served")
         };
         let message = format!("the request to shard group {group} {outcome}: {cause}");
-        let error = ApiError::new(reason, message).with("group_id", group);
+        let error = ApiError::new(reason, message).with_metadata("group_id", group);
         if slots_moved {
-            error.with(SLOTS_MOVED_KEY, true)
+            error.with_metadata(SLOTS_MOVED_KEY, true)
         } else {
             error
         }
@@ -123,12 +123,12 @@ pub(crate) async fn send_to_leader<R: NodeRequest>(
     request: R,
 ) -> Result<R::Response, ApiError> {
     let mut attempts = Attempts::default();
-    let mut backoff = Backoff::in_cluster();
+    let mut backoff = Backoff::for_internal_rpcs();
     loop {
         let map = cluster.map().await?;
         let replicas = map.replicas(group);
         if replicas.is_empty() {
-            attempts.last_error = Some(group_removed(group).into());
+            attempts.last_error = Some(group_removed_error(group).into());
             return Err(attempts.into_error(group, R::KIND));
         }
 

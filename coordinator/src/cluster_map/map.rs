@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_common::slot::{SLOTS, slot_of};
+use omma_common::slot::{SLOT_COUNT, slot_of};
 use omma_proto::internal::v1::{
     Group, GroupRequestHeader, JobEntry, Metadata, Node, SlotMove, SlotRange, SubscriptionEntry, SubscriptionKey,
 };
@@ -43,8 +43,7 @@ pub(crate) struct ClusterMap {
     pub(crate) target_groups: u32,
     collections_by_uid: BTreeMap<u64, Arc<Collection>>,
     /// The shard group that owns each slot.
-    // RENAME: slot_owners
-    slots: Box<[GroupId]>,
+    slot_owners: Box<[GroupId]>,
     all_nodes: Vec<NodeId>,
 }
 
@@ -69,7 +68,7 @@ impl ClusterMap {
                     default_field,
                     embedding_field,
                     ..
-                } = current.header(header.group_id);
+                } = current.request_header(header.group_id);
                 *header = GroupRequestHeader {
                     fields,
                     last_field_id,
@@ -101,7 +100,7 @@ impl ClusterMap {
         }
 
         // The metadata group owns no slots, so its ID can serve as the marker for unassigned slots.
-        let mut slot_owners = vec![METADATA_GROUP; SLOTS as usize].into_boxed_slice();
+        let mut slot_owners = vec![METADATA_GROUP; SLOT_COUNT as usize].into_boxed_slice();
         let mut groups = BTreeMap::new();
         for group in metadata
             .groups
@@ -119,7 +118,7 @@ impl ClusterMap {
                 match slot_owners.get_mut(slot as usize) {
                     Some(owner) if *owner == METADATA_GROUP => *owner = id,
                     Some(owner) => return Err(format!("slot {slot} belongs to the groups {owner} and {id}")),
-                    None => return Err(format!("group {id} owns slot {slot}, but there are only {SLOTS}")),
+                    None => return Err(format!("group {id} owns slot {slot}, but there are only {SLOT_COUNT}")),
                 }
             }
             groups.insert(id, group);
@@ -168,7 +167,7 @@ impl ClusterMap {
                 target => target,
             },
             groups,
-            slots: slot_owners,
+            slot_owners,
         })
     }
 
@@ -202,9 +201,8 @@ impl ClusterMap {
     }
 
     /// Returns the shard group that owns an image ID.
-    // RENAME: group_for_image
-    pub(crate) fn group_of(&self, image_id: &str) -> GroupId {
-        self.slots[slot_of(image_id) as usize]
+    pub(crate) fn group_for_image(&self, image_id: &str) -> GroupId {
+        self.slot_owners[slot_of(image_id) as usize]
     }
 
     /// Returns the nodes that hold replicas of `group`, which is empty for a removed group. Every node holds a replica
@@ -247,15 +245,14 @@ impl ClusterMap {
     }
 
     /// Resolves an alias to its collection name. Other names are returned unchanged.
-    // RENAME: resolve_alias
-    pub(crate) fn resolve<'a>(&'a self, name: &'a str) -> &'a str {
+    pub(crate) fn resolve_alias<'a>(&'a self, name: &'a str) -> &'a str {
         self.aliases.get(name).map_or(name, String::as_str)
     }
 
     /// Looks up a collection by name or alias, ignoring collections that are being deleted.
     pub(crate) fn collection(&self, name: &str) -> Option<&Arc<Collection>> {
         self.collections
-            .get(self.resolve(name))
+            .get(self.resolve_alias(name))
             .filter(|collection| !collection.is_deleting)
     }
 
@@ -282,7 +279,7 @@ mod tests {
     /// Returns metadata for three nodes, with the slots split into groups at `split_points`.
     fn metadata(split_points: &[u32]) -> Metadata {
         let mut boundaries: Vec<u32> = split_points.to_vec();
-        boundaries.extend([0, u32::from(SLOTS)]);
+        boundaries.extend([0, u32::from(SLOT_COUNT)]);
         boundaries.sort_unstable();
         boundaries.dedup();
         let groups = boundaries.windows(2).zip(1..).map(|(range, id)| node::Group {
@@ -319,8 +316,8 @@ mod tests {
             let slot = u32::from(slot_of(&id));
             let has_slot = |range: &SlotRange| range.first <= slot && slot <= range.last;
             let owner = metadata.groups.iter().find(|group| group.slots.iter().any(has_slot)).unwrap();
-            prop_assert_eq!(map.group_of(&id), owner.group_id);
-            prop_assert_eq!(map.groups.values().map(|group| slot_count(&group.slots)).sum::<u32>(), u32::from(SLOTS));
+            prop_assert_eq!(map.group_for_image(&id), owner.group_id);
+            prop_assert_eq!(map.groups.values().map(|group| slot_count(&group.slots)).sum::<u32>(), u32::from(SLOT_COUNT));
         }
     }
 

@@ -1,6 +1,6 @@
 //! The cluster status route. It adds this coordinator's request statistics to the RPC's response.
 
-use omma_common::rpc::durations;
+use omma_common::rpc::latency_histograms;
 use omma_proto::v1 as pb;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -31,8 +31,7 @@ struct LatencyBucket {
     count: u64,
 }
 
-// RENAME: status_endpoint
-pub(crate) fn status() -> Endpoint {
+pub(crate) fn status_endpoint() -> Endpoint {
     Endpoint::new::<ClusterStatus>(|call| Box::pin(serve_status(call)))
 }
 
@@ -40,7 +39,7 @@ async fn serve_status(call: RestCall) -> RestResult {
     let status = call.call_rpc(|_| Ok(pb::GetClusterStatusRequest {})).await?;
 
     let mut requests = Vec::new();
-    for histogram in durations() {
+    for histogram in latency_histograms() {
         // Skip internal services that run in the same process.
         let Some(rpc) = histogram.label.strip_prefix("omma.v1.") else {
             continue;

@@ -6,8 +6,11 @@ use omma_common::error::ApiError;
 use omma_proto::v1::NewImage;
 
 /// Rejects a write that repeats a precondition header, or has a precondition header that its route does not support.
-// RENAME: check_preconditions_supported
-pub(super) fn check(method: &Method, route_path: &str, headers: &HeaderMap) -> Result<(), ApiError> {
+pub(super) fn check_preconditions_supported(
+    method: &Method,
+    route_path: &str,
+    headers: &HeaderMap,
+) -> Result<(), ApiError> {
     if method == Method::GET {
         return Ok(());
     }
@@ -23,7 +26,7 @@ pub(super) fn check(method: &Method, route_path: &str, headers: &HeaderMap) -> R
         if headers.get_all(&name).iter().count() > max_count {
             let message = "is not supported here: for a single image, PUT accepts one If-Match or If-None-Match \
                            header, and PATCH and DELETE accept one If-Match header";
-            return Err(ApiError::field(name.as_str(), message));
+            return Err(ApiError::invalid_field(name.as_str(), message));
         }
     }
     Ok(())
@@ -33,7 +36,7 @@ pub(super) fn check(method: &Method, route_path: &str, headers: &HeaderMap) -> R
 pub(super) fn parse_etag(field: &str, text: &str) -> Result<String, ApiError> {
     let etag = text.trim_matches('"');
     if etag.is_empty() || !etag.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        return Err(ApiError::field(field, "must be the etag of one image"));
+        return Err(ApiError::invalid_field(field, "must be the etag of one image"));
     }
     Ok(etag.to_owned())
 }
@@ -50,7 +53,7 @@ pub(super) fn if_match(headers: &HeaderMap) -> Result<Option<String>, ApiError> 
 pub(super) fn apply_if_match(body_etag: &mut String, headers: &HeaderMap) -> Result<(), ApiError> {
     match if_match(headers)? {
         Some(etag) if body_etag.is_empty() => *body_etag = etag,
-        Some(etag) if *body_etag != etag => return Err(ApiError::field("If-Match", "differs from if_match")),
+        Some(etag) if *body_etag != etag => return Err(ApiError::invalid_field("If-Match", "differs from if_match")),
         _ => {}
     }
     Ok(())
@@ -60,7 +63,7 @@ pub(super) fn apply_if_match(body_etag: &mut String, headers: &HeaderMap) -> Res
 pub(super) fn apply_preconditions(image: &mut NewImage, headers: &HeaderMap) -> Result<(), ApiError> {
     apply_if_match(&mut image.if_match, headers)?;
     match headers.get(header::IF_NONE_MATCH) {
-        Some(value) if value != "*" => return Err(ApiError::field("If-None-Match", "must be *")),
+        Some(value) if value != "*" => return Err(ApiError::invalid_field("If-None-Match", "must be *")),
         Some(_) => image.if_absent = true,
         None => {}
     }

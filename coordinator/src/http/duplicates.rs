@@ -23,11 +23,11 @@ struct DuplicateQuery {
 
 /// Builds the gRPC request from a body that is an image file, a multipart form or JSON.
 fn build_request(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesRequest, ApiError> {
-    let mut request: pb::SearchDuplicatesRequest = rest_request.parameters()?;
+    let mut request: pb::SearchDuplicatesRequest = rest_request.parse_parameters()?;
     request.image = match &rest_request.form {
         Some(form) => form.single_file()?,
         None if rest_request.is_json() => {
-            let DuplicateQuery { image, image_id } = rest_request.json()?;
+            let DuplicateQuery { image, image_id } = rest_request.parse_json_body()?;
             if !image_id.is_empty() {
                 request.image_id = image_id;
             }
@@ -39,8 +39,7 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchDuplicatesReque
 }
 
 /// Returns the endpoint for GET requests, which name a stored image in the query string.
-// RENAME: get_endpoint
-pub(crate) fn by_parameters() -> Endpoint {
+pub(crate) fn get_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<pb::SearchDuplicatesResponse>(|call| Box::pin(serve(call)))
         .with_operation_id("SearchDuplicatesOfImage");
     Endpoint {
@@ -50,12 +49,11 @@ pub(crate) fn by_parameters() -> Endpoint {
 }
 
 /// Returns the endpoint for POST requests, which have the image or its ID in the body.
-// RENAME: post_endpoint
-pub(crate) fn by_body() -> Endpoint {
+pub(crate) fn post_endpoint() -> Endpoint {
     Endpoint {
         operation_id: None,
         body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<DuplicateQuery>),
-        ..by_parameters()
+        ..get_endpoint()
     }
 }
 

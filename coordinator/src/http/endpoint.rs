@@ -102,7 +102,7 @@ impl Endpoint {
         match *method {
             Method::GET | Method::DELETE => Self {
                 has_fields_in_query: true,
-                ..Self::new::<Res>(|call| Box::pin(serve::<Req, Res>(call, RestRequest::parameters)))
+                ..Self::new::<Res>(|call| Box::pin(serve::<Req, Res>(call, RestRequest::parse_parameters)))
             },
             _ => Self {
                 body: BodyKind::Request,
@@ -121,21 +121,24 @@ async fn serve<Req: Message + 'static, Res: Message + Default + Serialize + 'sta
 
 /// Parses the body as a gRPC message, and merges in the fields from the path, query string and headers.
 fn parse_message<Req: Message + Default + DeserializeOwned>(rest_request: &RestRequest) -> Result<Req, ApiError> {
-    let mut message = rest_request.json::<Req>()?;
-    let parameters = rest_request.parameters::<Req>()?;
+    let mut message = rest_request.parse_json_body::<Req>()?;
+    let parameters = rest_request.parse_parameters::<Req>()?;
 
     // Reject body fields that belong in the path or in headers, since they would be silently overwritten.
-    let body_fields: BTreeMap<String, IgnoredAny> = rest_request.json()?;
+    let body_fields: BTreeMap<String, IgnoredAny> = rest_request.parse_json_body()?;
     if let Some(name) = body_fields
         .keys()
         .find(|name| !rest_request.schema.body.contains_key(*name))
     {
-        return Err(ApiError::field(name, "does not belong in the body of this request"));
+        return Err(ApiError::invalid_field(
+            name,
+            "does not belong in the body of this request",
+        ));
     }
 
     message
         .merge(parameters.encode_to_vec().as_slice())
-        .map_err(|e| ApiError::field("body", e))?;
+        .map_err(|e| ApiError::invalid_field("body", e))?;
     Ok(message)
 }
 
@@ -150,8 +153,7 @@ pub(crate) struct Route {
     pub(super) description: &'static str,
     pub(super) is_read: bool,
     /// The schema of the RPC's request.
-    // RENAME: request_schema
-    pub(super) request: SchemaFn,
+    pub(super) request_schema: SchemaFn,
     pub(super) endpoint: Endpoint,
 }
 
@@ -169,7 +171,7 @@ impl Route {
             rpc,
             description,
             is_read,
-            request: Req::json_schema,
+            request_schema: Req::json_schema,
             endpoint,
         }
     }
@@ -183,7 +185,7 @@ impl Route {
 
     /// Returns the schemas of the path parameters. Each is a string, unless the matching request field is an integer.
     pub(super) fn path_schemas(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
-        let fields = properties((self.request)(generator));
+        let fields = schema_properties((self.request_schema)(generator));
         let is_number = |name| fields.get(name).is_some_and(|field| field["type"] == "integer");
         let schema = |name| json!({ "type": if is_number(name) { "integer" } else { "string" } });
         self.path_parameters()
@@ -192,9 +194,8 @@ impl Route {
     }
 
     /// Returns the schemas of the request fields that come from neither the path nor the headers.
-    // RENAME: field_schemas
-    fn fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
-        let mut fields = properties((self.request)(generator));
+    fn field_schemas(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
+        let mut fields = schema_properties((self.request_schema)(generator));
         for name in self.path_parameters() {
             fields.remove(name);
         }
@@ -203,20 +204,18 @@ impl Route {
     }
 
     /// Returns the schemas of the fields of a [`BodyKind::Request`] body.
-    // RENAME: body_schemas
-    pub(super) fn body_fields(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
-        let mut fields = self.fields(generator);
+    pub(super) fn body_schemas(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
+        let mut fields = self.field_schemas(generator);
         fields.retain(|name, _| !COMMON_PARAMETERS.contains(&name.as_str()));
         fields
     }
 
     /// Returns the schemas of the query parameters.
-    // RENAME: query_schemas
-    pub(super) fn parameters(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
-        let mut schemas = self.fields(generator);
+    pub(super) fn query_schemas(&self, generator: &mut SchemaGenerator) -> Map<String, Value> {
+        let mut schemas = self.field_schemas(generator);
         schemas.retain(|name, _| self.endpoint.has_fields_in_query || COMMON_PARAMETERS.contains(&name.as_str()));
         if let Some(schema) = self.endpoint.extra_parameters {
-            schemas.extend(properties(schema(generator)));
+            schemas.extend(schema_properties(schema(generator)));
         }
         if let Some(filter) = schemas.get_mut("filter") {
             let description =
@@ -232,8 +231,7 @@ impl Route {
 }
 
 /// Returns the `properties` of an object's JSON schema: the schema of each field, by name.
-// RENAME: schema_properties
-pub(super) fn properties(schema: Schema) -> Map<String, Value> {
+pub(super) fn schema_properties(schema: Schema) -> Map<String, Value> {
     schema
         .get("properties")
         .and_then(Value::as_object)

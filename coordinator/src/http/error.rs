@@ -61,13 +61,12 @@ impl From<ApiError> for RestError {
 }
 
 pub(super) fn not_found(message: &str) -> Response<Body> {
-    RestError::http(StatusCode::NOT_FOUND, Code::NotFound, message).to_response()
+    RestError::with_http_status(StatusCode::NOT_FOUND, Code::NotFound, message).to_response()
 }
 
 impl RestError {
     /// Creates an error with an explicit HTTP status.
-    // RENAME: with_http_status
-    pub(super) fn http(status: StatusCode, code: Code, message: impl Into<String>) -> Self {
+    pub(super) fn with_http_status(status: StatusCode, code: Code, message: impl Into<String>) -> Self {
         Self {
             status: Some(status),
             ..Status::new(code, message).into()
@@ -169,7 +168,7 @@ mod tests {
 
     #[test]
     fn error_response_has_details_and_retry_after() {
-        let api_error = ApiError::bad_field(Reason::InvalidImage, "images[0].content", "is damaged");
+        let api_error = ApiError::invalid_field_with_reason(Reason::InvalidImage, "images[0].content", "is damaged");
         let failure = RestError::from(api_error.to_rpc_status());
         let error = json!(failure.to_json_without_prefix("images[0]."));
         assert_eq!(

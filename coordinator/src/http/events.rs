@@ -19,8 +19,7 @@ pub(super) const EVENT_STREAM: &str = "text/event-stream";
 /// The header in which a reconnecting browser sends the last event ID that it received.
 const LAST_EVENT_ID: &str = "last-event-id";
 
-// RENAME: stream_endpoint
-pub(crate) fn stream() -> Endpoint {
+pub(crate) fn stream_endpoint() -> Endpoint {
     Endpoint {
         has_fields_in_query: true,
         is_stream: true,
@@ -37,7 +36,7 @@ async fn serve(call: RestCall) -> RestResult {
         ..
     } = call;
     rest_request.check_parameter_names()?;
-    let mut request: pb::FollowEventsRequest = rest_request.parameters()?;
+    let mut request: pb::FollowEventsRequest = rest_request.parse_parameters()?;
     if let Some(last_event_id) = rest_request.headers.get(LAST_EVENT_ID) {
         request.cursor = String::from_utf8_lossy(last_event_id.as_bytes()).into_owned();
     }

@@ -35,7 +35,7 @@ pub(super) struct Form {
 }
 
 fn invalid_form(cause: impl std::fmt::Display) -> ApiError {
-    ApiError::field("body", format!("cannot be read as multipart/form-data: {cause}"))
+    ApiError::invalid_field("body", format!("cannot be read as multipart/form-data: {cause}"))
 }
 
 /// Returns the multipart boundary, or `None` if the content type is not `multipart/form-data`.
@@ -78,8 +78,8 @@ impl Form {
                 Some(name) => form.files.push(FormFile { name, data }),
                 None if name == file_part => form.files.push(FormFile { name, data }),
                 None => {
-                    let text =
-                        String::from_utf8(data.into()).map_err(|_| ApiError::field(&name, "is not valid UTF-8"))?;
+                    let text = String::from_utf8(data.into())
+                        .map_err(|_| ApiError::invalid_field(&name, "is not valid UTF-8"))?;
                     form.text_fields.push((name, text));
                 }
             }
@@ -91,8 +91,11 @@ impl Form {
     pub(super) fn single_file(&self) -> Result<Bytes, ApiError> {
         match self.files.as_slice() {
             [file] => Ok(file.data.clone()),
-            [] => Err(ApiError::field(self.file_part, "is missing: the form has no file")),
-            files => Err(ApiError::field(
+            [] => Err(ApiError::invalid_field(
+                self.file_part,
+                "is missing: the form has no file",
+            )),
+            files => Err(ApiError::invalid_field(
                 self.file_part,
                 format!("must be one file; the form has {}", files.len()),
             )),

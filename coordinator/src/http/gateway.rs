@@ -28,7 +28,7 @@ use super::originals::OriginalRenderer;
 use super::request::RestRequest;
 use super::response::{RestResult, json_response};
 use crate::access::{Access, Caller, ClientId, Limiters, WorkKind, gzip, out_of_memory};
-use crate::router::outcome_unknown;
+use crate::router::to_outcome_unknown;
 
 /// The gRPC services, wrapped in the same middleware as on the gRPC port.
 type Services = BoxCloneSyncService<http::Request<GrpcBody>, http::Response<GrpcBody>, Infallible>;
@@ -75,8 +75,7 @@ impl Gateway {
     }
 
     /// Returns the error for an input that exceeds the size limit. `input_name` is a phrase such as "the body".
-    // RENAME: too_large_error
-    pub(super) fn too_large(&self, input_name: &str) -> ApiError {
+    pub(super) fn too_large_error(&self, input_name: &str) -> ApiError {
         let message = format!(
             "{input_name} is larger than {} bytes: split it into smaller requests",
             self.max_bytes
@@ -94,37 +93,34 @@ impl Gateway {
     }
 
     /// Reserves `bytes` of the request memory budget for `client`.
-    // RENAME: reserve_memory
-    pub(super) fn reserve(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
+    pub(super) fn reserve_memory(&self, client: ClientId, bytes: usize) -> Result<QuotaGuard, ApiError> {
         self.limits
             .memory
-            .take(client.0, bytes)
+            .try_reserve(client.0, bytes)
             .ok_or_else(|| out_of_memory(self.limits.memory.total()))
     }
 
     /// Counts the response body against the client's memory budget until the body has been sent.
-    // RENAME: reserve_memory_until_sent
-    pub(super) fn reserve_until_sent(
+    pub(super) fn reserve_memory_until_sent(
         &self,
         client: ClientId,
         response: http::Response<Body>,
     ) -> Result<http::Response<Body>, ApiError> {
         let body_bytes = response.body().size_hint().lower() as usize;
         let max_reserved_bytes = self.limits.memory.total() / RESPONSE_BUDGET_DIVISOR;
-        let memory = self.reserve(client, body_bytes.min(max_reserved_bytes))?;
+        let memory = self.reserve_memory(client, body_bytes.min(max_reserved_bytes))?;
         Ok(hold_until_sent(response.map(GrpcBody::new), memory).map(Body::new))
     }
 
     /// Runs `parse` on an input of size `bytes`. Large inputs are parsed on another thread, to keep async workers free.
-    // RENAME: run_parser
-    pub(super) async fn parse<T: Send + 'static>(
+    pub(super) async fn run_parser<T: Send + 'static>(
         &self,
         client: ClientId,
         bytes: usize,
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         if bytes > MAX_INLINE_BODY_BYTES {
-            return self.limits.compute(client, parse).await;
+            return self.limits.run_blocking(client, parse).await;
         }
         // Parsing has its own concurrency limit. Otherwise a client could send any number of invalid bodies, because
         // they are rejected before the RPC's limit applies.
@@ -144,12 +140,12 @@ impl Gateway {
         mut body: Body,
         copies: usize,
     ) -> Result<(Bytes, QuotaGuard), ApiError> {
-        let mut memory = self.limits.memory.guard(client.0);
+        let mut memory = self.limits.memory.empty_reservation(client.0);
         let mut reserve = |buffered_bytes: usize, new_bytes: usize| {
             if buffered_bytes + new_bytes > self.max_bytes {
-                return Err(self.too_large("the body"));
+                return Err(self.too_large_error("the body"));
             }
-            if !memory.grow(new_bytes * copies) {
+            if !memory.try_grow(new_bytes * copies) {
                 return Err(out_of_memory(memory.total()));
             }
             Ok(())
@@ -166,7 +162,7 @@ impl Gateway {
             reserve(0, gzip::declared_size(&content))?;
             content = self
                 .limits
-                .compute(client, move || gzip::inflate(&content, Vec::new()))
+                .run_blocking(client, move || gzip::inflate(&content, Vec::new()))
                 .await??
                 .into();
         }
@@ -196,7 +192,7 @@ impl Gateway {
             }
             build_message(&request)
         };
-        self.parse(client, bytes, parse).await?
+        self.run_parser(client, bytes, parse).await?
     }
 
     /// Starts a bidirectional streaming RPC. `messages` is polled only after the caller has been authorized.
@@ -212,7 +208,7 @@ impl Gateway {
         Res: Message + Default + Send + Sync + 'static,
     {
         if is_gzip(headers)? {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 "Content-Encoding",
                 "is not supported for streams: send the body uncompressed",
             )
@@ -237,14 +233,14 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, ApiError> {
     {
         None | Some(b"identity") => Ok(false),
         Some(b"gzip") => Ok(true),
-        Some(_) => Err(ApiError::field("Content-Encoding", "can only be gzip")),
+        Some(_) => Err(ApiError::invalid_field("Content-Encoding", "can only be gzip")),
     }
 }
 
 /// Returns the next chunk of data, or `None` at the end of the body.
 pub(super) async fn next_chunk(body: &mut Body) -> Result<Option<Bytes>, ApiError> {
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|e| ApiError::field("body", format!("could not be read: {e}")))?;
+        let frame = frame.map_err(|e| ApiError::invalid_field("body", format!("could not be read: {e}")))?;
         if let Ok(data) = frame.into_data() {
             return Ok(Some(data));
         }
@@ -285,16 +281,19 @@ impl RestCall {
 
         // If memory runs out now, a write has already been applied, so the error must not claim that it was rejected.
         // Report an unknown outcome instead. Retrying with the same idempotency key returns the original response.
-        let map_error = |error| if is_read { error } else { outcome_unknown(error) };
+        let map_error = |error| if is_read { error } else { to_outcome_unknown(error) };
         let reservation = gateway
-            .reserve(
+            .reserve_memory(
                 client,
                 (DECODED_SIZE_FACTOR * bytes).min(gateway.limits.memory.total() / RESPONSE_BUDGET_DIVISOR),
             )
             .map_err(map_error)?;
-        let response = gateway.limits.compute(client, move || json_response(&response)).await?;
+        let response = gateway
+            .limits
+            .run_blocking(client, move || json_response(&response))
+            .await?;
         drop(reservation);
-        Ok(gateway.reserve_until_sent(client, response).map_err(map_error)?)
+        Ok(gateway.reserve_memory_until_sent(client, response).map_err(map_error)?)
     }
 
     /// Calls the RPC with the message from `build_message`. The body is read only after the caller has been authorized.

@@ -71,7 +71,7 @@ pub(super) struct NewImage {
 pub(super) fn decode_base64(text: &str, path: &str) -> Result<Bytes, ApiError> {
     let bytes = BASE64
         .decode(text)
-        .map_err(|e| ApiError::field(path, format!("is not valid base64: {e}")))?;
+        .map_err(|e| ApiError::invalid_field(path, format!("is not valid base64: {e}")))?;
     Ok(bytes.into())
 }
 
@@ -83,7 +83,7 @@ impl NewImage {
             (None, Some(values)) => Some(Data::Embedding(pb::Embedding { values })),
             (None, None) => None,
             _ => {
-                return Err(ApiError::field(
+                return Err(ApiError::invalid_field(
                     format!("{path}embedding"),
                     "cannot be combined with content",
                 ));
@@ -184,7 +184,7 @@ fn check_not_an_option(name: &str) -> Result<(), ApiError> {
         "would be stored as an attribute. If you mean the option {option}: {advice}. If you mean an attribute, send \
          it as attributes={{{name:?}: …}}"
     );
-    Err(ApiError::field(name, message))
+    Err(ApiError::invalid_field(name, message))
 }
 
 /// Adds query parameters or form fields to `image` as attributes, without overwriting existing ones.
@@ -197,13 +197,13 @@ fn add_attributes<'a>(
 ) -> Result<(), ApiError> {
     let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
     for (name, text) in parameters {
-        let invalid_json = |e| ApiError::field(name, format!("is not valid JSON for {name}: {e}"));
+        let invalid_json = |e| ApiError::invalid_field(name, format!("is not valid JSON for {name}: {e}"));
         let is_json_object = text.trim_start().starts_with('{');
         match (name.as_str(), is_json_object) {
             ("find_duplicates", _) => {
                 image.find_duplicates = text
                     .parse()
-                    .map_err(|_| ApiError::field(name, "must be true or false"))?;
+                    .map_err(|_| ApiError::invalid_field(name, "must be true or false"))?;
             }
             ("attributes", true) => {
                 let Attributes(attributes) = serde_json::from_str(text).map_err(invalid_json)?;
@@ -237,14 +237,17 @@ fn add_attributes<'a>(
 /// form's text fields become attributes.
 fn parse_image(rest_request: &RestRequest) -> Result<pb::NewImage, ApiError> {
     let mut image = match &rest_request.form {
-        Some(form) => image_from_file(&rest_request.id(), form.single_file()?),
-        None if rest_request.is_json() => rest_request.json::<NewImage>()?.into_proto(NO_PATH_PREFIX)?,
-        None => image_from_file(&rest_request.id(), rest_request.body.clone()),
+        Some(form) => image_from_file(&rest_request.image_id(), form.single_file()?),
+        None if rest_request.is_json() => rest_request.parse_json_body::<NewImage>()?.into_proto(NO_PATH_PREFIX)?,
+        None => image_from_file(&rest_request.image_id(), rest_request.body.clone()),
     };
-    if !image.id.is_empty() && image.id != rest_request.id() {
-        return Err(ApiError::field("id", "differs from the ID in the path: omit it"));
+    if !image.id.is_empty() && image.id != rest_request.image_id() {
+        return Err(ApiError::invalid_field(
+            "id",
+            "differs from the ID in the path: omit it",
+        ));
     }
-    image.id = rest_request.id();
+    image.id = rest_request.image_id();
     conditions::apply_preconditions(&mut image, &rest_request.headers)?;
 
     let is_attribute = |(name, _): &&(String, String)| !COMMON_PARAMETERS.contains(&name.as_str());
@@ -259,7 +262,7 @@ fn images_from_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     let mut template = pb::NewImage::default();
     add_attributes(&mut template, &form.text_fields)?;
     if !template.embeddings.is_empty() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "embeddings",
             "apply to a single image: use PUT with its ID, or send JSON",
         ));
@@ -273,7 +276,7 @@ fn images_from_form(form: &Form) -> Result<Vec<pb::NewImage>, ApiError> {
     });
     if template.encoded_len() > 2 * MAX_ATTRIBUTE_BYTES || list_lengths.sum::<usize>() > MAX_LIST_STRINGS {
         let limits = format!("{MAX_ATTRIBUTE_BYTES} bytes, and {MAX_LIST_STRINGS} strings in lists");
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "attributes",
             format!("are too large: an image may have {limits}"),
         ));
@@ -294,8 +297,7 @@ pub(super) struct UpsertImageResponse {
     session_token: Option<pb::SessionToken>,
 }
 
-// RENAME: upsert_endpoint
-pub(crate) fn upsert() -> Endpoint {
+pub(crate) fn upsert_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<UpsertImageResponse>(|call| Box::pin(serve_upsert(call)))
         .with_operation_id("UpsertImage")
         .with_description("Stores one image, replacing any existing image with the same ID.");
@@ -311,7 +313,7 @@ async fn serve_upsert(call: RestCall) -> RestResult {
     let build_message = |request: &RestRequest| {
         Ok(pb::UpsertImagesRequest {
             images: vec![parse_image(request)?],
-            ..request.parameters()?
+            ..request.parse_parameters()?
         })
     };
     let response = call.call_rpc(build_message).await;
@@ -349,8 +351,7 @@ struct NewImages {
     images: Vec<NewImage>,
 }
 
-// RENAME: upsert_many_endpoint
-pub(crate) fn upsert_many() -> Endpoint {
+pub(crate) fn upsert_many_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<pb::UpsertImagesResponse>(|call| Box::pin(serve_upsert_many(call)));
     Endpoint {
         file_part: UPLOAD_FILE_PART,
@@ -364,7 +365,7 @@ async fn serve_upsert_many(call: RestCall) -> RestResult {
         let images = match &request.form {
             Some(form) => images_from_form(form)?,
             None => {
-                let images = request.json::<NewImages>()?.images.into_iter().enumerate();
+                let images = request.parse_json_body::<NewImages>()?.images.into_iter().enumerate();
                 images
                     .map(|(i, image)| image.into_proto(&format!("images[{i}].")))
                     .collect::<Result<_, _>>()?
@@ -372,14 +373,13 @@ async fn serve_upsert_many(call: RestCall) -> RestResult {
         };
         Ok(pb::UpsertImagesRequest {
             images,
-            ..request.parameters()?
+            ..request.parse_parameters()?
         })
     };
     call.respond_json::<_, pb::UpsertImagesResponse>(build_message).await
 }
 
-// RENAME: thumbnail_endpoint
-pub(crate) fn thumbnail() -> Endpoint {
+pub(crate) fn thumbnail_endpoint() -> Endpoint {
     Endpoint {
         response_schema: None,
         ..Endpoint::new::<()>(|call| Box::pin(serve_thumbnail(call))).with_operation_id("GetThumbnail")
@@ -392,7 +392,7 @@ async fn serve_thumbnail(call: RestCall) -> RestResult {
     let build_message = |request: &RestRequest| {
         Ok(pb::GetImageRequest {
             include_thumbnail: true,
-            ..request.parameters()?
+            ..request.parse_parameters()?
         })
     };
     let image = call
@@ -410,8 +410,7 @@ async fn serve_thumbnail(call: RestCall) -> RestResult {
     ))
 }
 
-// RENAME: delete_endpoint
-pub(crate) fn delete() -> Endpoint {
+pub(crate) fn delete_endpoint() -> Endpoint {
     Endpoint::new::<pb::DeleteImagesResponse>(|call| Box::pin(serve_delete(call)))
         .with_operation_id("DeleteImage")
         .with_description("Deletes one image.")
@@ -421,13 +420,13 @@ async fn serve_delete(call: RestCall) -> RestResult {
     let is_conditional = call.rest_request.headers.contains_key(header::IF_MATCH);
     let build_message = |request: &RestRequest| {
         let if_match = conditions::if_match(&request.headers)?
-            .map(|etag| (request.id(), etag))
+            .map(|etag| (request.image_id(), etag))
             .into_iter()
             .collect();
         Ok(pb::DeleteImagesRequest {
-            ids: vec![request.id()],
+            ids: vec![request.image_id()],
             if_match,
-            ..request.parameters()?
+            ..request.parse_parameters()?
         })
     };
     let response: pb::DeleteImagesResponse = call.call_rpc(build_message).await?;

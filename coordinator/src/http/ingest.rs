@@ -120,11 +120,13 @@ impl LineReader {
             }
             match next_chunk(&mut self.body).await? {
                 None => self.is_eof = true,
-                Some(_) if scanned_bytes > self.gateway.max_bytes => return Err(self.gateway.too_large("a line")),
+                Some(_) if scanned_bytes > self.gateway.max_bytes => {
+                    return Err(self.gateway.too_large_error("a line"));
+                }
                 Some(data) => {
                     // Release the old reservation first, so that the buffered bytes are not counted twice.
                     self.memory = None;
-                    self.memory = Some(self.gateway.reserve(self.client, scanned_bytes + data.len())?);
+                    self.memory = Some(self.gateway.reserve_memory(self.client, scanned_bytes + data.len())?);
                     self.buffer.extend_from_slice(&data);
                 }
             }
@@ -137,7 +139,7 @@ impl LineReader {
             let parse_result = match self.next_line().await.transpose()? {
                 Ok(line) => {
                     self.gateway
-                        .parse(self.client, line.len(), move || parse_line(&line))
+                        .run_parser(self.client, line.len(), move || parse_line(&line))
                         .await
                 }
                 Err(error) => Err(error),
@@ -181,7 +183,7 @@ impl LineReader {
 fn parse_line(line: &[u8]) -> Result<pb::NewImage, (String, ApiError)> {
     check_json_complexity("line", line).map_err(|error| (String::new(), error))?;
     serde_json::from_slice::<NewImage>(line)
-        .map_err(|e| ApiError::field("line", format!("is not valid JSON for an image: {e}")))
+        .map_err(|e| ApiError::invalid_field("line", format!("is not valid JSON for an image: {e}")))
         .and_then(|image| image.into_proto(NO_PATH_PREFIX))
         .map_err(|error| (serde_json::from_slice::<LineId>(line).unwrap_or_default().id, error))
 }
@@ -199,8 +201,7 @@ fn line_request_id(key: &str, line: u64) -> String {
         .to_owned()
 }
 
-// RENAME: ingest_endpoint
-pub(crate) fn ingest() -> Endpoint {
+pub(crate) fn ingest_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<IngestResult>(|call| Box::pin(serve(call)));
     Endpoint {
         has_fields_in_query: true,
@@ -218,8 +219,8 @@ async fn serve(call: RestCall) -> RestResult {
         body,
         ..
     } = call;
-    let template: pb::IngestImagesRequest = rest_request.parameters()?;
-    check_request_id(&template.request_id).map_err(|error| ApiError::field("Idempotency-Key", error))?;
+    let template: pb::IngestImagesRequest = rest_request.parse_parameters()?;
+    check_request_id(&template.request_id).map_err(|error| ApiError::invalid_field("Idempotency-Key", error))?;
 
     let (errors, error_receiver) = mpsc::channel(ERROR_QUEUE_CAPACITY);
     let reader = LineReader {

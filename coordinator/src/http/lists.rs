@@ -70,7 +70,7 @@ fn build_request(request: &RestRequest, query: ListQuery) -> Result<pb::ListImag
                 shuffled: false,
             })
         }
-        (Some(_), Some(_)) => return Err(ApiError::field("order", "cannot be combined with order_by")),
+        (Some(_), Some(_)) => return Err(ApiError::invalid_field("order", "cannot be combined with order_by")),
     };
 
     Ok(pb::ListImagesRequest {
@@ -81,18 +81,18 @@ fn build_request(request: &RestRequest, query: ListQuery) -> Result<pb::ListImag
         page_token,
         include_embeddings,
         include_thumbnail,
-        ..request.parameters()?
+        ..request.parse_parameters()?
     })
 }
 
 /// Returns the endpoint for GET requests, which take a [`ListQuery`] from the query string.
-// RENAME: get_endpoint
-pub(crate) fn by_parameters() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::ListImagesResponse>(|call| {
-        Box::pin(
-            call.respond_json::<_, pb::ListImagesResponse>(|request| build_request(request, request.parameters()?)),
-        )
-    });
+pub(crate) fn get_endpoint() -> Endpoint {
+    let endpoint =
+        Endpoint::new::<pb::ListImagesResponse>(|call| {
+            Box::pin(call.respond_json::<_, pb::ListImagesResponse>(|request| {
+                build_request(request, request.parse_parameters()?)
+            }))
+        });
     Endpoint {
         extra_parameters: Some(ListQuery::json_schema),
         ..endpoint
@@ -100,20 +100,21 @@ pub(crate) fn by_parameters() -> Endpoint {
 }
 
 /// Returns the endpoint for POST requests, which take a [`ListQuery`] from the body.
-// RENAME: post_endpoint
-pub(crate) fn by_body() -> Endpoint {
-    let endpoint = Endpoint::new::<pb::ListImagesResponse>(|call| {
-        Box::pin(call.respond_json::<_, pb::ListImagesResponse>(|request| build_request(request, request.json()?)))
-    })
-    .with_operation_id("ListImagesByBody");
+pub(crate) fn post_endpoint() -> Endpoint {
+    let endpoint =
+        Endpoint::new::<pb::ListImagesResponse>(|call| {
+            Box::pin(call.respond_json::<_, pb::ListImagesResponse>(|request| {
+                build_request(request, request.parse_json_body()?)
+            }))
+        })
+        .with_operation_id("ListImagesByBody");
     Endpoint {
         body: BodyKind::Json(SchemaGenerator::subschema_for::<ListQuery>),
         ..endpoint
     }
 }
 
-// RENAME: count_post_endpoint
-pub(crate) fn count_by_body() -> Endpoint {
+pub(crate) fn count_post_endpoint() -> Endpoint {
     Endpoint::from_rpc::<pb::CountImagesRequest, pb::CountImagesResponse>(&Method::POST)
         .with_operation_id("CountImagesByBody")
 }

@@ -8,7 +8,7 @@ use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
-use super::endpoint::{BodyKind, Route, properties};
+use super::endpoint::{BodyKind, Route, schema_properties};
 use super::error::Error;
 use super::events::EVENT_STREAM;
 use super::request::SESSION_HEADER;
@@ -138,12 +138,12 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
 
 fn parameters(route: &Route, generator: &mut SchemaGenerator) -> Vec<Value> {
     let string_schema = json!({ "type": "string" });
-    let fields = properties((route.request)(generator));
+    let fields = schema_properties((route.request_schema)(generator));
     let schemas = route.path_schemas(generator);
     let in_path = route
         .path_parameters()
         .map(|name| json!({ "name": name, "in": "path", "required": true, "schema": schemas[name] }));
-    let in_query = route.parameters(generator).into_iter().map(|(name, mut schema)| {
+    let in_query = route.query_schemas(generator).into_iter().map(|(name, mut schema)| {
         // Declare `box` as a string, because generated clients would split an object into several parameters.
         if name == "box" {
             schema = json!({ "type": "string", "description": schema["description"] });
@@ -184,7 +184,7 @@ fn request_body(route: &Route, generator: &mut SchemaGenerator) -> Option<Value>
     Some(match route.endpoint.body {
         BodyKind::Empty => return None,
         BodyKind::Request => {
-            let fields = route.body_fields(generator);
+            let fields = route.body_schemas(generator);
             if fields.is_empty() {
                 return None;
             }

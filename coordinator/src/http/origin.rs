@@ -49,10 +49,9 @@ pub(super) fn add_cors_headers(response: &mut Response<Body>, origin: Option<Hea
 }
 
 /// Rejects a request whose `Host` or `Origin` is not allowed. Returns the origin of an allowed cross-origin request.
-// RENAME: check_host_and_origin
-pub(super) fn check(headers: &HeaderMap, config: &HttpArgs) -> Result<Option<HeaderValue>, RestError> {
+pub(super) fn check_host_and_origin(headers: &HeaderMap, config: &HttpArgs) -> Result<Option<HeaderValue>, RestError> {
     let header_value = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let reject = |status, message: String| Err(RestError::http(status, Code::PermissionDenied, message));
+    let reject = |status, message: String| Err(RestError::with_http_status(status, Code::PermissionDenied, message));
 
     let Some(host) = header_value(header::HOST).and_then(|host| host.parse::<Authority>().ok()) else {
         return reject(
@@ -133,9 +132,13 @@ mod tests {
         ] {
             let mut headers = HeaderMap::from_iter([(header::HOST, HeaderValue::from_static(host))]);
             headers.extend(origin.map(|origin| (header::ORIGIN, HeaderValue::from_static(origin))));
-            assert_eq!(check(&headers, &config).is_ok(), is_allowed, "{host} {origin:?}");
+            assert_eq!(
+                check_host_and_origin(&headers, &config).is_ok(),
+                is_allowed,
+                "{host} {origin:?}"
+            );
         }
-        assert!(check(&HeaderMap::new(), &config).is_err());
+        assert!(check_host_and_origin(&HeaderMap::new(), &config).is_err());
     }
 
     #[test]
@@ -169,7 +172,7 @@ mod tests {
                 (header::REFERER, referrer),
             ];
             let headers = HeaderMap::from_iter(headers.map(|(name, value)| (name, HeaderValue::from_static(value))));
-            let actual = check(&headers, &config)
+            let actual = check_host_and_origin(&headers, &config)
                 .ok()
                 .map(|origin| cors_headers(origin)[RESOURCE_POLICY].clone());
             assert_eq!(actual, policy.map(HeaderValue::from_static), "{site} {mode} {referrer}");

@@ -53,8 +53,7 @@ struct OriginalParameters {
     size: Option<u32>,
 }
 
-// RENAME: original_endpoint
-pub(crate) fn original() -> Endpoint {
+pub(crate) fn original_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<()>(|call| Box::pin(serve(call))).with_operation_id("GetOriginal");
     Endpoint {
         response_schema: None,
@@ -70,17 +69,17 @@ async fn serve(call: RestCall) -> RestResult {
     let client = gateway.client_id(&request.headers, call.connection.as_ref());
     let collection_or_alias = request.path.get("collection").cloned();
     let if_none_match = request.headers.get(header::IF_NONE_MATCH).cloned();
-    let parameters = request.parameters::<OriginalParameters>();
+    let parameters = request.parse_parameters::<OriginalParameters>();
 
     let image = call
-        .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parameters)
+        .call_rpc::<pb::GetImageRequest, pb::GetImageResponse>(RestRequest::parse_parameters)
         .await?
         .image;
     let collection_or_alias = collection_or_alias.unwrap_or_default();
     let image = image.unwrap_or_default();
     let size = parameters?.size.unwrap_or(DEFAULT_SIZE_PIXELS);
     if !SIZE_RANGE_PIXELS.contains(&size) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "size",
             format!(
                 "is {size}; {} to {} are allowed",
@@ -123,7 +122,7 @@ async fn serve(call: RestCall) -> RestResult {
         .cluster_map
         .borrow()
         .as_ref()
-        .map_or(&*collection_or_alias, |map| map.resolve(&collection_or_alias))
+        .map_or(&*collection_or_alias, |map| map.resolve_alias(&collection_or_alias))
         .to_owned();
     let originals = renderer.originals.clone();
     let render_task = tokio::task::spawn_blocking(move || {
@@ -135,5 +134,5 @@ async fn serve(call: RestCall) -> RestResult {
         .await
         .map_err(|error| ApiError::new(Reason::Internal, error.to_string()))?
         .map_err(|cause| unavailable_error(&cause))?;
-    Ok(gateway.reserve_until_sent(client, (headers, jpeg).into_response())?)
+    Ok(gateway.reserve_memory_until_sent(client, (headers, jpeg).into_response())?)
 }

@@ -46,8 +46,7 @@ pub(super) struct RestRequest {
 
 impl RestRequest {
     /// Returns the image ID from the path.
-    // RENAME: image_id
-    pub(super) fn id(&self) -> String {
+    pub(super) fn image_id(&self) -> String {
         self.path.get("id").cloned().unwrap_or_default()
     }
 
@@ -71,15 +70,14 @@ impl RestRequest {
         } else {
             format!("valid parameters are {}", valid_names.join(", "))
         };
-        Err(ApiError::field(
+        Err(ApiError::invalid_field(
             name,
             format!("is not a parameter of this path; {advice}"),
         ))
     }
 
     /// Deserializes a `T` from the path, the parameters and the headers. Values without a matching field are ignored.
-    // RENAME: parse_parameters
-    pub(super) fn parameters<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+    pub(super) fn parse_parameters<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         let mut values_by_name = BTreeMap::<&str, Vec<&str>>::new();
         for (name, text) in self
             .raw_parameters()
@@ -123,13 +121,14 @@ impl RestRequest {
                 tokens.split(',').map(str::trim).collect(),
             )
             .map_err(|_| {
-                ApiError::field(
+                ApiError::invalid_field(
                     SESSION_HEADER,
                     "must be a comma-separated list of session tokens returned by writes",
                 )
             })?;
         }
-        T::deserialize(Value::Object(fields)).map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))
+        T::deserialize(Value::Object(fields))
+            .map_err(|e| ApiError::invalid_field("path", format!("cannot be read: {e}")))
     }
 
     /// Returns whether the body is JSON. A leading brace overrides the content type, because `curl -d` labels JSON as a
@@ -146,15 +145,14 @@ impl RestRequest {
     }
 
     /// Parses the body as JSON; an empty body counts as `{}`.
-    // RENAME: parse_json_body
-    pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+    pub(super) fn parse_json_body<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         if self.form.is_some() {
-            return Err(ApiError::field("body", "is a form; this route takes JSON"));
+            return Err(ApiError::invalid_field("body", "is a form; this route takes JSON"));
         }
         let body: &[u8] = if self.body.is_empty() { b"{}" } else { &self.body };
         check_json_complexity("body", body)?;
         serde_json::from_slice(body)
-            .map_err(|e| ApiError::field("body", format!("is not valid JSON for this request: {e}")))
+            .map_err(|e| ApiError::invalid_field("body", format!("is not valid JSON for this request: {e}")))
     }
 }
 
@@ -208,7 +206,7 @@ fn parse_parameter(name: &str, values: &[&str], schema: &Value) -> Result<Value,
         // A filter expression never starts with a brace, so this is a filter object.
         [text] if name == "filter" && text.trim_start().starts_with('{') => {
             let filter = serde_json::from_str::<omma_proto::v1::Filter>(text);
-            Some(json!(filter.map_err(|error| ApiError::field(
+            Some(json!(filter.map_err(|error| ApiError::invalid_field(
                 name,
                 format!("cannot be read: {error}")
             ))?))
@@ -216,7 +214,7 @@ fn parse_parameter(name: &str, values: &[&str], schema: &Value) -> Result<Value,
         [text] => Some(json!(text)),
         _ => return Err(repeated_parameter_error(name)),
     };
-    value.ok_or_else(|| ApiError::field(name, format!("cannot be {:?}", values.concat())))
+    value.ok_or_else(|| ApiError::invalid_field(name, format!("cannot be {:?}", values.concat())))
 }
 
 /// Adds a value to `fields` if `T` has a field with that name. All fields of `T` must have a default.
@@ -227,7 +225,7 @@ fn add_field<T: DeserializeOwned>(fields: &mut Map<String, Value>, name: &str, v
         }
         // serde identifies unknown fields only in the error message.
         Err(error) if error.to_string().starts_with("unknown field") => {}
-        Err(error) => return Err(ApiError::field(name, format!("cannot be read: {error}"))),
+        Err(error) => return Err(ApiError::invalid_field(name, format!("cannot be read: {error}"))),
     }
     Ok(())
 }
@@ -239,5 +237,5 @@ pub(super) fn repeated_parameter_error(name: &str) -> ApiError {
     } else {
         "specify it only once"
     };
-    ApiError::field(name, format!("is given more than once: {advice}"))
+    ApiError::invalid_field(name, format!("is given more than once: {advice}"))
 }

@@ -29,8 +29,8 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, web_ui_config:
         let generator = &mut SchemaGenerator::default();
         let schema = Arc::new(RouteSchema {
             path: route.path_schemas(generator),
-            parameters: route.parameters(generator),
-            body: route.body_fields(generator),
+            parameters: route.query_schemas(generator),
+            body: route.body_schemas(generator),
             file_part: route.endpoint.file_part,
         });
         let handler = async move |request| {
@@ -57,7 +57,7 @@ pub(super) fn router(routes: &'static [Route], gateway: &Gateway, web_ui_config:
         })
         .method_not_allowed_fallback(async || {
             let message = "this path does not allow the method: /v1/openapi.json lists all routes";
-            RestError::http(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message).to_response()
+            RestError::with_http_status(StatusCode::METHOD_NOT_ALLOWED, Code::Unimplemented, message).to_response()
         })
 }
 
@@ -69,15 +69,15 @@ async fn handle_request(
 ) -> RestResult {
     let (mut parts, body) = request.into_parts();
     let path = Path::<HashMap<String, String>>::from_request_parts(&mut parts, &()).await;
-    let Path(path) = path.map_err(|e| ApiError::field("path", format!("cannot be read: {e}")))?;
+    let Path(path) = path.map_err(|e| ApiError::invalid_field("path", format!("cannot be read: {e}")))?;
     let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
         .into_owned()
         .collect();
 
-    conditions::check(&route.method, route.path, &parts.headers)?;
+    conditions::check_preconditions_supported(&route.method, route.path, &parts.headers)?;
     // Ignoring an unexpected body would be dangerous, because it may contain a filter or a precondition.
     if matches!(route.endpoint.body, BodyKind::Empty) && body.size_hint().lower() > 0 {
-        return Err(ApiError::field("body", "is not allowed: this route takes no body").into());
+        return Err(ApiError::invalid_field("body", "is not allowed: this route takes no body").into());
     }
 
     let connection = parts.extensions.remove::<ConnectInfo>();

@@ -13,7 +13,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
 
 use super::boxes::JsonBox;
-use super::endpoint::{BodyKind, Endpoint, properties};
+use super::endpoint::{BodyKind, Endpoint, schema_properties};
 use super::gateway::RestCall;
 use super::images::decode_base64;
 use super::request::{NO_PATH_PREFIX, RestRequest, repeated_parameter_error};
@@ -92,7 +92,7 @@ impl WeightedField {
         let (name, weight) = text
             .split_once(':')
             .map_or((text, None), |(name, weight)| (name, Some(weight)));
-        let invalid_weight = |_| ApiError::field("field", "must be NAME or NAME:WEIGHT, such as siglip2:0.5");
+        let invalid_weight = |_| ApiError::invalid_field("field", "must be NAME or NAME:WEIGHT, such as siglip2:0.5");
         Ok(Self {
             name: name.to_owned(),
             weight: weight.map(str::parse).transpose().map_err(invalid_weight)?,
@@ -110,8 +110,8 @@ struct FieldParameters {
 
 /// Returns the schema of the search routes' query parameters.
 fn parameter_schema(generator: &mut SchemaGenerator) -> Schema {
-    let mut schemas = properties(JsonQuery::json_schema(generator));
-    schemas.extend(properties(FieldParameters::json_schema(generator)));
+    let mut schemas = schema_properties(JsonQuery::json_schema(generator));
+    schemas.extend(schema_properties(FieldParameters::json_schema(generator)));
     json_schema!({ "properties": schemas })
 }
 
@@ -150,7 +150,7 @@ impl JsonTarget {
         let target = targets.next();
         if targets.next().is_some() {
             let message = "conflicts with another target: set only one of image, embedding, image_id and text";
-            return Err(ApiError::field(format!("{path}image_id"), message));
+            return Err(ApiError::invalid_field(format!("{path}image_id"), message));
         }
         Ok(pb::WeightedTarget {
             target,
@@ -203,7 +203,7 @@ impl JsonQuery {
     /// Converts the query to its protobuf form. `path` is the prefix of field paths in errors, such as `queries[0].`.
     fn into_proto(self, path: &str) -> Result<pb::Query, ApiError> {
         if self.page_token.is_some_and(|token| !token.is_empty()) {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 format!("{path}page_token"),
                 "cannot be used in a batch: send this query alone",
             ));
@@ -225,7 +225,7 @@ impl JsonQuery {
             .collect::<Result<_, _>>()?;
 
         if self.group_by.is_none() && self.group_size != 0 {
-            return Err(ApiError::field(format!("{path}group_size"), "needs group_by"));
+            return Err(ApiError::invalid_field(format!("{path}group_size"), "needs group_by"));
         }
         let group_by = self.group_by.map(|attribute| pb::GroupBy {
             attribute,
@@ -262,14 +262,14 @@ impl JsonQuery {
 /// file. Options in a JSON body override those in the query string.
 fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiError> {
     rest_request.check_parameter_names()?;
-    let mut json_query: JsonQuery = rest_request.parameters()?;
-    let FieldParameters { field } = rest_request.parameters()?;
+    let mut json_query: JsonQuery = rest_request.parse_parameters()?;
+    let FieldParameters { field } = rest_request.parse_parameters()?;
     json_query.fields = field
         .iter()
         .map(|text| WeightedField::parse(text))
         .collect::<Result<_, _>>()?;
     if rest_request.is_json() {
-        let body = rest_request.json::<JsonQuery>()?;
+        let body = rest_request.parse_json_body::<JsonQuery>()?;
         // Overriding one filter with the other would return images that the client meant to exclude.
         if body.filter.is_some() && json_query.filter.is_some() {
             return Err(repeated_parameter_error("filter"));
@@ -282,7 +282,7 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
         attribute_names: std::mem::take(&mut json_query.attribute_names),
         include_thumbnail: json_query.include_thumbnail,
         page_token: json_query.page_token.take().unwrap_or_default(),
-        ..rest_request.parameters()?
+        ..rest_request.parse_parameters()?
     };
     let mut query = json_query.into_proto(NO_PATH_PREFIX)?;
 
@@ -294,12 +294,12 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
     if let Some(image) = image {
         if query.target.is_some() || !query.targets.is_empty() {
             let message = "cannot be combined with text or image_id here: send them as \"targets\" in JSON";
-            return Err(ApiError::field("image", message));
+            return Err(ApiError::invalid_field("image", message));
         }
         query.target = Some(Target::Image(image));
     }
     if query.target.is_none() && query.targets.is_empty() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "image",
             "is missing: set one of image, text, embedding, image_id and targets",
         ));
@@ -311,8 +311,7 @@ fn build_request(rest_request: &RestRequest) -> Result<pb::SearchRequest, ApiErr
 }
 
 /// Returns the endpoint for GET searches, which take the query from the query string.
-// RENAME: get_endpoint
-pub(crate) fn by_parameters() -> Endpoint {
+pub(crate) fn get_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<pb::SearchResponse>(|call| Box::pin(serve_search(call)))
         .with_operation_id("SearchByParameters");
     Endpoint {
@@ -322,12 +321,11 @@ pub(crate) fn by_parameters() -> Endpoint {
 }
 
 /// Returns the endpoint for POST searches, which also accept a body.
-// RENAME: post_endpoint
-pub(crate) fn by_body() -> Endpoint {
+pub(crate) fn post_endpoint() -> Endpoint {
     Endpoint {
         operation_id: None,
         body: BodyKind::ImageFile(SchemaGenerator::subschema_for::<JsonQuery>),
-        ..by_parameters()
+        ..get_endpoint()
     }
 }
 
@@ -343,8 +341,7 @@ struct Queries {
     queries: Vec<JsonQuery>,
 }
 
-// RENAME: batch_endpoint
-pub(crate) fn batch() -> Endpoint {
+pub(crate) fn batch_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<pb::BatchSearchResponse>(|call| Box::pin(serve_batch(call)));
     Endpoint {
         body: BodyKind::Json(SchemaGenerator::subschema_for::<Queries>),
@@ -354,7 +351,7 @@ pub(crate) fn batch() -> Endpoint {
 
 async fn serve_batch(call: RestCall) -> RestResult {
     let build_message = |rest_request: &RestRequest| {
-        let Queries { queries } = rest_request.json()?;
+        let Queries { queries } = rest_request.parse_json_body()?;
         // The RPC has one set of output options for the whole batch, so use the union over all queries.
         let include_attributes = queries
             .iter()
@@ -375,7 +372,7 @@ async fn serve_batch(call: RestCall) -> RestResult {
             include_attributes,
             attribute_names: attribute_names.into_iter().collect(),
             include_thumbnail,
-            ..rest_request.parameters()?
+            ..rest_request.parse_parameters()?
         })
     };
     call.respond_json::<_, pb::BatchSearchResponse>(build_message).await

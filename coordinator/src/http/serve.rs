@@ -47,7 +47,7 @@ pub(crate) async fn serve(
                 connections.spawn(serve_connection(connection, router.clone(), Arc::clone(&config), shutdown.clone()));
             }
             Some(_) = connections.join_next() => {}
-            () = shutdown.clone().begun() => break,
+            () = shutdown.clone().wait() => break,
         }
     }
 
@@ -59,7 +59,7 @@ pub(crate) async fn serve(
 async fn serve_connection(connection: Connection, router: Router, config: Arc<HttpArgs>, shutdown: Shutdown) {
     let info = connection.connect_info();
     // Completes when the server wants to close this connection gracefully.
-    let drain_signal = info.retired();
+    let drain_signal = info.wait_until_draining();
     let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
         request.extensions_mut().insert(info.clone());
         let router = router.clone();
@@ -76,14 +76,14 @@ async fn serve_connection(connection: Connection, router: Router, config: Arc<Ht
     tokio::select! {
         _ = connection_future.as_mut() => return,
         () = drain_signal => {}
-        () = shutdown.begun() => {}
+        () = shutdown.wait() => {}
     }
     connection_future.as_mut().graceful_shutdown();
     let _ = connection_future.await;
 }
 
 async fn handle_request(mut request: Request<Body>, router: Router, config: &HttpArgs) -> Response<Body> {
-    let origin = origin::check(request.headers(), config);
+    let origin = origin::check_host_and_origin(request.headers(), config);
     escape_id(request.uri_mut());
     let mut response = match &origin {
         // A CORS preflight request.
@@ -92,7 +92,7 @@ async fn handle_request(mut request: Request<Body>, router: Router, config: &Htt
             .oneshot(request)
             .await
             .unwrap_or_else(|never: Infallible| match never {}),
-        Err(error) => web_ui::for_rejected_origin(error.to_response(), &request),
+        Err(error) => web_ui::rejected_origin_response(error.to_response(), &request),
     };
     web_ui::add_security_headers(&mut response);
     origin::add_cors_headers(&mut response, origin.ok().flatten());

@@ -61,13 +61,13 @@ fn test_router(keys: &[&NewKey]) -> (Router, RequestLog) {
     let limits = Limiters::new(&Default::default());
     let services = AdmissionLayer {
         access: access.clone(),
-        limits: limits.clone(),
+        limiters: limits.clone(),
         roles_for_path: |path| RPC_TABLE.roles(path),
     }
     .layer(service);
     let web_ui_config = WebUiConfig {
         endpoint: String::new(),
-        maps: watch::channel(None).1,
+        cluster_map: watch::channel(None).1,
     };
     (
         router(

@@ -11,8 +11,7 @@ use super::images::{UpsertImageResponse, single_write_response};
 use super::request::RestRequest;
 use super::response::RestResult;
 
-// RENAME: update_endpoint
-pub(crate) fn update_image() -> Endpoint {
+pub(crate) fn update_endpoint() -> Endpoint {
     let endpoint = Endpoint::new::<UpsertImageResponse>(|call| Box::pin(serve(call)))
         .with_operation_id("UpdateImage")
         .with_description("Sets and removes attributes of one image.");
@@ -24,15 +23,18 @@ pub(crate) fn update_image() -> Endpoint {
 
 async fn serve(call: RestCall) -> RestResult {
     let build_message = |request: &RestRequest| {
-        let mut update: pb::AttributeUpdate = request.json()?;
-        if !update.id.is_empty() && update.id != request.id() {
-            return Err(ApiError::field("id", "differs from the ID in the path: omit it"));
+        let mut update: pb::AttributeUpdate = request.parse_json_body()?;
+        if !update.id.is_empty() && update.id != request.image_id() {
+            return Err(ApiError::invalid_field(
+                "id",
+                "differs from the ID in the path: omit it",
+            ));
         }
-        update.id = request.id();
+        update.id = request.image_id();
         conditions::apply_if_match(&mut update.if_match, &request.headers)?;
         Ok(pb::UpdateAttributesRequest {
             updates: vec![update],
-            ..request.parameters()?
+            ..request.parse_parameters()?
         })
     };
 

@@ -42,15 +42,14 @@ pub(crate) struct WebUiConfig {
     /// The URL of the gRPC port, for the commands that the web UI shows.
     pub(crate) endpoint: String,
     /// The current cluster metadata. It has each collection's `image_url`, the URL template for its original images.
-    // RENAME: cluster_map
-    pub(crate) maps: watch::Receiver<Option<Arc<ClusterMap>>>,
+    pub(crate) cluster_map: watch::Receiver<Option<Arc<ClusterMap>>>,
 }
 
 impl WebUiConfig {
     /// Returns the HTML page. Its content security policy allows external images only from the hosts in the
     /// collections' `image_url` templates.
     pub(super) fn index_page(&self) -> Response<Body> {
-        let map = self.maps.borrow().clone();
+        let map = self.cluster_map.borrow().clone();
         let image_sources: BTreeSet<String> = map
             .iter()
             .flat_map(|map| map.collections.values())
@@ -92,8 +91,7 @@ fn policy_source(template: &str) -> Option<String> {
 ///
 /// This is normally `rejection`. The static files of the web UI are still served, so that the UI can tell the user
 /// which flag is missing. They reveal nothing, because they are the same on every server.
-// RENAME: rejected_origin_response
-pub(super) fn for_rejected_origin(rejection: Response<Body>, request: &Request<Body>) -> Response<Body> {
+pub(super) fn rejected_origin_response(rejection: Response<Body>, request: &Request<Body>) -> Response<Body> {
     let accepted_types = request
         .headers()
         .get(header::ACCEPT)
@@ -134,7 +132,7 @@ mod tests {
     async fn the_page_has_the_endpoint_the_preload_links_and_the_policy() {
         let config = WebUiConfig {
             endpoint: "http://127.0.0.1:7".to_owned(),
-            maps: watch::channel(None).1,
+            cluster_map: watch::channel(None).1,
         };
         let page = config.index_page();
         assert_eq!(page.headers()[header::CONTENT_SECURITY_POLICY], BASE_POLICY);

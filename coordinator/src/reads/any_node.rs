@@ -34,20 +34,20 @@ pub(crate) async fn send<R: NodeRequest, T>(
     );
     let mut untried_nodes = nodes.iter();
     let mut attempts = FuturesUnordered::new();
-    let mut backoff = Backoff::in_cluster();
+    let mut backoff = Backoff::for_internal_rpcs();
     let mut retry_deadline = None;
 
     loop {
         // When a connection reaches its maximum age, all requests fail until it has been reestablished.
         if untried_nodes.len() == 0 && attempts.is_empty() && last_error.reason == Reason::NodeUnreachable {
-            let retry_deadline = *retry_deadline.get_or_insert_with(|| context.deadline.within(MAX_RETRY_TIME));
+            let retry_deadline = *retry_deadline.get_or_insert_with(|| context.deadline.capped_at(MAX_RETRY_TIME));
             if backoff.sleep(retry_deadline).await {
                 untried_nodes = nodes.iter();
             }
         }
         match untried_nodes.next() {
             Some(node) => attempts.push(node.send(context.deadline, request.clone()).map_ok(move |response| {
-                node.tasks_done.fetch_add(1, Ordering::Relaxed);
+                node.completed_any_node_requests.fetch_add(1, Ordering::Relaxed);
                 (node, response)
             })),
             None if attempts.is_empty() => return Err(last_error),
@@ -59,7 +59,7 @@ pub(crate) async fn send<R: NodeRequest, T>(
             0 => attempts.next().await,
             untried_count => loop {
                 let last_tried_node = &nodes[nodes.len() - untried_count - 1];
-                let progress = || last_tried_node.tasks_done.load(Ordering::Relaxed);
+                let progress = || last_tried_node.completed_any_node_requests.load(Ordering::Relaxed);
                 let previous_progress = progress();
                 match tokio::time::timeout(STALL_TIMEOUT, attempts.next()).await {
                     Err(_) if progress() != previous_progress => {}

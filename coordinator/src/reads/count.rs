@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use omma_common::attribute_keys::{tie_break, value_key};
-use omma_common::duplicates::state::HIDDEN;
+use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
 use omma_proto::internal::v1 as node;
@@ -32,12 +32,11 @@ pub(crate) async fn count(
     attributes: &[String],
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    count_by(reader, filter, attributes, pb::Period::Unspecified, max_values).await
+    count_by_period(reader, filter, attributes, pb::Period::Unspecified, max_values).await
 }
 
 /// Counts like [`count`], but rounds each timestamp down to the start of its `period`.
-// RENAME: count_by_period
-pub(crate) async fn count_by(
+pub(crate) async fn count_by_period(
     reader: GroupReader<'_>,
     filter: Option<&pb::Filter>,
     attributes: &[String],
@@ -51,10 +50,17 @@ pub(crate) async fn count_by(
     for hidden_counts in response
         .attributes
         .iter_mut()
-        .filter(|counts| counts.attribute == HIDDEN)
+        .filter(|counts| counts.attribute == HIDDEN_ATTRIBUTE)
     {
-        let hidden_filter = all_of(filter.cloned().into_iter().chain([exists(HIDDEN)]));
-        let recount = count_in_groups(reader, Some(&hidden_filter), &[HIDDEN.to_owned()], period, max_values).await?;
+        let hidden_filter = all_of(filter.cloned().into_iter().chain([exists(HIDDEN_ATTRIBUTE)]));
+        let recount = count_in_groups(
+            reader,
+            Some(&hidden_filter),
+            &[HIDDEN_ATTRIBUTE.to_owned()],
+            period,
+            max_values,
+        )
+        .await?;
         hidden_counts.values = recount
             .attributes
             .into_iter()
@@ -71,7 +77,7 @@ async fn count_in_groups(
     period: pb::Period,
     max_values: usize,
 ) -> Result<pb::CountImagesResponse, ApiError> {
-    let filter = hidden::resolve(reader, filter.cloned(), &node::GetKeptCopiesRequest::default()).await?;
+    let filter = hidden::rewrite_filter(reader, filter.cloned(), &node::GetKeptCopiesRequest::default()).await?;
     let request = node::CountGroupRequest {
         filter,
         attributes: attributes.to_vec(),

@@ -11,16 +11,14 @@ use omma_proto::internal::v1::{self as node, GroupImage};
 
 use crate::cluster_map::ClusterMap;
 use crate::router::GroupReader;
-use crate::router::moves::{by_group, retry_if_moved};
+use crate::router::moves::{partition_by_group, retry_if_moved};
 use crate::scatter::retry_budget::RetryBudget;
 
 /// The number of images to read at a time while filling a response, if they include thumbnails or embeddings.
-// RENAME: BATCH_SIZE_WITH_BLOBS
-pub(crate) const LARGE_IMAGE_BATCH_SIZE: usize = 100;
+pub(crate) const BATCH_SIZE_WITH_BLOBS: usize = 100;
 /// The number of images to read at a time while filling a response, if they only include attributes. The maximum of
 /// 1,000 IDs per request then takes three batches.
-// RENAME: BATCH_SIZE_WITHOUT_BLOBS
-pub(crate) const SMALL_IMAGE_BATCH_SIZE: usize = 334;
+pub(crate) const BATCH_SIZE_WITHOUT_BLOBS: usize = 334;
 
 /// Reads one image with the values of `field_ids`. Fails if it does not exist.
 pub(crate) async fn image(reader: GroupReader<'_>, id: &str, field_ids: &[FieldId]) -> Result<GroupImage, ApiError> {
@@ -60,7 +58,7 @@ pub(crate) async fn embeddings(
             .reserve(images.len() * field.dimension() * size_of::<f32>())?;
 
         for image in images {
-            if let Some(embedding) = values::whole_embedding(&image.values, field.id) {
+            if let Some(embedding) = values::whole_image_embedding(&image.values, field.id) {
                 embeddings.insert(image.id, embedding);
             }
         }
@@ -81,11 +79,11 @@ pub(crate) async fn images(
     } = reader;
     let send = |map: Arc<ClusterMap>| {
         try_join_all(
-            by_group(&map, ids.to_vec(), String::as_str)
+            partition_by_group(&map, ids.to_vec(), String::as_str)
                 .into_iter()
                 .map(|(group, ids)| {
                     let request = node::GetImagesRequest {
-                        header: Some(collection.header(group)),
+                        header: Some(collection.request_header(group)),
                         ids,
                         field_ids: field_ids.to_vec(),
                         consistency: freshness.consistency as i32,

@@ -4,8 +4,8 @@
 //! image whose kept copy no longer exists is an orphan, and must be visible again. The kept copy can be in any shard
 //! group, so the coordinator has to find the orphans. See [`omma_common::duplicates::hidden`].
 
-use omma_common::duplicates::hidden::{Orphans, hidden_conditions, mentions_hidden};
-use omma_common::duplicates::state::HIDDEN;
+use omma_common::duplicates::hidden::{OrphanedKeys, hidden_conditions, mentions_hidden};
+use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
 use omma_proto::internal::v1::{GetKeptCopiesRequest, ListGroupRequest};
@@ -21,8 +21,7 @@ use crate::router::GroupReader;
 ///
 /// # Errors
 /// Fails if a shard group does not respond.
-// RENAME: rewrite_filter
-pub(crate) async fn resolve(
+pub(crate) async fn rewrite_filter(
     reader: GroupReader<'_>,
     filter: Option<Filter>,
     requirements: &GetKeptCopiesRequest,
@@ -39,31 +38,36 @@ pub(crate) async fn resolve(
         let mut request = GetKeptCopiesRequest::default();
         if occurrence.is_negated {
             request.clone_from(requirements);
-            let conditions: Vec<Filter> = request.filter.take().into_iter().chain(occurrence.scope).collect();
+            let conditions: Vec<Filter> = request
+                .filter
+                .take()
+                .into_iter()
+                .chain(occurrence.kept_copy_filter)
+                .collect();
             request.filter = (!conditions.is_empty()).then(|| all_of(conditions));
         }
 
         let orphans = Box::pin(find_orphans(reader, &request)).await?;
         reader.context.memory.reserve(orphans.filter_bytes())?;
-        orphans.restrict(occurrence.condition);
+        orphans.exclude_orphans_from(occurrence.condition);
     }
     Ok(Some(filter))
 }
 
 async fn has_marked_images(reader: GroupReader<'_>) -> Result<bool, ApiError> {
     let request = ListGroupRequest {
-        filter: Some(exists(HIDDEN)),
+        filter: Some(exists(HIDDEN_ATTRIBUTE)),
         count: 1,
         ..Default::default()
     };
-    let (images, _) = list::read(reader, &request).await?;
+    let (images, _) = list::read_merged_page(reader, &request).await?;
     Ok(!images.is_empty())
 }
 
-async fn find_orphans(reader: GroupReader<'_>, request: &GetKeptCopiesRequest) -> Result<Orphans, ApiError> {
+async fn find_orphans(reader: GroupReader<'_>, request: &GetKeptCopiesRequest) -> Result<OrphanedKeys, ApiError> {
     let responses = reader.scatter_or_fail(request).await?;
     reader
         .context
-        .compute(move || Orphans::from_responses(&responses))
+        .run_blocking(move || OrphanedKeys::from_responses(&responses))
         .await
 }

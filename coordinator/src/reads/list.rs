@@ -10,14 +10,14 @@ use omma_common::filter::begins_with;
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_PAGE_BYTES;
 use omma_common::schema::Schema;
-use omma_common::schema::built_in::LAST_RESERVED;
+use omma_common::schema::built_in::LAST_RESERVED_ID;
 use omma_common::words;
 use omma_proto::internal::v1::{self as node, GroupImage};
 use omma_proto::v1::{self as pb, Filter};
 use prost::Message;
 
 use super::missing::{MissingCounts, fields_used_by};
-use super::unknown_attributes::Hints;
+use super::unknown_attributes::AttributeHints;
 use super::{hidden, pages, unknown_attributes};
 use crate::access::Scope;
 use crate::cluster_map::Collection;
@@ -34,7 +34,7 @@ pub(crate) struct Page {
     pub(crate) collection: Arc<Collection>,
     pub(crate) images: Vec<GroupImage>,
     pub(crate) next_page_token: String,
-    pub(crate) hints: Hints,
+    pub(crate) hints: AttributeHints,
     /// See `ListImagesResponse.missing_counts`.
     pub(crate) missing_counts: BTreeMap<String, u64>,
 }
@@ -62,17 +62,17 @@ pub(crate) async fn read_page(
         None if token.is_empty() => (collection, Bytes::new()),
         None => {
             let problem = "is not from an earlier page with the same collection, filter, prefix and order";
-            return Err(ApiError::field("page_token", problem));
+            return Err(ApiError::invalid_field("page_token", problem));
         }
         Some((uid, after)) => {
             let pinned_collection = context
-                .collection(Scope::Pinned(&request.collection, u64::from_be_bytes(*uid)))
+                .collection(Scope::CollectionUid(&request.collection, u64::from_be_bytes(*uid)))
                 .await?;
             (pinned_collection, Bytes::copy_from_slice(after))
         }
     };
 
-    let page_size = pages::size(request.page_size)?;
+    let page_size = pages::validate_page_size(request.page_size)?;
     let reader = GroupReader {
         context,
         collection: &collection,
@@ -80,11 +80,11 @@ pub(crate) async fn read_page(
     };
     // A hidden duplicate is only left out if the copy that was kept in its place also has the ID prefix.
     let kept_copy_requirements = node::GetKeptCopiesRequest {
-        filter: (!request.id_prefix.is_empty()).then(|| begins_with(words::ID, &request.id_prefix)),
+        filter: (!request.id_prefix.is_empty()).then(|| begins_with(words::ID_ATTRIBUTE, &request.id_prefix)),
         ..Default::default()
     };
     let group_request = node::ListGroupRequest {
-        filter: hidden::resolve(reader, filter, &kept_copy_requirements).await?,
+        filter: hidden::rewrite_filter(reader, filter, &kept_copy_requirements).await?,
         id_prefix: request.id_prefix.clone(),
         order: request.order.clone(),
         count: page_size as u32,
@@ -113,7 +113,7 @@ pub(crate) async fn read_page(
         .filter
         .as_ref()
         .filter(|_| images.is_empty() && next_page_token.is_empty());
-    let hints = unknown_attributes::hints(reader, unmatched_filter.as_slice()).await;
+    let hints = unknown_attributes::find_hints(reader, unmatched_filter.as_slice()).await;
     Ok(Page {
         collection,
         images,
@@ -129,13 +129,13 @@ fn validate_order(order: &pb::ImageOrder) -> Result<(), ApiError> {
         ..Default::default()
     };
     if order.shuffled && *order != only_shuffled {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "order.shuffled",
             "cannot be combined with another order",
         ));
     }
     if order.by_create_time && !order.attribute.is_empty() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "order.attribute",
             "cannot be combined with by_create_time",
         ));
@@ -167,7 +167,7 @@ pub(crate) async fn scan(
         ..Default::default()
     };
     loop {
-        let (images, next) = read(
+        let (images, next) = read_merged_page(
             GroupReader {
                 context: &reader.context.for_step(),
                 ..reader
@@ -183,8 +183,7 @@ pub(crate) async fn scan(
 }
 
 /// Reads one page from all groups. Returns its images, and the sort key to continue after if there are more.
-// RENAME: read_merged_page
-pub(crate) async fn read(
+pub(crate) async fn read_merged_page(
     reader: GroupReader<'_>,
     request: &node::ListGroupRequest,
 ) -> Result<(Vec<GroupImage>, Option<Bytes>), ApiError> {
@@ -251,12 +250,12 @@ fn response_size(image: &GroupImage) -> usize {
     // Embeddings are stored as f16 but sent as f32, so the values of user-defined fields are counted twice.
     let user_field_bytes: usize = image
         .values
-        .range(LAST_RESERVED + 1..)
+        .range(LAST_RESERVED_ID + 1..)
         .map(|(_, value)| value.len())
         .sum();
     pages::encoded_size(image)
         + user_field_bytes
-        + pages::overhead(&image.values)
+        + pages::decoding_overhead(&image.values)
         + MAX_FIELD_NAME_OVERHEAD * image.values.len()
 }
 

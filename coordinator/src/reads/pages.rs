@@ -1,7 +1,7 @@
 //! Pagination helpers: page sizes, response size limits and page tokens.
 
 use omma_common::error::ApiError;
-use omma_common::schema::built_in::{ATTRIBUTES, FILE};
+use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
 use omma_common::schema::values::Values;
 use prost::Message;
 
@@ -14,13 +14,12 @@ pub(crate) const MAX_PAGE_SIZE: usize = 1000;
 const TOKEN_PREFIX: &str = "c1.";
 
 /// Validates a requested page size. Zero selects the default, and values above [`MAX_PAGE_SIZE`] are capped.
-// RENAME: validate_page_size
-pub(crate) fn size(requested_size: i32) -> Result<usize, ApiError> {
+pub(crate) fn validate_page_size(requested_size: i32) -> Result<usize, ApiError> {
     match requested_size {
         0 => Ok(DEFAULT_PAGE_SIZE),
         size => usize::try_from(size)
             .map(|size| size.min(MAX_PAGE_SIZE))
-            .map_err(|_| ApiError::field("page_size", "must not be negative")),
+            .map_err(|_| ApiError::invalid_field("page_size", "must not be negative")),
     }
 }
 
@@ -31,23 +30,23 @@ pub(crate) fn encoded_size(entry: &impl Message) -> usize {
 
 /// Returns a surcharge in bytes for the attributes in `values`, which counts toward the size limit of a page. A short
 /// string takes about twenty times its encoded size once decoded, so pages with many strings must be shorter.
-// RENAME: decoding_overhead
-pub(crate) fn overhead(values: &Values) -> usize {
+pub(crate) fn decoding_overhead(values: &Values) -> usize {
     /// The protobuf tag that starts each attribute name and each string. Counting it avoids decoding the values.
     const STRING_TAG: u8 = 0x0A;
     const BYTES_PER_STRING: usize = 16;
-    let encoded_values = [ATTRIBUTES, FILE].into_iter().filter_map(|field| values.get(&field));
+    let encoded_values = [ATTRIBUTES, FILE_ATTRIBUTES]
+        .into_iter()
+        .filter_map(|field| values.get(&field));
     BYTES_PER_STRING * encoded_values.flatten().filter(|byte| **byte == STRING_TAG).count()
 }
 
 /// Reserves the memory for decoding these values, and returns their [`decoding_overhead`].
-// RENAME: reserve_decoding_overhead
-pub(crate) fn reserve_overhead(context: &Context, values: &Values) -> Result<usize, ApiError> {
+pub(crate) fn reserve_decoding_overhead(context: &Context, values: &Values) -> Result<usize, ApiError> {
     /// The estimated number of bytes in memory for each byte of the surcharge.
     const MEMORY_FACTOR: usize = 3;
 
-    let overhead = overhead(values);
-    context.memory.reserve_part(MEMORY_FACTOR * overhead)?;
+    let overhead = decoding_overhead(values);
+    context.memory.reserve_cumulative(MEMORY_FACTOR * overhead)?;
     Ok(overhead)
 }
 
@@ -74,7 +73,7 @@ pub(crate) fn encode_token(last_key: &[u8]) -> String {
 
 /// Decodes a page token into the last key of the previous page. The key is empty for the first page.
 pub(crate) fn decode_token(token: &str) -> Result<Vec<u8>, ApiError> {
-    validate::token("page_token", token)?;
+    validate::token_length("page_token", token)?;
     if token.is_empty() {
         return Ok(Vec::new());
     }
@@ -86,7 +85,7 @@ pub(crate) fn decode_token(token: &str) -> Result<Vec<u8>, ApiError> {
     let last_key: Option<Vec<u8>> = pairs.iter().map(parse_pair).collect();
     last_key
         .filter(|key| !key.is_empty() && remainder.is_empty())
-        .ok_or_else(|| ApiError::field("page_token", "is not from an earlier page of this list"))
+        .ok_or_else(|| ApiError::invalid_field("page_token", "is not from an earlier page of this list"))
 }
 
 #[cfg(test)]
@@ -120,9 +119,13 @@ mod tests {
     #[test]
     fn pages_are_bounded() {
         assert_eq!(
-            (size(0).unwrap(), size(7).unwrap(), size(5000).unwrap()),
+            (
+                validate_page_size(0).unwrap(),
+                validate_page_size(7).unwrap(),
+                validate_page_size(5000).unwrap()
+            ),
             (100, 7, 1000)
         );
-        assert!(size(-1).is_err());
+        assert!(validate_page_size(-1).is_err());
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
-use omma_common::duplicates::state::HIDDEN;
+use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::filter::exists;
 use omma_proto::v1::Filter;
 
@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::reads::count::count_images;
 use crate::router::GroupReader;
 use crate::validate::filter::{leaf_conditions, required_attributes};
-use crate::validate::mistyped::with_other_type;
+use crate::validate::mistyped::retyped_condition;
 
 /// The maximum number of attributes that are checked for one request.
 const MAX_CHECKED_ATTRIBUTES: usize = 16;
@@ -22,18 +22,16 @@ const HINT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The names of attributes that may explain an empty result. See `SearchResponse.unknown_attributes` and
 /// `SearchResponse.mistyped_attributes`.
-// RENAME: AttributeHints
-pub(crate) struct Hints {
+pub(crate) struct AttributeHints {
     pub(crate) unknown: Vec<String>,
     pub(crate) mistyped: Vec<String>,
 }
 
 /// Returns likely reasons why no image matches `filters`. This is best effort, and ignores errors.
-// RENAME: find_hints
-pub(crate) async fn hints(reader: GroupReader<'_>, filters: &[&Filter]) -> Hints {
+pub(crate) async fn find_hints(reader: GroupReader<'_>, filters: &[&Filter]) -> AttributeHints {
     let lookups = futures::future::join(find_unknown(reader, filters), find_mistyped(reader, filters));
     let (unknown, mistyped) = Box::pin(lookups).await;
-    Hints { unknown, mistyped }
+    AttributeHints { unknown, mistyped }
 }
 
 /// Returns the attributes whose conditions would match some image if their values had a different type.
@@ -43,7 +41,7 @@ async fn find_mistyped(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<Stri
         .flat_map(|filter| leaf_conditions(filter))
         .filter(|(_, is_negated)| !is_negated);
     let (names, retyped_filters): (Vec<_>, Vec<_>) = conditions
-        .filter_map(|(leaf, _)| with_other_type(leaf))
+        .filter_map(|(leaf, _)| retyped_condition(leaf))
         .take(MAX_CHECKED_ATTRIBUTES)
         .unzip();
     let reader = GroupReader {
@@ -68,7 +66,7 @@ fn hint_context(context: &Context) -> Context {
     context.with_deadline(
         context
             .deadline
-            .within(HINT_TIMEOUT.min(context.deadline.remaining() / 2)),
+            .capped_at(HINT_TIMEOUT.min(context.deadline.remaining() / 2)),
     )
 }
 
@@ -77,7 +75,7 @@ fn hint_context(context: &Context) -> Context {
 pub(crate) async fn find_unknown(reader: GroupReader<'_>, filters: &[&Filter]) -> Vec<String> {
     let names: BTreeSet<_> = filters.iter().flat_map(|filter| required_attributes(filter)).collect();
     let is_user_attribute =
-        |name: &String| name != HIDDEN && reader.collection.schema().field_by_attribute(name).is_none();
+        |name: &String| name != HIDDEN_ATTRIBUTE && reader.collection.schema().field_by_attribute(name).is_none();
     let names: Vec<_> = names
         .into_iter()
         .filter(is_user_attribute)

@@ -9,7 +9,7 @@ use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
 use omma_common::retry::Backoff;
 
-use super::slots_moved;
+use super::is_slots_moved_error;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
 
@@ -32,7 +32,7 @@ pub(crate) trait RoundResults {
 
 impl<T> RoundResults for Result<T, ApiError> {
     fn has_moved_slots(&self) -> bool {
-        self.as_ref().is_err_and(slots_moved)
+        self.as_ref().is_err_and(is_slots_moved_error)
     }
 }
 
@@ -54,9 +54,12 @@ pub(crate) async fn follow_moves<Pending, T, F: Future<Output: RoundResults>>(
     send: impl Fn(Arc<ClusterMap>, Pending) -> F,
     mut handle_round: impl FnMut(Round<F::Output>) -> ControlFlow<Result<T, ApiError>, Pending>,
 ) -> Result<T, ApiError> {
-    let mut backoff = Backoff::in_cluster();
+    let mut backoff = Backoff::for_internal_rpcs();
     loop {
-        let map = context.cluster().map_since(min_epoch, context.deadline).await?;
+        let map = context
+            .cluster()
+            .map_with_min_epoch(min_epoch, context.deadline)
+            .await?;
         let epoch = map.epoch;
         let results = send(map, pending).await;
         let should_retry =
@@ -89,11 +92,10 @@ pub(crate) fn retry_if_moved<T, F: Future<Output = Result<T, ApiError>>>(
 }
 
 /// Partitions `items` by the shard group that owns their image ID.
-// RENAME: partition_by_group
-pub(crate) fn by_group<T>(map: &ClusterMap, items: Vec<T>, id: fn(&T) -> &str) -> BTreeMap<GroupId, Vec<T>> {
+pub(crate) fn partition_by_group<T>(map: &ClusterMap, items: Vec<T>, id: fn(&T) -> &str) -> BTreeMap<GroupId, Vec<T>> {
     let mut groups = BTreeMap::<_, Vec<T>>::new();
     for item in items {
-        groups.entry(map.group_of(id(&item))).or_default().push(item);
+        groups.entry(map.group_for_image(id(&item))).or_default().push(item);
     }
     groups
 }

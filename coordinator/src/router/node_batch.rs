@@ -67,7 +67,7 @@ pub(super) async fn search(
         min_applied_index: freshness.min_applied_index(group.group_id),
     };
     let request = map.prepare_request(&SearchGroupsRequest {
-        header: Some(collection.header(groups.first()?.group_id)),
+        header: Some(collection.request_header(groups.first()?.group_id)),
         queries: request.queries.clone(),
         consistency: freshness.consistency as i32,
         field_ids: request.field_ids.clone(),
@@ -82,14 +82,14 @@ pub(super) async fn search(
     let response = tokio::select! {
         biased;
         response = node.send(context.deadline, request) => Some(response.ok()?),
-        () = wait_for_fallback(reader, groups, 2 * hedge.current()), if has_other_replicas => None,
+        () = wait_for_fallback(reader, groups, 2 * hedge.delay()), if has_other_replicas => None,
     };
     if !freshness.needs_leader() {
-        hedge.observe(started.elapsed());
+        hedge.record_latency(started.elapsed());
     }
 
     let response = response?;
-    context.reserve(&response).ok()?;
+    context.reserve_memory_for(&response).ok()?;
     Some(response.responses.into_iter().collect())
 }
 

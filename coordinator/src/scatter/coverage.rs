@@ -84,7 +84,7 @@ pub(crate) fn check_coverage(
         }
     );
     let reported_groups = &groups[..groups.len().min(MAX_REPORTED_GROUPS)];
-    Err(ApiError::new(Reason::PartialResult, message).with("group_id", reported_groups.join(",")))
+    Err(ApiError::new(Reason::PartialResult, message).with_metadata("group_id", reported_groups.join(",")))
 }
 
 #[cfg(test)]

@@ -31,8 +31,7 @@ impl EventPoll {
     }
 
     /// Returns the number of readers for each collection UID.
-    // RENAME: reader_counts
-    pub(crate) fn readers(&self) -> HashMap<u64, usize> {
+    pub(crate) fn reader_counts(&self) -> HashMap<u64, usize> {
         let mut counts = HashMap::new();
         for (key, readers) in self.0.lock().iter() {
             *counts.entry(key.collection_uid).or_default() += readers.receiver_count();

@@ -24,7 +24,7 @@ impl Freshness {
     /// Returns the log index that a replica of `group` must have applied.
     pub(crate) fn min_applied_index(&self, group: GroupId) -> u64 {
         match self.consistency {
-            Consistency::Session => self.session.required(group),
+            Consistency::Session => self.session.min_applied_index(group),
             _ => 0,
         }
     }

@@ -29,14 +29,12 @@ impl Default for HedgeDelay {
 
 impl HedgeDelay {
     /// Returns the current delay, between 2 and 200 ms.
-    // RENAME: delay
-    pub(crate) fn current(&self) -> Duration {
+    pub(crate) fn delay(&self) -> Duration {
         Duration::from_secs_f64(*self.0.lock())
     }
 
     /// Updates the estimate with the latency of one response.
-    // RENAME: record_latency
-    pub(crate) fn observe(&self, elapsed: Duration) {
+    pub(crate) fn record_latency(&self, elapsed: Duration) {
         let mut estimate = self.0.lock();
         *estimate = update_estimate(*estimate, elapsed.as_secs_f64());
     }
@@ -69,14 +67,14 @@ mod tests {
     #[test]
     fn the_delay_has_a_minimum_and_a_maximum() {
         let hedge = HedgeDelay::default();
-        assert_eq!(hedge.current(), INITIAL_DELAY);
+        assert_eq!(hedge.delay(), INITIAL_DELAY);
         for _ in 0..10_000 {
-            hedge.observe(Duration::ZERO);
+            hedge.record_latency(Duration::ZERO);
         }
-        assert_eq!(hedge.current(), MIN_DELAY);
+        assert_eq!(hedge.delay(), MIN_DELAY);
         for _ in 0..10_000 {
-            hedge.observe(Duration::from_secs(9));
+            hedge.record_latency(Duration::from_secs(9));
         }
-        assert_eq!(hedge.current(), MAX_DELAY);
+        assert_eq!(hedge.delay(), MAX_DELAY);
     }
 }

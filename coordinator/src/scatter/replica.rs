@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::hedge::HedgeDelay;
 use super::retry_budget::RetryBudget;
 use crate::cluster_map::ClusterCache;
-use crate::error::{NodeRequestError, RetryAction, group_removed};
+use crate::error::{NodeRequestError, RetryAction, group_removed_error};
 use crate::metrics::HEDGED_REQUESTS;
 use crate::node_client::NodeRequest;
 
@@ -28,11 +28,11 @@ pub(crate) async fn send_to_replica<R: NodeRequest>(
     request: R,
 ) -> Result<R::Response, ApiError> {
     let deadline = budget.deadline;
-    let mut backoff = Backoff::in_cluster();
+    let mut backoff = Backoff::for_internal_rpcs();
     let last_error = loop {
         let map = cluster.map().await?;
         if map.replicas(group).is_empty() {
-            return Err(group_removed(group));
+            return Err(group_removed_error(group));
         }
 
         let nodes = cluster.preferred_replicas(&map, group);
@@ -52,14 +52,14 @@ pub(crate) async fn send_to_replica<R: NodeRequest>(
         };
 
         let pause = cluster.wait_for_new_map(&mut backoff, budget.retry_deadline);
-        if !budget.after_failure(pause).await {
+        if !budget.wait_for_retry(pause).await {
             break last_error;
         }
     };
 
     let cause = last_error.map_or_else(|| "no replica is known".to_owned(), |failure| failure.error.message);
     let message = format!("no replica of shard group {group} is available: {cause}");
-    Err(ApiError::new(Reason::GroupUnavailable, message).with("group_id", group))
+    Err(ApiError::new(Reason::GroupUnavailable, message).with_metadata("group_id", group))
 }
 
 /// Returns the first successful response. Starts the first attempt immediately, one more after the hedge delay, and
@@ -70,7 +70,7 @@ async fn race<T>(
     hedge: &HedgeDelay,
 ) -> Result<T, Option<NodeRequestError>> {
     let mut in_flight: FuturesUnordered<_> = attempts.next().map(timed).into_iter().collect();
-    let mut delay = pin!(tokio::time::sleep_until(deadline.within(hedge.current()).instant()).fuse());
+    let mut delay = pin!(tokio::time::sleep_until(deadline.capped_at(hedge.delay()).instant()).fuse());
     let mut last_error: Option<NodeRequestError> = None;
     loop {
         tokio::select! {
@@ -78,7 +78,7 @@ async fn race<T>(
             outcome = in_flight.next() => match outcome {
                 None => return Err(last_error),
                 Some((started, Ok(response))) => {
-                    hedge.observe(started.elapsed());
+                    hedge.record_latency(started.elapsed());
                     return Ok(response);
                 }
                 // The request itself is invalid, so other replicas would reject it too.
@@ -174,7 +174,7 @@ mod tests {
         ])
         .await;
         assert_eq!(result, Ok(2));
-        assert_eq!(elapsed, HedgeDelay::default().current() + Duration::from_millis(5));
+        assert_eq!(elapsed, HedgeDelay::default().delay() + Duration::from_millis(5));
     }
 
     #[tokio::test(start_paused = true)]

@@ -29,7 +29,7 @@ impl RetryBudget {
     pub(crate) fn independent(deadline: Deadline) -> Self {
         Self {
             deadline,
-            retry_deadline: deadline.within(MAX_RETRY_TIME),
+            retry_deadline: deadline.capped_at(MAX_RETRY_TIME),
             pending_guard: None,
             end_of_grace: pending().boxed(),
         }
@@ -56,8 +56,7 @@ impl RetryBudget {
 
     /// Marks the group as unavailable, awaits `backoff`, and returns whether to retry. There is no retry if `backoff`
     /// returns `false`, or if the grace period ends first.
-    // RENAME: wait_for_retry
-    pub(super) async fn after_failure(&mut self, backoff: impl Future<Output = bool>) -> bool {
+    pub(super) async fn wait_for_retry(&mut self, backoff: impl Future<Output = bool>) -> bool {
         drop(self.pending_guard.take());
         tokio::select! {
             should_retry = backoff => should_retry,
@@ -80,7 +79,7 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(10)).await;
             !retry_deadline.has_passed()
         };
-        while budget.after_failure(backoff()).await {}
+        while budget.wait_for_retry(backoff()).await {}
         started.elapsed()
     }
 

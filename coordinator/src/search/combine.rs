@@ -27,9 +27,9 @@ pub(super) fn weighted_sum(
 ) -> Option<(Vec<f32>, Option<ScoreScale>)> {
     let scale_of = |target: &WeightedEmbedding| {
         if target.is_text {
-            calibration.texts
+            calibration.text_queries
         } else {
-            calibration.images
+            calibration.image_queries
         }
     };
     let scales: Option<Vec<ScoreScale>> = targets.iter().map(scale_of).collect();
@@ -60,12 +60,12 @@ pub(super) fn weighted_sum(
         let mut threshold = 0.0;
         let mut total_weight = 0.0;
         for (target, scale) in targets.iter().zip(scales) {
-            threshold +=
-                weight(target) * (scale.unrelated / span(scale) + expected_similarity(target, targets, calibration));
+            threshold += weight(target)
+                * (scale.unrelated_score / span(scale) + expected_similarity(target, targets, calibration));
             total_weight += weight(target).abs();
         }
         ScoreScale {
-            unrelated: (threshold - total_weight) / norm,
+            unrelated_score: (threshold - total_weight) / norm,
             match_threshold: threshold / norm,
         }
     });
@@ -96,13 +96,13 @@ fn expected_similarity(target: &WeightedEmbedding, all_targets: &[WeightedEmbedd
 
     let similarity_to = |positive_target: &WeightedEmbedding| {
         let scale = match (target.is_text, positive_target.is_text) {
-            (false, false) => calibration.images?,
+            (false, false) => calibration.image_queries?,
             // Text-to-text scores are not calibrated. Assume that the texts are similar, because users only exclude
             // things that appear in their results.
             (true, true) => return Some(1.0),
-            _ => calibration.texts?,
+            _ => calibration.text_queries?,
         };
-        Some((dot(&target.embedding, &positive_target.embedding) - scale.unrelated) / span(scale))
+        Some((dot(&target.embedding, &positive_target.embedding) - scale.unrelated_score) / span(scale))
     };
     let max_similarity = all_targets
         .iter()
@@ -113,7 +113,7 @@ fn expected_similarity(target: &WeightedEmbedding, all_targets: &[WeightedEmbedd
 }
 
 fn span(scale: ScoreScale) -> f32 {
-    scale.match_threshold - scale.unrelated
+    scale.match_threshold - scale.unrelated_score
 }
 
 fn dot(a: &[f32], b: &[f32]) -> f32 {
@@ -125,16 +125,16 @@ mod tests {
     use super::*;
 
     const IMAGE_SCALE: ScoreScale = ScoreScale {
-        unrelated: 0.4,
+        unrelated_score: 0.4,
         match_threshold: 0.7,
     };
     const TEXT_SCALE: ScoreScale = ScoreScale {
-        unrelated: 0.0,
+        unrelated_score: 0.0,
         match_threshold: 0.1,
     };
     const CALIBRATION: Calibration = Calibration {
-        images: Some(IMAGE_SCALE),
-        texts: Some(TEXT_SCALE),
+        image_queries: Some(IMAGE_SCALE),
+        text_queries: Some(TEXT_SCALE),
     };
 
     fn image(embedding: [f32; 2], weight: f32) -> WeightedEmbedding {
@@ -226,7 +226,7 @@ mod tests {
             weighted_sum(
                 &targets,
                 Calibration {
-                    texts: None,
+                    text_queries: None,
                     ..CALIBRATION
                 },
                 2

@@ -32,16 +32,16 @@ pub(crate) async fn embed(
             reader
                 .context
                 .cluster()
-                .traits(field)
+                .model_traits(field)
                 .is_none_or(|traits| traits.supports_text)
         };
         let all_targets: Vec<_> = inputs.iter().flatten().flatten().cloned().collect();
         let selected_fields = select_fields("inputs", reader.collection, &[], &all_targets, supports_text)?;
         let (selected_field, _weight) = selected_fields[0];
         // For a projection field, use its input field, because queries and upserts take unprojected embeddings.
-        selected_field.base()
+        selected_field.base_field()
     } else {
-        validate::collection_name("field", &request.field)?;
+        validate::resource_name("field", &request.field)?;
         reader.collection.vector_field("field", &request.field)?
     };
 
@@ -71,7 +71,7 @@ fn input_as_targets(
     let target = match (image.is_empty(), text.is_empty()) {
         (false, true) => Target::Image(image.clone()),
         (true, false) => Target::Text(text.clone()),
-        _ => return Err(ApiError::field(path, "must have either an image or text")),
+        _ => return Err(ApiError::invalid_field(path, "must have either an image or text")),
     };
     let query = pb::Query {
         target: Some(target),
@@ -85,7 +85,7 @@ async fn embed_input(
     targets: Result<Vec<QueryTarget>, ApiError>,
 ) -> Result<pb::EmbedResult, ApiError> {
     let targets = targets?;
-    let base = encoder.field.base();
+    let base = encoder.field.base_field();
     if let [
         QueryTarget {
             path,
@@ -95,7 +95,7 @@ async fn embed_input(
     ] = &targets[..]
         && base.id != encoder.field.id
     {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             format!(
                 "cannot be embedded with a projection, which is trained on images only: use the field {:?}",

@@ -12,7 +12,7 @@ use omma_common::filter::{all_of, not};
 use omma_common::schema::built_in::THUMBNAIL;
 use omma_common::schema::{FieldView, values};
 use omma_common::vector;
-use omma_proto::internal::v1::encode_text_response::Subject;
+use omma_proto::internal::v1::encode_text_response::Encoding;
 use omma_proto::internal::v1::{self as node, Calibration, ScoreScale};
 use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::{self as pb, Filter, SearchTimings};
@@ -50,8 +50,7 @@ pub(super) struct QueryImage {
 impl EncodedQuery<'_> {
     /// Returns whether the model knows none of the words other than colors. Such a query must not match by color alone:
     /// if the model does not know the German "Kleid" (dress), "red Kleid" should not return everything that is red.
-    // RENAME: has_only_unknown_words
-    pub(super) fn is_unknown(&self) -> bool {
+    pub(super) fn has_only_unknown_words(&self) -> bool {
         self.embedding.is_none() && !self.details.unknown_words.is_empty()
     }
 }
@@ -104,7 +103,10 @@ impl<'a> QueryEncoder<'a> {
         };
 
         if query.embedding.is_none() && query.details.boost.is_none() && query.details.unknown_words.is_empty() {
-            return Err(ApiError::field(format!("{path}.targets"), "cancel each other out"));
+            return Err(ApiError::invalid_field(
+                format!("{path}.targets"),
+                "cancel each other out",
+            ));
         }
         Ok(query)
     }
@@ -124,9 +126,9 @@ impl<'a> QueryEncoder<'a> {
             .filter(|_| !thumbnail.is_empty())
             .map(|embedding| QueryImage { thumbnail, embedding });
         let scale = if is_text(target) {
-            calibration.texts
+            calibration.text_queries
         } else {
-            calibration.images
+            calibration.image_queries
         };
 
         Ok(EncodedQuery {
@@ -180,7 +182,7 @@ impl<'a> QueryEncoder<'a> {
             field: self.field,
             weight: self.weight,
             embedding: sum.map(|sum| vector::to_bytes(&sum)),
-            scale: scale.unwrap_or(calibration.texts),
+            scale: scale.unwrap_or(calibration.text_queries),
             image: None,
             details: merged_details,
         })
@@ -209,7 +211,7 @@ impl<'a> QueryEncoder<'a> {
 
     async fn encode_target(&self, target: &QueryTarget) -> Result<EncodedTarget, ApiError> {
         let QueryTarget { path, input, crop, .. } = target;
-        let base = self.field.base();
+        let base = self.field.base_field();
         let from_embedding = |components: &[f32]| EncodedTarget {
             embedding: Some(vector::to_bytes(components)),
             ..EncodedTarget::default()
@@ -232,7 +234,7 @@ impl<'a> QueryEncoder<'a> {
                     vec![base.id]
                 };
                 let mut stored_values = get::image(self.reader, id, &field_ids).await?.values;
-                match values::whole_embedding(&stored_values, base.id) {
+                match values::whole_image_embedding(&stored_values, base.id) {
                     Some(embedding) => Ok(EncodedTarget {
                         thumbnail: stored_values.remove(&THUMBNAIL).unwrap_or_default(),
                         ..from_embedding(&embedding)
@@ -261,7 +263,7 @@ impl<'a> QueryEncoder<'a> {
     ) -> Result<EncodedTarget, ApiError> {
         let started = Instant::now();
         let client = self.reader.context.client.0;
-        let base = self.field.base();
+        let base = self.field.base_field();
         let vector_space_id = base.space_id().to_owned();
         let needs_thumbnail = crop.is_some() || (self.with_regions && base.regions_field().is_some());
         let request = node::EncodeImageRequest {
@@ -285,13 +287,13 @@ impl<'a> QueryEncoder<'a> {
         id: &str,
         crop: Option<pb::BoundingBox>,
     ) -> Result<EncodedTarget, ApiError> {
-        let base = self.field.base();
+        let base = self.field.base_field();
         let mut image = get::image(self.reader, id, &[THUMBNAIL]).await?;
         match image.values.remove(&THUMBNAIL) {
             Some(thumbnail) if crop.is_some() || base.has_model() => {
                 Box::pin(self.encode_image(path, thumbnail, crop)).await
             }
-            None if crop.is_some() => Err(ApiError::field(
+            None if crop.is_some() => Err(ApiError::invalid_field(
                 path,
                 "is an image without a thumbnail, so it cannot be cropped: send the image file instead",
             )),
@@ -300,7 +302,11 @@ impl<'a> QueryEncoder<'a> {
                     "is an image without the field {:?}: search another field, or upsert the image again",
                     base.name
                 );
-                Err(ApiError::bad_field(Reason::VectorSpaceMismatch, path, problem))
+                Err(ApiError::invalid_field_with_reason(
+                    Reason::VectorSpaceMismatch,
+                    path,
+                    problem,
+                ))
             }
         }
     }
@@ -312,9 +318,9 @@ impl<'a> QueryEncoder<'a> {
         task: &str,
         request: R,
     ) -> Result<EncodedTarget, ApiError> {
-        validate::encodable(path, std::iter::once(self.field.base()))?;
+        validate::check_has_model(path, std::iter::once(self.field.base_field()))?;
         let started = Instant::now();
-        let dimension = self.field.base().dimension();
+        let dimension = self.field.base_field().dimension();
         let check_dimension = |address: &str, response: R::Response| match response.into() {
             EncodedTarget {
                 embedding: Some(packed),
@@ -370,14 +376,14 @@ impl From<node::EncodeImageResponse> for EncodedTarget {
 impl From<node::EncodeTextResponse> for EncodedTarget {
     fn from(response: node::EncodeTextResponse) -> Self {
         let node::EncodeTextResponse {
-            subject,
+            encoding: subject,
             unknown_words,
             boost,
             common_words,
         } = response;
         let embedding = match subject {
-            Some(Subject::Embedding(embedding)) => Some(embedding),
-            Some(Subject::OnlyColors(_)) => None,
+            Some(Encoding::Embedding(embedding)) => Some(embedding),
+            Some(Encoding::OnlyColors(_)) => None,
             // An empty embedding fails the dimension check.
             None => Some(Bytes::new()),
         };

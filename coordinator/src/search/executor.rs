@@ -12,8 +12,8 @@ use omma_proto::internal::v1::{GroupHits, GroupQuery, SearchGroupRequest};
 use super::merge::Merge;
 use super::page::PlanResult;
 use super::plan::{Ranking, Retrieval, StageContext, StageOutcome};
-use super::report::Report;
-use super::{Options, Plan, response};
+use super::report::FanOutReport;
+use super::{Plan, SearchOptions, response};
 use crate::context::Context;
 use crate::router::GroupReader;
 
@@ -33,9 +33,9 @@ const MAX_INLINE_MERGE_BYTES: usize = 64 << 10;
 pub(crate) async fn execute(
     reader: GroupReader<'_>,
     plans: &[Plan],
-    options: Options<'_>,
+    options: SearchOptions<'_>,
 ) -> Result<Vec<PlanResult>, ApiError> {
-    let mut report = Report::new(options.allow_partial);
+    let mut report = FanOutReport::new(options.allow_partial);
     let retrievals: Vec<_> = plans.iter().map(|plan| (plan, plan.first_retrieval())).collect();
     let rankings = retrieve(reader, options, retrievals, &mut report).await?;
 
@@ -49,8 +49,8 @@ pub(crate) async fn execute(
         .try_collect()
         .await?;
 
-    if report.is_complete() && results.iter().any(|result| result.hits.is_empty()) {
-        Box::pin(response::explain_empty(reader, plans, &mut results)).await;
+    if report.all_groups_responded() && results.iter().any(|result| result.hits.is_empty()) {
+        Box::pin(response::add_hints_to_empty_results(reader, plans, &mut results)).await;
     }
     Ok(results)
 }
@@ -58,10 +58,10 @@ pub(crate) async fn execute(
 /// Runs the stages of a plan. If one of them requests another retrieval, all stages start again with its hits.
 async fn finish_plan(
     reader: GroupReader<'_>,
-    options: Options<'_>,
+    options: SearchOptions<'_>,
     plan: &Plan,
     mut ranking: Ranking,
-    mut report: Report,
+    mut report: FanOutReport,
 ) -> Result<PlanResult, ApiError> {
     for attempt in 1..=MAX_RETRIEVALS {
         let mut context = StageContext {
@@ -104,9 +104,9 @@ async fn run_stages(context: &mut StageContext<'_>, ranking: &mut Ranking) -> Re
 /// round.
 async fn retrieve(
     reader: GroupReader<'_>,
-    options: Options<'_>,
+    options: SearchOptions<'_>,
     retrievals: Vec<(&Plan, Retrieval)>,
-    report: &mut Report,
+    report: &mut FanOutReport,
 ) -> Result<Vec<Ranking>, ApiError> {
     let mut field_ids = BTreeSet::<FieldId>::new();
     if options.include_attributes {
@@ -155,18 +155,18 @@ async fn merge_round(
     hits_by_group: Vec<Vec<GroupHits>>,
 ) -> Result<Vec<Merge>, ApiError> {
     let all_hits = hits_by_group.iter().flatten().flat_map(|result| &result.hits);
-    let fingerprint_bytes: usize = all_hits.map(|hit| hit.collapsed_by.len()).sum();
+    let fingerprint_bytes: usize = all_hits.map(|hit| hit.collapse_fingerprints.len()).sum();
 
     let add_hits = move || {
         let mut groups: Vec<_> = hits_by_group.into_iter().map(Vec::into_iter).collect();
         for merge in merges.iter_mut().filter(|merge| !merge.is_complete()) {
-            merge.add(groups.iter_mut().filter_map(Iterator::next).collect());
+            merge.add_round(groups.iter_mut().filter_map(Iterator::next).collect());
         }
         merges
     };
     if fingerprint_bytes <= MAX_INLINE_MERGE_BYTES {
         Ok(add_hits())
     } else {
-        context.compute(add_hits).await
+        context.run_blocking(add_hits).await
     }
 }

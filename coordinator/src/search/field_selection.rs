@@ -30,7 +30,7 @@ pub(super) fn select_fields<'a>(
             Target::Text(_) => field.has_model() && supports_text(field),
             // A cropped query is compared with the embeddings of image regions, which a projection field lacks.
             _ if target.crop.is_some() => field.has_model(),
-            Target::Image(_) => field.base().has_model(),
+            Target::Image(_) => field.base_field().has_model(),
             Target::Embedding(_) | Target::ImageId(_) => true,
         })
     };
@@ -42,8 +42,8 @@ pub(super) fn select_fields<'a>(
     if requested_fields.is_empty() {
         let default_field = collection.default_field(&path)?;
         let field = if let Some(target) = embedding_target {
-            let embedding_field = collection.embedding_field(&target.path)?;
-            if default_field.base().id == embedding_field.id && can_encode(default_field) {
+            let embedding_field = collection.default_embedding_field(&target.path)?;
+            if default_field.base_field().id == embedding_field.id && can_encode(default_field) {
                 default_field
             } else {
                 embedding_field
@@ -67,9 +67,9 @@ pub(super) fn select_fields<'a>(
     if embedding_target.is_some()
         && selection
             .iter()
-            .any(|(field, _)| field.base().id != selection[0].0.base().id)
+            .any(|(field, _)| field.base_field().id != selection[0].0.base_field().id)
     {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             "must name one field only: an embedding belongs to one vector space",
         ));
@@ -80,7 +80,7 @@ pub(super) fn select_fields<'a>(
         // Fall back from projections to their input fields. If these cannot encode the query either, the encoding step
         // reports the error.
         for (field, _) in &mut selection {
-            *field = field.base();
+            *field = field.base_field();
         }
     }
     if any_can_encode(&selection) {
@@ -97,13 +97,13 @@ fn resolve_fields<'a>(
     collection: &'a Collection,
     requested_fields: &[WeightedField],
 ) -> Result<Vec<(FieldView<'a>, f32)>, ApiError> {
-    validate::count(path, requested_fields.len(), "fields", MAX_VECTOR_FIELDS)?;
+    validate::list_length(path, requested_fields.len(), "fields", MAX_VECTOR_FIELDS)?;
     let resolve_field = |(i, WeightedField { name, weight }): (usize, &WeightedField)| {
         let name_path = format!("{path}[{i}].name");
         let weight = weight.unwrap_or(1.0);
-        validate::collection_name(&name_path, name)?;
+        validate::resource_name(&name_path, name)?;
         if requested_fields[..i].iter().any(|earlier| earlier.name == *name) {
-            return Err(ApiError::field(name_path, "is listed twice"));
+            return Err(ApiError::invalid_field(name_path, "is listed twice"));
         }
         if !WEIGHT_RANGE.contains(&weight) {
             let problem = format!(
@@ -111,7 +111,7 @@ fn resolve_fields<'a>(
                 WEIGHT_RANGE.start(),
                 WEIGHT_RANGE.end()
             );
-            return Err(ApiError::field(format!("{path}[{i}].weight"), problem));
+            return Err(ApiError::invalid_field(format!("{path}[{i}].weight"), problem));
         }
         Ok((collection.vector_field(&name_path, name)?, weight))
     };
@@ -140,7 +140,7 @@ mod tests {
         collection.entry.default_field = "images".into();
         collection.entry.embedding_field = "supplied".into();
         collection.entry.fields = vec![
-            field(16, "supplied", source::SUPPLIED, FieldState::Ready),
+            field(16, "supplied", source::CLIENT_SUPPLIED, FieldState::Ready),
             field(17, "words", source::MODEL, FieldState::Ready),
             field(18, "images", source::MODEL, FieldState::Ready),
             field(19, "new", source::MODEL, FieldState::Backfilling),

@@ -70,7 +70,7 @@ impl KeywordQuery {
     pub(super) fn add_to(self, plan: &mut Plan) {
         let span = plan
             .scale
-            .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated);
+            .map_or(DEFAULT_SPAN, |scale| scale.match_threshold - scale.unrelated_score);
         let span = if plan.vector_signals().next().is_some() {
             span
         } else {
@@ -81,17 +81,17 @@ impl KeywordQuery {
             weight: self.weight * PERFECT_MATCH_BONUS * span,
         };
         plan.query.fusion.get_or_insert_default().bonus = Some(bonus);
-        plan.query.retrievers.push(plan::words(self.words));
+        plan.query.retrievers.push(plan::keyword_retriever(self.words));
     }
 
     /// Returns a plan for keyword search only.
     pub(super) fn into_plan(self) -> Plan {
         let scale = Some(ScoreScale {
-            unrelated: 0.0,
+            unrelated_score: 0.0,
             match_threshold: 1.0 / PERFECT_MATCH_BONUS,
         });
         Plan {
-            query: plan::single(plan::words(self.words), Plan::UNSET_LIMIT),
+            query: plan::single_retriever_query(plan::keyword_retriever(self.words), Plan::UNSET_LIMIT),
             scale,
             ..Plan::default()
         }
@@ -103,7 +103,7 @@ pub(super) fn searched_attributes(collection: &Collection) -> Vec<String> {
     let ocr_fields = collection
         .schema()
         .user_fields()
-        .filter(|field| field.is_text())
+        .filter(|field| field.is_ocr_text())
         .map(|field| field.name.clone());
     let mut attributes = Vec::from(DEFAULT_ATTRIBUTES.map(str::to_owned));
     for name in collection.entry.text_attributes.iter().cloned().chain(ocr_fields) {
@@ -116,7 +116,7 @@ pub(super) fn searched_attributes(collection: &Collection) -> Vec<String> {
 
 /// Returns the keywords of a plan, if it has any.
 pub(super) fn from_plan(plan: &Plan) -> Option<&Words> {
-    plan::words_of(&plan.query).map(|(_, words)| words)
+    plan::find_keyword_retriever(&plan.query).map(|(_, words)| words)
 }
 
 /// Returns the words of the query that the model does not know, and that no hit matches as a keyword either.

@@ -26,7 +26,7 @@ impl Merge {
             .collapse
             .as_ref()
             .map_or(usize::MAX, |collapse| collapse.max_hits as usize);
-        let collapser = Collapser::new(max_hits_per_value).after(query.previous_pages.as_ref());
+        let collapser = Collapser::new(max_hits_per_value).with_previous_pages(query.previous_pages.as_ref());
         Self {
             is_complete: query.limit == 0,
             query,
@@ -44,15 +44,14 @@ impl Merge {
         let mut query = self.query.clone();
         if !self.ranking.hits.is_empty() {
             let previous_pages = query.previous_pages.get_or_insert_default();
-            let accepted_values = self.ranking.hits.iter().flat_map(|hit| &hit.collapsed_by);
+            let accepted_values = self.ranking.hits.iter().flat_map(|hit| &hit.collapse_fingerprints);
             previous_pages.values = previous_pages.values.iter().chain(accepted_values).copied().collect();
         }
         query
     }
 
     /// Merges the hits that all shard groups have returned for [`Merge::next_query`].
-    // RENAME: add_round
-    pub(super) fn add(&mut self, groups: Vec<GroupHits>) {
+    pub(super) fn add_round(&mut self, groups: Vec<GroupHits>) {
         let limit = self.query.limit as usize;
         let previous_count = self.ranking.hits.len();
         let truncated_groups = groups
@@ -64,7 +63,7 @@ impl Merge {
             .cloned();
 
         let mut candidates = Vec::new();
-        let extra_candidates = &mut self.ranking.reserves;
+        let extra_candidates = &mut self.ranking.extra_candidates;
         for GroupHits { hits, extra_hits } in groups {
             candidates.extend(hits);
             extra_candidates.extend(extra_hits);
@@ -88,7 +87,7 @@ impl Merge {
 
     /// Accepts `hit`, unless the ranking is full or one of the hit's `group_by` values already has enough hits.
     fn try_accept(&mut self, hit: GroupHit) {
-        if self.ranking.hits.len() < self.query.limit as usize && self.collapser.try_admit(&hit.collapsed_by) {
+        if self.ranking.hits.len() < self.query.limit as usize && self.collapser.try_admit(&hit.collapse_fingerprints) {
             // Exclude the hit by ID, because its attribute may change before the next round.
             self.query.excluded_ids.push(hit.id.clone());
             self.ranking.hits.push(hit);

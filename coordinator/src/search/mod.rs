@@ -29,7 +29,7 @@ mod token;
 
 pub(crate) use self::embed::embed;
 pub(crate) use self::executor::execute;
-pub(crate) use self::options::Options;
+pub(crate) use self::options::SearchOptions;
 pub(crate) use self::plan::Plan;
 pub(crate) use self::planner::{plan, plan_semantic_only};
 pub(crate) use self::recommend::recommend;

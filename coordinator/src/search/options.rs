@@ -12,8 +12,7 @@ use crate::validate;
 
 /// The validated options of a search, batch search or recommendation.
 #[derive(Debug, Clone, Copy)]
-// RENAME: SearchOptions
-pub(crate) struct Options<'a> {
+pub(crate) struct SearchOptions<'a> {
     /// When the coordinator started to handle the request.
     pub(super) started: Instant,
     /// Whether the response may lack some shard groups.
@@ -24,7 +23,7 @@ pub(crate) struct Options<'a> {
     pub(super) include_thumbnail: bool,
 }
 
-impl<'a> Options<'a> {
+impl<'a> SearchOptions<'a> {
     /// Validates the options. Each argument is the value of the request field of that name.
     ///
     /// # Errors
@@ -64,6 +63,6 @@ impl<'a> Options<'a> {
     /// respond.
     pub(super) fn fan_out_context(self, context: &Context) -> Context {
         let timeout = fan_out_timeout(context.deadline.remaining(), self.allow_partial);
-        context.with_deadline(context.deadline.within(timeout))
+        context.with_deadline(context.deadline.capped_at(timeout))
     }
 }

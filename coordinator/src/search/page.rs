@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::schema::built_in::THUMBNAIL;
-use omma_common::schema::image::scalars;
+use omma_common::schema::image::scalar_field_values;
 use omma_common::schema::values::{Values, user_and_file_attributes};
 use omma_proto::v1 as pb;
 
-use super::{Options, PageToken};
+use super::{PageToken, SearchOptions};
 use crate::reads::{get, pages};
 use crate::router::GroupReader;
 
@@ -31,8 +31,7 @@ pub(crate) struct PlanResult {
     pub(super) is_full: bool,
     /// Set if no model could encode the query, and keyword search found nothing either. The search fails with this
     /// error.
-    // RENAME: encoding_error
-    pub(crate) rejection: Option<ApiError>,
+    pub(crate) encoding_error: Option<ApiError>,
     /// The response, without its hits and page token.
     pub(super) response: pb::SearchResponse,
 }
@@ -43,14 +42,14 @@ impl PlanResult {
     pub(crate) async fn into_page(
         self,
         reader: GroupReader<'_>,
-        options: Options<'_>,
+        options: SearchOptions<'_>,
         token: PageToken,
         remaining_bytes: &mut usize,
     ) -> Result<pb::SearchResponse, ApiError> {
         let Self {
             mut hits,
             is_full,
-            rejection: encoding_error,
+            encoding_error,
             response,
         } = self;
         if let Some(error) = encoding_error {
@@ -59,7 +58,7 @@ impl PlanResult {
 
         let mut bytes = 0;
         let mut fitting_count = 0;
-        for batch in hits.chunks_mut(get::LARGE_IMAGE_BATCH_SIZE) {
+        for batch in hits.chunks_mut(get::BATCH_SIZE_WITH_BLOBS) {
             // Thumbnails are read after the merge, because most candidates of each group do not become hits.
             if options.include_thumbnail && bytes < *remaining_bytes {
                 Box::pin(add_thumbnails(reader, batch)).await?;
@@ -68,11 +67,11 @@ impl PlanResult {
                 if bytes > *remaining_bytes {
                     break;
                 }
-                bytes += pages::reserve_overhead(reader.context, values)?;
+                bytes += pages::reserve_decoding_overhead(reader.context, values)?;
                 let (attributes, file_attributes) = user_and_file_attributes(values);
                 hit.attributes = options.select_attributes(attributes);
                 hit.file_attributes = options.select_attributes(file_attributes);
-                hit.fields = options.select_attributes(scalars(reader.collection.schema(), values));
+                hit.fields = options.select_attributes(scalar_field_values(reader.collection.schema(), values));
 
                 bytes += pages::encoded_size(hit);
                 if bytes <= *remaining_bytes {

@@ -9,8 +9,8 @@ use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{GetKeptCopiesRequest, GroupHit, GroupQuery, Knn, ScoreScale, Signal};
 use omma_proto::v1::{Filter, ParsedQuery, SearchTimings};
 
-use super::report::Report;
-use super::{Options, keywords};
+use super::report::FanOutReport;
+use super::{SearchOptions, keywords};
 use crate::router::{GroupReader, ScatterRequest};
 
 /// Everything that is needed to execute one query.
@@ -30,8 +30,7 @@ pub(crate) struct Plan {
     pub(super) parsed_query: Option<ParsedQuery>,
     /// Why no model could encode the query text. The search fails with this error unless keyword search finds
     /// something.
-    // RENAME: encoding_error
-    pub(super) rejection: Option<ApiError>,
+    pub(super) encoding_error: Option<ApiError>,
     /// The timings of the target that took longest to encode.
     pub(super) timings: SearchTimings,
 }
@@ -126,11 +125,11 @@ pub(super) enum StageOutcome {
 /// The search in which a stage runs.
 pub(super) struct StageContext<'a> {
     pub(super) reader: GroupReader<'a>,
-    pub(super) options: Options<'a>,
+    pub(super) options: SearchOptions<'a>,
     pub(super) plan: &'a Plan,
     /// The number of retrievals so far, starting at 1.
     pub(super) attempt: usize,
-    pub(super) report: &'a mut Report,
+    pub(super) report: &'a mut FanOutReport,
 }
 
 impl StageContext<'_> {
@@ -158,19 +157,16 @@ pub(super) struct Ranking {
     /// Whether the retrieval reached its limit, so that more images may match.
     pub(super) reached_limit: bool,
     /// Extra candidates that a stage may promote to hits. See `Retriever.extra_hits`.
-    // RENAME: extra_candidates
-    pub(super) reserves: Vec<GroupHit>,
+    pub(super) extra_candidates: Vec<GroupHit>,
     /// The IDs of the hits that passed geometric verification.
-    // RENAME: verified_ids
-    pub(super) verified: HashSet<String>,
+    pub(super) verified_ids: HashSet<String>,
     /// See `SearchTimings.rerank`.
     pub(super) rerank_time: Option<Duration>,
 }
 
 impl Ranking {
     /// Returns the IDs of the first `limit` hits.
-    // RENAME: top_ids
-    pub(super) fn ids(&self, limit: usize) -> Vec<String> {
+    pub(super) fn top_ids(&self, limit: usize) -> Vec<String> {
         self.hits.iter().take(limit).map(|hit| hit.id.clone()).collect()
     }
 }

@@ -22,7 +22,7 @@ use crate::validate::{self, QueryTarget, filter};
 
 /// The scale of a query that consists only of a date. All of its hits score 1, which maps to full relevance.
 const DATE_ONLY_SCALE: ScoreScale = ScoreScale {
-    unrelated: 0.0,
+    unrelated_score: 0.0,
     match_threshold: 0.1,
 };
 
@@ -44,7 +44,7 @@ pub(crate) async fn plan(reader: GroupReader<'_>, path: &str, query: &pb::Query)
     plan.parsed_query = parsed_query;
 
     let requirements = plan.kept_copy_requirements();
-    plan.query.filter = Box::pin(hidden::resolve(reader, plan.query.filter.take(), &requirements)).await?;
+    plan.query.filter = Box::pin(hidden::rewrite_filter(reader, plan.query.filter.take(), &requirements)).await?;
     Ok(plan)
 }
 
@@ -91,7 +91,7 @@ async fn build_plan(
         let date_query = GroupQuery {
             filter,
             collapse,
-            ..plan::single(plan::condition(date_filter.clone()), Plan::UNSET_LIMIT)
+            ..plan::single_retriever_query(plan::filter_retriever(date_filter.clone()), Plan::UNSET_LIMIT)
         };
         return Ok(Plan {
             query: date_query,
@@ -112,7 +112,7 @@ async fn build_plan(
         reader
             .context
             .cluster()
-            .traits(field)
+            .model_traits(field)
             .is_none_or(|traits| traits.supports_text)
     };
     let fields = select_fields(path, reader.collection, &query.fields, &targets, supports_text)?;
@@ -146,7 +146,7 @@ async fn build_plan(
     let is_crop = targets.iter().any(|target| target.crop.is_some());
     let verify = Verify::new(&mut plan.query, &encodings, with_regions, is_crop);
     let threshold = Threshold::new(min_score, min_relevance, plan.scale).ok_or_else(|| {
-        ApiError::bad_field(
+        ApiError::invalid_field_with_reason(
             Reason::NotCalibrated,
             field_path("min_relevance"),
             "cannot be used: the model is not calibrated for such a query",
@@ -203,7 +203,7 @@ fn hybrid_plan<'a>(
                 return Err(error);
             };
             let plan = Plan {
-                rejection: Some(error),
+                encoding_error: Some(error),
                 ..keyword_query.into_plan()
             };
             return Ok((plan, Vec::new()));
@@ -211,7 +211,7 @@ fn hybrid_plan<'a>(
     };
 
     let mut plan = retrievers::semantic_plan(&encodings, with_regions);
-    if encodings.iter().all(EncodedQuery::is_unknown) {
+    if encodings.iter().all(EncodedQuery::has_only_unknown_words) {
         let keyword_plan = Plan {
             unknown_words: plan.unknown_words,
             timings: plan.timings,
@@ -233,7 +233,7 @@ fn validate_grouping(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> 
         &reader.context.coordinator.limits,
     )?;
     match (query.collapse_duplicates, group_by) {
-        (true, Some(_)) => Err(ApiError::field(
+        (true, Some(_)) => Err(ApiError::invalid_field(
             format!("{path}.collapse_duplicates"),
             "cannot be combined with group_by",
         )),
@@ -245,7 +245,7 @@ fn validate_grouping(reader: GroupReader<'_>, path: &str, query: &pb::Query) -> 
 /// Returns the grouping that keeps one hit of each duplicate group. See `Query.collapse_duplicates`.
 pub(super) fn collapse_by_duplicate_group() -> Collapse {
     Collapse {
-        attribute: duplicates::state::GROUP.to_owned(),
+        attribute: duplicates::state::GROUP_ATTRIBUTE.to_owned(),
         max_hits: 1,
     }
 }
@@ -275,9 +275,13 @@ async fn encode<'a>(
     let mut encodings = join_all(pending).await;
 
     // If any model understands the query, skip the models that know none of its words or have no text encoder.
-    if encodings.iter().flatten().any(|encoding| !encoding.is_unknown()) {
+    if encodings
+        .iter()
+        .flatten()
+        .any(|encoding| !encoding.has_only_unknown_words())
+    {
         encodings.retain(|result| match result {
-            Ok(encoding) => !encoding.is_unknown(),
+            Ok(encoding) => !encoding.has_only_unknown_words(),
             Err(error) => error.reason != Reason::InvalidArgument,
         });
     }

@@ -7,7 +7,7 @@ use omma_common::filter::parse;
 use omma_proto::v1::weighted_target::Target;
 use omma_proto::v1::{Filter, ParsedQuery};
 
-use self::period::{Period, RANGE_PREPOSITIONS};
+use self::period::{NEUTRAL_PREPOSITIONS, Period};
 use crate::validate::QueryTarget;
 
 const NEGATIONS: [&str; 4] = ["without", "no", "not", "except"];
@@ -81,7 +81,7 @@ pub(super) fn parse_targets(
 pub(super) fn date_keywords(ParsedQuery { date, text, .. }: &ParsedQuery) -> Option<&str> {
     let split_at_preposition = date
         .split_once(' ')
-        .filter(|(first, _)| RANGE_PREPOSITIONS.contains(&first.to_lowercase().as_str()));
+        .filter(|(first, _)| NEUTRAL_PREPOSITIONS.contains(&first.to_lowercase().as_str()));
     let date = split_at_preposition.map_or(date.as_str(), |(_, rest)| rest);
     let is_numeric_month = date.len() == "2019-07".len() && !date.contains(char::is_alphabetic);
     (!is_numeric_month || !text.is_empty()).then_some(date)

@@ -17,7 +17,7 @@ use super::combine::{self, WeightedEmbedding};
 use super::page::{PageHit, PlanResult};
 use super::planner::boxed;
 use super::stages::{DemoteHubs, Diversify, DropHidden};
-use super::{Options, PageToken, Plan, execute};
+use super::{PageToken, Plan, SearchOptions, execute};
 use crate::reads::{get, hidden};
 use crate::router::GroupReader;
 use crate::search::planner::collapse_by_duplicate_group;
@@ -39,7 +39,7 @@ pub(crate) async fn recommend(
     reader: GroupReader<'_>,
     request: &pb::RecommendRequest,
 ) -> Result<pb::RecommendResponse, ApiError> {
-    let options = Options::new(
+    let options = SearchOptions::new(
         request.include_attributes,
         &request.attribute_names,
         request.include_thumbnail,
@@ -50,7 +50,7 @@ pub(crate) async fn recommend(
     } else {
         &request.field
     };
-    validate::collection_name("field", name)?;
+    validate::resource_name("field", name)?;
     let field = reader.collection.vector_field("field", name)?;
     let k = validate::k("k", request.k, &reader.context.coordinator.limits)?;
     let filter = filter::validate("filter", request.filter.as_ref())?;
@@ -68,7 +68,7 @@ pub(crate) async fn recommend(
         field_ids: vec![field.id],
         ..Default::default()
     };
-    let filter = Box::pin(hidden::resolve(reader, filter, &kept_copy_requirements)).await?;
+    let filter = Box::pin(hidden::rewrite_filter(reader, filter, &kept_copy_requirements)).await?;
 
     let (likes, dislikes, unknown_ids) = read_history(reader, field, request).await?;
     let likes = Arc::new(likes);
@@ -76,7 +76,7 @@ pub(crate) async fn recommend(
     let shared_likes = Arc::clone(&likes);
     let (interests, queries) = reader
         .context
-        .compute(move || build_interests(&shared_likes, &dislikes, k, calibration))
+        .run_blocking(move || build_interests(&shared_likes, &dislikes, k, calibration))
         .await?;
 
     let build_plan = |(embedding, scale): InterestQuery| {
@@ -85,13 +85,13 @@ pub(crate) async fn recommend(
             collapse: request.collapse_duplicates.then(collapse_by_duplicate_group),
             excluded_ids: request.likes.iter().chain(&request.dislikes).cloned().collect(),
             previous_pages: token.previous_pages.clone(),
-            ..plan::single(plan::knn(field.id, to_bytes(&embedding)), Plan::UNSET_LIMIT)
+            ..plan::single_retriever_query(plan::knn_retriever(field.id, to_bytes(&embedding)), Plan::UNSET_LIMIT)
         };
         // Interests may have hits in common, so each one retrieves at least `k` hits.
         let (k, stage) = match Diversify::new(field, k, diversity) {
             Some(stage) => (k, boxed(stage)),
             None => (
-                k.max(DemoteHubs::NEIGHBORHOOD),
+                k.max(DemoteHubs::NEIGHBORHOOD_SIZE),
                 boxed(DemoteHubs {
                     field: field.name.clone(),
                 }),
@@ -137,7 +137,7 @@ pub(crate) async fn recommend(
 }
 
 fn validate_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
-    validate::count("likes", request.likes.len(), "ids", MAX_IDS)?;
+    validate::list_length("likes", request.likes.len(), "ids", MAX_IDS)?;
     validate::at_most(
         "dislikes",
         ["and likes have", "entries"],
@@ -153,7 +153,10 @@ fn validate_history(request: &pb::RecommendRequest) -> Result<(), ApiError> {
 
     let liked_ids: HashSet<&String> = request.likes.iter().collect();
     match request.dislikes.iter().position(|id| liked_ids.contains(id)) {
-        Some(i) => Err(ApiError::field(format!("dislikes[{i}]"), "is among the likes, too")),
+        Some(i) => Err(ApiError::invalid_field(
+            format!("dislikes[{i}]"),
+            "is among the likes, too",
+        )),
         None => Ok(()),
     }
 }
@@ -197,7 +200,7 @@ fn build_interests(
     k: usize,
     calibration: Calibration,
 ) -> (Vec<Interest>, Vec<InterestQuery>) {
-    let scale = calibration.images;
+    let scale = calibration.image_queries;
     let dimension = likes.embeddings[0].len();
     // Likes are merged if their similarity is three quarters of the way from the match threshold to 1. The match
     // threshold itself would be too low: two kinds of fruit match each other, but are separate interests.
@@ -213,8 +216,9 @@ fn build_interests(
     };
     // Each dislike applies to the interest of its nearest like. It is ignored unless their similarity is closer to the
     // match threshold than to the score of unrelated images.
-    let is_related =
-        |(_, score): &(usize, f32)| scale.is_none_or(|scale| 2.0 * score > scale.unrelated + scale.match_threshold);
+    let is_related = |(_, score): &(usize, f32)| {
+        scale.is_none_or(|scale| 2.0 * score > scale.unrelated_score + scale.match_threshold)
+    };
     let nearest_like =
         |dislike: &Vec<f32>| nearest_neighbor(likes.embeddings.iter().map(Vec::as_slice), dislike).filter(is_related);
     let nearest_likes: Vec<_> = dislikes.embeddings.iter().map(nearest_like).collect();
@@ -293,6 +297,6 @@ async fn add_seed_ids(
     };
     reader
         .context
-        .compute(move || hits.into_iter().map(add_seed_id).collect())
+        .run_blocking(move || hits.into_iter().map(add_seed_id).collect())
         .await
 }

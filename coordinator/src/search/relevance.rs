@@ -10,14 +10,14 @@ const STEEPNESS: f32 = 3.0;
 
 /// Returns the relevance of a score. The match threshold has a relevance of 0.5.
 pub(crate) fn relevance(scale: ScoreScale, score: f32) -> f32 {
-    let logit = STEEPNESS * (score - scale.match_threshold) / (scale.match_threshold - scale.unrelated);
+    let logit = STEEPNESS * (score - scale.match_threshold) / (scale.match_threshold - scale.unrelated_score);
     1.0 / (1.0 + (-logit).exp())
 }
 
 /// Returns the score that has this relevance, which is infinite for 0 and 1.
 pub(super) fn score_for_relevance(scale: ScoreScale, relevance: f32) -> f32 {
     let logit = (relevance / (1.0 - relevance)).ln();
-    scale.match_threshold + logit / STEEPNESS * (scale.match_threshold - scale.unrelated)
+    scale.match_threshold + logit / STEEPNESS * (scale.match_threshold - scale.unrelated_score)
 }
 
 #[cfg(test)]
@@ -31,7 +31,7 @@ mod tests {
         fn relevance_means_the_same_on_every_scale(
             unrelated in -0.5f32..0.5, span in 0.01f32..0.5, expected in 0.01f32..0.99,
         ) {
-            let scale = ScoreScale { unrelated, match_threshold: unrelated + span };
+            let scale = ScoreScale { unrelated_score: unrelated, match_threshold: unrelated + span };
             prop_assert_eq!(relevance(scale, scale.match_threshold), 0.5);
             prop_assert_eq!(score_for_relevance(scale, 0.5), scale.match_threshold);
             prop_assert!((relevance(scale, unrelated) - 0.05).abs() < 0.005);

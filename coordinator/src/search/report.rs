@@ -15,8 +15,7 @@ use crate::scatter::coverage::{check_coverage, coverage};
 /// The combined outcome of all rounds of requests that one search sends to the shard groups. A group that fails in any
 /// round is reported in the response's `coverage`.
 #[derive(Debug, Clone, Default)]
-// RENAME: FanOutReport
-pub(super) struct Report {
+pub(super) struct FanOutReport {
     allow_partial: bool,
     /// The largest number of groups that one round has queried.
     group_count: usize,
@@ -30,7 +29,7 @@ pub(super) struct Report {
     pub(super) merge_time: Duration,
 }
 
-impl Report {
+impl FanOutReport {
     pub(super) fn new(allow_partial: bool) -> Self {
         Self {
             allow_partial,
@@ -93,8 +92,7 @@ impl Report {
     }
 
     /// Whether every group has responded in every round.
-    // RENAME: all_groups_responded
-    pub(super) fn is_complete(&self) -> bool {
+    pub(super) fn all_groups_responded(&self) -> bool {
         self.failures.is_empty()
     }
 

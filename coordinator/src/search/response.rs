@@ -8,14 +8,20 @@ use omma_proto::v1 as pb;
 
 use super::page::{PageHit, PlanResult};
 use super::plan::Ranking;
-use super::report::Report;
-use super::{Options, Plan, keywords, relevance};
+use super::report::FanOutReport;
+use super::{Plan, SearchOptions, keywords, relevance};
 use crate::reads::{missing, unknown_attributes};
 use crate::router::GroupReader;
 use crate::validate::filter;
 
 /// Builds the result of `plan`. [`PlanResult::into_page`] later adds attributes, thumbnails and the page token.
-pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Report, options: Options) -> PlanResult {
+pub(super) fn build(
+    schema: Schema,
+    plan: &Plan,
+    ranking: Ranking,
+    report: &FanOutReport,
+    options: SearchOptions,
+) -> PlanResult {
     let vector_fields: BTreeMap<u32, FieldView> = (0..plan.query.retrievers.len() as u32)
         .filter_map(|position| Some((position, schema.get(plan.knn(position)?.field_id)?)))
         .collect();
@@ -35,15 +41,15 @@ pub(super) fn build(schema: Schema, plan: &Plan, ranking: Ranking, report: &Repo
 
     let is_full = plan.k > 0 && ranking.hits.len() == plan.k;
     let found_nothing = ranking.hits.is_empty() && plan.query.previous_pages.is_none();
-    let encoding_error = plan.rejection.clone().filter(|_| found_nothing);
+    let encoding_error = plan.encoding_error.clone().filter(|_| found_nothing);
     let to_page_hit = |hit: GroupHit| {
-        let is_verified = ranking.verified.contains(&hit.id);
+        let is_verified = ranking.verified_ids.contains(&hit.id);
         page_hit(plan, &vector_fields, hit, is_verified)
     };
     PlanResult {
         hits: ranking.hits.into_iter().map(to_page_hit).collect(),
         is_full,
-        rejection: encoding_error,
+        encoding_error,
         response,
     }
 }
@@ -58,7 +64,7 @@ fn fields_used<'a>(
     let mut fields = missing::fields_used_by(schema, plan.query.filter.as_ref(), grouped_by);
     fields.extend(vector_fields.values());
     if keywords::from_plan(plan).is_some() {
-        fields.extend(schema.user_fields().filter(|field| field.is_text()));
+        fields.extend(schema.user_fields().filter(|field| field.is_ocr_text()));
     }
     fields
 }
@@ -90,12 +96,12 @@ fn page_hit(plan: &Plan, vector_fields: &BTreeMap<u32, FieldView>, hit: GroupHit
             matches: hit.matches,
             ..Default::default()
         },
-        collapsed_by: hit.collapsed_by,
+        collapsed_by: hit.collapse_fingerprints,
         values: hit.values,
     }
 }
 
-fn timings(plan: &Plan, ranking: &Ranking, report: &Report, options: Options) -> pb::SearchTimings {
+fn timings(plan: &Plan, ranking: &Ranking, report: &FanOutReport, options: SearchOptions) -> pb::SearchTimings {
     pb::SearchTimings {
         total: options.started.elapsed().try_into().ok(),
         encode: Some(plan.timings.encode.unwrap_or_default()),
@@ -108,8 +114,7 @@ fn timings(plan: &Plan, ranking: &Ranking, report: &Report, options: Options) ->
 
 /// For each filtered plan whose first page is empty, adds hints about misspelled or mistyped attributes to its
 /// response.
-// RENAME: add_hints_to_empty_results
-pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], results: &mut [PlanResult]) {
+pub(super) async fn add_hints_to_empty_results(reader: GroupReader<'_>, plans: &[Plan], results: &mut [PlanResult]) {
     let mut empty_results = Vec::new();
     for (plan, result) in plans.iter().zip(results) {
         if let Some(filter) = &plan.query.filter
@@ -120,7 +125,7 @@ pub(super) async fn explain_empty(reader: GroupReader<'_>, plans: &[Plan], resul
         }
     }
     let filters: Vec<&pb::Filter> = empty_results.iter().map(|(filter, _)| *filter).collect();
-    let hints = unknown_attributes::hints(reader, &filters).await;
+    let hints = unknown_attributes::find_hints(reader, &filters).await;
 
     for (filter, response) in empty_results {
         let mut required_attributes = filter::required_attributes(filter);

@@ -33,7 +33,7 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
     if embeddings.is_empty()
         && let Some(colors) = &boost
     {
-        let query = plan::single(plan::condition(colors.clone()), Plan::UNSET_LIMIT);
+        let query = plan::single_retriever_query(plan::filter_retriever(colors.clone()), Plan::UNSET_LIMIT);
         let scale = encodings.iter().find_map(|encoding| encoding.scale);
         return Plan {
             query,
@@ -62,13 +62,13 @@ pub(super) fn semantic_plan(encodings: &[EncodedQuery], with_regions: bool) -> P
         }
         fusion.signals.push(Signal {
             weight,
-            baseline: encoding.scale.map_or(0.0, |scale| scale.unrelated),
+            baseline: encoding.scale.map_or(0.0, |scale| scale.unrelated_score),
             inputs,
         });
     }
     if let Some(boost) = boost {
         fusion.boost = Some(query.retrievers.len() as u32);
-        query.retrievers.push(plan::condition(boost));
+        query.retrievers.push(plan::filter_retriever(boost));
     }
 
     Plan {
@@ -88,7 +88,7 @@ pub(super) fn add_knn(query: &mut GroupQuery, field: FieldView, embedding: &Byte
     let is_for_field =
         |retriever: &Retriever| matches!(&retriever.kind, Some(Kind::Knn(knn)) if knn.field_id == field.id);
     query.retrievers.iter().position(is_for_field).unwrap_or_else(|| {
-        query.retrievers.push(plan::knn(field.id, embedding.clone()));
+        query.retrievers.push(plan::knn_retriever(field.id, embedding.clone()));
         query.retrievers.len() - 1
     })
 }
@@ -98,9 +98,9 @@ pub(super) fn add_knn(query: &mut GroupQuery, field: FieldView, embedding: &Byte
 fn fusion_weights(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<ScoreScale>) {
     let scales: Option<Vec<ScoreScale>> = fields.iter().map(|(_, scale)| *scale).collect();
     let span = |index: usize| {
-        scales
-            .as_ref()
-            .map_or(1.0, |scales| scales[index].match_threshold - scales[index].unrelated)
+        scales.as_ref().map_or(1.0, |scales| {
+            scales[index].match_threshold - scales[index].unrelated_score
+        })
     };
     let factors: Vec<_> = fields
         .iter()
@@ -118,7 +118,7 @@ fn fusion_weights(fields: &[(f32, Option<ScoreScale>)]) -> (Vec<f32>, Option<Sco
             .sum()
     };
     let scale = scales.map(|scales| ScoreScale {
-        unrelated: weighted_mean(&scales, |scale| scale.unrelated),
+        unrelated_score: weighted_mean(&scales, |scale| scale.unrelated_score),
         match_threshold: weighted_mean(&scales, |scale| scale.match_threshold),
     });
     (weights, scale)
@@ -131,11 +131,11 @@ mod tests {
     #[test]
     fn equal_weights_count_equally_whatever_the_range_of_the_scores() {
         let wide = ScoreScale {
-            unrelated: 0.0,
+            unrelated_score: 0.0,
             match_threshold: 0.75,
         };
         let narrow = ScoreScale {
-            unrelated: 0.5,
+            unrelated_score: 0.5,
             match_threshold: 0.75,
         };
         let (weights, scale) = fusion_weights(&[(1.0, Some(wide)), (1.0, Some(narrow))]);
@@ -146,7 +146,7 @@ mod tests {
                 .collect::<Vec<_>>(),
             [25.0, 75.0]
         );
-        assert!((scale.unwrap().unrelated - 0.375).abs() < 1e-6);
+        assert!((scale.unwrap().unrelated_score - 0.375).abs() < 1e-6);
         assert_eq!(
             fusion_weights(&[(1.0, Some(wide)), (1.0, None)]),
             (vec![0.5, 0.5], None)

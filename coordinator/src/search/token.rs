@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use omma_common::error::ApiError;
-use omma_common::plan::previous_pages::{fingerprint, unpack};
+use omma_common::plan::previous_pages::{fingerprint, split_fingerprints};
 use omma_proto::internal::v1::PreviousPages;
 use omma_proto::v1 as pb;
 use prost::Message;
@@ -93,7 +93,7 @@ impl PageToken {
         let token = Self::parse(text)
             .filter(|token| (token.collection_uid, &token.request_hash) == (self.collection_uid, &self.request_hash));
         let token = token.ok_or_else(|| {
-            ApiError::field(
+            ApiError::invalid_field(
                 "page_token",
                 "is not from an earlier page with the same collection and query",
             )
@@ -103,13 +103,13 @@ impl PageToken {
         if token
             .previous_pages
             .as_ref()
-            .is_none_or(|previous_pages| unpack(&previous_pages.ids).len() >= max_hits)
+            .is_none_or(|previous_pages| split_fingerprints(&previous_pages.ids).len() >= max_hits)
         {
             let problem = format!(
                 "leads beyond the first {max_hits} hits, or {MAX_GROUP_VALUES} values of grouped hits: \
                  narrow the search with a filter, or list the images"
             );
-            return Err(ApiError::field("page_token", problem).with_limit("hits of all pages", max_hits));
+            return Err(ApiError::invalid_field("page_token", problem).with_limit("hits of all pages", max_hits));
         }
         Ok(token)
     }
@@ -125,7 +125,7 @@ impl PageToken {
             values.extend(collapsed_by);
         }
 
-        let previous_pages = (unpack(&values).len() <= MAX_GROUP_VALUES).then(|| PreviousPages {
+        let previous_pages = (split_fingerprints(&values).len() <= MAX_GROUP_VALUES).then(|| PreviousPages {
             ids: ids.into(),
             values: values.into(),
         });

@@ -49,7 +49,10 @@ fn check_expiry_time(
          send {{\"time\": \"2030-01-31T12:00:00Z\"}} in JSON, \
          2030-01-31T12:00:00Z on the command line, timestamp_value in gRPC, or a datetime or Date in a client library"
     );
-    Err(ApiError::field(format!("{path}[{expiry_attribute:?}]"), problem))
+    Err(ApiError::invalid_field(
+        format!("{path}[{expiry_attribute:?}]"),
+        problem,
+    ))
 }
 
 /// Checks the number, total size, names and values of attributes. This also applies to images from a backup.
@@ -78,9 +81,9 @@ pub(super) fn check_attributes(
         // `check_name_lengths` checks the length.
         if name.is_empty() || name.contains(char::is_control) {
             let problem = format!("has the name {name:?}; names must not be empty or contain control characters");
-            return Err(ApiError::field(path, problem));
+            return Err(ApiError::invalid_field(path, problem));
         }
-        check_value(value).map_err(|problem| ApiError::field(format!("{path}[{name:?}]"), problem))?;
+        check_value(value).map_err(|problem| ApiError::invalid_field(format!("{path}[{name:?}]"), problem))?;
     }
     Ok(())
 }
@@ -104,7 +107,8 @@ pub(super) fn check_file_attributes(path: &str, attributes: &BTreeMap<String, At
     )?;
 
     for (name, value) in attributes {
-        file_attributes::check(name, value).map_err(|problem| ApiError::field(format!("{path}[{name:?}]"), problem))?;
+        file_attributes::check(name, value)
+            .map_err(|problem| ApiError::invalid_field(format!("{path}[{name:?}]"), problem))?;
     }
     Ok(())
 }
@@ -151,13 +155,13 @@ pub(super) fn check_reserved_names(
 
 pub(super) fn check_reserved_name(path: &str, name: &str, schema: Schema) -> Result<(), ApiError> {
     if name.starts_with(built_in::PREFIX) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             format!("has the name {name:?}, which is reserved"),
         ));
     }
     if schema.field_by_attribute(name).is_some() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             format!("has the name {name:?}, which belongs to a field that Omma computes"),
         ));

@@ -17,8 +17,7 @@ use super::fields::check_settings_match_source;
 use super::{at_most, attribute_name, bytes_at_most, min_score, projection};
 
 /// Validates the settings in `requested` that apply to `field_source`, and copies them into `field`.
-// RENAME: apply_settings
-pub(super) fn complete(
+pub(super) fn apply_settings(
     path: &str,
     requested: Field,
     mut field: Field,
@@ -27,8 +26,8 @@ pub(super) fn complete(
 ) -> Result<Field, ApiError> {
     field.input = resolve_input(path, &requested, schema)?.name.clone();
     // A value that depends on an image's nearest neighbors can only be computed by a background job.
-    field.background = field_source.has_neighbors;
-    if field_source.has_labels {
+    field.background = field_source.uses_neighbors;
+    if field_source.uses_labels {
         attribute_name(
             &format!("{path}mislabeled.label_attribute"),
             requested.label_attribute(),
@@ -38,7 +37,7 @@ pub(super) fn complete(
 
     match requested.source.as_str() {
         source::TAGS => {
-            weights_input(path, &requested, schema)?;
+            check_tags_or_map_settings(path, &requested, schema)?;
             let mut tags = requested.tags.unwrap_or_default();
             min_score(&format!("{path}tags.min_score"), tags.min_score)?;
             tags.min_score = Some(tags.min_score());
@@ -46,7 +45,7 @@ pub(super) fn complete(
             validate_weights(&format!("{path}tags.embeddings"), &mut field, schema)?;
         }
         source::MAP => {
-            weights_input(path, &requested, schema)?;
+            check_tags_or_map_settings(path, &requested, schema)?;
             field.map = requested.map;
             validate_weights(&format!("{path}map.layout"), &mut field, schema)?;
         }
@@ -63,13 +62,13 @@ fn validate_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Re
     let has_valid_shape = !field.class_names().is_empty() && schema.view(field).is_valid_weight_count(float_count);
 
     let Some(weights) = field.weights_mut() else {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             weights_path,
             "must be set, unless the field is added to an existing collection",
         ));
     };
     if !has_valid_shape {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             format!("{weights_path}.data"),
             "must match the dimension of the input field and the number of names",
         ));
@@ -83,7 +82,7 @@ fn validate_weights(weights_path: &str, field: &mut Field, schema: Schema) -> Re
 /// projection, the projection's input field.
 fn resolve_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
     let name = match schema.default_field() {
-        Some(default) if requested.input.is_empty() => &default.base().settings().name,
+        Some(default) if requested.input.is_empty() => &default.base_field().definition().name,
         _ => &requested.input,
     };
     projection::input_field(path, name, schema)
@@ -133,8 +132,11 @@ pub(super) fn check_name_sizes(path: &str, requested: &Field) -> Result<(), ApiE
 
 /// Checks the settings of a tags or map field apart from its weights, which may not have been computed yet. Returns the
 /// input field.
-// RENAME: check_tags_or_map_settings
-pub(crate) fn weights_input<'a>(path: &str, requested: &Field, schema: Schema<'a>) -> Result<FieldView<'a>, ApiError> {
+pub(crate) fn check_tags_or_map_settings<'a>(
+    path: &str,
+    requested: &Field,
+    schema: Schema<'a>,
+) -> Result<FieldView<'a>, ApiError> {
     check_name_sizes(path, requested)?;
     check_settings_match_source(path, requested, &requested.source)?;
 
@@ -147,7 +149,7 @@ pub(crate) fn weights_input<'a>(path: &str, requested: &Field, schema: Schema<'a
     for name in requested.class_names() {
         if name.trim().is_empty() || name.contains(char::is_control) || !seen.insert(name) {
             let problem = format!("has {name:?}, which is empty, appears twice, or contains a control character");
-            return Err(ApiError::field(format!("{path}{names_path}"), problem));
+            return Err(ApiError::invalid_field(format!("{path}{names_path}"), problem));
         }
     }
 
@@ -157,7 +159,7 @@ pub(crate) fn weights_input<'a>(path: &str, requested: &Field, schema: Schema<'a
             "has {} dimensions; at most {MAX_PROJECTION_INPUT_DIMENSION} are allowed",
             input.dimension()
         );
-        return Err(ApiError::field(format!("{path}input"), problem));
+        return Err(ApiError::invalid_field(format!("{path}input"), problem));
     }
     Ok(input)
 }

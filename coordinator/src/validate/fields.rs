@@ -9,12 +9,12 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::ids::{InvalidName, check_request_id};
 use omma_common::limits::{MAX_COLLECTION_NAME_BYTES, MAX_DIMENSION};
-use omma_common::models::{base_space_id, has_views, is_ocr_model, whole_space};
+use omma_common::models::{base_space_id, is_ocr_model, is_uncropped_space, uncropped_space};
 use omma_common::schema::{FieldView, Schema, built_in, source};
 use omma_proto::internal::v1::{FieldSource, Origin};
 use omma_proto::v1::{self as pb, Field, FieldKind, FieldState, Model, Quantization, VectorSpace};
 
-use super::{collection_name, derived, map_name_error, projection};
+use super::{derived, map_name_error, projection, resource_name};
 
 /// The default name of a field whose embeddings the client supplies.
 const DEFAULT_NAME: &str = "default";
@@ -37,7 +37,7 @@ pub(crate) fn new_field(path: &str, requested: Field, context: FieldContext) -> 
     let mut field = resolve_source(path, requested.clone(), context)?;
     check_nothing_is_ignored(path, &requested, schema.view(&field))?;
     if requested.background && !field.background && context.collection.without_thumbnails {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             format!("{path}background"),
             "needs thumbnails to compute the field from, but the collection stores none",
         ));
@@ -76,7 +76,7 @@ fn check_syntax(path: &str, requested: &Field) -> Result<(), ApiError> {
         ("model", &requested.model),
     ] {
         if !value.is_empty() {
-            collection_name(&format!("{path}{name}"), value)?;
+            resource_name(&format!("{path}{name}"), value)?;
         }
     }
     if let Some(space) = &requested.vector_space {
@@ -101,16 +101,16 @@ fn resolve_source(path: &str, requested: Field, context: FieldContext) -> Result
         return ocr_field(path, requested, ocr_source, ocr_model);
     }
     if ocr_model.is_some() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             format!("{path}model"),
             "is an OCR model, which computes no embeddings: omit the source",
         ));
     }
 
     match requested.source.as_str() {
-        source::PROJECTION => projection::complete(path, requested, schema),
-        "" if requested.projection.is_some() => projection::complete(path, requested, schema),
-        "" | source::MODEL | source::SUPPLIED => vector_field(path, requested, context.models),
+        source::PROJECTION => projection::define_field(path, requested, schema),
+        "" if requested.projection.is_some() => projection::define_field(path, requested, schema),
+        "" | source::MODEL | source::CLIENT_SUPPLIED => vector_field(path, requested, context.models),
         source::REGIONS => regions_field(path, requested, schema),
         _ => registry_field(path, requested, context.sources, schema),
     }
@@ -118,7 +118,7 @@ fn resolve_source(path: &str, requested: Field, context: FieldContext) -> Result
 
 /// Rejects a request with a setting that the resolved `field` does not use.
 fn check_nothing_is_ignored(path: &str, requested: &Field, field: FieldView) -> Result<(), ApiError> {
-    let supports_background = field.background || (field.origin() == Origin::Content && !field.is_text());
+    let supports_background = field.background || (field.origin() == Origin::Content && !field.is_ocr_text());
     let settings = [
         ("input", !requested.input.is_empty() && field.input != requested.input),
         ("model", !requested.model.is_empty() && field.model != requested.model),
@@ -152,7 +152,7 @@ pub(super) fn check_settings_match_source(path: &str, requested: &Field, source:
 }
 
 fn unsupported_setting(path: &str, name: &str, source: &str) -> ApiError {
-    ApiError::field(
+    ApiError::invalid_field(
         format!("{path}{name}"),
         format!("does not apply to a field whose source is {source:?}: omit it"),
     )
@@ -160,9 +160,9 @@ fn unsupported_setting(path: &str, name: &str, source: &str) -> ApiError {
 
 /// Defines a field whose embeddings come from a model or from clients.
 fn vector_field(path: &str, requested: Field, models: &[Model]) -> Result<Field, ApiError> {
-    let model = find_model(path, &requested, models)?.filter(|_| requested.source != source::SUPPLIED);
+    let model = find_model(path, &requested, models)?.filter(|_| requested.source != source::CLIENT_SUPPLIED);
     if model.is_none() && requested.source == source::MODEL {
-        return Err(ApiError::bad_field(
+        return Err(ApiError::invalid_field_with_reason(
             Reason::ModelNotFound,
             format!("{path}vector_space"),
             "matches none of the cluster's models",
@@ -172,7 +172,7 @@ fn vector_field(path: &str, requested: Field, models: &[Model]) -> Result<Field,
     let source = if model.is_some() {
         source::MODEL
     } else {
-        source::SUPPLIED
+        source::CLIENT_SUPPLIED
     };
     Ok(Field {
         kind: FieldKind::Vector.into(),
@@ -180,7 +180,7 @@ fn vector_field(path: &str, requested: Field, models: &[Model]) -> Result<Field,
         model: model.map(|model| model.name.clone()).unwrap_or_default(),
         vector_space: requested
             .vector_space
-            .or_else(|| model?.vector_space.as_ref().map(whole_space)),
+            .or_else(|| model?.vector_space.as_ref().map(uncropped_space)),
         ..Field::default()
     })
 }
@@ -190,7 +190,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
     let child_path = |name: &str| format!("{path}{name}");
     let model = match (requested.model.as_str(), &requested.vector_space) {
         ("", None) => {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 child_path("model"),
                 "must be set, or else vector_space",
             ));
@@ -207,7 +207,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
         (name, _) => Some(models.iter().find(|model| model.name == name).ok_or_else(|| {
             let problem =
                 format!("is {name:?}, which the cluster does not have: upload it with `omma collection add-model`");
-            ApiError::bad_field(Reason::ModelNotFound, child_path("model"), problem)
+            ApiError::invalid_field_with_reason(Reason::ModelNotFound, child_path("model"), problem)
         })?),
     };
 
@@ -220,7 +220,7 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
                 "is {:?}, but the vector space of the model {} is {:?}",
                 requested_space.id, requested.model, model_space.id
             );
-            return Err(ApiError::bad_field(
+            return Err(ApiError::invalid_field_with_reason(
                 Reason::VectorSpaceMismatch,
                 child_path("vector_space.id"),
                 problem,
@@ -231,9 +231,8 @@ fn find_model<'a>(path: &str, requested: &Field, models: &'a [Model]) -> Result<
                 "is {}, but the model's vector space has {} dimensions",
                 requested_space.dimension, model_space.dimension
             );
-            return Err(
-                ApiError::field(child_path("vector_space.dimension"), problem).with("expected", model_space.dimension)
-            );
+            return Err(ApiError::invalid_field(child_path("vector_space.dimension"), problem)
+                .with_metadata("expected", model_space.dimension));
         }
     }
     Ok(model)
@@ -249,14 +248,14 @@ fn regions_field(path: &str, requested: Field, schema: Schema) -> Result<Field, 
     };
     let inputs = schema
         .default_field()
-        .map(FieldView::base)
+        .map(FieldView::base_field)
         .into_iter()
         .chain(schema.user_fields());
     let input = inputs
         .filter(|input| input.is_vector() && input.input().is_none())
         .find(is_requested);
     let problem = "must be a field with a matching model: add that field first";
-    let input = input.ok_or_else(|| ApiError::field(format!("{path}input"), problem))?;
+    let input = input.ok_or_else(|| ApiError::invalid_field(format!("{path}input"), problem))?;
     Ok(Field {
         kind: FieldKind::MultiVector.into(),
         source: requested.source,
@@ -275,7 +274,7 @@ fn ocr_field(path: &str, requested: Field, source: &FieldSource, ocr_model: Opti
             "must be one of the cluster's OCR models: upload one with `omma collection add-model COLLECTION {}`",
             source.name
         );
-        return Err(ApiError::bad_field(
+        return Err(ApiError::invalid_field_with_reason(
             Reason::ModelNotFound,
             format!("{path}model"),
             problem,
@@ -302,8 +301,14 @@ fn registry_field(path: &str, requested: Field, sources: &[FieldSource], schema:
                 .iter()
                 .map(|field_source| format!("; {} ({})", field_source.name, field_source.description))
                 .collect::<String>();
-            let built_in_sources = [source::MODEL, source::SUPPLIED, source::REGIONS, source::PROJECTION].join("; ");
-            ApiError::field(
+            let built_in_sources = [
+                source::MODEL,
+                source::CLIENT_SUPPLIED,
+                source::REGIONS,
+                source::PROJECTION,
+            ]
+            .join("; ");
+            ApiError::invalid_field(
                 format!("{path}source"),
                 format!(
                     "is {:?}; the available sources are: {built_in_sources}{registered_sources}",
@@ -318,7 +323,7 @@ fn registry_field(path: &str, requested: Field, sources: &[FieldSource], schema:
         ..Field::default()
     };
     if field_source.has_input {
-        derived::complete(path, requested, field, field_source, schema)
+        derived::apply_settings(path, requested, field, field_source, schema)
     } else {
         Ok(field)
     }
@@ -333,7 +338,7 @@ fn default_name(field: &Field, schema: Schema) -> String {
             .filter(|existing| (&existing.source, &existing.model) == (&field.source, &field.model))
     };
     let suffix = match field.source.as_str() {
-        source::SUPPLIED => return DEFAULT_NAME.to_owned(),
+        source::CLIENT_SUPPLIED => return DEFAULT_NAME.to_owned(),
         source::PROJECTION => return String::new(),
         other if schema.view(field).is_derived_attribute() => return other.to_owned(),
         _ if let Some(equivalent) =
@@ -344,7 +349,7 @@ fn default_name(field: &Field, schema: Schema) -> String {
         source::REGIONS => "-regions",
         source::MODEL if fields_with_model().next().is_none() => "",
         // A model can either embed the whole image, or crop it as its published preprocessing does.
-        source::MODEL if has_views(schema.view(field).space_id()) => "-whole",
+        source::MODEL if is_uncropped_space(schema.view(field).space_id()) => "-whole",
         source::MODEL => "-published",
         other => return other.to_owned(),
     };
@@ -361,13 +366,13 @@ fn default_name(field: &Field, schema: Schema) -> String {
 
 /// Rejects a name that is reserved, or that would shadow a file attribute or the expiry attribute in filters.
 fn check_name(path: &str, field: FieldView, expiry_attribute: &str) -> Result<(), ApiError> {
-    collection_name(path, &field.name)?;
+    resource_name(path, &field.name)?;
     if field.name.starts_with(built_in::PREFIX)
         || field
             .attribute_names()
             .any(|name| file_attributes::is_known(name) || name == expiry_attribute)
     {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             format!("is {:?}, which is reserved: choose another name", field.name),
         ));
@@ -383,11 +388,13 @@ pub(crate) fn vector_space(path: &str, space: &VectorSpace) -> Result<(), ApiErr
         check_request_id(&space.id),
     )?;
     if space.id.is_empty() {
-        return Err(ApiError::field(format!("{path}.id"), InvalidName::Empty));
+        return Err(ApiError::invalid_field(format!("{path}.id"), InvalidName::Empty));
     }
     if !(1..=MAX_DIMENSION).contains(&space.dimension) {
         let problem = format!("is {}; 1 to {MAX_DIMENSION} are allowed", space.dimension);
-        return Err(ApiError::field(format!("{path}.dimension"), problem).with_limit("dimension", MAX_DIMENSION));
+        return Err(
+            ApiError::invalid_field(format!("{path}.dimension"), problem).with_limit("dimension", MAX_DIMENSION)
+        );
     }
     Ok(())
 }
@@ -396,7 +403,7 @@ pub(crate) fn vector_space(path: &str, space: &VectorSpace) -> Result<(), ApiErr
 pub(crate) fn quantization(path: &str, value: i32) -> Result<(), ApiError> {
     match Quantization::try_from(value) {
         Ok(_) => Ok(()),
-        Err(_) => Err(ApiError::field(
+        Err(_) => Err(ApiError::invalid_field(
             path,
             format!("is {value}, which this server does not know"),
         )),
@@ -404,8 +411,10 @@ pub(crate) fn quantization(path: &str, value: i32) -> Result<(), ApiError> {
 }
 
 /// Checks that one of the `fields` has a model to embed the image or text at `path`.
-// RENAME: check_has_model
-pub(crate) fn encodable<'a>(path: &str, fields: impl Iterator<Item = FieldView<'a>> + Clone) -> Result<(), ApiError> {
+pub(crate) fn check_has_model<'a>(
+    path: &str,
+    fields: impl Iterator<Item = FieldView<'a>> + Clone,
+) -> Result<(), ApiError> {
     if fields.clone().any(FieldView::has_model) {
         return Ok(());
     }
@@ -417,7 +426,11 @@ pub(crate) fn encodable<'a>(path: &str, fields: impl Iterator<Item = FieldView<'
         "cannot be embedded: the field {} has no model, because clients supply its embeddings; send an embedding",
         names.join(", ")
     );
-    Err(ApiError::bad_field(Reason::VectorSpaceMismatch, path, problem))
+    Err(ApiError::invalid_field_with_reason(
+        Reason::VectorSpaceMismatch,
+        path,
+        problem,
+    ))
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ const MAX_HIDDEN_CONDITIONS: usize = 2;
 /// Validates a filter, and parses the text expressions in it. `path` is its location in the request.
 pub(crate) fn validate(path: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     FilterValidator {
-        root: path,
+        root_path: path,
         max_bytes: MAX_FILTER_BYTES,
         ..FilterValidator::default()
     }
@@ -38,7 +38,7 @@ pub(crate) fn validate(path: &str, filter: Option<&Filter>) -> Result<Option<Fil
 /// filter match more images than intended.
 pub(crate) fn validate_for_write(path: &str, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
     FilterValidator {
-        root: path,
+        root_path: path,
         max_bytes: MAX_JOB_FILTER_BYTES,
         is_for_write: true,
         ..FilterValidator::default()
@@ -97,7 +97,7 @@ fn attribute_names<'a>(conditions: impl Iterator<Item = (&'a Condition, bool)>) 
         Condition::Range(leaf) => Some(leaf.attribute.clone()),
         Condition::Exists(leaf) => Some(leaf.attribute.clone()),
         Condition::HasWords(leaf) | Condition::BeginsWith(leaf) => {
-            Some(leaf.attribute.clone()).filter(|name| name != words::ID)
+            Some(leaf.attribute.clone()).filter(|name| name != words::ID_ATTRIBUTE)
         }
         Condition::Within(leaf) => Some(format!("{}.latitude", leaf.attribute)),
         Condition::Ids(_) | Condition::Text(_) | Condition::Not(_) | Condition::AllOf(_) | Condition::AnyOf(_) => None,
@@ -116,27 +116,23 @@ pub(crate) fn find_attribute(filter: &Filter, predicate: impl Fn(&str) -> bool) 
 /// Validates one filter. It keeps running totals, so that it fails early if expressions expand beyond the limits.
 #[derive(Default)]
 struct FilterValidator<'a> {
-    // RENAME: root_path
-    root: &'a str,
+    root_path: &'a str,
     max_bytes: usize,
     is_for_write: bool,
-    // RENAME: condition_count
-    conditions: usize,
-    // RENAME: value_count
-    values: usize,
-    // RENAME: total_bytes
-    bytes: usize,
+    condition_count: usize,
+    value_count: usize,
+    total_bytes: usize,
 }
 
 impl FilterValidator<'_> {
     fn run(mut self, filter: Option<&Filter>) -> Result<Option<Filter>, ApiError> {
         let Some(filter) = filter else { return Ok(None) };
         self.check_bytes(filter.encoded_len())?;
-        let parsed_filter = self.visit(self.root, filter, 1)?;
+        let parsed_filter = self.visit(self.root_path, filter, 1)?;
 
         let hidden_conditions = parsed_filter.as_ref().map_or(0, count_hidden_conditions);
         validate::at_most(
-            self.root,
+            self.root_path,
             ["has", "conditions on being hidden"],
             hidden_conditions,
             "conditions on being hidden",
@@ -146,8 +142,8 @@ impl FilterValidator<'_> {
     }
 
     fn check_bytes(&self, bytes: usize) -> Result<(), ApiError> {
-        validate::bytes_at_most(self.root, bytes, "filter bytes", self.max_bytes)
-            .map_err(|error| error.with("actual", bytes))
+        validate::bytes_at_most(self.root_path, bytes, "filter bytes", self.max_bytes)
+            .map_err(|error| error.with_metadata("actual", bytes))
     }
 
     /// Validates a subtree of the filter, whose root has a `depth` of 1. Returns `None` if the subtree consists only of
@@ -155,32 +151,32 @@ impl FilterValidator<'_> {
     fn visit(&mut self, path: &str, filter: &Filter, depth: usize) -> Result<Option<Filter>, ApiError> {
         if depth > MAX_FILTER_DEPTH {
             let problem = format!("is deeper than {MAX_FILTER_DEPTH} levels");
-            return Err(ApiError::field(path, problem).with_limit("filter depth", MAX_FILTER_DEPTH));
+            return Err(ApiError::invalid_field(path, problem).with_limit("filter depth", MAX_FILTER_DEPTH));
         }
         check_parameters(path, filter)?;
 
         let condition = filter
             .condition
             .as_ref()
-            .ok_or_else(|| ApiError::field(path, "has no condition"))?;
+            .ok_or_else(|| ApiError::invalid_field(path, "has no condition"))?;
         if let Condition::Text(text) = condition
             && !text.trim().is_empty()
         {
             return self.visit_expression(path, text, filter, depth);
         }
 
-        self.conditions += 1;
+        self.condition_count += 1;
         validate::at_most(
-            self.root,
+            self.root_path,
             ["has at least", "conditions"],
-            self.conditions,
+            self.condition_count,
             "filter conditions",
             MAX_FILTER_CONDITIONS,
         )?;
 
         let child_path = |name: &str| format!("{path}.{name}");
         let empty_error = |name: &str| {
-            ApiError::field(
+            ApiError::invalid_field(
                 child_path(name),
                 "has an empty text, which is only allowed at the top level or in all_of",
             )
@@ -227,13 +223,13 @@ impl FilterValidator<'_> {
             Condition::BeginsWith(leaf) => check_begins_with(&child_path("begins_with"), leaf)?,
         }
 
-        self.bytes += filter.encoded_len();
-        self.check_bytes(self.bytes)?;
+        self.total_bytes += filter.encoded_len();
+        self.check_bytes(self.total_bytes)?;
         Ok(Some(filter.clone()))
     }
 
     fn visit_all(&mut self, path: &str, filters: &[Filter], depth: usize) -> Result<Vec<Option<Filter>>, ApiError> {
-        validate::count(
+        validate::list_length(
             &format!("{path}.filters"),
             filters.len(),
             "filter conditions",
@@ -253,14 +249,14 @@ impl FilterValidator<'_> {
         filter: &Filter,
         depth: usize,
     ) -> Result<Option<Filter>, ApiError> {
-        let parsed_filter =
-            parse_with(text, filter).map_err(|problem| ApiError::field(path, format!("cannot be read: {problem}")))?;
+        let parsed_filter = parse_with(text, filter)
+            .map_err(|problem| ApiError::invalid_field(path, format!("cannot be read: {problem}")))?;
         // Paths inside the parsed expression do not exist in the request, so errors refer to the whole expression.
         self.visit(path, &parsed_filter, depth)
             .map_err(|error| match error.fields.first() {
                 Some((error_path, problem)) if error_path.len() > path.len() => ApiError {
                     metadata: error.metadata.clone(),
-                    ..ApiError::field(path, format!("has a part that {problem}"))
+                    ..ApiError::invalid_field(path, format!("has a part that {problem}"))
                 },
                 _ => error,
             })
@@ -272,11 +268,11 @@ impl FilterValidator<'_> {
         entries: &[T],
         check: impl Fn(&str, &T) -> Result<(), ApiError>,
     ) -> Result<(), ApiError> {
-        self.values += entries.len();
+        self.value_count += entries.len();
         validate::at_most(
             path,
             ["brings the filter to", "values"],
-            self.values,
+            self.value_count,
             "filter values",
             MAX_FILTER_VALUES,
         )?;
@@ -291,7 +287,7 @@ impl FilterValidator<'_> {
         if has_content || !self.is_for_write {
             Ok(())
         } else {
-            Err(ApiError::field(
+            Err(ApiError::invalid_field(
                 path,
                 "is empty, which is not allowed in a write: send the request only if there are values",
             ))
@@ -322,13 +318,13 @@ fn check_parameters(path: &str, filter: &Filter) -> Result<(), ApiError> {
         let problem = format!(
             "has quotation marks around the parameter ${name:.40}: remove them, and make the whole value a parameter"
         );
-        return Err(ApiError::field(path, problem));
+        return Err(ApiError::invalid_field(path, problem));
     }
 
     match filter.condition {
         Some(Condition::Text(_)) => Ok(()),
         _ if count == 0 => Ok(()),
-        _ => Err(ApiError::field(
+        _ => Err(ApiError::invalid_field(
             path,
             "has parameters, but no text: set them on the filter whose text uses them",
         )),
@@ -368,18 +364,18 @@ fn check_attribute(path: &str, name: &str) -> Result<(), ApiError> {
 }
 
 fn check_value(path: &str, value: Option<&AttributeValue>) -> Result<(), ApiError> {
-    let value = value.ok_or_else(|| ApiError::field(path, "must be set"))?;
+    let value = value.ok_or_else(|| ApiError::invalid_field(path, "must be set"))?;
     if let Some(Kind::StringListValue(_)) = &value.kind {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             "is a list of strings; compare with its strings one by one",
         ));
     }
-    super::attributes::check_value(value).map_err(|problem| ApiError::field(path, problem))
+    super::attributes::check_value(value).map_err(|problem| ApiError::invalid_field(path, problem))
 }
 
 fn check_attribute_or_id(path: &str, name: &str) -> Result<(), ApiError> {
-    if name == words::ID {
+    if name == words::ID_ATTRIBUTE {
         Ok(())
     } else {
         check_attribute(path, name)
@@ -396,7 +392,7 @@ fn check_has_words(path: &str, TextCondition { attribute, text }: &TextCondition
         MAX_WORDS * words::MAX_WORD_BYTES,
     )?;
     match words::tokenize_query(text).len() {
-        0 => Err(ApiError::field(
+        0 => Err(ApiError::invalid_field(
             path,
             "has no word: only letters and digits are compared",
         )),
@@ -407,13 +403,16 @@ fn check_has_words(path: &str, TextCondition { attribute, text }: &TextCondition
 fn check_begins_with(path: &str, TextCondition { attribute, text }: &TextCondition) -> Result<(), ApiError> {
     check_attribute_or_id(path, attribute)?;
     let path = format!("{path}.text");
-    let max_bytes = if attribute == words::ID {
+    let max_bytes = if attribute == words::ID_ATTRIBUTE {
         MAX_ID_BYTES
     } else {
         MAX_PREFIX_BYTES
     };
     match text.len() {
-        0 => Err(ApiError::field(path, "is empty, so it would match every string")),
+        0 => Err(ApiError::invalid_field(
+            path,
+            "is empty, so it would match every string",
+        )),
         bytes => validate::bytes_at_most(&path, bytes, "filter prefix bytes", max_bytes),
     }
 }
@@ -421,7 +420,7 @@ fn check_begins_with(path: &str, TextCondition { attribute, text }: &TextConditi
 fn check_circle(path: &str, circle: &WithinCondition) -> Result<(), ApiError> {
     check_attribute(path, &circle.attribute)?;
 
-    let error = |name: &str, problem: &str| ApiError::field(format!("{path}.{name}"), problem);
+    let error = |name: &str, problem: &str| ApiError::invalid_field(format!("{path}.{name}"), problem);
     if !(-90.0..=90.0).contains(&circle.latitude) {
         return Err(error("latitude", "must be a latitude from -90 to 90"));
     }
@@ -445,7 +444,7 @@ fn check_range(path: &str, range: &RangeCondition) -> Result<(), ApiError> {
         Upper::AtMost(value) => ("at_most", value),
     });
     if lower.is_none() && upper.is_none() {
-        return Err(ApiError::field(path, "has neither a lower nor an upper bound"));
+        return Err(ApiError::invalid_field(path, "has neither a lower nor an upper bound"));
     }
 
     let mut is_timestamp = Vec::new();
@@ -455,11 +454,16 @@ fn check_range(path: &str, range: &RangeCondition) -> Result<(), ApiError> {
         is_timestamp.push(match &bound.kind {
             Some(Kind::TimestampValue(_)) => true,
             Some(Kind::IntegerValue(_) | Kind::FloatValue(_)) => false,
-            _ => return Err(ApiError::field(path, "must be an integer, a float or a timestamp")),
+            _ => {
+                return Err(ApiError::invalid_field(
+                    path,
+                    "must be an integer, a float or a timestamp",
+                ));
+            }
         });
     }
     match is_timestamp[..] {
-        [lower, upper] if lower != upper => Err(ApiError::field(
+        [lower, upper] if lower != upper => Err(ApiError::invalid_field(
             path,
             "has a number and a timestamp as bounds, which cannot be compared",
         )),

@@ -12,7 +12,9 @@ use omma_proto::v1::new_image::Data;
 
 use super::attributes::{check_file_attributes, check_user_attributes};
 use super::values::check_rename_token;
-use super::{at_most, bytes_at_most, collect_errors, collection_name, count, encodable, image_id, map_name_error};
+use super::{
+    at_most, bytes_at_most, check_has_model, collect_errors, image_id, list_length, map_name_error, resource_name,
+};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -25,7 +27,7 @@ pub(crate) fn images(images: &mut [NewImage], collection: &Collection, limits: &
         image(&format!("images[{i}]"), new_image, collection, limits)?;
         match index_by_id.insert(new_image.id.clone(), i) {
             None => Ok(()),
-            Some(first) => Err(ApiError::field(
+            Some(first) => Err(ApiError::invalid_field(
                 format!("images[{i}].id"),
                 format!("is the same as images[{first}].id"),
             )),
@@ -35,7 +37,7 @@ pub(crate) fn images(images: &mut [NewImage], collection: &Collection, limits: &
 
 /// Checks the number of images in an upsert.
 pub(crate) fn image_count(images: &[NewImage], limits: &Limits) -> Result<(), ApiError> {
-    count("images", images.len(), "max-upsert-images", limits.max_upsert_images)
+    list_length("images", images.len(), "max-upsert-images", limits.max_upsert_images)
 }
 
 /// Checks one image, and normalizes its embeddings in place. `path` is its location in the request.
@@ -45,11 +47,11 @@ pub(crate) fn image(
     collection: &Collection,
     limits: &Limits,
 ) -> Result<(), ApiError> {
-    new_id(&format!("{path}.id"), &image.id, limits)?;
+    new_image_id(&format!("{path}.id"), &image.id, limits)?;
     check_user_attributes(&format!("{path}.attributes"), &image.attributes, collection, limits)?;
     check_file_attributes(&format!("{path}.file_attributes"), &image.file_attributes)?;
     if !image.file_attributes.is_empty() && !matches!(image.data, Some(Data::Content(_))) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             format!("{path}.file_attributes"),
             "can only be set together with content",
         ));
@@ -63,7 +65,7 @@ pub(crate) fn image(
         MAX_ETAG_BYTES,
     )?;
     if image.if_absent && !image.if_match.is_empty() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             format!("{path}.if_absent"),
             "cannot be combined with if_match",
         ));
@@ -74,7 +76,7 @@ pub(crate) fn image(
     check_rename_token(&format!("{path}.rename_token"), image, collection, limits)?;
 
     match &mut image.data {
-        None if image.embeddings.is_empty() && image.update_mask.is_empty() => Err(ApiError::field(
+        None if image.embeddings.is_empty() && image.update_mask.is_empty() => Err(ApiError::invalid_field(
             path,
             "has neither content nor an embedding; use UpdateAttributes to change only attributes",
         )),
@@ -82,14 +84,14 @@ pub(crate) fn image(
         Some(Data::Content(bytes)) => {
             let content_path = format!("{path}.content");
             image_file(&content_path, bytes, limits)?;
-            encodable(&content_path, collection.schema().user_fields())
+            check_has_model(&content_path, collection.schema().user_fields())
         }
         Some(Data::Embedding(supplied_embedding)) => {
             let embedding_path = format!("{path}.embedding");
             embedding(
                 &embedding_path,
                 &mut supplied_embedding.values,
-                collection.embedding_field(&embedding_path)?,
+                collection.default_embedding_field(&embedding_path)?,
             )
         }
     }
@@ -99,19 +101,19 @@ pub(crate) fn image(
 fn check_boxes(path: &str, image: &NewImage, collection: &Collection) -> Result<(), ApiError> {
     at_most(path, ["has", "entries"], image.boxes.len(), "boxes", MAX_BOXES)?;
     for (i, bounding_box) in image.boxes.iter().enumerate() {
-        boxes::check(*bounding_box).map_err(|problem| ApiError::field(format!("{path}[{i}]"), problem))?;
+        boxes::check(*bounding_box).map_err(|problem| ApiError::invalid_field(format!("{path}[{i}]"), problem))?;
     }
     match image.data {
         _ if image.boxes.is_empty() => Ok(()),
         Some(Data::Content(_)) if collection.schema().user_fields().any(FieldView::is_regions) => Ok(()),
         Some(Data::Content(_)) => {
             let name = &collection.entry.name;
-            Err(ApiError::field(
+            Err(ApiError::invalid_field(
                 path,
                 format!("need regions: `omma collection update {name} --regions on` adds them"),
             ))
         }
-        _ => Err(ApiError::field(path, "can only be set together with content")),
+        _ => Err(ApiError::invalid_field(path, "can only be set together with content")),
     }
 }
 
@@ -119,24 +121,24 @@ fn check_boxes(path: &str, image: &NewImage, collection: &Collection) -> Result<
 fn check_named_embeddings(path: &str, image: &mut NewImage, collection: &Collection) -> Result<(), ApiError> {
     at_most(path, ["has", "entries"], image.embeddings.len(), "fields", MAX_FIELDS)?;
     for (name, supplied_embedding) in &mut image.embeddings {
-        collection_name(path, name)?;
+        resource_name(path, name)?;
         let field = collection.vector_field(path, name)?;
         let path = format!("{path}[{name:?}]");
         if let Some(input) = field.computed_from() {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 path,
                 format!("is computed from the field {:?}: leave it out", input.name),
             ));
         }
         if field.has_model() && matches!(image.data, Some(Data::Content(_))) {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 path,
                 "is computed from the image file by the field's model: leave it out",
             ));
         }
         embedding(&path, &mut supplied_embedding.values, field)?;
         if *name == collection.entry.embedding_field && matches!(image.data, Some(Data::Embedding(_))) {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 path,
                 "is given twice: the unnamed embedding also belongs to this field",
             ));
@@ -154,18 +156,21 @@ fn check_update_mask(path: &str, image: &NewImage, collection: &Collection) -> R
 
     at_most(path, ["has", "entries"], mask.len(), "fields", MAX_FIELDS)?;
     if image.if_absent || matches!(image.data, Some(Data::Content(_))) {
-        return Err(ApiError::field(path, "cannot be combined with content or if_absent"));
+        return Err(ApiError::invalid_field(
+            path,
+            "cannot be combined with content or if_absent",
+        ));
     }
     if !image.attributes.is_empty() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             "cannot be combined with attributes: use UpdateAttributes to change them",
         ));
     }
     for name in mask {
-        collection_name(path, name)?;
+        resource_name(path, name)?;
         if collection.field(path, name)?.is_computed() {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 path,
                 format!("lists {name:?}, which Omma computes: leave it out"),
             ));
@@ -175,7 +180,10 @@ fn check_update_mask(path: &str, image: &NewImage, collection: &Collection) -> R
     let implicit_field = image.data.as_ref().map(|_| collection.entry.embedding_field.as_str());
     let mut supplied_fields = image.embeddings.keys().map(String::as_str).chain(implicit_field);
     match supplied_fields.find(|name| !mask.iter().any(|entry| entry == name)) {
-        Some(name) => Err(ApiError::field(path, format!("lacks {name:?}, which would be ignored"))),
+        Some(name) => Err(ApiError::invalid_field(
+            path,
+            format!("lacks {name:?}, which would be ignored"),
+        )),
         None => Ok(()),
     }
 }
@@ -187,7 +195,7 @@ pub(crate) fn etags(etags: &BTreeMap<String, String>, ids: &[String]) -> Result<
         image_id("if_match", id)?;
         bytes_at_most("if_match", etag.len(), "etag bytes", MAX_ETAG_BYTES)?;
         if etag.is_empty() || ids.binary_search(id).is_err() {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 "if_match",
                 format!("needs an etag for {id:?}, and that ID must also be in ids"),
             ));
@@ -197,8 +205,7 @@ pub(crate) fn etags(etags: &BTreeMap<String, String>, ids: &[String]) -> Result<
 }
 
 /// Checks the ID of a new image.
-// RENAME: new_image_id
-pub(crate) fn new_id(path: &str, id: &str, limits: &Limits) -> Result<(), ApiError> {
+pub(crate) fn new_image_id(path: &str, id: &str, limits: &Limits) -> Result<(), ApiError> {
     let actual = id.len();
     let limit = limits.max_id_bytes;
     if actual > limit {
@@ -211,11 +218,17 @@ pub(crate) fn new_id(path: &str, id: &str, limits: &Limits) -> Result<(), ApiErr
 pub(crate) fn image_file(path: &str, bytes: &[u8], limits: &Limits) -> Result<(), ApiError> {
     let max_bytes = limits.max_image_bytes;
     match bytes.len() {
-        0 => Err(ApiError::bad_field(Reason::InvalidImage, path, "must not be empty")),
+        0 => Err(ApiError::invalid_field_with_reason(
+            Reason::InvalidImage,
+            path,
+            "must not be empty",
+        )),
         size if size > max_bytes => {
             let problem = format!("is {size} bytes long; at most {max_bytes} are allowed");
-            let error = ApiError::bad_field(Reason::ImageTooLarge, path, problem);
-            Err(error.with_limit("max-image-bytes", max_bytes).with("actual", size))
+            let error = ApiError::invalid_field_with_reason(Reason::ImageTooLarge, path, problem);
+            Err(error
+                .with_limit("max-image-bytes", max_bytes)
+                .with_metadata("actual", size))
         }
         _ => Ok(()),
     }
@@ -224,7 +237,7 @@ pub(crate) fn image_file(path: &str, bytes: &[u8], limits: &Limits) -> Result<()
 /// Checks an embedding and scales it to unit length.
 pub(crate) fn embedding(path: &str, values: &mut [f32], vector_field: FieldView) -> Result<(), ApiError> {
     vector::normalize(values, vector_field.dimension())
-        .map_err(|problem| ApiError::bad_field(Reason::InvalidEmbedding, path, problem))
+        .map_err(|problem| ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, path, problem))
 }
 
 #[cfg(test)]
@@ -234,7 +247,7 @@ mod tests {
     use omma_proto::v1::{AttributeValue, Embedding};
 
     use super::super::MAX_PROBLEMS;
-    use super::super::tests::{collection, limits, with_embedding};
+    use super::super::tests::{collection, image_with_embedding, limits};
     use super::*;
 
     fn check(image: &mut NewImage) -> Result<(), ApiError> {
@@ -243,7 +256,7 @@ mod tests {
 
     #[test]
     fn embeddings_are_normalized_or_rejected() {
-        let mut valid_image = with_embedding("a", &[3.0, 4.0]);
+        let mut valid_image = image_with_embedding("a", &[3.0, 4.0]);
         check(&mut valid_image).unwrap();
         assert_eq!(
             valid_image.data,
@@ -257,7 +270,7 @@ mod tests {
             &[1.0, 2.0, 3.0],
             &[],
         ] {
-            let error = check(&mut with_embedding("a", invalid_value)).unwrap_err();
+            let error = check(&mut image_with_embedding("a", invalid_value)).unwrap_err();
             assert_eq!(error.reason, Reason::InvalidEmbedding, "{invalid_value:?}");
             assert_eq!(error.fields[0].0, "image.embedding");
         }
@@ -266,10 +279,10 @@ mod tests {
     #[test]
     fn ids_cannot_have_control_characters() {
         for id in ["Ωμμα", "e\u{301}", "👁️‍🗨️", "\u{202e}abc", &"x".repeat(256)] {
-            check(&mut with_embedding(id, &[1.0, 0.0])).unwrap();
+            check(&mut image_with_embedding(id, &[1.0, 0.0])).unwrap();
         }
         for invalid_value in ["", "a\0", "line\nbreak", &"x".repeat(257)] {
-            let error = check(&mut with_embedding(invalid_value, &[1.0, 0.0])).unwrap_err();
+            let error = check(&mut image_with_embedding(invalid_value, &[1.0, 0.0])).unwrap_err();
             assert_eq!(
                 (error.reason, error.fields[0].0.as_str()),
                 (Reason::InvalidArgument, "image.id")
@@ -301,18 +314,18 @@ mod tests {
 
     #[test]
     fn errors_name_the_fields_of_all_invalid_images() {
-        let valid_image = || with_embedding("a", &[1.0, 0.0]);
+        let valid_image = || image_with_embedding("a", &[1.0, 0.0]);
         let mut batch = vec![
             valid_image(),
-            with_embedding("", &[1.0, 0.0]),
+            image_with_embedding("", &[1.0, 0.0]),
             valid_image(),
-            with_embedding("d", &[0.0, 0.0]),
+            image_with_embedding("d", &[0.0, 0.0]),
         ];
         let error = images(&mut batch, &collection(2), &limits()).unwrap_err();
         let fields: Vec<_> = error.fields.iter().map(|field| field.0.as_str()).collect();
         assert_eq!(fields, ["images[1].id", "images[2].id", "images[3].embedding"]);
         assert!(error.fields[1].1.contains("images[0].id"));
-        let mut invalid_images: Vec<_> = (0..200).map(|_| with_embedding("", &[])).collect();
+        let mut invalid_images: Vec<_> = (0..200).map(|_| image_with_embedding("", &[])).collect();
         assert_eq!(
             images(&mut invalid_images, &collection(2), &limits())
                 .unwrap_err()
@@ -328,7 +341,7 @@ mod tests {
     #[test]
     fn invalid_attributes_are_rejected() {
         let check_attribute = |name: &str, kind| {
-            let mut image = with_embedding("a", &[1.0, 0.0]);
+            let mut image = image_with_embedding("a", &[1.0, 0.0]);
             image.attributes.insert(name.into(), AttributeValue { kind });
             check(&mut image).map_err(|error| error.fields[0].0.clone())
         };
@@ -341,7 +354,7 @@ mod tests {
         assert!(check_attribute("x", time(i64::MAX, 0)).is_err());
         assert!(check_attribute("", Some(Kind::BoolValue(true))).is_err());
         assert!(check_attribute("x", Some(Kind::StringValue("y".repeat(64 << 10)))).is_err());
-        let mut image = with_embedding("a", &[1.0, 0.0]);
+        let mut image = image_with_embedding("a", &[1.0, 0.0]);
         image.attributes = (0..65)
             .map(|i| {
                 (

@@ -85,15 +85,14 @@ pub(crate) fn negated_type_checks(filter: &Filter) -> Vec<(String, Filter)> {
         let types: BTreeSet<_> = values.into_iter().map(ValueType::from_value).collect();
         let type_filters = types.into_iter().map(|value_type| value_type.filter(name));
         checks.push((name.clone(), all_of([exists(name), not(any_of(type_filters))])));
-        checks.extend(with_other_type(leaf));
+        checks.extend(retyped_condition(leaf));
     }
     checks
 }
 
 /// Returns the attribute of an equality test, and the same test with strings converted to numbers or booleans, and vice
 /// versa.
-// RENAME: retyped_condition
-pub(crate) fn with_other_type(condition: &Condition) -> Option<(String, Filter)> {
+pub(crate) fn retyped_condition(condition: &Condition) -> Option<(String, Filter)> {
     let (name, values) = match condition {
         Condition::Equals(equals) => (&equals.attribute, equals.value.as_slice()),
         Condition::In(list) => (&list.attribute, &list.values[..]),

@@ -20,8 +20,8 @@ use omma_common::ids::{InvalidName, check_attribute_name, check_collection_name,
 use omma_common::limits::{MAX_IDS, MAX_IMAGE_URL_BYTES, MAX_TEXT_ATTRIBUTE_NAME_BYTES, MAX_TEXT_ATTRIBUTES};
 use omma_proto::v1 as pb;
 
-pub(crate) use self::derived::weights_input;
-pub(crate) use self::fields::{FieldContext, encodable, new_field, quantization, vector_space};
+pub(crate) use self::derived::check_tags_or_map_settings;
+pub(crate) use self::fields::{FieldContext, check_has_model, new_field, quantization, vector_space};
 pub(crate) use self::images::{embedding, etags, image, image_count, image_file, images};
 pub(crate) use self::reads::{
     accuracy, diversity, freshness, group_by, k, min_relevance, min_score, query_count, text_weight,
@@ -38,17 +38,18 @@ const MAX_TOKEN_BYTES: usize = 2048;
 /// Converts the result of a name check into an API error for `path`. `limit_name` names the length limit.
 fn map_name_error(path: &str, limit_name: &'static str, check: Result<(), InvalidName>) -> Result<(), ApiError> {
     check.map_err(|problem| {
-        let error = ApiError::field(path, &problem);
+        let error = ApiError::invalid_field(path, &problem);
         match problem {
-            InvalidName::TooLong { actual, limit } => error.with_limit(limit_name, limit).with("actual", actual),
+            InvalidName::TooLong { actual, limit } => {
+                error.with_limit(limit_name, limit).with_metadata("actual", actual)
+            }
             InvalidName::Empty | InvalidName::Character { .. } => error,
         }
     })
 }
 
 /// Checks the name of a collection, alias, field or model. All of these follow the same rules.
-// RENAME: resource_name
-pub(crate) fn collection_name(path: &str, name: &str) -> Result<(), ApiError> {
+pub(crate) fn resource_name(path: &str, name: &str) -> Result<(), ApiError> {
     map_name_error(path, "collection name bytes", check_collection_name(name))
 }
 
@@ -66,7 +67,7 @@ pub(crate) fn image_url(path: &str, url: &str) -> Result<(), ApiError> {
         Ok(())
     } else {
         let problem = "must be like https://images.example/{id}, where {id} stands for the image's ID";
-        Err(ApiError::field(path, problem))
+        Err(ApiError::invalid_field(path, problem))
     }
 }
 
@@ -99,7 +100,7 @@ pub(crate) fn target_recall(path: &str, recall: Option<f64>) -> Result<(), ApiEr
     if let Some(recall) = recall
         && !(min..=max).contains(&recall)
     {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             format!("is {recall}; {min} to {max} are allowed"),
         ));
@@ -109,9 +110,9 @@ pub(crate) fn target_recall(path: &str, recall: Option<f64>) -> Result<(), ApiEr
 
 /// Checks the name of the expiry attribute, which may be empty.
 pub(crate) fn expiry_attribute(path: &str, name: &str) -> Result<(), ApiError> {
-    if omma_common::file_attributes::is_time(name) {
+    if omma_common::file_attributes::is_timestamp_attribute(name) {
         let problem = "is the time at which images were taken, so they would all be deleted: choose another name";
-        return Err(ApiError::field(path, problem));
+        return Err(ApiError::invalid_field(path, problem));
     }
     if name.is_empty() {
         Ok(())
@@ -126,8 +127,7 @@ pub(crate) fn attribute_name(path: &str, name: &str) -> Result<(), ApiError> {
 }
 
 /// Checks the length of a token from an earlier response, before it is decoded.
-// RENAME: token_length
-pub(crate) fn token(path: &str, token: &str) -> Result<(), ApiError> {
+pub(crate) fn token_length(path: &str, token: &str) -> Result<(), ApiError> {
     bytes_at_most(path, token.len(), "token bytes", MAX_TOKEN_BYTES)
 }
 
@@ -150,7 +150,7 @@ pub(crate) fn at_most(
     }
     let [verb, unit] = wording;
     let problem = format!("{verb} {actual} {unit}; at most {max} are allowed");
-    Err(ApiError::field(path, problem).with_limit(limit_name, max))
+    Err(ApiError::invalid_field(path, problem).with_limit(limit_name, max))
 }
 
 /// Checks that a field is at most `max` bytes long.
@@ -159,11 +159,11 @@ pub(crate) fn bytes_at_most(path: &str, bytes: usize, limit_name: &'static str, 
 }
 
 /// Checks that a list has between 1 and `max` entries.
-// RENAME: list_length
-pub(crate) fn count(path: &str, count: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
+pub(crate) fn list_length(path: &str, count: usize, limit_name: &'static str, max: usize) -> Result<(), ApiError> {
     match count {
-        0 => Err(ApiError::field(path, "must not be empty")),
-        count => at_most(path, ["has", "entries"], count, limit_name, max).map_err(|error| error.with("actual", count)),
+        0 => Err(ApiError::invalid_field(path, "must not be empty")),
+        count => at_most(path, ["has", "entries"], count, limit_name, max)
+            .map_err(|error| error.with_metadata("actual", count)),
     }
 }
 
@@ -174,7 +174,7 @@ pub(crate) fn batch_size(request: &dyn Any, limits: &Limits) -> Result<(), ApiEr
         return query_count(batch.queries.len(), limits);
     }
     if let Some(embed) = request.downcast_ref::<pb::EmbedRequest>() {
-        return count("inputs", embed.inputs.len(), "max-queries", limits.max_queries);
+        return list_length("inputs", embed.inputs.len(), "max-queries", limits.max_queries);
     }
     if let Some(upsert) = request.downcast_ref::<pb::UpsertImagesRequest>() {
         return image_count(&upsert.images, limits);
@@ -184,7 +184,7 @@ pub(crate) fn batch_size(request: &dyn Any, limits: &Limits) -> Result<(), ApiEr
 
 /// Checks the IDs of a get or delete request.
 pub(crate) fn image_ids(ids: &[String]) -> Result<(), ApiError> {
-    count("ids", ids.len(), "ids", MAX_IDS)?;
+    list_length("ids", ids.len(), "ids", MAX_IDS)?;
     collect_errors(ids.iter().enumerate().map(|(i, id)| image_id(&format!("ids[{i}]"), id)))
 }
 
@@ -212,7 +212,7 @@ pub(crate) mod tests {
     use omma_proto::v1::new_image::Data;
     use omma_proto::v1::{AttributeValue, Embedding, NewImage, StringList, VectorSpace};
 
-    use super::images::new_id;
+    use super::images::new_image_id;
     use super::*;
     use crate::cluster_map::Collection;
 
@@ -252,8 +252,7 @@ pub(crate) mod tests {
         }
     }
 
-    // RENAME: image_with_embedding
-    pub(crate) fn with_embedding(id: &str, values: &[f32]) -> NewImage {
+    pub(crate) fn image_with_embedding(id: &str, values: &[f32]) -> NewImage {
         let data = Some(Data::Embedding(Embedding {
             values: values.to_vec(),
         }));
@@ -292,7 +291,7 @@ pub(crate) mod tests {
             })),
         };
         let strings = super::attributes::check_list_strings("attributes", &[("a".to_owned(), strings)].into(), &limits);
-        let valid_image = with_embedding("a", &[1.0, 0.0]);
+        let valid_image = image_with_embedding("a", &[1.0, 0.0]);
         let ids = vec!["a".to_owned(); MAX_IDS + 1];
 
         for (outcome, name, value) in [
@@ -304,10 +303,10 @@ pub(crate) mod tests {
                 "1",
             ),
             (image_ids(&ids), "ids", "1000"),
-            (new_id("id", "abcd", &limits), "max-id-bytes", "3"),
-            (new_id("id", &"x".repeat(300), &limits), "max-id-bytes", "3"),
+            (new_image_id("id", "abcd", &limits), "max-id-bytes", "3"),
+            (new_image_id("id", &"x".repeat(300), &limits), "max-id-bytes", "3"),
             (image_id("id", &"x".repeat(300)), "id bytes", "256"),
-            (collection_name("name", &"x".repeat(65)), "collection name bytes", "64"),
+            (resource_name("name", &"x".repeat(65)), "collection name bytes", "64"),
             (request_id(&"x".repeat(65)), "request id bytes", "64"),
             (attributes(&["a", "b"]), "max-attributes", "1"),
             (attributes(&["a name of some length"]), "max-attribute-bytes", "20"),

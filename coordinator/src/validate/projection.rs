@@ -20,10 +20,9 @@ const MAX_WEIGHTS_BYTES: usize =
 const MAX_WEIGHT_MAGNITUDE: f32 = 1e9;
 
 /// Validates a projection field, and derives its vector space from the weights and the input's space.
-// RENAME: define_field
-pub(super) fn complete(path: &str, requested: Field, schema: Schema) -> Result<Field, ApiError> {
+pub(super) fn define_field(path: &str, requested: Field, schema: Schema) -> Result<Field, ApiError> {
     let Some(mut settings) = requested.projection else {
-        return Err(ApiError::field(format!("{path}projection"), "must be set"));
+        return Err(ApiError::invalid_field(format!("{path}projection"), "must be set"));
     };
     let input = input_field(path, &requested.input, schema)?;
     at_most(
@@ -70,11 +69,11 @@ fn output_dimension(weights_path: &str, weights: &Weights, input_dimension: usiz
 
     if floats.len() != input_dimension * (1 + rows) || !(1..=input_dimension).contains(&rows) {
         let problem = format!("must be a center and 1 to {input_dimension} rows of {input_dimension} floats each");
-        return Err(ApiError::field(format!("{weights_path}.data"), problem));
+        return Err(ApiError::invalid_field(format!("{weights_path}.data"), problem));
     }
     if !floats[input_dimension..].iter().any(|weight| weight.is_normal()) {
         let problem = "has only rows of zeros, which would give every image the same embedding";
-        return Err(ApiError::field(format!("{weights_path}.data"), problem));
+        return Err(ApiError::invalid_field(format!("{weights_path}.data"), problem));
     }
     Ok(rows)
 }
@@ -116,14 +115,14 @@ pub(super) fn input_field<'a>(path: &str, name: &str, schema: Schema<'a>) -> Res
         .filter(|input| input.is_vector() && input.input().is_none())
     else {
         let problem = "must name an existing vector field that is neither regions nor a projection";
-        return Err(ApiError::bad_field(
+        return Err(ApiError::invalid_field_with_reason(
             Reason::FieldNotFound,
             format!("{path}input"),
             problem,
         ));
     };
     if !input.is_ready() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             format!("{path}input"),
             "is still being backfilled: wait for its job",
         ));
@@ -135,7 +134,7 @@ pub(super) fn input_field<'a>(path: &str, name: &str, schema: Schema<'a>) -> Res
 pub(super) fn decode_weights(weights_path: &str, weights: &Weights) -> Result<Vec<f32>, ApiError> {
     match vector::from_bytes(&weights.data) {
         Ok(floats) if floats.iter().all(|weight| weight.abs() < MAX_WEIGHT_MAGNITUDE) => Ok(floats),
-        _ => Err(ApiError::field(
+        _ => Err(ApiError::invalid_field(
             format!("{weights_path}.data"),
             format!("must be 32-bit floats with magnitudes below {MAX_WEIGHT_MAGNITUDE:e}"),
         )),

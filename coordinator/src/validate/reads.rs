@@ -5,7 +5,7 @@ use omma_common::limits::DEFAULT_K;
 use omma_common::session::Session;
 use omma_proto::v1::{Consistency, GroupBy, SessionToken};
 
-use super::{at_most, attribute_name, bytes_at_most, count};
+use super::{at_most, attribute_name, bytes_at_most, list_length};
 use crate::config::Limits;
 use crate::scatter::freshness::Freshness;
 
@@ -15,7 +15,7 @@ const MAX_SESSION_TOKEN_BYTES: usize = 1 << 20;
 
 /// Checks the number of queries in a batch.
 pub(crate) fn query_count(queries: usize, limits: &Limits) -> Result<(), ApiError> {
-    count("queries", queries, "max-queries", limits.max_queries)
+    list_length("queries", queries, "max-queries", limits.max_queries)
 }
 
 /// Validates the number of hits. Zero selects the default of 10, or `--max-k` if that is lower.
@@ -25,7 +25,7 @@ pub(crate) fn k(path: &str, k: u32, limits: &Limits) -> Result<usize, ApiError> 
         0 => Ok(max_k.min(DEFAULT_K as usize)),
         k if k > max_k => {
             let problem = format!("is {k}; at most {max_k} hits are allowed");
-            Err(ApiError::field(path, problem).with_limit("max-k", max_k))
+            Err(ApiError::invalid_field(path, problem).with_limit("max-k", max_k))
         }
         k => Ok(k),
     }
@@ -34,9 +34,10 @@ pub(crate) fn k(path: &str, k: u32, limits: &Limits) -> Result<usize, ApiError> 
 /// Checks that a minimum score is between -1 and 1.
 pub(crate) fn min_score(path: &str, score: Option<f32>) -> Result<Option<f32>, ApiError> {
     match score {
-        Some(value) if !(-1.0..=1.0).contains(&value) => {
-            Err(ApiError::field(path, format!("is {value}; -1 to 1 are allowed")))
-        }
+        Some(value) if !(-1.0..=1.0).contains(&value) => Err(ApiError::invalid_field(
+            path,
+            format!("is {value}; -1 to 1 are allowed"),
+        )),
         _ => Ok(score),
     }
 }
@@ -45,7 +46,7 @@ pub(crate) fn min_score(path: &str, score: Option<f32>) -> Result<Option<f32>, A
 pub(crate) fn min_relevance(path: &str, relevance: Option<f32>) -> Result<Option<f32>, ApiError> {
     match relevance {
         Some(value) if !(0.0..=1.0).contains(&value) => {
-            Err(ApiError::field(path, format!("is {value}; 0 to 1 are allowed")))
+            Err(ApiError::invalid_field(path, format!("is {value}; 0 to 1 are allowed")))
         }
         _ => Ok(relevance),
     }
@@ -60,7 +61,7 @@ pub(crate) fn diversity(path: &str, diversity: Option<f32>) -> Result<f32, ApiEr
 pub(crate) fn text_weight(path: &str, weight: Option<f32>) -> Result<f32, ApiError> {
     match weight.unwrap_or(1.0) {
         weight @ 0.0..=100.0 => Ok(weight),
-        weight => Err(ApiError::field(
+        weight => Err(ApiError::invalid_field(
             path,
             format!("is {weight}; 0 to 100 are allowed, and the default is 1"),
         )),
@@ -70,7 +71,7 @@ pub(crate) fn text_weight(path: &str, weight: Option<f32>) -> Result<f32, ApiErr
 /// Checks that the accuracy factor is between 0.1 and 100.
 pub(crate) fn accuracy(path: &str, accuracy: Option<f32>) -> Result<Option<f32>, ApiError> {
     match accuracy {
-        Some(value) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&value) => Err(ApiError::field(
+        Some(value) if !(0.1..=omma_common::limits::EXACT_ACCURACY).contains(&value) => Err(ApiError::invalid_field(
             path,
             format!("is {value}; 0.1 to 100 are allowed, and the default is 1"),
         )),
@@ -91,7 +92,7 @@ pub(crate) fn group_by(path: &str, grouping: Option<GroupBy>, limits: &Limits) -
 /// Validates the consistency level and the session tokens of a read.
 pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Freshness, ApiError> {
     let consistency = Consistency::try_from(consistency).map_err(|_| {
-        ApiError::field(
+        ApiError::invalid_field(
             "consistency",
             format!("is {consistency}, which is not a consistency level"),
         )
@@ -106,7 +107,7 @@ pub(crate) fn freshness(consistency: i32, tokens: &[SessionToken]) -> Result<Fre
     )?;
     let bytes = tokens.iter().map(|token| token.value.len()).sum();
     bytes_at_most("session_tokens", bytes, "session token bytes", MAX_SESSION_TOKEN_BYTES)?;
-    let session = Session::from_tokens(tokens).map_err(|problem| ApiError::field("session_tokens", problem))?;
+    let session = Session::from_tokens(tokens).map_err(|problem| ApiError::invalid_field("session_tokens", problem))?;
 
     Ok(Freshness {
         consistency: if consistency == Consistency::Unspecified {

@@ -7,7 +7,7 @@ use omma_common::limits::MAX_TARGETS;
 use omma_proto::v1 as pb;
 use omma_proto::v1::weighted_target::Target;
 
-use super::{at_most, count, image_file, image_id};
+use super::{at_most, image_file, image_id, list_length};
 use crate::config::Limits;
 
 /// The maximum length of query text that the text encoder accepts.
@@ -39,18 +39,18 @@ pub(crate) fn targets(path: &str, query: &pb::Query, limits: &Limits) -> Result<
 
     let list_path = format!("{path}.targets");
     if query.target.is_some() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             list_path,
             "cannot be combined with another target: add that one to the list",
         ));
     }
     if query.r#box.is_some() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             format!("{path}.box"),
             "cannot be combined with targets: set it on one of them",
         ));
     }
-    count(&list_path, query.targets.len(), "targets", MAX_TARGETS)?;
+    list_length(&list_path, query.targets.len(), "targets", MAX_TARGETS)?;
 
     query
         .targets
@@ -64,11 +64,11 @@ fn validate_target(path: &str, target: pb::WeightedTarget, limits: &Limits) -> R
     let weight = target.weight.unwrap_or(1.0);
     if weight == 0.0 || !(-MAX_WEIGHT..=MAX_WEIGHT).contains(&weight) {
         let problem = format!("is {weight}; -{MAX_WEIGHT} to {MAX_WEIGHT} are allowed, but not 0");
-        return Err(ApiError::field(format!("{path}.weight"), problem));
+        return Err(ApiError::invalid_field(format!("{path}.weight"), problem));
     }
 
     let Some(input) = target.target else {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             path,
             "must have one of image, text, embedding or image_id",
         ));
@@ -95,7 +95,7 @@ fn validate_target(path: &str, target: pb::WeightedTarget, limits: &Limits) -> R
         .r#box
         .map(check_crop)
         .transpose()
-        .map_err(|problem| ApiError::field(format!("{path}.box"), problem))?;
+        .map_err(|problem| ApiError::invalid_field(format!("{path}.box"), problem))?;
     Ok(QueryTarget {
         path: input_path,
         weight,

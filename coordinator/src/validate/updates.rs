@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use omma_common::duplicates::hidden::mentions_hidden;
-use omma_common::duplicates::state::HIDDEN;
+use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::file_attributes::BOXES;
 use omma_common::limits::{MAX_ATTRIBUTES, MAX_IDS};
@@ -13,7 +13,7 @@ use prost::Message;
 
 use super::attributes::{check_file_attributes, check_reserved_name, check_user_attributes};
 use super::images::MAX_ETAG_BYTES;
-use super::{at_most, attribute_name, bytes_at_most, collect_errors, count, filter, image_id};
+use super::{at_most, attribute_name, bytes_at_most, collect_errors, filter, image_id, list_length};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -24,9 +24,9 @@ const MAX_TOTAL_CONDITION_BYTES: usize = 256 << 10;
 /// Returns the limits that the shard group must enforce, because they depend on the image's stored attributes.
 pub(crate) fn attribute_limits(limits: &Limits) -> AttributeLimits {
     AttributeLimits {
-        attributes: limits.max_attributes as u32,
-        bytes: limits.max_attribute_bytes as u32,
-        list_strings: limits.max_list_strings as u32,
+        max_attributes: limits.max_attributes as u32,
+        max_bytes: limits.max_attribute_bytes as u32,
+        max_list_strings: limits.max_list_strings as u32,
     }
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn validate(
     collection: &Collection,
     limits: &Limits,
 ) -> Result<Vec<AttributeUpdate>, ApiError> {
-    count("updates", raw_updates.len(), "ids", MAX_IDS)?;
+    list_length("updates", raw_updates.len(), "ids", MAX_IDS)?;
     let bytes = raw_updates
         .iter()
         .flat_map(|update| &update.condition)
@@ -54,7 +54,10 @@ pub(crate) fn validate(
     let mut index_by_id = HashMap::with_capacity(raw_updates.len());
     collect_errors(raw_updates.iter().enumerate().map(|(i, update)| {
         let result = match index_by_id.insert(&update.id, i) {
-            Some(first) => Err(ApiError::field("id", format!("is the same as updates[{first}].id"))),
+            Some(first) => Err(ApiError::invalid_field(
+                "id",
+                format!("is the same as updates[{first}].id"),
+            )),
             None => validate_update(update, collection, limits).map(|update| updates.push(update)),
         };
         // The path prefix is only added to errors, because formatting it costs more than the check itself.
@@ -80,7 +83,7 @@ fn validate_update(
     bytes_at_most("if_match", update.if_match.len(), "etag bytes", MAX_ETAG_BYTES)?;
     check_file_attributes("file_attributes", &update.file_attributes)?;
     if update.file_attributes.contains_key(BOXES) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "file_attributes",
             "has boxes, which can only be embedded from the image file: upsert the image again",
         ));
@@ -108,15 +111,15 @@ fn validate_condition(condition: Option<&Filter>) -> Result<Option<Filter>, ApiE
     check_size(parsed_condition.as_ref())?;
 
     if condition.is_some() && parsed_condition.is_none() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "condition",
             "is empty, so it would match every image: leave it out",
         ));
     }
     if parsed_condition.as_ref().is_some_and(mentions_hidden) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "condition",
-            format!("has {HIDDEN}, which depends on other images: leave it out"),
+            format!("has {HIDDEN_ATTRIBUTE}, which depends on other images: leave it out"),
         ));
     }
     Ok(parsed_condition)
@@ -141,12 +144,15 @@ pub(crate) fn check_changes(
         attribute_name("remove", name)?;
         check_reserved_name("remove", name, collection.schema())?;
         if set.contains_key(name) {
-            return Err(ApiError::field("remove", format!("has {name:?}, which is also in set")));
+            return Err(ApiError::invalid_field(
+                "remove",
+                format!("has {name:?}, which is also in set"),
+            ));
         }
     }
 
     if set.is_empty() && remove.is_empty() && !remove_others && file_attributes.is_empty() {
-        return Err(ApiError::field("set", "or remove must name an attribute"));
+        return Err(ApiError::invalid_field("set", "or remove must name an attribute"));
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use omma_common::boxes;
 use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::{MAX_ATTRIBUTE_BYTES, MAX_ATTRIBUTES, MAX_FIELDS};
-use omma_common::schema::image::micros;
+use omma_common::schema::image::timestamp_to_micros;
 use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, built_in};
 use omma_proto::internal::v1::{RenameToken, StoredField, UpsertRecord};
@@ -16,7 +16,7 @@ use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 
 use super::attributes::{check_attributes, check_file_attributes};
-use super::{at_most, bytes_at_most, collection_name, image_id};
+use super::{at_most, bytes_at_most, image_id, resource_name};
 use crate::cluster_map::Collection;
 use crate::config::Limits;
 
@@ -47,7 +47,7 @@ pub(crate) fn backup_image(
     let digest_path = format!("{path}.content_digest");
     bytes_at_most(&digest_path, digest_len, "digest bytes", blake3::OUT_LEN)?;
     if (1..blake3::OUT_LEN).contains(&digest_len) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             digest_path,
             format!("has {digest_len} bytes; a digest has {}", blake3::OUT_LEN),
         ));
@@ -56,7 +56,10 @@ pub(crate) fn backup_image(
         .create_time
         .is_some_and(|time| time.seconds > MAX_TIMESTAMP_SECONDS)
     {
-        return Err(ApiError::field(format!("{path}.create_time"), "is after the year 9999"));
+        return Err(ApiError::invalid_field(
+            format!("{path}.create_time"),
+            "is after the year 9999",
+        ));
     }
 
     let schema = collection.schema();
@@ -66,22 +69,22 @@ pub(crate) fn backup_image(
         ["has", "entries"],
         image.values.len(),
         "fields",
-        MAX_FIELDS + built_in::LAST_RESERVED as usize,
+        MAX_FIELDS + built_in::LAST_RESERVED_ID as usize,
     )?;
     for (i, BackupValue { field: name, value }) in image.values.iter().enumerate() {
         let path = format!("{path}.values[{i}]");
         let value = value.clone();
-        collection_name(
+        resource_name(
             &format!("{path}.field"),
             name.strip_prefix(built_in::PREFIX).unwrap_or(name),
         )?;
         let field = schema
-            .all()
+            .all_fields()
             .find(|field| field.name == *name)
             .map_or_else(|| collection.field(&format!("{path}.field"), name), Ok)?;
         check_stored_value(&format!("{path}.value"), field, &value, limits)?;
         if values.insert(field.id, value).is_some() {
-            return Err(ApiError::field(format!("{path}.field"), "is listed twice"));
+            return Err(ApiError::invalid_field(format!("{path}.field"), "is listed twice"));
         }
     }
 
@@ -89,7 +92,7 @@ pub(crate) fn backup_image(
         id: image.id.clone(),
         values,
         content_digest: Bytes::copy_from_slice(&image.content_digest),
-        create_micros: image.create_time.map_or(0, |time| micros(time).max(0)),
+        create_micros: image.create_time.map_or(0, |time| timestamp_to_micros(time).max(0)),
         ..Default::default()
     })
 }
@@ -113,9 +116,9 @@ pub(super) fn check_rename_token(
 
     let token =
         decode_bounded::<RenameToken>(&image.rename_token).filter(|token| token.collection_uid == collection.entry.uid);
-    let token = token.ok_or_else(|| ApiError::field(path, "does not belong to an image of this collection"))?;
+    let token = token.ok_or_else(|| ApiError::invalid_field(path, "does not belong to an image of this collection"))?;
     if !matches!(image.data, Some(Data::Content(_))) {
-        return Err(ApiError::field(path, "can only be set together with content"));
+        return Err(ApiError::invalid_field(path, "can only be set together with content"));
     }
 
     for (field_id, value) in &token.values {
@@ -154,7 +157,7 @@ fn decode_attributes(encoded: &[u8]) -> Option<AttributesValue> {
 
 /// Checks that a value has the format of its field's kind.
 fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limits) -> Result<(), ApiError> {
-    let invalid_value = || ApiError::field(path, format!("is not a valid value of the field {:?}", field.name));
+    let invalid_value = || ApiError::invalid_field(path, format!("is not a valid value of the field {:?}", field.name));
     bytes_at_most(path, value.len(), "value bytes", MAX_VALUE_BYTES)?;
     match field.kind() {
         FieldKind::Vector | FieldKind::MultiVector => check_embeddings(path, field, value),
@@ -179,7 +182,8 @@ fn check_stored_value(path: &str, field: FieldView, value: &Bytes, limits: &Limi
         FieldKind::Text => {
             bytes_at_most(path, value.len(), "value bytes", MAX_TEXT_VALUE_BYTES)?;
             // Only accept the canonical encoding, which is what OCR produces.
-            let canonical_value = values::encode_lines(values::lines(&[(field.id, value.clone())].into(), field.id));
+            let canonical_value =
+                values::encode_lines(values::decode_lines(&[(field.id, value.clone())].into(), field.id));
             if canonical_value == value {
                 Ok(())
             } else {
@@ -197,9 +201,9 @@ fn check_embeddings(path: &str, field: FieldView, value: &Bytes) -> Result<(), A
     };
     let matches_field = |embeddings: Embeddings| {
         // A vector field must have a whole-image embedding, and a multi-vector field must not.
-        let has_whole_image_embedding = !embeddings.whole.is_empty();
+        let has_whole_image_embedding = !embeddings.whole_image.is_empty();
         has_whole_image_embedding == field.is_vector()
-            && (embeddings.parts.is_empty() || field.has_parts())
+            && (embeddings.parts.is_empty() || field.has_regions_or_crops())
             && embeddings.iter().all(is_valid)
     };
     if Embeddings::has_dimension(value, field.dimension()) && Embeddings::from_value(value).is_ok_and(matches_field) {
@@ -210,7 +214,11 @@ fn check_embeddings(path: &str, field: FieldView, value: &Bytes) -> Result<(), A
         "must have unit-length embeddings with {} dimensions, and valid boxes",
         field.dimension()
     );
-    Err(ApiError::bad_field(Reason::InvalidEmbedding, path, problem))
+    Err(ApiError::invalid_field_with_reason(
+        Reason::InvalidEmbedding,
+        path,
+        problem,
+    ))
 }
 
 fn check_attributes_value(
@@ -226,7 +234,7 @@ fn check_attributes_value(
         ..*limits
     };
     bytes_at_most(path, value.payload.len(), "payload bytes", MAX_PAYLOAD_BYTES)?;
-    if field.id == built_in::FILE {
+    if field.id == built_in::FILE_ATTRIBUTES {
         return check_file_attributes(path, &value.attributes);
     }
     check_attributes(path, &value.attributes, limits)?;
@@ -234,11 +242,11 @@ fn check_attributes_value(
     // A field must not contain attributes that belong to another field.
     let is_foreign = |name: &&String| match field.id {
         built_in::ATTRIBUTES => name.starts_with(built_in::PREFIX),
-        id if id > built_in::LAST_RESERVED => !field.attributes.contains(name),
+        id if id > built_in::LAST_RESERVED_ID => !field.attributes.contains(name),
         _ => !name.starts_with(built_in::PREFIX),
     };
     match value.attributes.keys().find(is_foreign) {
-        Some(name) => Err(ApiError::field(
+        Some(name) => Err(ApiError::invalid_field(
             path,
             format!(
                 "has the attribute {name:.64?}, which the field {:?} cannot have",
@@ -311,7 +319,7 @@ mod tests {
         let with_part = image(
             "default",
             Embeddings {
-                whole: vec![0.6, 0.8],
+                whole_image: vec![0.6, 0.8],
                 parts: vec![part],
             }
             .to_value(),

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use omma_common::error::{Reason, reason_of};
 use omma_common::tls::args::PublicTlsArgs;
-use omma_common::tls::issue::Authority;
-use omma_common::tls::{Dialer, Plaintext, ServerTrust};
+use omma_common::tls::issue::CertificateAuthority;
+use omma_common::tls::{Dialer, PlaintextPolicy, ServerTrust};
 use omma_coordinator::access::Role;
 use omma_coordinator::access::keys::new_key;
 use omma_proto::internal::v1::JobEntry;
@@ -47,7 +47,7 @@ impl TempFolder {
         path
     }
 
-    fn issue_certificate(&self, ca: &Authority) -> PublicTlsArgs {
+    fn issue_certificate(&self, ca: &CertificateAuthority) -> PublicTlsArgs {
         let certificate = ca
             .issue("public", None, &["127.0.0.1".into()], SystemTime::now(), DAY)
             .unwrap();
@@ -76,7 +76,7 @@ impl Caller<'_> {
                 ca: Some(ca.to_owned()),
             })
             .unwrap(),
-            None => Dialer::plain(Plaintext::Loopback),
+            None => Dialer::plain(PlaintextPolicy::Loopback),
         };
         let address = self.cluster.address.strip_prefix("http://").unwrap();
         let channel = dialer.endpoint(address).unwrap().connect_with_connector_lazy(dialer);
@@ -384,8 +384,8 @@ async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool)
 #[tokio::test]
 async fn keys_and_certificates_change_without_a_restart() {
     let folder = TempFolder::new("rotate");
-    let ca = Authority::new(DAY).unwrap();
-    let other_ca = Authority::new(DAY).unwrap();
+    let ca = CertificateAuthority::new(DAY).unwrap();
+    let other_ca = CertificateAuthority::new(DAY).unwrap();
     let ca_file = folder.file("ca", ca.cert());
     let other_file = folder.file("other", other_ca.cert());
     let (old_key, old_line) = create_key(&[Role::Admin], &["*"]);

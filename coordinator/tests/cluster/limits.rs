@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use omma_common::error::{Reason, metadata_of, reason_of};
+use omma_common::error::{Reason, error_metadata, reason_of};
 use omma_proto::codec::MAX_FIELDS;
 use omma_proto::v1 as pb;
 use omma_proto::v1::new_image::Data;
@@ -69,9 +69,12 @@ async fn a_message_with_millions_of_fields_is_rejected() {
             (rejection.code(), reason_of(&rejection)),
             (Code::InvalidArgument, Some(Reason::MessageTooLarge))
         );
-        assert_eq!(metadata_of(&rejection, "limit_name").as_deref(), Some("message fields"));
         assert_eq!(
-            metadata_of(&rejection, "limit").as_deref(),
+            error_metadata(&rejection, "limit_name").as_deref(),
+            Some("message fields")
+        );
+        assert_eq!(
+            error_metadata(&rejection, "limit").as_deref(),
             Some(MAX_FIELDS.to_string().as_str())
         );
     }
@@ -129,7 +132,7 @@ async fn requests_use_memory_until_they_end_and_one_client_cannot_use_all() {
     for rejection in failures.into_iter().filter_map(Result::err) {
         assert_eq!(reason_of(&rejection), Some(Reason::Overloaded), "{rejection:?}");
         assert_eq!(
-            metadata_of(&rejection, "limit_name").as_deref(),
+            error_metadata(&rejection, "limit_name").as_deref(),
             Some("request-memory-mib")
         );
         assert!(tonic_types::StatusExt::get_details_retry_info(&rejection).is_some());
@@ -218,7 +221,7 @@ async fn a_stream_whose_responses_are_not_read_ends() {
     };
     assert_eq!(reason_of(&error), Some(Reason::DeadlineExceeded), "{error:?}");
     assert_eq!(
-        metadata_of(&error, "limit_name").as_deref(),
+        error_metadata(&error, "limit_name").as_deref(),
         Some("idle-stream-seconds")
     );
     send_task.abort();
@@ -300,7 +303,7 @@ async fn unread_responses_use_their_clients_memory() {
     let rejection = get().await.unwrap_err();
     assert_eq!(reason_of(&rejection), Some(Reason::Overloaded), "{rejection:?}");
     assert_eq!(
-        metadata_of(&rejection, "limit_name").as_deref(),
+        error_metadata(&rejection, "limit_name").as_deref(),
         Some("request-memory-mib")
     );
     other_client(&cluster)

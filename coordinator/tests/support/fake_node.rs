@@ -30,7 +30,7 @@ pub fn embed(content: &[u8]) -> Option<Vec<f32>> {
 }
 
 pub fn invalid_image_error() -> ApiError {
-    ApiError::bad_field(Reason::InvalidImage, "content", "is damaged")
+    ApiError::invalid_field_with_reason(Reason::InvalidImage, "content", "is damaged")
 }
 
 impl FakeNode {
@@ -57,8 +57,8 @@ impl FakeNode {
         let address = state.metadata.nodes[leader as usize - 1].address.clone();
         let error = ApiError::new(Reason::NotLeader, "not the leader");
         Err(error
-            .with("leader_node_id", leader)
-            .with("leader_address", address)
+            .with_metadata("leader_node_id", leader)
+            .with_metadata("leader_address", address)
             .into())
     }
 

@@ -42,7 +42,7 @@ impl MetadataService for FakeNode {
         Ok(Response::new(node::GetMetadataResponse {
             metadata,
             leaders: leaders.collect(),
-            traits: Default::default(),
+            model_traits: Default::default(),
             sources: Vec::new(),
             saved_response: None,
         }))

@@ -39,13 +39,13 @@ async fn send_until_partial_success<M: Clone, A, F: Future<Output = Result<Respo
     let mut timeout = Duration::from_millis(40);
     while timeout < TIMEOUT {
         timeout = timeout * 5 / 4;
-        let errors = match send(Deadline::after(timeout).request(message.clone())).await {
+        let errors = match send(Deadline::after(timeout).wrap_request(message.clone())).await {
             Err(status) if is_retryable(status.code()) => continue,
             response => errors(response?.into_inner()),
         };
         let failures: Vec<_> = errors
             .iter()
-            .filter_map(|error| ClientError::from_rpc(error.as_ref()))
+            .filter_map(|error| ClientError::from_item_status(error.as_ref()))
             .collect();
         ensure!(!failures.is_empty(), "the batch never returned a partial result");
         ensure!(
@@ -87,7 +87,7 @@ async fn partial_upsert_is_completed_by_its_retry() -> Result<()> {
         "{succeeded} succeeded, and {stored} stored"
     );
 
-    let results = send(Deadline::after(TIMEOUT).request(upsert.clone()))
+    let results = send(Deadline::after(TIMEOUT).wrap_request(upsert.clone()))
         .await?
         .into_inner()
         .results;
@@ -133,7 +133,7 @@ async fn search_burst_is_queued_and_batch_returns_partial_results() -> Result<()
     try_join_all((0..200).map(|_| async {
         client
             .searches()
-            .search(Deadline::after(TIMEOUT).request(request.clone()))
+            .search(Deadline::after(TIMEOUT).wrap_request(request.clone()))
             .await
     }))
     .await?;

@@ -48,7 +48,7 @@ fn files(folder: &Path, pattern: &str) -> Result<Vec<PathBuf>> {
 fn record_files(data: &Path) -> Result<Vec<PathBuf>> {
     let store = Store::open(&data.join("state"), 16 << 20)?;
     for group in 1..=GROUPS {
-        offline::table(&store, group)?.compact()?;
+        offline::open_table(&store, group)?.compact()?;
     }
     drop(store);
     let keyspaces = data.join("state/keyspaces");
@@ -305,9 +305,9 @@ async fn node_whose_files_are_truncated_exits_and_rejoins() -> Result<()> {
 
 /// Flips a bit in the last value whose key begins with `prefix`. The store writes it with a valid checksum.
 fn damage_last(store: &Store, group: u32, prefix: &[u8]) -> Result<()> {
-    let table = offline::table(store, group)?;
+    let table = offline::open_table(store, group)?;
     let (key, value) = table
-        .prefix(prefix)
+        .scan_prefix(prefix)
         .last()
         .with_context(|| format!("nothing at {prefix:?}"))??;
     let mut value = value.to_vec();

@@ -159,7 +159,7 @@ async fn metric_names_exist(cluster: &Cluster) -> Result<()> {
             "{file} uses unknown metrics: {unknown:?}"
         );
     }
-    note!("{} metrics, all documented", exposed_names.len());
+    note!("{} metrics, all documented", exposed.len());
     Ok(())
 }
 

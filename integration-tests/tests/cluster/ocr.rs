@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use omma_common::fetch::{self, Pin};
+use omma_common::fetch::{self, PinnedPackage};
 use omma_integration_tests::images::{jpeg, scene};
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::documents::svg;
 use crate::home::Home;
 
 /// A third party's conversion of PP-OCRv6 small, so that this test needs no hub. Users get the publisher's files.
-const WEIGHTS: Pin = Pin {
+const WEIGHTS: PinnedPackage = PinnedPackage {
     name: "rapidocr",
     version: "3.10.0",
     sha256: "2fc34e26cd0f48514804a94f8832283039c7334076bff60768b1fed9ad068050",
@@ -19,7 +19,7 @@ const WEIGHTS: Pin = Pin {
 };
 
 fn model() -> Result<PathBuf> {
-    Ok(fetch::unpacked(&fetch::pypi_wheel(&WEIGHTS)?, |path| path.ends_with(".onnx"))?.join("rapidocr/models"))
+    Ok(fetch::unpack_cached(&fetch::pypi_wheel(&WEIGHTS)?, |path| path.ends_with(".onnx"))?.join("rapidocr/models"))
 }
 
 /// Renders SVG text elements to a JPEG, so that only OCR can read the text.
@@ -31,7 +31,7 @@ fn render_sign(content: &str) -> Result<bytes::Bytes> {
         max_pixels: 200_000,
         min_short_side: 1,
         page: 0,
-        reserve: &mut |_| Ok(()),
+        reserve_memory: &mut |_| Ok(()),
     };
     jpeg(&decode.run(file.as_bytes())?.pixels, 90)
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, attributes, filter, image_from_content, query};
-use omma_common::duplicates::state::HIDDEN;
+use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_integration_tests::client::Client;
 use omma_integration_tests::cluster::{Cluster, ClusterOptions};
 use omma_integration_tests::images::{png, scene};
@@ -131,7 +131,7 @@ async fn count(client: &Client, filter: &Option<Filter>) -> Result<Vec<String>, 
     let request = CountImagesRequest {
         collection: COLLECTION.into(),
         filter: filter.clone(),
-        attributes: vec!["shelf".into(), HIDDEN.into()],
+        attributes: vec!["shelf".into(), HIDDEN_ATTRIBUTE.into()],
         ..Default::default()
     };
 
@@ -183,7 +183,7 @@ async fn populate(omma: &Omma) -> Result<()> {
 
 fn reads() -> Result<Vec<Read>> {
     let on_shelf = filter::parse("shelf = 1")?;
-    let visible_on_shelf = filter::parse(&format!("not {HIDDEN} = true and shelf = 1"))?;
+    let visible_on_shelf = filter::parse(&format!("not {HIDDEN_ATTRIBUTE} = true and shelf = 1"))?;
     let text = query::text("fruit zanzibar", 5);
     let filtered = query::with_filter(query::image_id("original-1", 3), on_shelf.clone());
     let grouped = query::with_group_by(query::image_id("original-2", 4), "shelf", 2);

@@ -204,10 +204,10 @@ async fn a_missing_value_causes_no_deletion_or_event() -> Result<()> {
     upsert(&cluster, "photos", "sharp", &scene(1)).await?;
 
     let result = omma
-        .delete_matching("photos", filter::parse("not later >= 0.5")?, |_| {})
+        .delete_matching_and_wait("photos", filter::parse("not later >= 0.5")?, |_| {})
         .await;
     ensure!(result.is_err_and(|error| error.to_string().contains("and exists(later)")));
-    omma.delete_matching("photos", filter::parse("not later >= 0.5 and exists(later)")?, |_| {})
+    omma.delete_matching_and_wait("photos", filter::parse("not later >= 0.5 and exists(later)")?, |_| {})
         .await?;
     omma.get_image("photos", "sharp", &Default::default()).await?;
 

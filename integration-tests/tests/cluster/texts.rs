@@ -95,7 +95,7 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
         .store("photos", [images()?, images_to_delete.collect()].concat(), TIMEOUT)
         .await?;
     replicated.kill(2)?;
-    omma.delete_matching("photos", filter::parse("id has words 'zorbix'")?, |_| {})
+    omma.delete_matching_and_wait("photos", filter::parse("id has words 'zorbix'")?, |_| {})
         .await?;
     replicated.restart(2)?;
     replicated.wait_converged(TIMEOUT).await?;
@@ -104,8 +104,8 @@ async fn replicas_groups_and_a_restore_give_the_same_hits() -> Result<()> {
         text: "zorbix".into(),
         ..Word::default()
     }];
-    let search_plan = plan::single(
-        plan::words(Words {
+    let search_plan = plan::single_retriever_query(
+        plan::keyword_retriever(Words {
             words,
             attributes: words::DEFAULT_ATTRIBUTES.map(Into::into).into(),
         }),
@@ -235,7 +235,7 @@ async fn better_matches_rank_first_and_report_the_matched_words() -> Result<()> 
 
     for everything in ["id has words '*'", "id begins with ''", "not brand has words ''"] {
         ensure!(
-            omma.delete_matching("named", filter::text(everything, []), |_| {})
+            omma.delete_matching_and_wait("named", filter::text(everything, []), |_| {})
                 .await
                 .is_err(),
             "{everything}"
@@ -386,7 +386,11 @@ async fn has_words_searches_a_long_attribute_to_its_end() -> Result<()> {
         .count_images(COLLECTION, Some(has_word.clone()), Vec::new(), 0)
         .await?;
     ensure!(counted.image_count == 6, "{counted:?}");
-    ensure!(omma.delete_matching(COLLECTION, filter::not(has_word), |_| {}).await? == 0);
+    ensure!(
+        omma.delete_matching_and_wait(COLLECTION, filter::not(has_word), |_| {})
+            .await?
+            == 0
+    );
     Ok(())
 }
 

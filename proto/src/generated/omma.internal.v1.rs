@@ -231,9 +231,8 @@ pub struct SignalInput {
     #[prost(uint32, tag = "1")]
     pub retriever: u32,
     /// A factor in (0, 1] for the part of the score that exceeds the baseline.
-    /// RENAME: factor
     #[prost(float, tag = "2")]
-    pub share: f32,
+    pub factor: f32,
 }
 impl ::prost::Name for SignalInput {
     const NAME: &'static str = "SignalInput";
@@ -300,9 +299,8 @@ pub struct GroupHit {
     #[prost(btree_map = "uint32, bytes", tag = "5")]
     pub values: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
     /// The fingerprints of the image's values for Collapse.attribute, encoded as in PreviousPages.
-    /// RENAME: collapse_fingerprints
     #[prost(bytes = "bytes", tag = "6")]
-    pub collapsed_by: ::prost::bytes::Bytes,
+    pub collapse_fingerprints: ::prost::bytes::Bytes,
     #[prost(message, repeated, tag = "7")]
     pub matches: ::prost::alloc::vec::Vec<super::super::v1::TextMatch>,
 }
@@ -320,9 +318,8 @@ impl ::prost::Name for GroupHit {
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct ScoreScale {
     /// The usual score of images that have nothing to do with the query.
-    /// RENAME: unrelated_score
     #[prost(float, tag = "1")]
-    pub unrelated: f32,
+    pub unrelated_score: f32,
     /// The lowest score of images that match. Greater than unrelated_score.
     #[prost(float, tag = "2")]
     pub match_threshold: f32,
@@ -404,9 +401,8 @@ pub struct EventPosition {
     pub subscription_id: u64,
     /// The shard group in which the event was produced. Resharding does not move events, unless that group is removed.
     /// Another group then imports them, and this ID stays the same.
-    /// RENAME: origin_group_id
     #[prost(uint32, tag = "2")]
-    pub origin: u32,
+    pub origin_group_id: u32,
     /// Orders the events in the log. It is the version of the write that produced the event. Key 0 is reserved for the
     /// log's header, which is not an event.
     #[prost(uint64, tag = "3")]
@@ -542,9 +538,8 @@ pub struct Metadata {
     #[prost(message, repeated, tag = "17")]
     pub aliases: ::prost::alloc::vec::Vec<super::super::v1::Alias>,
     /// The latest client requests that had an effect, oldest first, for deduplicating retries. Not sent to coordinators.
-    /// RENAME: recent_requests
     #[prost(message, repeated, tag = "18")]
-    pub requests: ::prost::alloc::vec::Vec<RememberedRequest>,
+    pub recent_requests: ::prost::alloc::vec::Vec<RememberedRequest>,
     /// The responses to return to retries, oldest first. A coordinator fetches one only when it needs it.
     #[prost(message, repeated, tag = "30")]
     pub saved_responses: ::prost::alloc::vec::Vec<SavedResponse>,
@@ -881,9 +876,8 @@ pub struct CollectionEntry {
     pub last_subscription_id: u64,
     /// The value of last_field_id when a user last chose the default field. A vector field normally becomes the default
     /// when its backfill completes, but only if its ID is higher than this, so that the user's choice is respected.
-    /// RENAME: last_field_id_at_default_choice
     #[prost(uint32, tag = "6")]
-    pub default_chosen_at: u32,
+    pub last_field_id_at_default_choice: u32,
 }
 impl ::prost::Name for CollectionEntry {
     const NAME: &'static str = "CollectionEntry";
@@ -1248,15 +1242,12 @@ impl ::prost::Name for MatchingUpdate {
 /// The limits on the attributes of one image, from the coordinator's flags.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttributeLimits {
-    /// RENAME: max_attributes
     #[prost(uint32, tag = "1")]
-    pub attributes: u32,
-    /// RENAME: max_bytes
+    pub max_attributes: u32,
     #[prost(uint32, tag = "2")]
-    pub bytes: u32,
-    /// RENAME: max_list_strings
+    pub max_bytes: u32,
     #[prost(uint32, tag = "3")]
-    pub list_strings: u32,
+    pub max_list_strings: u32,
 }
 impl ::prost::Name for AttributeLimits {
     const NAME: &'static str = "AttributeLimits";
@@ -1959,9 +1950,8 @@ impl ::prost::Name for StoredCollection {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredSchema {
     /// The highest field ID that had been assigned at that time.
-    /// RENAME: last_field_id
     #[prost(uint32, tag = "1")]
-    pub last_id: u32,
+    pub last_field_id: u32,
     /// By field ID.
     #[prost(btree_map = "uint32, message", tag = "2")]
     pub fields: ::prost::alloc::collections::BTreeMap<u32, StoredField>,
@@ -2073,9 +2063,8 @@ impl ::prost::Name for RenameToken {
 /// The outcome of a request, which is stored so that a retry with the same request ID gets the same response.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoredOutcome {
-    /// RENAME: log_index
     #[prost(uint64, tag = "1")]
-    pub index: u64,
+    pub log_index: u64,
     #[prost(uint64, tag = "2")]
     pub collection_uid: u64,
     #[prost(string, tag = "3")]
@@ -2086,9 +2075,8 @@ pub struct StoredOutcome {
     #[prost(bytes = "bytes", tag = "5")]
     pub fingerprint: ::prost::bytes::Bytes,
     /// For each image of the request: its slot in the top 12 bits, and a fingerprint in the other bits.
-    /// RENAME: image_fingerprints
     #[prost(fixed64, repeated, tag = "6")]
-    pub parts: ::prost::alloc::vec::Vec<u64>,
+    pub image_fingerprints: ::prost::alloc::vec::Vec<u64>,
     /// For an outcome that was imported by a slot move: its position within the import command. Otherwise 0.
     #[prost(uint32, tag = "7")]
     pub position: u32,
@@ -2112,9 +2100,8 @@ impl ::prost::Name for StoredOutcome {
 /// The states of the slots that have ever moved to or from this group. All other slots follow the cluster map.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StoredSlots {
-    /// RENAME: ownerships
     #[prost(message, repeated, tag = "1")]
-    pub holds: ::prost::alloc::vec::Vec<SlotOwnership>,
+    pub ownerships: ::prost::alloc::vec::Vec<SlotOwnership>,
     /// The move that the group takes part in.
     #[prost(message, optional, tag = "2")]
     pub r#move: ::core::option::Option<StoredSlotMove>,
@@ -2167,9 +2154,8 @@ pub struct StoredSlotMove {
     #[prost(message, optional, tag = "5")]
     pub cursor: ::core::option::Option<SlotCursor>,
     /// Target: number of records imported so far.
-    /// RENAME: copied_count
     #[prost(uint64, tag = "6")]
-    pub copied: u64,
+    pub copied_count: u64,
 }
 impl ::prost::Name for StoredSlotMove {
     const NAME: &'static str = "StoredSlotMove";
@@ -2189,21 +2175,18 @@ impl ::prost::Name for StoredSlotMove {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SlotCursor {
     /// All changes up to this index are imported.
-    /// RENAME: imported_index
     #[prost(uint64, tag = "1")]
-    pub index: u64,
+    pub imported_index: u64,
     /// The log index at which the current pass ends, or 0 between passes.
-    /// RENAME: pass_end_index
     #[prost(uint64, tag = "2")]
-    pub until: u64,
+    pub pass_end_index: u64,
     /// In the current pass, all collections with lower UIDs are complete.
     #[prost(uint64, tag = "3")]
     pub collection_uid: u64,
     /// If true, key is a position among the collection's new images. Otherwise it is a position among its updates and
     /// deletions.
-    /// RENAME: is_copying_new_images
     #[prost(bool, tag = "4")]
-    pub records: bool,
+    pub is_copying_new_images: bool,
     #[prost(uint64, tag = "5")]
     pub key: u64,
 }
@@ -2264,16 +2247,14 @@ impl ::prost::Name for CheckpointGraph {
 /// The immutable files of a checkpoint. Large files are stored separately, and small files are inlined here.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckpointFiles {
-    /// RENAME: part_count
     #[prost(uint32, tag = "1")]
-    pub parts: u32,
+    pub part_count: u32,
     /// XXH3-128 of the names, sizes and contents of the large files.
     #[prost(bytes = "bytes", tag = "2")]
     pub digest: ::prost::bytes::Bytes,
     /// All other files.
-    /// RENAME: small_files
     #[prost(message, repeated, tag = "3")]
-    pub small: ::prost::alloc::vec::Vec<SmallFile>,
+    pub small_files: ::prost::alloc::vec::Vec<SmallFile>,
 }
 impl ::prost::Name for CheckpointFiles {
     const NAME: &'static str = "CheckpointFiles";
@@ -2334,15 +2315,12 @@ impl ::prost::Name for StoredAttributes {
 pub struct StoredColumn {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// RENAME: present_rows
     #[prost(bytes = "bytes", tag = "2")]
-    pub present: ::prost::bytes::Bytes,
-    /// RENAME: false_rows
+    pub present_rows: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "3")]
-    pub falses: ::prost::bytes::Bytes,
-    /// RENAME: true_rows
+    pub false_rows: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "4")]
-    pub trues: ::prost::bytes::Bytes,
+    pub true_rows: ::prost::bytes::Bytes,
     #[prost(message, repeated, tag = "5")]
     pub strings: ::prost::alloc::vec::Vec<StoredPosting>,
     /// Numbers and timestamps are sorted by value. Each list has a parallel list, such as integer_rows, with their rows.
@@ -2536,9 +2514,8 @@ impl ::prost::Name for StoredValue {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotEnd {
-    /// RENAME: record_count
     #[prost(uint64, tag = "1")]
-    pub records: u64,
+    pub record_count: u64,
 }
 impl ::prost::Name for SnapshotEnd {
     const NAME: &'static str = "SnapshotEnd";
@@ -2556,13 +2533,11 @@ impl ::prost::Name for SnapshotEnd {
 pub enum Origin {
     Unspecified = 0,
     /// Clients supply the values, so they cannot be recomputed.
-    /// RENAME: CLIENT
-    Caller = 1,
+    Client = 1,
     /// They are computed from the image or its thumbnail.
     Content = 2,
     /// They are computed from the value of another field.
-    /// RENAME: INPUT_FIELD
-    Input = 3,
+    InputField = 3,
     /// Jobs or users attach the values to a stored image, as with duplicate groups.
     Annotation = 4,
 }
@@ -2574,9 +2549,9 @@ impl Origin {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::Unspecified => "ORIGIN_UNSPECIFIED",
-            Self::Caller => "ORIGIN_CALLER",
+            Self::Client => "ORIGIN_CLIENT",
             Self::Content => "ORIGIN_CONTENT",
-            Self::Input => "ORIGIN_INPUT",
+            Self::InputField => "ORIGIN_INPUT_FIELD",
             Self::Annotation => "ORIGIN_ANNOTATION",
         }
     }
@@ -2584,9 +2559,9 @@ impl Origin {
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "ORIGIN_UNSPECIFIED" => Some(Self::Unspecified),
-            "ORIGIN_CALLER" => Some(Self::Caller),
+            "ORIGIN_CLIENT" => Some(Self::Client),
             "ORIGIN_CONTENT" => Some(Self::Content),
-            "ORIGIN_INPUT" => Some(Self::Input),
+            "ORIGIN_INPUT_FIELD" => Some(Self::InputField),
             "ORIGIN_ANNOTATION" => Some(Self::Annotation),
             _ => None,
         }
@@ -2671,9 +2646,8 @@ pub mod image_command {
         Import(super::ImportRecords),
         #[prost(message, tag = "8")]
         Purge(super::PurgeRecords),
-        /// RENAME: forget_outcomes
         #[prost(message, tag = "9")]
-        Forget(super::ForgetOutcomes),
+        ForgetOutcomes(super::ForgetOutcomes),
         #[prost(message, tag = "10")]
         DeleteEvents(super::DeleteEvents),
         #[prost(message, tag = "11")]
@@ -2826,9 +2800,8 @@ pub struct ComputedValue {
     #[prost(btree_map = "uint32, bytes", tag = "4")]
     pub dependents: ::prost::alloc::collections::BTreeMap<u32, ::prost::bytes::Bytes>,
     /// Overwrites an existing value. An empty value then removes it.
-    /// RENAME: overwrite
     #[prost(bool, tag = "5")]
-    pub replaces: bool,
+    pub overwrite: bool,
 }
 impl ::prost::Name for ComputedValue {
     const NAME: &'static str = "ComputedValue";
@@ -3188,8 +3161,7 @@ impl RecordProblem {
 pub enum ImageRejection {
     Unspecified = 0,
     CollectionDropped = 1,
-    /// RENAME: WRONG_DIMENSION
-    Dimension = 2,
+    WrongDimension = 2,
     Invalid = 3,
     /// Another command had the same request ID.
     RequestIdReused = 4,
@@ -3211,7 +3183,7 @@ impl ImageRejection {
         match self {
             Self::Unspecified => "IMAGE_REJECTION_UNSPECIFIED",
             Self::CollectionDropped => "IMAGE_REJECTION_COLLECTION_DROPPED",
-            Self::Dimension => "IMAGE_REJECTION_DIMENSION",
+            Self::WrongDimension => "IMAGE_REJECTION_WRONG_DIMENSION",
             Self::Invalid => "IMAGE_REJECTION_INVALID",
             Self::RequestIdReused => "IMAGE_REJECTION_REQUEST_ID_REUSED",
             Self::SlotsMoved => "IMAGE_REJECTION_SLOTS_MOVED",
@@ -3225,7 +3197,7 @@ impl ImageRejection {
         match value {
             "IMAGE_REJECTION_UNSPECIFIED" => Some(Self::Unspecified),
             "IMAGE_REJECTION_COLLECTION_DROPPED" => Some(Self::CollectionDropped),
-            "IMAGE_REJECTION_DIMENSION" => Some(Self::Dimension),
+            "IMAGE_REJECTION_WRONG_DIMENSION" => Some(Self::WrongDimension),
             "IMAGE_REJECTION_INVALID" => Some(Self::Invalid),
             "IMAGE_REJECTION_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
             "IMAGE_REJECTION_SLOTS_MOVED" => Some(Self::SlotsMoved),
@@ -3245,9 +3217,8 @@ pub struct DuplicateState {
     #[prost(enumeration = "super::super::v1::Decision", tag = "2")]
     pub decision: i32,
     /// For a hidden image: the Membership.content_key of the copy that is shown in its place.
-    /// RENAME: kept_copy_key
     #[prost(sfixed64, tag = "3")]
-    pub kept_copy: i64,
+    pub kept_copy_key: i64,
     /// A separation is a user's decision that some images are not duplicates. Each of those images stores its ID here,
     /// and images that share an ID are never grouped together.
     #[prost(string, repeated, tag = "4")]
@@ -3278,9 +3249,8 @@ pub struct DuplicateChange {
     #[prost(enumeration = "super::super::v1::Decision", optional, tag = "4")]
     pub decision: ::core::option::Option<i32>,
     /// For HIDDEN: see DuplicateState.kept_copy_key.
-    /// RENAME: kept_copy_key
     #[prost(sfixed64, tag = "5")]
-    pub kept_copy: i64,
+    pub kept_copy_key: i64,
     /// An entry to add to DuplicateState.separations. The image is unhidden, and leaves its group unless it is the
     /// representative.
     #[prost(string, tag = "6")]
@@ -3325,9 +3295,8 @@ pub struct Match {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     /// The first 16 bytes of the other file's digest. For an image without a file, its embedding is hashed instead.
-    /// RENAME: content_hash
     #[prost(bytes = "bytes", tag = "2")]
-    pub identity: ::prost::bytes::Bytes,
+    pub content_hash: ::prost::bytes::Bytes,
     /// The relation from the image with the smaller content hash to the image with the larger one. With this fixed
     /// direction, both images store the same relation.
     #[prost(message, optional, tag = "3")]
@@ -3350,9 +3319,8 @@ pub struct Membership {
     #[prost(string, tag = "1")]
     pub group_id: ::prost::alloc::string::String,
     /// The match with the representative, without its ID. Absent for the representative.
-    /// RENAME: representative_match
     #[prost(message, optional, tag = "2")]
-    pub representative: ::core::option::Option<Match>,
+    pub representative_match: ::core::option::Option<Match>,
     /// How the image relates to the representative. Absent for the representative.
     #[prost(message, optional, tag = "3")]
     pub relation: ::core::option::Option<super::super::v1::Relation>,
@@ -3417,9 +3385,8 @@ pub struct GetMetadataResponse {
     pub leaders: ::prost::alloc::vec::Vec<LeaderHint>,
     /// The traits of the models that this node has loaded, by vector space ID. They are not replicated, so an upgrade
     /// can change them.
-    /// RENAME: model_traits
     #[prost(btree_map = "string, message", tag = "3")]
-    pub traits: ::prost::alloc::collections::BTreeMap<
+    pub model_traits: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ModelTraits,
     >,
@@ -3457,13 +3424,11 @@ pub struct FieldSource {
     #[prost(bool, tag = "5")]
     pub has_input: bool,
     /// The values also depend on the image's nearest neighbors, so they are computed in the background.
-    /// RENAME: uses_neighbors
     #[prost(bool, tag = "6")]
-    pub has_neighbors: bool,
+    pub uses_neighbors: bool,
     /// The source requires omma.v1.MislabeledSettings.
-    /// RENAME: uses_labels
     #[prost(bool, tag = "7")]
-    pub has_labels: bool,
+    pub uses_labels: bool,
 }
 impl ::prost::Name for FieldSource {
     const NAME: &'static str = "FieldSource";
@@ -3497,12 +3462,10 @@ impl ::prost::Name for ModelTraits {
 /// The scale of a model's scores, for image queries and for text queries. Absent if unknown.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Calibration {
-    /// RENAME: image_queries
     #[prost(message, optional, tag = "1")]
-    pub images: ::core::option::Option<ScoreScale>,
-    /// RENAME: text_queries
+    pub image_queries: ::core::option::Option<ScoreScale>,
     #[prost(message, optional, tag = "2")]
-    pub texts: ::core::option::Option<ScoreScale>,
+    pub text_queries: ::core::option::Option<ScoreScale>,
 }
 impl ::prost::Name for Calibration {
     const NAME: &'static str = "Calibration";
@@ -6243,8 +6206,7 @@ pub enum DiskSpaceLevel {
     /// Low, but still sufficient. This level provides hysteresis, so that leadership does not flap.
     Low = 2,
     /// The node rejects new images.
-    /// RENAME: EXHAUSTED
-    None = 3,
+    Exhausted = 3,
 }
 impl DiskSpaceLevel {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -6256,7 +6218,7 @@ impl DiskSpaceLevel {
             Self::Unspecified => "DISK_SPACE_LEVEL_UNSPECIFIED",
             Self::Ample => "DISK_SPACE_LEVEL_AMPLE",
             Self::Low => "DISK_SPACE_LEVEL_LOW",
-            Self::None => "DISK_SPACE_LEVEL_NONE",
+            Self::Exhausted => "DISK_SPACE_LEVEL_EXHAUSTED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -6265,7 +6227,7 @@ impl DiskSpaceLevel {
             "DISK_SPACE_LEVEL_UNSPECIFIED" => Some(Self::Unspecified),
             "DISK_SPACE_LEVEL_AMPLE" => Some(Self::Ample),
             "DISK_SPACE_LEVEL_LOW" => Some(Self::Low),
-            "DISK_SPACE_LEVEL_NONE" => Some(Self::None),
+            "DISK_SPACE_LEVEL_EXHAUSTED" => Some(Self::Exhausted),
             _ => None,
         }
     }
@@ -7344,9 +7306,8 @@ impl ::prost::Name for SubscriptionKey {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoreModelFileRequest {
-    /// RENAME: chunk
     #[prost(message, optional, tag = "1")]
-    pub part: ::core::option::Option<super::super::v1::UploadModelFileRequest>,
+    pub chunk: ::core::option::Option<super::super::v1::UploadModelFileRequest>,
     /// For a field's weights: the client that is charged for the file until the field is created.
     #[prost(fixed64, optional, tag = "2")]
     pub client: ::core::option::Option<u64>,
@@ -7925,9 +7886,8 @@ impl ::prost::Name for ContentKeys {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocateImageRequest {
     /// The thumbnail of the image to locate.
-    /// RENAME: query_thumbnail
     #[prost(bytes = "bytes", tag = "1")]
-    pub part: ::prost::bytes::Bytes,
+    pub query_thumbnail: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub thumbnails: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(fixed64, tag = "3")]
@@ -8091,15 +8051,13 @@ pub struct EncodeTextResponse {
     /// The common words in the text: see Word.is_common.
     #[prost(string, repeated, tag = "5")]
     pub common_words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// RENAME: encoding
-    #[prost(oneof = "encode_text_response::Subject", tags = "1, 4")]
-    pub subject: ::core::option::Option<encode_text_response::Subject>,
+    #[prost(oneof = "encode_text_response::Encoding", tags = "1, 4")]
+    pub encoding: ::core::option::Option<encode_text_response::Encoding>,
 }
 /// Nested message and enum types in `EncodeTextResponse`.
 pub mod encode_text_response {
-    /// RENAME: encoding
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Subject {
+    pub enum Encoding {
         /// Packed little-endian f32, of unit length.
         #[prost(bytes, tag = "1")]
         Embedding(::prost::bytes::Bytes),
@@ -8539,9 +8497,8 @@ impl ::prost::Name for GetDigestsRequest {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetDigestsResponse {
     /// Oldest first. Empty while the replica catches up.
-    /// RENAME: digests
     #[prost(message, repeated, tag = "1")]
-    pub marks: ::prost::alloc::vec::Vec<DigestAtIndex>,
+    pub digests: ::prost::alloc::vec::Vec<DigestAtIndex>,
     /// The node's disk is nearly full, and it rejects new images.
     #[prost(bool, tag = "2")]
     pub disk_nearly_full: bool,

@@ -1,20 +1,20 @@
 //! The schema of a collection with one added field, for benches and examples.
 
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::LAST_RESERVED;
+use omma_common::schema::built_in::LAST_RESERVED_ID;
 use omma_common::schema::{source, stored};
 use omma_proto::internal::v1::{GroupRequestHeader, StoredSchema};
 use omma_proto::v1::{Field, FieldKind, VectorSpace};
 
 /// The ID of the vector field, whose embeddings the client supplies.
-pub(crate) const FIELD: FieldId = LAST_RESERVED + 1;
+pub(crate) const FIELD: FieldId = LAST_RESERVED_ID + 1;
 
 pub(crate) fn one_vector(dimension: usize) -> StoredSchema {
     let field = Field {
         id: FIELD,
         name: "embedding".into(),
         kind: FieldKind::Vector.into(),
-        source: source::SUPPLIED.into(),
+        source: source::CLIENT_SUPPLIED.into(),
         vector_space: Some(VectorSpace {
             id: "space".into(),
             dimension: dimension as u32,

@@ -49,7 +49,7 @@ fn encode(c: &mut Criterion) {
                         encoder.encode(
                             image.clone(),
                             from_ref(encoder.default_model()),
-                            Flow::COMMON,
+                            Flow::DEFAULT,
                             Deadline::after(TIMEOUT),
                             false,
                         )

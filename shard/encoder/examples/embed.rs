@@ -74,7 +74,7 @@ async fn embed(encoder: &Encoder, images: Vec<String>, out: &Path) -> Result<(),
                         .encode(
                             Bytes::from(bytes),
                             from_ref(encoder.default_model()),
-                            Flow::COMMON,
+                            Flow::DEFAULT,
                             deadline,
                             false,
                         )
@@ -93,7 +93,7 @@ async fn embed(encoder: &Encoder, images: Vec<String>, out: &Path) -> Result<(),
                     encoded
                         .embeddings
                         .into_iter()
-                        .flat_map(|embeddings| embeddings.whole)
+                        .flat_map(|embeddings| embeddings.whole_image)
                         .collect::<Vec<_>>(),
                 );
                 names.push(path);

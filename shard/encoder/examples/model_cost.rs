@@ -42,14 +42,14 @@ async fn main() -> Result<()> {
             .encode(
                 std::fs::read(path)?.into(),
                 from_ref(encoder.default_model()),
-                Flow::COMMON,
+                Flow::DEFAULT,
                 deadline(),
                 false,
             )
             .await?
             .embeddings
             .remove(0)
-            .whole)
+            .whole_image)
     });
     let images = images.await?;
     let texts = measure(&queries["texts"], async |text| {

@@ -53,11 +53,10 @@ pub struct Comparison {
 /// A pair could not be compared, because a thumbnail is unreadable, or the child process crashed or timed out on any
 /// pair of the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-// RENAME: ComparisonFailed
-pub struct NotCompared;
+pub struct ComparisonFailed;
 
 /// The result for one pair. `Ok(None)` means that the images are unrelated.
-pub type ComparisonResult = Result<Option<Comparison>, NotCompared>;
+pub type ComparisonResult = Result<Option<Comparison>, ComparisonFailed>;
 
 type BatchResult = Result<Vec<ComparisonResult>, ApiError>;
 
@@ -86,11 +85,11 @@ impl Comparer {
     /// Fails if a thread cannot be started.
     pub fn start(in_background: bool) -> Result<Self, ApiError> {
         let comparer = Self {
-            queue: Arc::new(FairQueue::new(crate::cores())),
+            queue: Arc::new(FairQueue::new(crate::core_count())),
             batches: QueueCapacity::new(MAX_QUEUED_BATCHES, "waiting comparisons", None),
             bytes: QueueCapacity::new(MAX_QUEUED_BYTES, "bytes of waiting comparisons", None),
         };
-        for index in 0..=crate::cores() {
+        for index in 0..=crate::core_count() {
             let queue = Arc::clone(&comparer.queue);
             let thread = std::thread::Builder::new().name(format!("omma-compare-{index}"));
             thread
@@ -137,7 +136,7 @@ impl Comparer {
         let results = self.submit(part, candidates, Mode::Locate, tenant, deadline).await?;
         let bounding_box = |result: ComparisonResult| match result {
             Ok(Some(comparison)) => comparison.relation.r#box,
-            Ok(None) | Err(NotCompared) => None,
+            Ok(None) | Err(ComparisonFailed) => None,
         };
         Ok(results.into_iter().map(bounding_box).collect())
     }
@@ -151,8 +150,8 @@ impl Comparer {
         deadline: Deadline,
     ) -> BatchResult {
         let flow = Flow {
-            client: tenant,
-            urgent: true,
+            tenant,
+            is_urgent: true,
         };
         let (sender, receiver) = oneshot::channel();
         let bytes = thumbnail.len()
@@ -163,8 +162,8 @@ impl Comparer {
         self.queue.remove_cancelled(|batch| batch.sender.is_closed());
         // Reserve at most a quarter of the limit, so that a very large request is admitted and leaves room for others.
         let _reservations = [
-            self.batches.take(flow, 1)?,
-            self.bytes.take(flow, bytes.min(MAX_QUEUED_BYTES / 4))?,
+            self.batches.try_reserve(flow, 1)?,
+            self.bytes.try_reserve(flow, bytes.min(MAX_QUEUED_BYTES / 4))?,
         ];
 
         self.queue.push(
@@ -200,7 +199,7 @@ fn serve(queue: &FairQueue<Batch>, in_background: bool) {
     queue.serve(|flow, batch| {
         if !batch.sender.is_closed() {
             let core_permit = in_background
-                .then(|| job_share::take_cores(flow.client, 1, batch.deadline))
+                .then(|| job_share::acquire_cores(flow.tenant, 1, batch.deadline))
                 .transpose();
             let result = core_permit.and_then(|_permit| run(&mut sandbox, &batch));
             let _ = batch.sender.send(result);
@@ -250,7 +249,7 @@ fn run(sandbox: &mut Sandbox<CompareWorker>, batch: &Batch) -> BatchResult {
         .iter()
         .map(|_| match replies.next() {
             Some(Ok(reply)) => Ok(reply.and_then(Reply::validate)),
-            Some(Err(NotCompared)) | None => Err(NotCompared),
+            Some(Err(ComparisonFailed)) | None => Err(ComparisonFailed),
         })
         .collect())
 }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use omma_decode::{DecodeRequest, DecodedImage};
 use omma_resize::Resizer;
 
-use super::Framing;
+use super::CropMode;
 use super::model::{Model, ModelSource};
 
 /// A small limit, so that the fuzzer tries many images per second.
@@ -16,9 +16,9 @@ fn decode(bytes: &[u8], min_side: u32) -> Option<DecodedImage> {
         max_pixels: MAX_PIXELS,
         min_short_side: min_side,
         page: 0,
-        reserve: &mut |_| Ok(()),
+        reserve_memory: &mut |_| Ok(()),
     }
-    .run_with_evidence(bytes)
+    .run_with_forensics(bytes)
     .ok()
 }
 
@@ -35,12 +35,12 @@ pub fn image_file(bytes: &[u8]) {
     let pixels = &image.pixels;
     assert!(u64::from(pixels.width()) * u64::from(pixels.height()) <= MAX_PIXELS);
 
-    let views = Framing::Views.views(&model.preprocessing, pixels.dimensions());
+    let views = CropMode::WholeImageAndTiles.views(&model.preprocessing, pixels.dimensions());
     // Test the first and the last crop. The last crop touches the right and bottom edges.
     for view in views.first().into_iter().chain(views.last()) {
         let view_pixels = model
             .preprocessing
-            .pixels(&image, *view, &mut Resizer::new())
+            .render_view(&image, *view, &mut Resizer::new())
             .unwrap_or_else(|error| {
                 panic!("{} x {} pixels: {error}", pixels.width(), pixels.height());
             });

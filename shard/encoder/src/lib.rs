@@ -68,10 +68,10 @@ mod prepare;
 mod text;
 mod transformer;
 
-pub use comparer::{Candidate, Comparer, Comparison, ComparisonResult, NotCompared};
+pub use comparer::{Candidate, Comparer, Comparison, ComparisonFailed, ComparisonResult};
 pub use image::RgbImage;
 pub use inference::device::Device;
-pub use inference::gpu::GpuTest;
+pub use inference::gpu::GpuSelfTest;
 pub use inference::graph::{Graph, GraphLoader};
 pub use loaded::{EncoderInfo, LoadedModel};
 pub use metrics::init as init_metrics;
@@ -88,7 +88,7 @@ pub use pipeline::placement::Load;
 pub use pipeline::remote_encoders::RemoteEncoderHandle;
 pub use pipeline::speed::Speed;
 pub use pipeline::{EncodedImage, EncoderCounters};
-pub use prepare::crop_mode::Framing;
+pub use prepare::crop_mode::CropMode;
 pub use text::words::{MAX_TEXT_BYTES, TextEmbedding, common_words};
 pub use transformer::{Precision, check_architecture};
 
@@ -116,13 +116,11 @@ pub struct EncoderConfig {
     /// The maximum inference batch size. 0 selects 1 on a CPU and 32 on a GPU.
     pub max_batch: usize,
     /// The maximum number of images that are queued or in progress. A single tenant can use half of it.
-    // RENAME: max_queued_images
-    pub queue: usize,
+    pub max_queued_images: usize,
     /// The total memory available for decoding, in bytes.
     pub decode_memory: u64,
     /// The maximum total size of the files that wait to be decoded. Raised to `max_image_bytes` if it is lower.
-    // RENAME: max_queued_bytes
-    pub waiting_bytes: usize,
+    pub max_queued_bytes: usize,
     /// Maximum CPU time for decoding one image.
     pub decode_timeout: Duration,
 }
@@ -139,9 +137,9 @@ impl Default for EncoderConfig {
             decode_threads: 0,
             workers: 0,
             max_batch: 0,
-            queue: 1024,
+            max_queued_images: 1024,
             decode_memory: 1 << 30,
-            waiting_bytes: 16 * DEFAULT_MAX_IMAGE_BYTES,
+            max_queued_bytes: 16 * DEFAULT_MAX_IMAGE_BYTES,
             decode_timeout: Duration::from_secs(10),
         }
     }
@@ -156,10 +154,8 @@ struct Inner {
     config: EncoderConfig,
     runtime: Runtime,
     default_model: LoadedModel,
-    // RENAME: request_pipeline
-    requests: Pipeline,
-    // RENAME: job_pipeline
-    jobs: Pipeline,
+    request_pipeline: Pipeline,
+    job_pipeline: Pipeline,
 }
 
 impl Encoder {
@@ -168,7 +164,7 @@ impl Encoder {
     /// # Errors
     /// Fails if the library, the model or the device cannot be used.
     pub fn start(mut config: EncoderConfig) -> Result<Self, ApiError> {
-        Decoder::check()?;
+        Decoder::check_sandbox()?;
         let model = Model::read(&config.model)?;
         let runtime = runtime::load(config.runtime_library.as_deref())?;
 
@@ -176,9 +172,9 @@ impl Encoder {
             config.device = Device::Cpu;
         }
         if config.decode_threads == 0 {
-            config.decode_threads = cores();
+            config.decode_threads = core_count();
         }
-        config.waiting_bytes = config.waiting_bytes.max(config.max_image_bytes);
+        config.max_queued_bytes = config.max_queued_bytes.max(config.max_image_bytes);
 
         let budget = Arc::new(Budget::new(config.decode_memory));
         let request_pipeline = Pipeline::start(config.clone(), Workload::Requests, Arc::clone(&budget))?;
@@ -186,8 +182,8 @@ impl Encoder {
         // Background jobs only submit thumbnails, so they need fewer bytes. They also limit their own concurrency, so a
         // low queue limit does not apply to them.
         let job_config = EncoderConfig {
-            queue: config.queue.max(EncoderConfig::default().queue),
-            waiting_bytes: 2 * DEFAULT_MAX_IMAGE_BYTES,
+            max_queued_images: config.max_queued_images.max(EncoderConfig::default().max_queued_images),
+            max_queued_bytes: 2 * DEFAULT_MAX_IMAGE_BYTES,
             ..config.clone()
         };
         let job_pipeline = Pipeline::start(job_config, Workload::Jobs, budget)?;
@@ -197,8 +193,8 @@ impl Encoder {
             config,
             runtime,
             default_model,
-            requests: request_pipeline,
-            jobs: job_pipeline,
+            request_pipeline,
+            job_pipeline,
         })))
     }
 
@@ -217,8 +213,8 @@ impl Encoder {
             config,
             runtime,
             default_model,
-            requests: request_pipeline,
-            jobs: job_pipeline,
+            request_pipeline,
+            job_pipeline,
         } = &*self.0;
         let model = Model::read(source)?;
         if model.is_same_space(&default_model.0.model) {
@@ -245,25 +241,23 @@ impl Encoder {
         Ok(if is_default {
             0
         } else {
-            footprint.peak(cores(), config.workers)
+            footprint.peak_bytes(core_count(), config.workers)
         })
     }
 
     /// Returns the number of images that are queued or in progress, and the limit. Background jobs are not counted.
-    // RENAME: queue_occupancy
-    pub fn occupancy(&self) -> (usize, usize) {
-        self.0.requests.occupancy()
+    pub fn queue_occupancy(&self) -> (usize, usize) {
+        self.0.request_pipeline.occupancy()
     }
 
     /// Returns the totals since the start, over all models and including background jobs.
     pub fn counters(&self) -> EncoderCounters {
-        self.0.requests.counters() + self.0.jobs.counters()
+        self.0.request_pipeline.counters() + self.0.job_pipeline.counters()
     }
 
     /// Estimates the time needed to encode the images that are queued in `flow`: a tenant's queries or its writes.
-    // RENAME: estimate_backlog_time
-    pub fn backlog(&self, flow: Flow) -> Duration {
-        self.0.requests.backlog(flow)
+    pub fn estimate_backlog_time(&self, flow: Flow) -> Duration {
+        self.0.request_pipeline.estimate_backlog_time(flow)
     }
 
     /// Decodes the image file `content` once, and embeds it with each of `models`, which may be empty. Also creates a
@@ -299,10 +293,10 @@ impl Encoder {
         deadline: Deadline,
         thumbnail: bool,
     ) -> Result<EncodedImage, ApiError> {
-        let span = telemetry::child(|| tracing::debug_span!("encode", bytes = content.len()));
+        let span = telemetry::child_span_if_traced(|| tracing::debug_span!("encode", bytes = content.len()));
         let (models, crop_modes) = models
             .iter()
-            .map(|LoadedModel(model, crop_mode)| (Arc::clone(&model.for_requests.queue), crop_mode.clone()))
+            .map(|LoadedModel(model, crop_mode)| (Arc::clone(&model.request_workers.queue), crop_mode.clone()))
             .unzip();
         let spec = EncodeSpec {
             crop_modes,
@@ -313,7 +307,7 @@ impl Encoder {
             },
         };
         self.0
-            .requests
+            .request_pipeline
             .encode(content, models, flow, deadline, spec)
             .instrument(span)
             .await
@@ -334,16 +328,20 @@ impl Encoder {
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
         let LoadedModel(model, crop_mode) = model;
-        let models = vec![Arc::clone(&model.for_jobs.queue)];
+        let models = vec![Arc::clone(&model.job_workers.queue)];
         let spec = EncodeSpec {
             crop_modes: vec![crop_mode.clone()],
             options: Options::default(),
         };
         let flow = Flow {
-            client: tenant,
-            urgent: false,
+            tenant,
+            is_urgent: false,
         };
-        let mut encoded = self.0.jobs.encode(content, models, flow, deadline, spec).await?;
+        let mut encoded = self
+            .0
+            .job_pipeline
+            .encode(content, models, flow, deadline, spec)
+            .await?;
         Ok(encoded.embeddings.pop().unwrap_or_default())
     }
 
@@ -361,11 +359,15 @@ impl Encoder {
         let spec = EncodeSpec {
             crop_modes: Vec::new(),
             options: Options {
-                pixels: true,
+                return_pixels: true,
                 ..Options::default()
             },
         };
-        let pipeline = if is_background { &self.0.jobs } else { &self.0.requests };
+        let pipeline = if is_background {
+            &self.0.job_pipeline
+        } else {
+            &self.0.request_pipeline
+        };
         Ok(pipeline
             .encode(thumbnail, Vec::new(), flow, deadline, spec)
             .await?
@@ -376,19 +378,23 @@ impl Encoder {
     ///
     /// # Errors
     /// Fails like [`Encoder::encode`].
-    // RENAME: decode_high_resolution
-    pub async fn decode_large(&self, content: Bytes, flow: Flow, deadline: Deadline) -> Result<RgbImage, ApiError> {
+    pub async fn decode_high_resolution(
+        &self,
+        content: Bytes,
+        flow: Flow,
+        deadline: Deadline,
+    ) -> Result<RgbImage, ApiError> {
         let spec = EncodeSpec {
             crop_modes: Vec::new(),
             options: Options {
-                pixels: true,
+                return_pixels: true,
                 is_high_resolution: true,
                 ..Options::default()
             },
         };
         Ok(self
             .0
-            .requests
+            .request_pipeline
             .encode(content, Vec::new(), flow, deadline, spec)
             .await?
             .pixels)
@@ -400,8 +406,7 @@ impl Encoder {
     }
 }
 
-// RENAME: core_count
-fn cores() -> usize {
+fn core_count() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 

@@ -6,8 +6,8 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 
 use crate::error::{BoxError, no_encoder, spawn_error, unusable_model};
-use crate::inference::gpu::simulated::Simulation;
-use crate::inference::gpu::{self, CanarySession, FallbackSession, GpuCandidate, GpuTest, SharedGpu};
+use crate::inference::gpu::simulated::GpuSimulation;
+use crate::inference::gpu::{self, CanarySession, FallbackSession, GpuCandidate, GpuSelfTest, SharedGpu};
 use crate::inference::runtime::Runtime;
 use crate::inference::session::{ExecutionOptions, ImageSession, LazySession};
 use crate::model::Model;
@@ -16,7 +16,7 @@ use crate::pipeline::model_queue::{ModelSetup, Workers};
 use crate::pipeline::speed::Speed;
 use crate::pipeline::{Infer, Pipeline};
 use crate::text::{self, TextEmbedder};
-use crate::{Calibration, Device, EncoderConfig, EncoderCounters, Framing, Precision, TextEmbedding, cores, os};
+use crate::{Calibration, CropMode, Device, EncoderConfig, EncoderCounters, Precision, TextEmbedding, core_count, os};
 
 /// Default batch size on a GPU. On a CPU it is 1: larger batches need more memory and save no time there.
 const DEFAULT_GPU_BATCH: usize = 32;
@@ -39,14 +39,12 @@ pub struct EncoderInfo {
     /// Dimension of the embeddings.
     pub dimension: u32,
     /// The result of the GPU self-test, or the reason why the model runs on the CPU.
-    pub gpu: Result<GpuTest, String>,
+    pub gpu: Result<GpuSelfTest, String>,
     /// Path of the ONNX Runtime library in use.
-    // RENAME: runtime_path
-    pub runtime: String,
+    pub runtime_path: String,
     /// The ID of the text encoder: a digest of its graph, tokenizer and settings. Empty if the model has none. It does
     /// not affect the vector space.
-    // RENAME: text_encoder_id
-    pub text_encoder: String,
+    pub text_encoder_id: String,
     /// Whether the model can embed text, with a text encoder or a word table.
     pub supports_text: bool,
     /// The score ranges of the model. They do not affect the vector space.
@@ -56,15 +54,13 @@ pub struct EncoderInfo {
 /// A model that an [`Encoder`](crate::Encoder) has loaded. Clones share its sessions and threads, which are freed when
 /// the last clone is dropped.
 #[derive(Clone)]
-pub struct LoadedModel(pub(crate) Arc<LoadedModelInner>, pub(crate) Framing);
+pub struct LoadedModel(pub(crate) Arc<LoadedModelInner>, pub(crate) CropMode);
 
 pub(crate) struct LoadedModelInner {
     info: EncoderInfo,
     pub model: Arc<Model>,
-    // RENAME: request_workers
-    pub for_requests: Workers,
-    // RENAME: job_workers
-    pub for_jobs: Workers,
+    pub request_workers: Workers,
+    pub job_workers: Workers,
     pub text_embedder: TextEmbedder,
     gpu: Option<(Device, Arc<SharedGpu>)>,
     pub reference: ReferenceEmbedding,
@@ -104,7 +100,7 @@ impl LoadedModel {
         config: &EncoderConfig,
         [requests, jobs]: [&Pipeline; 2],
     ) -> Result<Self, ApiError> {
-        let (workers, threads) = allocate_cores(cores(), config.workers, model.is_transformer());
+        let (workers, threads) = allocate_cores(core_count(), config.workers, model.is_transformer());
         // Text is always embedded on the CPU: queries arrive one at a time, vary in length, and are cached.
         let precision = config
             .precision
@@ -141,12 +137,12 @@ impl LoadedModel {
         );
 
         let info = EncoderInfo {
-            space_id: model.space_id(&first_session.embedding_output.canonical(), dimension),
+            space_id: model.space_id(&first_session.embedding_output.canonical_string(), dimension),
             dimension,
             gpu: gpu.as_ref().map(|(_, test)| *test).map_err(BoxError::to_string),
-            runtime: runtime.path.display().to_string(),
-            text_encoder: if let TextEmbedder::Encoder(encoder) = &text_embedder {
-                encoder.name.clone()
+            runtime_path: runtime.path.display().to_string(),
+            text_encoder_id: if let TextEmbedder::Encoder(encoder) = &text_embedder {
+                encoder.id.clone()
             } else {
                 String::new()
             },
@@ -164,12 +160,12 @@ impl LoadedModel {
         let latency = latency.as_secs_f64();
         let speed_on_cpu = Speed {
             latency,
-            interval: latency / workers as f64,
+            seconds_per_image: latency / workers as f64,
         };
         let speed_on_gpu = gpu
             .as_mut()
             .ok()
-            .and_then(|(gpu, test)| Speed::measure(gpu.as_mut(), preprocessing.bytes(), test.batch).ok());
+            .and_then(|(gpu, test)| Speed::measure(gpu.as_mut(), preprocessing.output_len(), test.max_batch_size).ok());
         let speed = speed_on_gpu.unwrap_or(speed_on_cpu);
         let dimension = dimension as usize;
         let setup = ModelSetup {
@@ -192,9 +188,14 @@ impl LoadedModel {
         };
         let (gpu, request_sessions, job_sessions) = match gpu {
             Ok((session, test)) => {
-                let gpu = SharedGpu::new([model.name.clone(), device.to_string()], session, max_batch, test.batch);
+                let gpu = SharedGpu::new(
+                    [model.name.clone(), device.to_string()],
+                    session,
+                    max_batch,
+                    test.max_batch_size,
+                );
                 let cpu_execution = ExecutionOptions {
-                    threads: cores().div_ceil(CUDA_WORKERS),
+                    threads: core_count().div_ceil(CUDA_WORKERS),
                     ..execution
                 };
                 let new_fallback_session = |_| {
@@ -222,14 +223,14 @@ impl LoadedModel {
             Arc::new(LoadedModelInner {
                 info,
                 model,
-                for_requests: request_workers,
-                for_jobs: job_workers,
+                request_workers,
+                job_workers,
                 text_embedder,
                 gpu,
                 reference,
                 speed_on_cpu,
             }),
-            Framing::Standard,
+            CropMode::ModelDefault,
         ))
     }
 
@@ -238,20 +239,19 @@ impl LoadedModel {
         self.0
             .gpu
             .as_ref()
-            .filter(|(_, gpu)| gpu.failure().is_none())
+            .filter(|(_, gpu)| gpu.failure_reason().is_none())
             .map_or(Device::Cpu, |(device, _)| *device)
     }
 
     /// Returns the reason why inference has fallen back from the GPU to the CPU, if it has.
     pub fn gpu_failure(&self) -> Option<String> {
         let (_, gpu) = self.0.gpu.as_ref()?;
-        gpu.failure()
+        gpu.failure_reason()
     }
 
     /// Returns a handle to the same model that embeds images with `crop_mode`, instead of the model's standard crop.
     #[must_use]
-    // RENAME: with_crop_mode
-    pub fn with_framing(&self, crop_mode: Framing) -> Self {
+    pub fn with_crop_mode(&self, crop_mode: CropMode) -> Self {
         Self(Arc::clone(&self.0), crop_mode)
     }
 
@@ -273,14 +273,14 @@ impl LoadedModel {
 
     /// Returns the totals since the model was loaded, including background jobs.
     pub fn counters(&self) -> EncoderCounters {
-        self.0.for_requests.counters() + self.0.for_jobs.counters()
+        self.0.request_workers.counters() + self.0.job_workers.counters()
     }
 }
 
 impl Drop for LoadedModelInner {
     /// Frees the model on another thread, because that is slow and an async task may have held the last clone.
     fn drop(&mut self) {
-        let threads = [self.for_requests.stop(), self.for_jobs.stop()];
+        let threads = [self.request_workers.stop(), self.job_workers.stop()];
         let text_embedder = std::mem::replace(
             &mut self.text_embedder,
             TextEmbedder::Missing(no_encoder(String::new())),
@@ -325,7 +325,7 @@ fn open_encoders(
             .map_err(spawn_error)?;
         let mut first_session = ImageSession::open(runtime, model, execution)?;
         let dimension = first_session
-            .probe()
+            .self_test()
             .map_err(|error| unusable_model(&model.name, error))?;
         let text_encoder = text_loader
             .join()
@@ -341,7 +341,7 @@ fn open_encoders(
 }
 
 pub(crate) fn may_have_gpu(runtime: &Runtime) -> bool {
-    runtime.has_cuda() || Simulation::from_env().is_some()
+    runtime.has_cuda() || GpuSimulation::from_env().is_some()
 }
 
 /// Opens and tests a session on the GPU that `execution` selects. The error says why no GPU can be used.
@@ -351,7 +351,7 @@ fn open_gpu(
     execution: ExecutionOptions,
     shape: [usize; 3],
     max_batch: usize,
-) -> Result<(Box<dyn Infer>, GpuTest), BoxError> {
+) -> Result<(Box<dyn Infer>, GpuSelfTest), BoxError> {
     if execution.device == Device::Cpu {
         return Err(if runtime.has_cuda() {
             "--device is cpu"
@@ -376,7 +376,7 @@ fn open_gpu(
                 },
             )
         };
-        let session: Box<dyn Infer> = match Simulation::from_env() {
+        let session: Box<dyn Infer> = match GpuSimulation::from_env() {
             _ if device == Device::Cpu => return Ok(Box::new(open(device, precision)?)),
             Some(simulation) => simulation.open(Box::new(open(Device::Cpu, None)?))?,
             None => Box::new(open(device, precision)?),
@@ -385,7 +385,7 @@ fn open_gpu(
         Ok(Box::new(CanarySession::new(session, shape, runs_canary_separately)))
     };
 
-    let precisions = gpu::precisions(model.is_transformer(), execution.precision)?;
+    let precisions = gpu::candidate_precisions(model.is_transformer(), execution.precision)?;
     GpuCandidate {
         open: &open,
         precisions,
@@ -400,7 +400,7 @@ fn report_device(info: &EncoderInfo, requested: Device, attempted: Device) -> Re
     let EncoderInfo {
         model,
         space_id: space,
-        runtime,
+        runtime_path: runtime,
         text_encoder_id,
         ..
     } = info;

@@ -19,14 +19,14 @@ omma_common::metrics! {
     );
     /// Time for decoding and preprocessing.
     DECODE_SECONDS: Histogram =
-        Histogram::new("omma_encoder_decode_seconds", "Time to decode and preprocess an image.", SECONDS);
+        Histogram::new("omma_encoder_decode_seconds", "Time to decode and preprocess an image.", DURATION_BUCKETS);
     /// Time in the queues before decoding and before inference.
     ENCODER_QUEUE_SECONDS: Histogram =
-        Histogram::new("omma_encoder_queue_seconds", "Time that an image waits for decoding and inference.", SECONDS);
+        Histogram::new("omma_encoder_queue_seconds", "Time that an image waits for decoding and inference.", DURATION_BUCKETS);
     /// Time for one run of the model.
     INFERENCE_SECONDS: Histogram =
-        Histogram::new("omma_encoder_inference_seconds", "Inference time per batch.", SECONDS);
+        Histogram::new("omma_encoder_inference_seconds", "Inference time per batch.", DURATION_BUCKETS);
     /// Images per run.
     BATCH_IMAGES: Histogram =
-        Histogram::new("omma_encoder_batch_images", "Images per inference batch.", COUNTS);
+        Histogram::new("omma_encoder_batch_images", "Images per inference batch.", COUNT_BUCKETS);
 }

@@ -22,8 +22,7 @@ use super::transformer::{Modality, Transformer};
 use projection::Projection;
 
 /// EfficientNet-Lite0 without its classifier; see the README beside it.
-// RENAME: BUILT_IN_GRAPH
-const BUILT_IN: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
+const BUILT_IN_GRAPH: &[u8] = include_bytes!("../models/efficientnet-lite0/model.onnx");
 const BUILT_IN_CONFIG: &str = include_str!("../models/efficientnet-lite0/preprocessor_config.json");
 /// The name of the built-in model.
 pub const BUILT_IN_NAME: &str = "efficientnet-lite0";
@@ -71,8 +70,7 @@ pub(super) enum OnnxGraph {
     /// A file, with optional weights beside it.
     File(PathBuf),
     /// Built from a safetensors checkpoint when the model is loaded.
-    // RENAME: Safetensors
-    Built(Arc<Transformer>, Modality),
+    Safetensors(Arc<Transformer>, Modality),
 }
 
 impl OnnxGraph {
@@ -84,7 +82,7 @@ impl OnnxGraph {
         match self {
             Self::Bytes(bytes) => Ok(blake3::hash(bytes)),
             Self::File(path) => weights::digest(path),
-            Self::Built(transformer, modality) => transformer
+            Self::Safetensors(transformer, modality) => transformer
                 .digest(*modality)
                 .map_err(|error| unusable_model(model, error)),
         }
@@ -125,8 +123,8 @@ impl Model {
     fn built_in(name: &str, projection: Option<Arc<Projection>>) -> Result<Self, ApiError> {
         Ok(Self {
             name: name.to_owned(),
-            graph: OnnxGraph::Bytes(BUILT_IN),
-            digest: blake3::hash(BUILT_IN),
+            graph: OnnxGraph::Bytes(BUILT_IN_GRAPH),
+            digest: blake3::hash(BUILT_IN_GRAPH),
             preprocessing: preprocessor_config::parse(BUILT_IN_CONFIG).map_err(|error| unusable_model(name, error))?,
             projection,
             directory: None,
@@ -148,15 +146,15 @@ impl Model {
             .ok()
             .and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
         let name = name.unwrap_or_else(|| directory.display().to_string());
-        let (graph, preprocessing) = match layout::graph(directory) {
-            Ok(graph) => (OnnxGraph::File(graph), layout::preprocessing(directory)?),
+        let (graph, preprocessing) = match layout::find_image_graph(directory) {
+            Ok(graph) => (OnnxGraph::File(graph), layout::read_preprocessing(directory)?),
             Err(missing_graph_error) => {
                 let transformer = Transformer::open(directory).map_err(|error| unusable_model(&name, error))?;
                 let transformer = transformer.ok_or(missing_graph_error)?;
-                let preprocessing = layout::preprocessing(directory)?;
-                let (width, height) = preprocessing.output().unwrap_or_default();
+                let preprocessing = layout::read_preprocessing(directory)?;
+                let (width, height) = preprocessing.output_size().unwrap_or_default();
                 (
-                    OnnxGraph::Built(transformer, Modality::Image(width, height)),
+                    OnnxGraph::Safetensors(transformer, Modality::Image(width, height)),
                     preprocessing,
                 )
             }
@@ -173,19 +171,19 @@ impl Model {
 
     /// Whether the model is a transformer whose graph is built from a safetensors checkpoint.
     pub(super) fn is_transformer(&self) -> bool {
-        matches!(self.graph, OnnxGraph::Built(..))
+        matches!(self.graph, OnnxGraph::Safetensors(..))
     }
 
     /// Whether this is the built-in model, or a copy of it.
     pub(super) fn is_built_in(&self) -> bool {
-        self.digest == blake3::hash(BUILT_IN)
+        self.digest == blake3::hash(BUILT_IN_GRAPH)
     }
 
     /// Fails if the text encoder refers to files outside its folder. The node's default model is not checked: if its
     /// text encoder has this problem, the model loads with text search disabled.
     pub(super) fn check_text_files(&self) -> Result<(), ApiError> {
-        let text_files = self.directory.as_deref().and_then(layout::TextFiles::find);
-        text_files.map_or(Ok(()), |text_files| weights::files(&text_files.graph).map(drop))
+        let text_files = self.directory.as_deref().and_then(layout::TextEncoderFiles::find);
+        text_files.map_or(Ok(()), |text_files| weights::list_files(&text_files.graph).map(drop))
     }
 
     /// Whether both models compute the same image embeddings.
@@ -199,7 +197,7 @@ impl Model {
     pub(super) fn space_id(&self, embedding_output: &str, dimension: u32) -> String {
         let mut hasher = blake3::Hasher::new();
         hasher.update(self.digest.as_bytes());
-        for text in [self.preprocessing.canonical().as_str(), embedding_output] {
+        for text in [self.preprocessing.canonical_string().as_str(), embedding_output] {
             hasher.update(&(text.len() as u64).to_le_bytes());
             hasher.update(text.as_bytes());
         }
@@ -220,7 +218,10 @@ mod tests {
 
     #[test]
     fn the_built_in_model_is_the_one_that_its_readme_describes() {
-        let digest: String = Sha256::digest(BUILT_IN).iter().map(|b| format!("{b:02x}")).collect();
+        let digest: String = Sha256::digest(BUILT_IN_GRAPH)
+            .iter()
+            .map(|b| format!("{b:02x}"))
+            .collect();
         let readme = include_str!("../models/efficientnet-lite0/README.md");
         assert!(readme.contains(&digest), "{digest} is not in the README");
     }
@@ -241,7 +242,7 @@ mod tests {
     #[test]
     fn a_copy_of_the_built_in_model_is_the_same_space() {
         let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("model.onnx"), BUILT_IN).unwrap();
+        std::fs::write(folder.path().join("model.onnx"), BUILT_IN_GRAPH).unwrap();
         std::fs::write(folder.path().join(CONFIG), BUILT_IN_CONFIG).unwrap();
         let built_in = Model::read(&ModelSource::BuiltIn).unwrap();
         let copy = Model::read(&ModelSource::Directory(folder.path().to_owned())).unwrap();
@@ -262,7 +263,7 @@ mod tests {
         let read = || Model::read(&ModelSource::Directory(folder.path().to_owned())).unwrap_err();
         assert!(read().to_string().contains("has no model.onnx"), "{}", read());
         std::fs::create_dir(folder.path().join("onnx")).unwrap();
-        std::fs::write(folder.path().join("onnx/vision_model.onnx"), BUILT_IN).unwrap();
+        std::fs::write(folder.path().join("onnx/vision_model.onnx"), BUILT_IN_GRAPH).unwrap();
         assert!(
             read().to_string().contains("has no preprocessor_config.json"),
             "{}",

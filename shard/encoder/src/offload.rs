@@ -14,7 +14,7 @@ use crate::inference::gpu::{cosine, synthetic_image};
 use crate::pipeline::Infer;
 use crate::pipeline::model_queue::ModelQueue;
 use crate::prepare::preprocess::Preprocessing;
-use crate::{Encoder, Flow, Framing, InferenceRequest, Load, LoadedModel, OffloadedTask, RemoteEncoderHandle};
+use crate::{CropMode, Encoder, Flow, InferenceRequest, Load, LoadedModel, OffloadedTask, RemoteEncoderHandle};
 
 /// The minimum cosine similarity between two nodes' embeddings of the test image. It allows for one node computing in 8
 /// bits and the other in 16.
@@ -32,7 +32,7 @@ impl ReferenceEmbedding {
         session: &mut dyn Infer,
         preprocessing: &Preprocessing,
     ) -> Result<(Self, Duration), BoxError> {
-        let (width, height) = preprocessing.output().unwrap_or_default();
+        let (width, height) = preprocessing.output_size().unwrap_or_default();
         let planes: Vec<_> = synthetic_image([3, height as usize, width as usize], 1).collect();
         // Convert the planar floats to interleaved RGB bytes.
         let to_byte = |index: usize| (128.0 + 100.0 * planes[index % 3 * (planes.len() / 3) + index / 3]) as u8;
@@ -49,9 +49,9 @@ impl ReferenceEmbedding {
 impl LoadedModel {
     fn queue(&self, is_background: bool) -> &Arc<ModelQueue> {
         if is_background {
-            &self.0.for_jobs.queue
+            &self.0.job_workers.queue
         } else {
-            &self.0.for_requests.queue
+            &self.0.request_workers.queue
         }
     }
 
@@ -60,7 +60,7 @@ impl LoadedModel {
         let pixels = self.0.reference.pixels.clone();
         InferenceRequest {
             pixels,
-            flow: Flow::COMMON,
+            flow: Flow::DEFAULT,
             is_background: false,
             is_last_view: true,
             deadline,
@@ -93,12 +93,11 @@ impl LoadedModel {
 
     /// Whether `remote` is registered with this instance of the model, rather than one that was loaded earlier.
     pub fn has_remote_encoder(&self, remote: &RemoteEncoderHandle) -> bool {
-        remote.serves(&self.0.for_requests.queue) || remote.serves(&self.0.for_jobs.queue)
+        remote.is_registered_with(&self.0.request_workers.queue) || remote.is_registered_with(&self.0.job_workers.queue)
     }
 
     /// Returns the model's load on this node, either from background jobs or from requests.
-    // RENAME: current_load
-    pub fn load(&self, is_background: bool) -> Load {
+    pub fn current_load(&self, is_background: bool) -> Load {
         self.queue(is_background).advertised_load()
     }
 
@@ -107,21 +106,20 @@ impl LoadedModel {
     pub fn images_per_second(&self) -> f64 {
         let seconds_per_run = match self.gpu_failure() {
             None => {
-                let request_speed = self.0.for_requests.queue.best_speed();
-                let job_speed = self.0.for_jobs.queue.best_speed();
-                request_speed.interval.min(job_speed.interval)
+                let request_speed = self.0.request_workers.queue.best_speed();
+                let job_speed = self.0.job_workers.queue.best_speed();
+                request_speed.seconds_per_image.min(job_speed.seconds_per_image)
             }
-            Some(_) => self.0.speed_on_cpu.interval,
+            Some(_) => self.0.speed_on_cpu.seconds_per_image,
         };
         // The number of runs does not depend on the image size.
-        let runs_per_image = Framing::Whole.views(&self.0.model.preprocessing, (1, 1)).len();
+        let runs_per_image = CropMode::WholeImage.views(&self.0.model.preprocessing, (1, 1)).len();
         (seconds_per_run * runs_per_image as f64).max(1e-6).recip()
     }
 
     /// Returns how many images a job must keep in flight to saturate this node and its remote encoders.
-    // RENAME: job_concurrency
-    pub fn job_capacity(&self) -> usize {
-        self.0.for_jobs.queue.capacity()
+    pub fn job_concurrency(&self) -> usize {
+        self.0.job_workers.queue.target_concurrency()
     }
 }
 
@@ -132,9 +130,9 @@ impl Encoder {
     /// Fails like [`Encoder::encode`], or if the pixels do not match the model's input size.
     pub async fn infer(&self, request: InferenceRequest, model: &LoadedModel) -> Result<Vec<f32>, ApiError> {
         let pipeline = if request.is_background {
-            &self.0.jobs
+            &self.0.job_pipeline
         } else {
-            &self.0.requests
+            &self.0.request_pipeline
         };
         let queue = model.queue(request.is_background);
         pipeline.infer(request, queue).await

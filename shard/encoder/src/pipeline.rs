@@ -53,7 +53,7 @@ use super::EncoderConfig;
 use super::error::{BoxError, deadline_exceeded};
 use super::metrics::{IMAGES, IMAGES_OK};
 use super::prepare::crop_mode::View;
-use super::prepare::decoder::{Input, Options};
+use super::prepare::decoder::{ModelInput, Options};
 
 /// Runs a model on batches. Tests substitute fake implementations.
 pub(super) trait Infer: Send {
@@ -91,14 +91,11 @@ pub struct EncodedImage {
     /// Attributes extracted from the file's metadata.
     pub file_attributes: Attributes,
     /// Time for decoding and preprocessing.
-    // RENAME: decode_time
-    pub decode: Duration,
+    pub decode_time: Duration,
     /// Time in the queues before decoding and before inference.
-    // RENAME: queue_time
-    pub queue: Duration,
+    pub queue_time: Duration,
     /// Time for the inference of the image's whole batch, summed over the models.
-    // RENAME: inference_time
-    pub inference: Duration,
+    pub inference_time: Duration,
 }
 
 /// Counters since the start of the encoder, or since a model was loaded.
@@ -132,9 +129,13 @@ impl Pipeline {
     /// Starts `config.decode_threads + 1` decode threads. The caller must replace a `decode_threads` of 0 (automatic)
     /// with the actual number.
     pub(super) fn start(config: EncoderConfig, workload: Workload, budget: Arc<Budget>) -> Result<Self, ApiError> {
-        let images = QueueCapacity::new(config.queue.max(1), "images in its encoder", Some("max-encoder-queue"));
+        let images = QueueCapacity::new(
+            config.max_queued_images.max(1),
+            "images in its encoder",
+            Some("max-encoder-queue"),
+        );
         let flag = (workload == Workload::Requests).then_some("memory-limit-mib");
-        let waiting_bytes = QueueCapacity::new(config.waiting_bytes, "bytes of waiting images", flag);
+        let waiting_bytes = QueueCapacity::new(config.max_queued_bytes, "bytes of waiting images", flag);
 
         let decode_threads = config.decode_threads;
         // Background jobs do not keep a thread free for other tenants.
@@ -172,9 +173,8 @@ impl Pipeline {
     }
 
     /// Estimates the time needed to encode the images that are queued in `flow`.
-    // RENAME: estimate_backlog_time
-    pub(super) fn backlog(&self, flow: Flow) -> Duration {
-        self.shared.decode_queue.sum(|first, length| {
+    pub(super) fn estimate_backlog_time(&self, flow: Flow) -> Duration {
+        self.shared.decode_queue.sum_over_lanes(|first, length| {
             if first.context.lane.flow != flow {
                 return Duration::ZERO;
             }
@@ -182,7 +182,7 @@ impl Pipeline {
                 .context
                 .models
                 .iter()
-                .map(|model| model.wait_estimate.wait(flow, length))
+                .map(|model| model.wait_estimate.queue_time(flow, length))
                 .sum()
         })
     }
@@ -219,7 +219,7 @@ impl Pipeline {
     ) -> Result<EncodedImage, ApiError> {
         let lane = Lane {
             flow,
-            models: models.iter().fold(0, |sum, model| model.lane.wrapping_add(sum)),
+            model_set_id: models.iter().fold(0, |sum, model| model.id.wrapping_add(sum)),
         };
         let limit = self.shared.config.max_image_bytes;
         match content.len() {
@@ -240,17 +240,26 @@ impl Pipeline {
         let queue_time = || {
             models
                 .iter()
-                .map(|model| model.wait_estimate.wait(flow, queue.ahead(lane, deadline)))
+                .map(|model| {
+                    model
+                        .wait_estimate
+                        .queue_time(flow, queue.entries_ahead(lane, deadline))
+                })
                 .sum()
         };
-        let processing_time = || models.iter().map(|model| model.wait_estimate.work(flow)).sum();
+        let processing_time = || {
+            models
+                .iter()
+                .map(|model| model.wait_estimate.processing_time(flow))
+                .sum()
+        };
         let latest_start = flow
-            .urgent
+            .is_urgent
             .then(|| LatestStart::admit(deadline, queue_time(), processing_time()))
             .transpose()?;
 
-        let _reservation = self.images.take(flow, 1)?;
-        let _bytes_reservation = self.waiting_bytes.take(flow, content.len())?;
+        let _reservation = self.images.try_reserve(flow, 1)?;
+        let _bytes_reservation = self.waiting_bytes.try_reserve(flow, content.len())?;
         let (sender, receiver) = oneshot::channel();
         let _undecoded_guards = models.iter().map(|model| model.track_undecoded(flow)).collect();
         let queued_at = Instant::now();
@@ -260,7 +269,7 @@ impl Pipeline {
             sender,
             deadline,
             spec,
-            trace: ParentSpan::here(),
+            trace: ParentSpan::current(),
             _reservation,
         };
         queue.push(
@@ -287,15 +296,15 @@ impl Pipeline {
             deadline,
             ..
         } = request;
-        if pixels.len() != model.setup.preprocessing.bytes() {
-            return Err(ApiError::field("pixels", "do not match the model's input size"));
+        if pixels.len() != model.setup.preprocessing.output_len() {
+            return Err(ApiError::invalid_field("pixels", "do not match the model's input size"));
         }
 
         let lane = Lane {
             flow,
-            models: model.lane,
+            model_set_id: model.id,
         };
-        let _reservation = self.images.take(flow, 1)?;
+        let _reservation = self.images.try_reserve(flow, 1)?;
         let (sender, receiver) = oneshot::channel();
         let spec = EncodeSpec {
             crop_modes: Vec::new(),
@@ -304,9 +313,9 @@ impl Pipeline {
 
         let models = vec![Arc::clone(model)];
         model.dispatch(InferenceTask {
-            inputs: [Input {
+            inputs: [ModelInput {
                 model: 0,
-                view: View::Standard,
+                view: View::ModelDefault,
                 pixels,
             }]
             .into(),
@@ -321,7 +330,7 @@ impl Pipeline {
                 sender,
                 deadline,
                 spec,
-                trace: ParentSpan::here(),
+                trace: ParentSpan::current(),
                 _reservation,
             },
             queued_at: Instant::now(),
@@ -334,7 +343,7 @@ impl Pipeline {
             .embeddings
             .pop()
             .unwrap_or_default()
-            .whole)
+            .whole_image)
     }
 }
 

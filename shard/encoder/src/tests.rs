@@ -40,11 +40,11 @@ impl Encoder {
     pub(crate) async fn embed(&self, image: Bytes) -> Result<Vec<f32>, ApiError> {
         let models = [self.default_model().clone()];
         Ok(self
-            .encode(image, &models, Flow::COMMON, deadline(), false)
+            .encode(image, &models, Flow::DEFAULT, deadline(), false)
             .await?
             .embeddings
             .remove(0)
-            .whole)
+            .whole_image)
     }
 }
 
@@ -191,7 +191,7 @@ async fn only_the_built_in_model_embeds_text_without_a_text_encoder() {
         .embed_text("a dog", 0, deadline())
         .await
         .unwrap();
-    assert_eq!((result.embedding.unwrap().len(), result.unknown.len()), (1280, 0));
+    assert_eq!((result.embedding.unwrap().len(), result.unknown_words.len()), (1280, 0));
     let long = "dog ".repeat(250);
     assert!(encoder().default_model().embed_text(&long, 0, deadline()).await.is_ok());
     let error = encoder()
@@ -207,7 +207,7 @@ async fn only_the_built_in_model_embeds_text_without_a_text_encoder() {
         .await
         .unwrap_err();
     assert!(
-        error.message.contains("has no text encoder") && other.default_model().info().text_encoder.is_empty(),
+        error.message.contains("has no text encoder") && other.default_model().info().text_encoder_id.is_empty(),
         "{error}"
     );
 }

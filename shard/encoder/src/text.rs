@@ -9,18 +9,17 @@ use omma_common::error::{ApiError, Reason};
 use super::error::{BoxError, no_encoder};
 use super::inference::runtime::Runtime;
 use super::inference::session::ExecutionOptions;
-use super::model::layout::TextFiles;
+use super::model::layout::TextEncoderFiles;
 use super::model::{Model, OnnxGraph};
 use super::transformer::Modality;
 use encoder::TextEncoder;
-use words::{MAX_TEXT_BYTES, TextEmbedding, Words};
+use words::{BagOfWordsEmbedder, MAX_TEXT_BYTES, TextEmbedding};
 
 /// The way in which a model embeds text.
 pub(super) enum TextEmbedder {
     Encoder(Box<TextEncoder>),
     /// A table of word vectors, which the built-in model has instead of a text encoder.
-    // RENAME: WordTable
-    Words(Words),
+    WordTable(BagOfWordsEmbedder),
     /// The model cannot embed text, and every attempt fails with this error. Images are not affected.
     Missing(ApiError),
 }
@@ -31,7 +30,7 @@ impl TextEmbedder {
     pub(super) fn new(model: &Model, encoder: Option<Result<TextEncoder, BoxError>>, dimension: u32) -> Self {
         let name = &model.name;
         if let Some(encoder) = encoder {
-            return match encoder.and_then(|encoder| encoder.with_dimension(dimension as usize)) {
+            return match encoder.and_then(|encoder| encoder.check_dimension(dimension as usize)) {
                 Ok(encoder) => Self::Encoder(Box::new(encoder)),
                 Err(error) => {
                     let error = error.to_string();
@@ -48,12 +47,12 @@ impl TextEmbedder {
         }
 
         let words = if model.is_built_in() {
-            Words::built_in(model.projection.clone())
+            BagOfWordsEmbedder::built_in(model.projection.clone())
         } else {
             None
         };
         match words {
-            Some(words) => Self::Words(words),
+            Some(words) => Self::WordTable(words),
             None => Self::Missing(no_encoder(format!(
                 "the model {name} has no text encoder, so it cannot search by text. Search with an image, or add a \
                  model that has one (`omma model list`, `omma collection add-model`). An ONNX export needs its text_model.onnx and \
@@ -76,7 +75,7 @@ impl TextEmbedder {
                 embedding: Some(encoder.embed(text, tenant, deadline).await?),
                 ..TextEmbedding::default()
             }),
-            Self::Words(words) => words.embed(text),
+            Self::WordTable(words) => words.embed(text),
             Self::Missing(error) => Err(error.clone()),
         }
     }
@@ -91,7 +90,7 @@ pub(super) fn open_encoder(
     shares_graph: bool,
 ) -> Option<Result<TextEncoder, BoxError>> {
     let (graph, files) = find_encoder(model, shares_graph)?;
-    let (width, height) = model.preprocessing.output()?;
+    let (width, height) = model.preprocessing.output_size()?;
     Some(TextEncoder::open(
         runtime,
         &graph,
@@ -102,17 +101,17 @@ pub(super) fn open_encoder(
 }
 
 /// Finds the text encoder and its files. It is either next to the image encoder, or in the same graph.
-fn find_encoder(model: &Model, shares_graph: bool) -> Option<(OnnxGraph, TextFiles)> {
+fn find_encoder(model: &Model, shares_graph: bool) -> Option<(OnnxGraph, TextEncoderFiles)> {
     let directory = model.directory.as_deref()?;
     let files = match &model.graph {
-        OnnxGraph::Built(transformer, _) if transformer.has_text_encoder() => {
-            let files = TextFiles::for_graph(directory, directory.join("model.safetensors"));
-            return Some((OnnxGraph::Built(transformer.clone(), Modality::Text), files));
+        OnnxGraph::Safetensors(transformer, _) if transformer.has_text_encoder() => {
+            let files = TextEncoderFiles::for_graph(directory, directory.join("model.safetensors"));
+            return Some((OnnxGraph::Safetensors(transformer.clone(), Modality::Text), files));
         }
         OnnxGraph::File(graph) if shares_graph => {
-            TextFiles::find(directory).unwrap_or_else(|| TextFiles::for_graph(directory, graph.clone()))
+            TextEncoderFiles::find(directory).unwrap_or_else(|| TextEncoderFiles::for_graph(directory, graph.clone()))
         }
-        _ => TextFiles::find(directory)?,
+        _ => TextEncoderFiles::find(directory)?,
     };
     Some((OnnxGraph::File(files.graph.clone()), files))
 }

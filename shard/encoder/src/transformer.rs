@@ -19,7 +19,7 @@ pub(crate) use config::Architecture;
 use config::Config;
 pub use config::check_architecture;
 pub(crate) use graph::{BuiltGraph, WEIGHTS_FILE};
-use layers::Layers;
+use layers::EncoderBuilder;
 pub use quantize::Precision;
 use safetensors::Tensors;
 pub(crate) use safetensors::weight_files;
@@ -78,20 +78,22 @@ impl Transformer {
             Modality::Image(..) => (&self.config.vision, &|name| {
                 !is_text_tensor(name) && !name.starts_with("logit_")
             }),
-            Modality::Text => (&self.config.text, &|name| is_text_tensor(name) && name != text::TOKENS),
+            Modality::Text => (&self.config.text, &|name| {
+                is_text_tensor(name) && name != text::TOKEN_EMBEDDINGS
+            }),
         };
         let mut hasher = blake3::Hasher::new();
-        hasher.update(settings.canonical(self.architecture()).as_bytes());
+        hasher.update(settings.canonical_string(self.architecture()).as_bytes());
         self.tensors.hash(is_used, &mut hasher)?;
         Ok(hasher.finalize())
     }
 
     /// Returns the number of parameters in the image encoder's and in the text encoder's graph.
     pub(crate) fn weight_counts(&self) -> [u64; 2] {
-        let is_in_text_graph = |name: &str| name.starts_with("text_") && name != text::TOKENS;
+        let is_in_text_graph = |name: &str| name.starts_with("text_") && name != text::TOKEN_EMBEDDINGS;
         [
-            self.tensors.count(|name| !name.starts_with("text_")),
-            self.tensors.count(is_in_text_graph),
+            self.tensors.count_values(|name| !name.starts_with("text_")),
+            self.tensors.count_values(is_in_text_graph),
         ]
     }
 
@@ -99,13 +101,14 @@ impl Transformer {
     ///
     /// # Errors
     /// Fails if a tensor is missing, or has a shape that does not fit the architecture.
-    // RENAME: build_graph
-    pub(crate) fn graph(&self, modality: Modality, precision: Precision) -> Result<BuiltGraph, BoxError> {
-        let layers = Layers::new(self, modality, precision);
+    pub(crate) fn build_graph(&self, modality: Modality, precision: Precision) -> Result<BuiltGraph, BoxError> {
+        let layers = EncoderBuilder::new(self, modality, precision);
         let architecture = self.architecture();
         match modality {
-            Modality::Image(width, height) => vision::graph(layers, architecture, [height as usize, width as usize]),
-            Modality::Text => text::graph(layers, architecture),
+            Modality::Image(width, height) => {
+                vision::build_graph(layers, architecture, [height as usize, width as usize])
+            }
+            Modality::Text => text::build_graph(layers, architecture),
         }
     }
 }

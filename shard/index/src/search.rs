@@ -287,7 +287,7 @@ impl<'a> State<'a> {
             }
         }
         self.hits
-            .sort_by(|(a, _), (b, _)| omma_common::topk::rank(a.score, &a.key, b.score, &b.key));
+            .sort_by(|(a, _), (b, _)| omma_common::topk::compare_by_rank(a.score, &a.key, b.score, &b.key));
         let worst = self.hits.get(k - 1).map_or(f32::MIN, |(worst, _)| worst.score);
         self.hits.retain(|(hit, _)| hit.score >= worst);
     }

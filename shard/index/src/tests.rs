@@ -151,7 +151,7 @@ impl<'a> Indexed<'a> {
     fn exact(&self, query: &[f32], k: usize, allow: impl Fn(u64) -> bool) -> Vec<u64> {
         let mut best = TopK::new(k);
         for (i, score) in self.vectors.iter().map(|vector| dot(query, vector)).enumerate() {
-            if best.floor().is_none_or(|least| score >= least) && allow(key(i)) {
+            if best.score_threshold().is_none_or(|least| score >= least) && allow(key(i)) {
                 best.push((key(i), score));
             }
         }

@@ -32,14 +32,13 @@ struct Report {
 }
 
 /// Maps collections to their tenants, and tracks which tenants have reached a storage limit on which node.
-// RENAME: TenantAccounts
-pub(crate) struct Accounts {
+pub(crate) struct TenantAccounts {
     metadata: MetadataStateMachine,
     /// The latest report of this node and of each peer. Empty reports are not kept.
     reports: Mutex<BTreeMap<NodeId, Report>>,
 }
 
-impl Accounts {
+impl TenantAccounts {
     pub(crate) fn new(metadata: MetadataStateMachine) -> Self {
         Self {
             metadata,
@@ -58,15 +57,13 @@ impl Accounts {
 
     /// Returns the client ID that fair queues use to schedule work on the collection `uid`. This is the ID of the
     /// collection's tenant. If the collection is unknown, it is `uid` itself.
-    // RENAME: client_id_for_collection
-    pub(crate) fn client_of(&self, uid: u64) -> u64 {
+    pub(crate) fn client_id_for_collection(&self, uid: u64) -> u64 {
         self.with_collection(uid, |entry| tenant::id(tenant::for_collection(entry)))
             .unwrap_or(uid)
     }
 
     /// Replaces the report of `node`, and removes all expired reports.
-    // RENAME: record_violations
-    pub(crate) fn report(&self, node: NodeId, violations: QuotaViolations) {
+    pub(crate) fn record_violations(&self, node: NodeId, violations: QuotaViolations) {
         let mut reports = self.reports.lock();
         let received_at = Instant::now();
         reports.insert(
@@ -92,8 +89,7 @@ impl Accounts {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED`, `MEMORY_FULL` or `DISK_FULL` if the tenant has reached a limit on one of those nodes.
-    // RENAME: check_storage_limits
-    pub(crate) fn check(&self, uid: u64, is_affected: impl Fn(NodeId) -> bool) -> Result<(), ApiError> {
+    pub(crate) fn check_storage_limits(&self, uid: u64, is_affected: impl Fn(NodeId) -> bool) -> Result<(), ApiError> {
         let reports = self.reports.lock();
         for (node, report) in reports.iter() {
             let over_limit = self.with_collection(uid, |entry| {

@@ -20,26 +20,23 @@ const SMALL_TENANT_BYTES: u64 = MIB;
 
 /// The usage and the limits of a node's memory or disk.
 #[derive(Debug, Clone, Copy)]
-// RENAME: ResourceUsage
-pub(crate) struct Space {
+pub(crate) struct ResourceUsage {
     /// True for memory, and false for the disk.
     pub(crate) is_memory: bool,
     /// The bytes that the node uses.
-    // RENAME: used_bytes
-    pub(crate) used: u64,
+    pub(crate) used_bytes: u64,
     /// The bytes that are left until the node rejects the writes of all tenants.
-    // RENAME: free_bytes
-    pub(crate) free: u64,
+    pub(crate) free_bytes: u64,
     /// The most that one tenant may use.
     pub(crate) quota_mib: Option<u64>,
     /// The percentage of the capacity that is reserved for small tenants.
     pub(crate) reserve_percent: u64,
 }
 
-impl Space {
+impl ResourceUsage {
     fn is_free_space_below_reserve(self) -> bool {
-        let capacity = self.used.saturating_add(self.free);
-        self.free < capacity / 100 * self.reserve_percent
+        let capacity = self.used_bytes.saturating_add(self.free_bytes);
+        self.free_bytes < capacity / 100 * self.reserve_percent
     }
 
     /// Returns the tenants that have reached a limit. `measure` returns the bytes that each tenant uses, and is called
@@ -52,7 +49,7 @@ impl Space {
 
         let usage_by_tenant = measure();
         let enforces_reserve = self.is_free_space_below_reserve() && usage_by_tenant.len() > 1;
-        let reserve_limit_bytes = (self.free / RESERVE_DIVISOR).max(SMALL_TENANT_BYTES);
+        let reserve_limit_bytes = (self.free_bytes / RESERVE_DIVISOR).max(SMALL_TENANT_BYTES);
         for (tenant, used_bytes) in usage_by_tenant {
             if tenant.is_empty() {
                 continue;
@@ -108,10 +105,10 @@ mod tests {
 
     /// Returns the `tenants` whose writes are rejected on a node with 1,000 MiB. All sizes are in MiB.
     fn rejected(free: u64, quota_mib: Option<u64>, tenants: &[(&str, u64)]) -> Vec<String> {
-        let space = Space {
+        let space = ResourceUsage {
             is_memory: true,
-            used: (1000 - free) << 20,
-            free: free << 20,
+            used_bytes: (1000 - free) << 20,
+            free_bytes: free << 20,
             quota_mib,
             reserve_percent: 15,
         };

@@ -13,7 +13,7 @@ use omma_common::telemetry;
 use tracing::Instrument;
 
 use self::peer_pressure::PeerPressure;
-use crate::accounts::Accounts;
+use crate::accounts::TenantAccounts;
 use crate::cluster::Cluster;
 use crate::group::GroupState;
 use crate::limiters::NodeLimiters;
@@ -28,13 +28,13 @@ const INDEX_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Decides whether a request may run.
 pub(crate) struct Admission {
     pub(crate) limiters: NodeLimiters,
-    pub(crate) accounts: Arc<Accounts>,
+    pub(crate) accounts: Arc<TenantAccounts>,
     pub(crate) peer_pressure: PeerPressure,
     cluster: Arc<Cluster>,
 }
 
 impl Admission {
-    pub(crate) fn new(cluster: Arc<Cluster>, accounts: Arc<Accounts>) -> Self {
+    pub(crate) fn new(cluster: Arc<Cluster>, accounts: Arc<TenantAccounts>) -> Self {
         Self {
             limiters: NodeLimiters::new(cluster.config.response_memory_bytes),
             accounts,
@@ -51,7 +51,7 @@ impl Admission {
         deadline: Deadline,
     ) -> Result<(), ApiError> {
         self.check_capacity(shard, uid, deadline).await?;
-        shard.check_account(uid)
+        shard.check_tenant_limits(uid)
     }
 
     /// Runs [`Self::check_disk_and_memory`], and also checks the indexing backlog. If the backlog is too long, waits
@@ -64,7 +64,7 @@ impl Admission {
     ) -> Result<(), ApiError> {
         self.check_disk_and_memory(shard)?;
         let max_unindexed = self.cluster.config.flags.max_unindexed;
-        wait_for_index(|| shard.state.backlog(uid), max_unindexed, deadline).await
+        wait_for_index(|| shard.state.indexing_backlog(uid), max_unindexed, deadline).await
     }
 
     /// Checks that this node leads the group, and that the group's members have enough disk space and memory.
@@ -77,14 +77,14 @@ impl Admission {
 
     /// Waits until a read of `client` may run.
     pub(crate) async fn admit_read(&self, client: u64, deadline: Deadline) -> Result<Permits, ApiError> {
-        let span = telemetry::child(|| tracing::debug_span!("wait for other reads"));
+        let span = telemetry::child_span_if_traced(|| tracing::debug_span!("wait for other reads"));
         let permit = deadline
             .run("waiting for other reads", self.limiters.reads.acquire(client))
             .instrument(span)
             .await?;
         permit.ok_or_else(|| {
             REJECTED.with(&["reads"]).inc();
-            let (_, limit) = self.limiters.reads.waiting();
+            let (_, limit) = self.limiters.reads.queue_length_and_limit();
             let message =
                 format!("this client has used its share of the {limit} reads that may wait: send fewer at once");
             ApiError::new(Reason::Overloaded, message).with_limit("waiting reads", limit)
@@ -94,7 +94,7 @@ impl Admission {
     /// Rejects new images if any member of the group is low on memory, because every member must index them.
     fn check_memory(&self, state: &GroupState) -> Result<(), ApiError> {
         let mut members = state.voters.iter().chain(&state.learners);
-        let (node_id, details) = if let Err(error) = self.cluster.config.images.memory.check_for_images() {
+        let (node_id, details) = if let Err(error) = self.cluster.config.images.memory.check_room_for_images() {
             (self.cluster.node_id, format!(" ({error})"))
         } else if let Some(peer) = members.find(|peer| self.peer_pressure.is_memory_nearly_full(**peer)) {
             (*peer, String::new())
@@ -117,7 +117,7 @@ impl Admission {
     /// Rejects new images if this node's disk is nearly full, or if no majority of voters has enough disk space.
     fn check_disk_space(&self, state: &GroupState) -> Result<(), ApiError> {
         let peers_with_full_disks = self.peer_pressure.peers_with_full_disks(&state.voters);
-        let message = match self.cluster.config.disk_space.check_for_images() {
+        let message = match self.cluster.config.disk_space.check_room_for_images() {
             Err(error) => error.to_string(),
             Ok(()) if can_acknowledge(state.voters.len(), peers_with_full_disks.len()) => return Ok(()),
             Ok(()) => {
@@ -152,7 +152,7 @@ async fn wait_for_index(backlog: impl Fn() -> usize, limit: usize, deadline: Dea
     let message = format!("{unindexed} images are not indexed yet (limit {limit}): send more slowly");
     Err(ApiError::new(Reason::IndexBehind, message)
         .with_limit("max-unindexed", limit)
-        .with("unindexed", unindexed))
+        .with_metadata("unindexed", unindexed))
 }
 
 /// Returns whether a majority of `voters` has the disk space to acknowledge a write.

@@ -124,7 +124,7 @@ pub(super) async fn authorize_and_serve(
 ) -> Result<Response<Body>, Infallible> {
     let path = request.uri().path();
     let info = request.extensions().get::<ConnectInfo>();
-    let kind = info.and_then(|info| info.kind);
+    let kind = info.and_then(|info| info.peer_role);
     if !check_certificates || kind.is_some_and(|kind| is_allowed(kind, path)) {
         return routes.oneshot(request).await;
     }

@@ -10,8 +10,8 @@ use omma_proto::internal::v1::{
 
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
-use crate::images::command::RECORDS_PER_COMMAND;
-use crate::replicas::propose::{command_for, upsert_records};
+use crate::images::command::MAX_RECORDS_PER_COMMAND;
+use crate::replicas::propose::{build_command, build_upsert};
 use crate::replicas::split;
 use crate::runtime::blocking;
 
@@ -23,7 +23,10 @@ impl ShardApi {
     /// Returns the client that a backup is charged to: the tenant of its collection.
     fn backup_client(&self, header: Option<&GroupRequestHeader>) -> u64 {
         header.map_or(0, |header| {
-            self.node.admission.accounts.client_of(header.collection_uid)
+            self.node
+                .admission
+                .accounts
+                .client_id_for_collection(header.collection_uid)
         })
     }
 
@@ -40,8 +43,8 @@ impl ShardApi {
 
         let snapshot = blocking(move || {
             read.state
-                .backup_snapshot(&read.header, client)
-                .map_err(|error| read.error(error))
+                .begin_backup(&read.header, client)
+                .map_err(|error| read.to_api_error(error))
         });
         Ok(BeginGroupBackupResponse {
             node_id: self.node.cluster.node_id,
@@ -65,7 +68,7 @@ impl ShardApi {
             let page = read
                 .state
                 .read_group_backup(backup_id, uid, after, PAGE_BYTES)
-                .map_err(|error| read.error(error))?;
+                .map_err(|error| read.to_api_error(error))?;
             read.respond(client, page)
         })
         .await
@@ -88,10 +91,10 @@ impl ShardApi {
                 .check_can_store(&shard, header.collection_uid, deadline)
                 .await?;
         }
-        if request.records.len() > RECORDS_PER_COMMAND {
-            return Err(ApiError::field(
+        if request.records.len() > MAX_RECORDS_PER_COMMAND {
+            return Err(ApiError::invalid_field(
                 "records",
-                format!("must have at most {RECORDS_PER_COMMAND} entries"),
+                format!("must have at most {MAX_RECORDS_PER_COMMAND} entries"),
             ));
         }
 
@@ -100,17 +103,17 @@ impl ShardApi {
             ..record
         };
         let mut remaining: Vec<_> = request.records.into_iter().map(with_restore_mode).collect();
-        let template = upsert_records(&header, Vec::new());
+        let template = build_upsert(&header, Vec::new());
 
         let mut applied_index = 0;
         let costs = split::record_costs(&template, &remaining);
-        for length in shard.command_lengths(header.collection_uid, costs).await? {
+        for length in shard.plan_command_sizes(header.collection_uid, costs).await? {
             let upsert = UpsertRecords {
                 records: remaining.drain(..length).collect(),
                 is_partial: !remaining.is_empty(),
                 ..template.clone()
             };
-            let command = command_for(&header, &request.request_id, Command::Upsert(upsert));
+            let command = build_command(&header, &request.request_id, Command::Upsert(upsert));
             (_, applied_index) = if request.ignore_tenant_limits {
                 shard.propose_ignoring_tenant_limits(command, deadline).await?
             } else {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use omma_common::deadline::Deadline;
-use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_encoder::Flow;
 use omma_proto::internal::v1::{
@@ -11,9 +11,9 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::DuplicatesOfImage;
 
-use super::read::barrier;
+use super::read::barrier_for_consistency;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
-use crate::cluster::remote_collection::Purpose;
+use crate::cluster::remote_collection::Requester;
 use crate::features::duplicates::{DedupImage, DuplicateFinder, changes, kept_copies};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
@@ -37,11 +37,11 @@ impl ShardApi {
         } = request;
         let node = &*self.node;
         let (_, header) = self.local_replica(header)?;
-        let finder = DuplicateFinder::new(node, header, Purpose::Request { client }, deadline)?;
+        let finder = DuplicateFinder::new(node, header, Requester::Client { client }, deadline)?;
 
         let mut query_images: Vec<_> = images
             .iter()
-            .map(|image| DedupImage::from_image(image, finder.field()))
+            .map(|image| DedupImage::from_image(image, finder.vector_field_id()))
             .collect();
         // An image is never reported as its own duplicate. The IDs of images from elsewhere must not trigger that rule.
         if !are_stored {
@@ -52,8 +52,11 @@ impl ShardApi {
 
         if !content.is_empty() {
             // If this node has not loaded the model, the finder has another node embed the thumbnail.
-            let model = finder.model_space().and_then(|space| node.models.get(space));
-            let flow = Flow { client, urgent: true };
+            let model = finder.vector_space_id().and_then(|space| node.models.get(space));
+            let flow = Flow {
+                tenant: client,
+                is_urgent: true,
+            };
             let digest = blake3::hash(&content);
             let with_thumbnail = true;
             let encoded = node
@@ -65,13 +68,21 @@ impl ShardApi {
 
             let mut values = Values::from([
                 (THUMBNAIL, encoded.thumbnail),
-                (FILE, values::encode_attributes(encoded.file_attributes, Bytes::new())),
+                (
+                    FILE_ATTRIBUTES,
+                    values::encode_attributes(encoded.file_attributes, Bytes::new()),
+                ),
             ]);
             if let Some(embeddings) = encoded.embeddings.first() {
-                values.insert(finder.field(), embeddings.to_value());
+                values.insert(finder.vector_field_id(), embeddings.to_value());
             }
             // An uploaded file has no image ID.
-            query_images.push(DedupImage::new("", digest.as_bytes(), &values, finder.field()));
+            query_images.push(DedupImage::new(
+                "",
+                digest.as_bytes(),
+                &values,
+                finder.vector_field_id(),
+            ));
         }
 
         let ids = images.into_iter().map(|image| image.id).chain([String::new()]);
@@ -89,9 +100,13 @@ impl ShardApi {
     ) -> ApiResult<ChangeDuplicatesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
         shard.replica.check_leader()?;
-        self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
+        self.node
+            .config
+            .disk_space
+            .check_room_for_log()
+            .map_err(GroupError::from)?;
 
-        let applied_index = changes::store(
+        let applied_index = changes::apply_changes(
             &self.node,
             &shard,
             &header,
@@ -110,12 +125,13 @@ impl ShardApi {
         mut request: GetKeptCopiesRequest,
         deadline: Deadline,
     ) -> BudgetedResult<GetKeptCopiesResponse> {
-        let barrier = barrier(request.consistency, request.min_applied_index);
+        let barrier = barrier_for_consistency(request.consistency, request.min_applied_index);
         let read = self
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
         blocking(move || {
-            let response = kept_copies::find(&read.state, &read.header, &request).map_err(|error| read.error(error))?;
+            let response =
+                kept_copies::find(&read.state, &read.header, &request).map_err(|error| read.to_api_error(error))?;
             read.respond(request.client, response)
         })
         .await
@@ -128,7 +144,7 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<LocateImageResponse> {
         let LocateImageRequest {
-            part: query_image,
+            query_thumbnail: query_image,
             thumbnails,
             client,
         } = request;
@@ -160,15 +176,18 @@ pub(super) async fn find_duplicates(
     let finder = DuplicateFinder::new(
         builder.node,
         builder.header.clone(),
-        Purpose::Request {
-            client: builder.flow.client,
+        Requester::Client {
+            client: builder.flow.tenant,
         },
         builder.deadline,
     )?;
     let to_query_image = |(record, wants_duplicates): (&ApiResult<UpsertRecord>, &bool)| match record {
-        Ok(record) if *wants_duplicates => {
-            DedupImage::new(&record.id, &record.content_digest, &record.values, finder.field())
-        }
+        Ok(record) if *wants_duplicates => DedupImage::new(
+            &record.id,
+            &record.content_digest,
+            &record.values,
+            finder.vector_field_id(),
+        ),
         _ => DedupImage::default(),
     };
     let mut results = finder

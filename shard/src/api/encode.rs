@@ -3,7 +3,7 @@
 use omma_common::deadline::Deadline;
 use omma_common::vector;
 use omma_encoder::TextEmbedding;
-use omma_proto::internal::v1::encode_text_response::Subject;
+use omma_proto::internal::v1::encode_text_response::Encoding;
 use omma_proto::internal::v1::{
     EncodeImageRequest, EncodeImageResponse, EncodeTextRequest, EncodeTextResponse, OnlyColors,
 };
@@ -35,7 +35,7 @@ impl ShardApi {
             .ok_or_else(|| self.node.inference.model_not_loaded(space_id))?;
         let TextEmbedding {
             embedding,
-            unknown: unknown_words,
+            unknown_words,
             colors,
         } = model
             .embed_text(&request.text, request.client, deadline)
@@ -43,14 +43,14 @@ impl ShardApi {
             .inspect_err(count_rejection)?;
 
         // Images that have the colors named in the text are preferred.
-        let boost = features::colors::filter(&colors);
+        let boost = features::colors::color_filter(&colors);
         let common_words = omma_encoder::common_words(&request.text);
         let subject = match embedding {
-            Some(embedding) => Subject::Embedding(vector::to_bytes(&embedding)),
-            None => Subject::OnlyColors(OnlyColors {}),
+            Some(embedding) => Encoding::Embedding(vector::to_bytes(&embedding)),
+            None => Encoding::OnlyColors(OnlyColors {}),
         };
         Ok(EncodeTextResponse {
-            subject: Some(subject),
+            encoding: Some(subject),
             unknown_words,
             boost,
             common_words,

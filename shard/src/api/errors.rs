@@ -10,12 +10,12 @@ use crate::store::StoreError;
 impl From<StateError> for ApiError {
     fn from(error: StateError) -> Self {
         let reason = match &error {
-            StateError::TooLarge => return response_too_large(),
+            StateError::ResponseTooLarge => return response_too_large(),
             StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. }) => Reason::DataLoss,
             StateError::Index(_) => Reason::Internal,
             StateError::BackupExpired => Reason::BackupExpired,
-            StateError::TooManyBackups(_) | StateError::TooSlow(_) => Reason::Overloaded,
-            StateError::Dropped => Reason::CollectionNotFound,
+            StateError::TooManyBackups(_) | StateError::GroupingTimeout(_) => Reason::Overloaded,
+            StateError::CollectionDropped => Reason::CollectionNotFound,
             StateError::FieldDropped => Reason::FieldNotFound,
             StateError::SlotsMoved => Reason::SlotsMoved,
             StateError::Store(_)
@@ -33,13 +33,12 @@ pub(super) fn unknown_group(group: GroupId) -> ApiError {
         Reason::UnknownGroup,
         format!("this node has no replica of group {group}; refresh the cluster map"),
     )
-    .with("group_id", group)
+    .with_metadata("group_id", group)
 }
 
 /// Returns the error for an internal request that lacks a required field.
-// RENAME: missing_field
-pub(super) fn missing(field: &str) -> ApiError {
-    ApiError::field(field, "is missing")
+pub(super) fn missing_field(field: &str) -> ApiError {
+    ApiError::invalid_field(field, "is missing")
 }
 
 /// Returns the error for a response that exceeds the maximum message size.

@@ -11,7 +11,7 @@ use omma_proto::internal::v1::{
 use super::errors;
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::Barrier;
-use crate::replicas::propose::upsert_records;
+use crate::replicas::propose::build_upsert;
 use crate::runtime::blocking;
 
 impl ShardApi {
@@ -35,7 +35,7 @@ impl ShardApi {
             .await?;
         let upsert = UpsertRecords {
             last_subscription_id: Some(subscriptions.last_id),
-            ..upsert_records(&header, Vec::new())
+            ..build_upsert(&header, Vec::new())
         };
         shard.propose_internal(uid, Command::Upsert(upsert), deadline).await?;
         Ok(AnnounceSchemaResponse {})
@@ -64,12 +64,12 @@ impl ShardApi {
             count,
             client,
         } = request;
-        let after = after.ok_or_else(|| errors::missing("after"))?;
+        let after = after.ok_or_else(|| errors::missing_field("after"))?;
         let read = self
             .begin_read(header, Some(Barrier::Linearizable), client, deadline)
             .await?;
         blocking(move || {
-            let events = read.state.events(&after, count as usize)?;
+            let events = read.state.read_events(&after, count as usize)?;
             read.respond(client, events)
         })
         .await

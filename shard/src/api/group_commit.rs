@@ -14,8 +14,7 @@ static CLOCK_START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// Waits for the next tick, unless that would slow the client down. `backlog` is the time that the encoder needs for
 /// the client's other images. It is zero for a client that sends one image at a time.
-// RENAME: wait_for_tick
-pub(super) async fn delay(backlog: Duration, deadline: Deadline) {
+pub(super) async fn wait_for_tick(backlog: Duration, deadline: Deadline) {
     let wait = commit_delay(CLOCK_START.elapsed(), backlog.min(deadline.remaining()));
     if !wait.is_zero() {
         sleep_until(Instant::now() + wait).await;

@@ -7,7 +7,7 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::Filter;
 
-use super::read::{GroupRead, ResponseBudget, barrier};
+use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
 use crate::images::slots::slot_set;
 use crate::images::{Expiry, ListOptions};
@@ -19,7 +19,7 @@ impl ShardApi {
         mut request: GetImagesRequest,
         deadline: Deadline,
     ) -> BudgetedResult<GetImagesResponse> {
-        let barrier = barrier(request.consistency, request.min_applied_index);
+        let barrier = barrier_for_consistency(request.consistency, request.min_applied_index);
         let read = self
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
@@ -31,7 +31,7 @@ impl ShardApi {
         mut request: ListGroupRequest,
         deadline: Deadline,
     ) -> BudgetedResult<ListGroupResponse> {
-        let barrier = barrier(request.consistency, request.min_applied_index);
+        let barrier = barrier_for_consistency(request.consistency, request.min_applied_index);
         let read = self
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
@@ -43,7 +43,7 @@ impl ShardApi {
         mut request: CountGroupRequest,
         deadline: Deadline,
     ) -> BudgetedResult<CountGroupResponse> {
-        let barrier = barrier(request.consistency, request.min_applied_index);
+        let barrier = barrier_for_consistency(request.consistency, request.min_applied_index);
         let read = self
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
@@ -53,7 +53,7 @@ impl ShardApi {
 
 impl GroupRead {
     fn get(&self, request: GetImagesRequest) -> BudgetedResult<GetImagesResponse> {
-        let snapshot = self.state.snapshot_of(self.header.collection_uid)?;
+        let snapshot = self.state.collection_snapshot(self.header.collection_uid)?;
         let expiry = Expiry::from_header(&self.header);
 
         let mut images = Vec::new();
@@ -62,7 +62,7 @@ impl GroupRead {
             self.check_deadline()?;
             if let Some(image) = snapshot
                 .get(id, &request.field_ids, expiry.as_ref())
-                .map_err(|error| self.error(error))?
+                .map_err(|error| self.to_api_error(error))?
             {
                 budget.reserve(&image)?;
                 images.push(image);
@@ -75,7 +75,7 @@ impl GroupRead {
     /// because it is faster to evaluate.
     fn without_expired(&self, filter: Option<Filter>) -> Option<Filter> {
         match Expiry::from_header(&self.header)
-            .filter(|expiry| self.state.has_expired(self.header.collection_uid, expiry))
+            .filter(|expiry| self.state.has_expired_images(self.header.collection_uid, expiry))
         {
             Some(expiry) => Some(all_of(filter.into_iter().chain([not(expiry.filter())]))),
             None => filter,
@@ -107,7 +107,7 @@ impl GroupRead {
         };
         let page = ListGroupResponse {
             missing_counts,
-            ..page.map_err(|error| self.error(error))?
+            ..page.map_err(|error| self.to_api_error(error))?
         };
         self.respond(request.client, page)
     }
@@ -118,7 +118,7 @@ impl GroupRead {
         let slots = slot_set(&request.slots);
 
         let missing_counts = self.missing_counts();
-        let counts = self.state.count_by(
+        let counts = self.state.count_by_period(
             self.header.collection_uid,
             filter.as_ref(),
             &request.attributes,
@@ -127,7 +127,7 @@ impl GroupRead {
         );
         let counts = CountGroupResponse {
             missing_counts,
-            ..counts.map_err(|error| self.error(error))?
+            ..counts.map_err(|error| self.to_api_error(error))?
         };
         self.respond(request.client, counts)
     }

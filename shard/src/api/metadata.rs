@@ -42,12 +42,16 @@ impl MetadataService for Node {
         let has_changed = is_other_cluster || metadata.version > request.known_version;
         Ok(Response::new(GetMetadataResponse {
             metadata: has_changed.then(|| for_coordinators(&metadata, request.backup_collection_uid)),
-            sources: if has_changed { features::addable() } else { Vec::new() },
+            sources: if has_changed {
+                features::user_addable_sources()
+            } else {
+                Vec::new()
+            },
             saved_response: request
                 .saved_response_for
                 .and_then(|request| saved_responses::find(&metadata, &request)),
             leaders: self.leader_hints(),
-            traits: self.models.traits(),
+            model_traits: self.models.traits_by_vector_space(),
         }))
     }
 
@@ -59,7 +63,7 @@ impl MetadataService for Node {
             client,
             dry_run,
         } = request.into_inner();
-        let command = command.ok_or_else(|| errors::missing("command"))?;
+        let command = command.ok_or_else(|| errors::missing_field("command"))?;
         check_command(&command)?;
 
         let outcome = match quotas {
@@ -74,7 +78,7 @@ impl MetadataService for Node {
     }
 
     async fn discover(&self, _: Request<DiscoverRequest>) -> RpcResult<DiscoverResponse> {
-        Ok(Response::new(self.cluster.discovery().await))
+        Ok(Response::new(self.cluster.discover_response().await))
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> RpcResult<JoinResponse> {
@@ -82,7 +86,7 @@ impl MetadataService for Node {
         let request = request.into_inner();
         let metadata = self.cluster.metadata.current();
         check_join(&metadata, &request)?;
-        let node = request.node.ok_or_else(|| errors::missing("node"))?;
+        let node = request.node.ok_or_else(|| errors::missing_field("node"))?;
         check_address(&self.cluster.dialer, &metadata, &node).await?;
 
         // The placement controller later adds the new node to the metadata group as a learner.
@@ -115,7 +119,7 @@ impl MetadataService for Node {
 /// collection `backup_uid` are kept, because its backup includes them.
 fn for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
     let mut metadata = Metadata {
-        requests: Vec::new(),
+        recent_requests: Vec::new(),
         saved_responses: Vec::new(),
         ..metadata.clone()
     };
@@ -132,7 +136,7 @@ fn for_coordinators(metadata: &Metadata, backup_uid: u64) -> Metadata {
 fn check_command(command: &MetadataCommand) -> ApiResult<()> {
     match command.command {
         Some(Command::RaiseFeatureLevel(_) | Command::FormCluster(_)) => {
-            Err(ApiError::field("command", "may be sent by shard nodes only"))
+            Err(ApiError::invalid_field("command", "may be sent by shard nodes only"))
         }
         _ => Ok(()),
     }

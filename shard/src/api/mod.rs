@@ -27,7 +27,7 @@ use std::sync::Arc;
 use omma_common::deadline::Deadline;
 use omma_common::fair::QuotaGuard;
 use omma_common::limits::MAX_MESSAGE_BYTES;
-use omma_common::rpc::{RpcLayer, Traces};
+use omma_common::rpc::{RpcLayer, TracePolicy};
 use omma_common::serve::{Security, hold_until_sent, listen};
 use omma_common::shutdown::Shutdown;
 use omma_proto::internal::v1::metadata_service_server::MetadataServiceServer;
@@ -117,7 +117,7 @@ pub(crate) async fn serve(
         .prepare();
 
     // Traces begin at the coordinators, never here.
-    let rpc_layer = RpcLayer::new(Traces::Continue);
+    let rpc_layer = RpcLayer::new(TracePolicy::OnlyWithParent);
     if let Some(in_process) = &node.config.in_process {
         in_process.open(rpc_layer.layer(routes.clone()));
     }
@@ -129,14 +129,14 @@ pub(crate) async fn serve(
         .http2_keepalive_interval(Some(std::time::Duration::from_secs(10)))
         .http2_max_pending_accept_reset_streams(Some(MAX_PENDING_RESETS))
         .max_concurrent_streams(MAX_CONCURRENT_STREAMS)
-        .max_connection_age(connections.age())
+        .max_connection_age(connections.max_age())
         .layer(MapResponseLayer::new(hold_memory_until_sent))
         .layer(rpc_layer)
         .layer(authorization);
     let incoming = listen(listener, security, connections);
     server
         .add_routes(routes)
-        .serve_with_incoming_shutdown(incoming, shutdown.begun())
+        .serve_with_incoming_shutdown(incoming, shutdown.wait())
         .await?;
     Ok(())
 }
@@ -198,7 +198,7 @@ impl ShardApi {
     async fn status(&self, request: GetNodeStatusRequest, _: Deadline) -> ApiResult<GetNodeStatusResponse> {
         let node = self.node.clone();
         if let Some(uid) = request.collection_uid {
-            let client = node.admission.accounts.client_of(uid);
+            let client = node.admission.accounts.client_id_for_collection(uid);
             let permit = self.node.admission.limiters.collection_stats.acquire(client, 1).await;
             return Ok(blocking_with_permit(permit, move || node.collection_status(uid)).await);
         }
@@ -211,11 +211,11 @@ impl ShardApi {
         let history = self.node.cluster.digest_history(request.group_id).await;
         let history = history.ok_or_else(|| errors::unknown_group(request.group_id))?;
 
-        let disk_nearly_full = self.node.config.disk_space.check_for_images().is_err();
-        let memory_nearly_full = self.node.config.images.memory.check_for_images().is_err();
+        let disk_nearly_full = self.node.config.disk_space.check_room_for_images().is_err();
+        let memory_nearly_full = self.node.config.images.memory.check_room_for_images().is_err();
         let quota_violations = self.node.admission.accounts.violations_on(self.node.cluster.node_id);
         Ok(GetDigestsResponse {
-            marks: history,
+            digests: history,
             disk_nearly_full,
             memory_nearly_full,
             quota_violations,

@@ -21,9 +21,9 @@ impl ShardApi {
         _: Deadline,
     ) -> ApiResult<StoreModelFileResponse> {
         let files = self.node.models.files();
-        let part = request.part.ok_or_else(|| errors::missing("part"))?;
+        let part = request.chunk.ok_or_else(|| errors::missing_field("part"))?;
         Ok(StoreModelFileResponse {
-            received_bytes: blocking(move || files.store_for(request.client, &part)).await?,
+            received_bytes: blocking(move || files.store_for_client(request.client, &part)).await?,
         })
     }
 
@@ -33,7 +33,7 @@ impl ShardApi {
         _: Deadline,
     ) -> ApiResult<ReadModelFileResponse> {
         let files = self.node.models.files();
-        let digest = model_files::digest("digest", &request.digest)?;
+        let digest = model_files::parse_digest("digest", &request.digest)?;
         Ok(ReadModelFileResponse {
             data: blocking(move || files.read(digest, request.offset)).await?,
         })
@@ -44,7 +44,7 @@ impl ShardApi {
         request: PrepareModelRequest,
         _: Deadline,
     ) -> ApiResult<PrepareModelResponse> {
-        let model = request.model.ok_or_else(|| errors::missing("model"))?;
+        let model = request.model.ok_or_else(|| errors::missing_field("model"))?;
         Ok(PrepareModelResponse {
             vector_space: self.node.models.prepare(&model).await?,
         })
@@ -60,10 +60,10 @@ impl ShardApi {
             embedding,
             client,
         } = request;
-        let input = vector::from_bytes(&embedding).map_err(|problem| ApiError::field("embedding", problem))?;
+        let input = vector::from_bytes(&embedding).map_err(|problem| ApiError::invalid_field("embedding", problem))?;
         let projected = project(&self.node, client, &weights.unwrap_or_default(), input.into()).await?;
         Ok(ProjectEmbeddingResponse {
-            embedding: vector::to_bytes(&projected.whole),
+            embedding: vector::to_bytes(&projected.whole_image),
         })
     }
 
@@ -81,7 +81,7 @@ impl ShardApi {
         Ok(ReadWeightsResponse {
             data: self
                 .node
-                .compute(request.client, move || vector::to_bytes(&weights))
+                .run_blocking_for_client(request.client, move || vector::to_bytes(&weights))
                 .await,
         })
     }

@@ -20,7 +20,7 @@ use super::errors::cluster_forming;
 use super::shard_api::RpcResult;
 use crate::limiters::MAX_REMOTE_ENCODERS;
 use crate::node::Node;
-use crate::offload::link::Link;
+use crate::offload::link::RemoteEncoderLink;
 
 /// The maximum number of tasks in the send queue of one remote encoder.
 const MAX_QUEUED_TASKS: usize = 512;
@@ -51,7 +51,7 @@ impl OffloadService for OffloadApi {
         let mut models = metadata.models.clone();
         if let Some(default) = models
             .iter_mut()
-            .find(|model| model.vector_space == Some(self.node.cluster.encoder_space()))
+            .find(|model| model.vector_space == Some(self.node.cluster.default_vector_space()))
         {
             default.files = self.node.models.default_files(&self.node.config.encoder.model).await;
         }
@@ -74,7 +74,10 @@ impl OffloadService for OffloadApi {
             return Err(ApiError::new(Reason::Overloaded, message).into());
         };
 
-        let kind = request.extensions().get::<ConnectInfo>().and_then(|info| info.kind);
+        let kind = request
+            .extensions()
+            .get::<ConnectInfo>()
+            .and_then(|info| info.peer_role);
         let node = self.node.clone();
         let shutdown = self.shutdown.clone();
         let (tasks, queue) = mpsc::channel(MAX_QUEUED_TASKS);
@@ -83,7 +86,7 @@ impl OffloadService for OffloadApi {
 
         tokio::spawn(async move {
             let may_be_shard_node = kind != Some(PeerRole::Encoder);
-            let link = Link {
+            let link = RemoteEncoderLink {
                 models: &node.models,
                 encoder_nodes: &node.inference.encoder_nodes,
                 may_be_shard_node,
@@ -91,7 +94,7 @@ impl OffloadService for OffloadApi {
             };
             let result = tokio::select! {
                 result = link.serve(request.into_inner()) => result,
-                () = shutdown.begun() => Ok(()),
+                () = shutdown.wait() => Ok(()),
             };
 
             // Drain the queue. If the peer has stopped reading, the tasks would stay in memory until it disconnects.

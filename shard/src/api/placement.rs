@@ -40,9 +40,9 @@ impl PlacementService for Node {
             .host
             .get(group_id)
             .ok_or_else(|| errors::unknown_group(group_id))?;
-        let change = change.ok_or_else(|| errors::missing("change"))?;
+        let change = change.ok_or_else(|| errors::missing_field("change"))?;
         if matches!(&change, Change::SetVoters(set) if set.node_ids.is_empty()) {
-            return Err(errors::missing("set_voters").into());
+            return Err(errors::missing_field("set_voters").into());
         }
 
         replica.change_members(membership_log_index, change, deadline).await?;
@@ -87,7 +87,7 @@ impl PlacementService for Node {
         } = request.into_inner();
         let shard = local_replica(self, group_id)?;
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
-        let export = blocking(move || shard.state.export(move_id, cursor.unwrap_or_default())).await;
+        let export = blocking(move || shard.state.export_slots(move_id, cursor.unwrap_or_default())).await;
         Ok(Response::new(export.map_err(ApiError::from)?))
     }
 
@@ -99,7 +99,7 @@ impl PlacementService for Node {
             batch,
         } = request.into_inner();
         let shard = local_replica(self, group_id)?;
-        let batch = batch.ok_or_else(|| errors::missing("batch"))?;
+        let batch = batch.ok_or_else(|| errors::missing_field("batch"))?;
 
         self.admission.check_capacity(&shard, collection_uid, deadline).await?;
         shard
@@ -122,7 +122,7 @@ impl PlacementService for Node {
         shard.replica.read_barrier(Barrier::Linearizable, deadline).await?;
 
         let state = shard.state.clone();
-        let purge = blocking(move || state.next_purge(move_id, collection_uid, key)).await;
+        let purge = blocking(move || state.next_purge_batch(move_id, collection_uid, key)).await;
         let Some(purge) = purge.map_err(ApiError::from)? else {
             return Ok(Response::new(PurgeSlotsResponse {
                 done: true,
@@ -135,7 +135,7 @@ impl PlacementService for Node {
                 .propose_internal(purge.uid, Command::Purge(PurgeRecords { ids: purge.ids }), deadline)
                 .await?;
         }
-        let (collection_uid, key) = purge.next;
+        let (collection_uid, key) = purge.resume_at;
         Ok(Response::new(PurgeSlotsResponse {
             done: false,
             collection_uid,
@@ -167,7 +167,7 @@ impl PlacementService for Node {
             collection_uid,
             batch,
         } = request.into_inner();
-        let batch = batch.ok_or_else(|| errors::missing("batch"))?;
+        let batch = batch.ok_or_else(|| errors::missing_field("batch"))?;
         local_replica(self, group_id)?
             .propose_internal(collection_uid, Command::ImportEvents(batch), deadline)
             .await?;

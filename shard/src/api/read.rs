@@ -76,7 +76,8 @@ impl ShardApi {
             if let Barrier::AtLeast(index) = &mut barrier {
                 *index = header.slot_assignment_log_index.max(*index);
             }
-            let span = telemetry::child(|| tracing::debug_span!("read barrier", group = header.group_id));
+            let span =
+                telemetry::child_span_if_traced(|| tracing::debug_span!("read barrier", group = header.group_id));
             applied_index = replica.read_barrier(barrier, deadline).instrument(span).await?;
             if applied_index < header.slot_assignment_log_index {
                 return Err(StateError::SlotsMoved.into());
@@ -141,8 +142,7 @@ impl GroupRead {
 
     /// Converts the error of a failed read. If this replica is damaged and the group has other replicas, this replica
     /// is scheduled for a rebuild, and the error makes the coordinator retry elsewhere.
-    // RENAME: to_api_error
-    pub(super) fn error(&self, error: StateError) -> ApiError {
+    pub(super) fn to_api_error(&self, error: StateError) -> ApiError {
         let is_damage = matches!(
             error,
             StateError::Damaged { .. } | StateError::Store(StoreError::Damaged { .. })
@@ -165,7 +165,7 @@ impl ResponseBudget {
     pub(super) fn new(limiters: &NodeLimiters, client: u64) -> Self {
         Self {
             remaining_bytes: MAX_MESSAGE_BYTES - ENVELOPE_BYTES,
-            memory: limiters.response_memory.guard(client),
+            memory: limiters.response_memory.empty_reservation(client),
         }
     }
 
@@ -176,7 +176,7 @@ impl ResponseBudget {
             .remaining_bytes
             .checked_sub(bytes)
             .ok_or_else(errors::response_too_large)?;
-        if !self.memory.grow(bytes) {
+        if !self.memory.try_grow(bytes) {
             REJECTED.with(&["responses"]).inc();
             return Err(ApiError::new(
                 Reason::Overloaded,
@@ -195,8 +195,7 @@ impl ResponseBudget {
 }
 
 /// Returns the read barrier for a consistency level.
-// RENAME: barrier_for_consistency
-pub(super) fn barrier(consistency: i32, min_applied_index: u64) -> Barrier {
+pub(super) fn barrier_for_consistency(consistency: i32, min_applied_index: u64) -> Barrier {
     match Consistency::try_from(consistency) {
         Ok(Consistency::Any) => Barrier::Any,
         Ok(Consistency::Session) => Barrier::AtLeast(min_applied_index),

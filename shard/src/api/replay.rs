@@ -88,7 +88,7 @@ impl ShardApi {
         // Nearly all requests are new. This fast path saves them the switch to a blocking thread.
         if !shard
             .state
-            .knows_request(header.request_scope, header.collection_uid, &request.request_id)?
+            .has_seen_request(header.request_scope, header.collection_uid, &request.request_id)?
         {
             return Ok(ReplayUpsertResponse::default());
         }
@@ -102,7 +102,7 @@ impl ShardApi {
         let request_id = request.request_id.clone();
         Ok(self
             .node
-            .compute(request.client, move || {
+            .run_blocking_for_client(request.client, move || {
                 read_stored_results(&shard.state, &header, &request_id, &records)
             })
             .await?)
@@ -124,7 +124,8 @@ impl ShardApi {
             .begin_read(header, Some(Barrier::Linearizable), client, deadline)
             .await?;
         blocking(move || {
-            read_stored_results(&read.state, &read.header, &request_id, &records).map_err(|error| read.error(error))
+            read_stored_results(&read.state, &read.header, &request_id, &records)
+                .map_err(|error| read.to_api_error(error))
         })
         .await
     }
@@ -146,11 +147,11 @@ fn read_stored_results(
     request_id: &str,
     records: &[UpsertRecord],
 ) -> Result<ReplayUpsertResponse, StateError> {
-    let first_attempt = state.first_try(header, request_id, records)?;
+    let first_attempt = state.find_earlier_attempts(header, request_id, records)?;
     // While hash slots move to this group, the stored results of a request can arrive before its images are readable.
     if !first_attempt.effects.is_empty() {
         let ids: Vec<String> = records.iter().map(|record| record.id.clone()).collect();
-        if !state.may_write(&ids) {
+        if !state.are_ids_writable(&ids) {
             return Err(StateError::SlotsMoved);
         }
     }

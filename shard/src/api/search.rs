@@ -7,7 +7,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::schema::Schema;
-use omma_common::slot::{SLOTS, SlotSet};
+use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_common::{telemetry, vector};
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{
@@ -15,12 +15,12 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::Field;
 
-use super::read::{GroupRead, ResponseBudget, barrier};
+use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{ApiResult, BudgetedResult, ShardApi};
 use crate::group::state_machine::StateError;
 use crate::images::recall::RecallSample;
 use crate::images::slots::slot_set;
-use crate::images::{Expiry, image_count_of};
+use crate::images::{Expiry, count_images_with_field};
 use crate::metrics::SEARCH_SECONDS;
 use crate::runtime::blocking;
 use crate::search::{self, SearchOptions};
@@ -31,7 +31,7 @@ impl ShardApi {
         mut request: SearchGroupRequest,
         deadline: Deadline,
     ) -> BudgetedResult<SearchGroupResponse> {
-        let barrier = barrier(request.consistency, request.min_applied_index);
+        let barrier = barrier_for_consistency(request.consistency, request.min_applied_index);
         let read = self
             .begin_read(request.header.take(), Some(barrier), request.client, deadline)
             .await?;
@@ -55,7 +55,8 @@ impl GroupRead {
         min_scores: &[Option<f32>],
         mut reserve: impl FnMut(&GroupHits) -> ApiResult<()>,
     ) -> ApiResult<SearchGroupResponse> {
-        let _span = telemetry::child(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
+        let _span =
+            telemetry::child_span_if_traced(|| tracing::debug_span!("search", group = self.header.group_id)).entered();
         let slots = Some(slot_set(slots)).filter(|slots| !slots.is_empty());
         let expiry = Expiry::from_header(&self.header);
         let uid = self.header.collection_uid;
@@ -74,7 +75,7 @@ impl GroupRead {
                 fields,
                 min_score,
             };
-            let result = search::execute(&self.state, options, query).map_err(|error| self.error(error))?;
+            let result = search::execute(&self.state, options, query).map_err(|error| self.to_api_error(error))?;
             SEARCH_SECONDS.observe_duration(started_at.elapsed());
 
             self.sample_recall(query, &result.hits, options);
@@ -105,9 +106,10 @@ impl GroupRead {
             .get(knn.field_id)
             .ok_or(StateError::FieldDropped)?;
 
-        let mut embedding = vector::from_bytes(&knn.embedding).map_err(|error| ApiError::field("queries", error))?;
+        let mut embedding =
+            vector::from_bytes(&knn.embedding).map_err(|error| ApiError::invalid_field("queries", error))?;
         vector::normalize(&mut embedding, field.dimension())
-            .map_err(|error| ApiError::bad_field(Reason::InvalidEmbedding, "queries", error))?;
+            .map_err(|error| ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, "queries", error))?;
         knn.embedding = vector::to_bytes(&embedding);
         Ok(())
     }
@@ -121,7 +123,9 @@ impl GroupRead {
         let missing = |field: &Field| {
             (
                 field.id,
-                stored.image_count.saturating_sub(image_count_of(&stored, field.id)),
+                stored
+                    .image_count
+                    .saturating_sub(count_images_with_field(&stored, field.id)),
             )
         };
         self.header
@@ -154,8 +158,10 @@ impl GroupRead {
 
         let uid = self.header.collection_uid;
         self.node.recall_sampler.maybe_measure(&self.state, || {
-            let has_excluded =
-                query.excluded.is_some() || options.expiry.is_some_and(|expiry| self.state.has_expired(uid, expiry));
+            let has_excluded = query.excluded.is_some()
+                || options
+                    .expiry
+                    .is_some_and(|expiry| self.state.has_expired_images(uid, expiry));
             let is_unfiltered = query.filter.is_none()
                 && query.collapse.is_none()
                 && query.excluded_ids.is_empty()
@@ -169,8 +175,8 @@ impl GroupRead {
 
             // The coordinator uses only some of this group's hits: a group with a quarter of the hash slots contributes
             // about a quarter of the top hits. The recall target applies to that many hits.
-            let slot_count = options.slots.map_or(SLOTS as usize, SlotSet::len);
-            let k = (query.limit as usize * slot_count).div_ceil(SLOTS as usize);
+            let slot_count = options.slots.map_or(SLOT_COUNT as usize, SlotSet::len);
+            let k = (query.limit as usize * slot_count).div_ceil(SLOT_COUNT as usize);
             let hits = hits.iter().take(k).cloned().collect();
             Some(RecallSample {
                 uid,
@@ -178,7 +184,7 @@ impl GroupRead {
                 query: embedding,
                 k,
                 hits,
-                applied: self.applied_index,
+                applied_index: self.applied_index,
             })
         });
     }

@@ -13,9 +13,9 @@ use omma_proto::internal::v1::{
 };
 use parking_lot::Mutex;
 
-use super::read::{GroupRead, ResponseBudget, barrier};
+use super::read::{GroupRead, ResponseBudget, barrier_for_consistency};
 use super::shard_api::{BudgetedResult, ShardApi};
-use crate::runtime::{blocking, cores};
+use crate::runtime::{blocking, core_count};
 
 /// A group that has not passed its read barrier within this time is omitted, so that it does not delay the others.
 const BARRIER_TIMEOUT: Duration = Duration::from_millis(50);
@@ -51,9 +51,9 @@ impl ShardApi {
                 slot_assignment_log_index: group.slot_assignment_log_index,
                 ..header
             });
-            let barrier = barrier(consistency, group.min_applied_index);
+            let barrier = barrier_for_consistency(consistency, group.min_applied_index);
             let replica = self
-                .wait_for_barrier(header, Some(barrier), deadline.within(BARRIER_TIMEOUT))
+                .wait_for_barrier(header, Some(barrier), deadline.capped_at(BARRIER_TIMEOUT))
                 .await
                 .ok()?;
             Some((replica, group.slots))
@@ -66,7 +66,7 @@ impl ShardApi {
             .map(|collection| collection.image_count)
             .sum();
         let work = image_count.saturating_mul(queries.len() as u64);
-        let thread_count = ((work / IMAGES_PER_THREAD) as usize).clamp(1, cores());
+        let thread_count = ((work / IMAGES_PER_THREAD) as usize).clamp(1, core_count());
         let groups_per_thread = groups.len().div_ceil(thread_count).max(1);
         let mut batches = Vec::new();
         while !groups.is_empty() {
@@ -99,7 +99,7 @@ impl ShardApi {
         });
 
         // If a group is slow, respond early enough for the coordinator to query the remaining groups separately.
-        let search_deadline = deadline.within(deadline.remaining() * 4 / 5);
+        let search_deadline = deadline.capped_at(deadline.remaining() * 4 / 5);
         let _ = tokio::time::timeout_at(search_deadline.instant(), join_all(searches)).await;
 
         let mut results = results.lock();

@@ -29,7 +29,7 @@ impl ShardApi {
         &self,
         header: Option<GroupRequestHeader>,
     ) -> ApiResult<(LocalReplica, GroupRequestHeader)> {
-        let header = header.ok_or_else(|| errors::missing("header"))?;
+        let header = header.ok_or_else(|| errors::missing_field("header"))?;
         check_cluster(&header.cluster_id, &self.node.cluster.metadata.current().cluster_id)?;
 
         let shard = self

@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::shard_api::{ApiResult, ShardApi};
 use super::write_result;
-use crate::replicas::propose::upsert_records;
+use crate::replicas::propose::build_upsert;
 use crate::upsert::Upsert;
 
 const FINGERPRINT_BYTES: usize = 16;
@@ -59,7 +59,7 @@ impl ShardApi {
         let keys: Vec<_> = records.iter().map(retry_key).collect();
         let command = UpsertRecords {
             limits: request.limits,
-            ..upsert_records(&header, records)
+            ..build_upsert(&header, records)
         };
         let upsert = Upsert {
             header: &header,

@@ -17,9 +17,9 @@ use super::{group_commit, write_result};
 use crate::features::on_write::RecordBuilder;
 use crate::group::GroupError;
 use crate::group::state_machine::StateError;
-use crate::images::command::RECORDS_PER_COMMAND;
+use crate::images::command::MAX_RECORDS_PER_COMMAND;
 use crate::images::schema_of;
-use crate::replicas::propose::{command_for, rejection_error, upsert_records};
+use crate::replicas::propose::{build_command, build_upsert, rejection_error};
 use crate::upsert::Upsert;
 
 impl ShardApi {
@@ -33,29 +33,29 @@ impl ShardApi {
             .admission
             .check_can_store(&shard, header.collection_uid, deadline)
             .await?;
-        if request.images.len() > RECORDS_PER_COMMAND {
-            return Err(ApiError::field(
+        if request.images.len() > MAX_RECORDS_PER_COMMAND {
+            return Err(ApiError::invalid_field(
                 "images",
-                format!("must have at most {RECORDS_PER_COMMAND} entries"),
+                format!("must have at most {MAX_RECORDS_PER_COMMAND} entries"),
             ));
         }
 
         let ids: Vec<String> = request.images.iter().map(|image| image.id.clone()).collect();
-        if !shard.state.may_write(&ids) {
+        if !shard.state.are_ids_writable(&ids) {
             return Err(StateError::SlotsMoved.into());
         }
         // The state machine would reject a stale schema too, but only after the images have been encoded.
         if shard
             .state
             .collection(header.collection_uid)
-            .is_some_and(|collection| schema_of(&collection).last_id > header.last_field_id)
+            .is_some_and(|collection| schema_of(&collection).last_field_id > header.last_field_id)
         {
             return Err(rejection_error(ImageRejection::StaleSchema, header.collection_uid));
         }
 
         let flow = Flow {
-            client: request.client,
-            urgent: false,
+            tenant: request.client,
+            is_urgent: false,
         };
         let has_image_files = request
             .images
@@ -66,7 +66,7 @@ impl ShardApi {
             state: &shard.state,
             header: &header,
             flow,
-            deadline: deadline.for_parts(),
+            deadline: deadline.for_batch_items(),
         };
         let batch = Batch::prepare(&builder, request.images).await?;
         let is_partial = batch.first_transient_error().is_some();
@@ -75,7 +75,11 @@ impl ShardApi {
             duplicates,
         } = batch;
         if has_image_files {
-            group_commit::delay(self.node.inference.encoder.backlog(flow), builder.deadline).await;
+            group_commit::wait_for_tick(
+                self.node.inference.encoder.estimate_backlog_time(flow),
+                builder.deadline,
+            )
+            .await;
         }
 
         let mut fingerprints = request.request_fingerprints.into_iter();
@@ -93,11 +97,11 @@ impl ShardApi {
         }
 
         let (outcome, applied_index) = if records.is_empty() {
-            (ImageOutcome::default(), shard.replica.status().applied)
+            (ImageOutcome::default(), shard.replica.status().applied_index)
         } else {
             let command = UpsertRecords {
                 is_partial,
-                ..upsert_records(&header, records)
+                ..build_upsert(&header, records)
             };
             let upsert = Upsert {
                 header: &header,
@@ -129,7 +133,11 @@ impl ShardApi {
         deadline: Deadline,
     ) -> ApiResult<DeleteImagesResponse> {
         let (shard, header) = self.local_replica(request.header)?;
-        self.node.config.disk_space.check_for_log().map_err(GroupError::from)?;
+        self.node
+            .config
+            .disk_space
+            .check_room_for_log()
+            .map_err(GroupError::from)?;
 
         let command = Command::Delete(DeleteRecords {
             ids: request.ids,
@@ -137,7 +145,7 @@ impl ShardApi {
             ..Default::default()
         });
         let (outcome, applied_index) = shard
-            .propose_command(command_for(&header, &request.request_id, command), deadline)
+            .propose_command(build_command(&header, &request.request_id, command), deadline)
             .await?;
         let ImageOutcome {
             deleted_count,

@@ -49,7 +49,7 @@ pub(super) fn from_error(id: String, error: &ApiError) -> WriteResult {
 fn record_error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
     let too_many = |items: &str, flag: &str| {
         let problem = format!("would give the image more {items} than --{flag} allows: remove some");
-        ApiError::field("set", problem).with("limit_name", flag)
+        ApiError::invalid_field("set", problem).with_metadata("limit_name", flag)
     };
     match problem {
         RecordProblem::Unspecified if record.expected_etag.is_none() => ApiError::new(
@@ -69,7 +69,7 @@ fn record_error(record: &UpsertRecord, problem: RecordProblem) -> ApiError {
              use UpdateAttributes to change attributes, use update_mask to change embeddings, or set drop_content",
         ),
         RecordProblem::NoContent => {
-            ApiError::field("file_attributes", "require an image that was stored with an image file")
+            ApiError::invalid_field("file_attributes", "require an image that was stored with an image file")
         }
         RecordProblem::TooManyAttributes => too_many("attributes", "max-attributes"),
         RecordProblem::TooManyBytes => too_many("bytes of attributes", "max-attribute-bytes"),

@@ -67,8 +67,8 @@ async fn compare_group(
             continue;
         };
         admission.peer_pressure.record(peer, &response);
-        admission.accounts.report(peer, response.quota_violations);
-        peer_histories.push((peer, response.marks));
+        admission.accounts.record_violations(peer, response.quota_violations);
+        peer_histories.push((peer, response.digests));
     }
 
     // Read the local digests last, so that they are more likely to include the peers' latest log indexes.

@@ -18,7 +18,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let metadata = metadata.current();
-        for shard in replicas.leaders() {
+        for shard in replicas.leader_replicas() {
             for entry in &metadata.collections {
                 let Some(collection) = &entry.collection else { continue };
                 let is_dropped =
@@ -31,8 +31,8 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas) {
                     continue;
                 }
 
-                let header = schema::header(collection, entry.last_field_id);
-                if let Err(reason) = shard.announce_schema(&header).await {
+                let header = schema::group_request_header(collection, entry.last_field_id);
+                if let Err(reason) = shard.replicate_schema(&header).await {
                     tracing::debug!(group = shard.replica.group(), %reason, "cannot remove a dropped field yet");
                 }
             }

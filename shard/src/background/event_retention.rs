@@ -9,7 +9,7 @@ use omma_proto::internal::v1::Metadata;
 use omma_proto::internal::v1::image_command::Command;
 
 use crate::metadata::MetadataStateMachine;
-use crate::metadata::subscriptions::{collection_subscriptions, last_id};
+use crate::metadata::subscriptions::{collection_subscriptions, last_subscription_id};
 use crate::replicas::propose::now_micros;
 use crate::replicas::{LocalReplica, Replicas};
 use crate::runtime::blocking;
@@ -35,7 +35,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, su
             .filter_map(|entry| Some(entry.collection.as_ref()?.uid))
             .collect();
         for uid in collection_uids {
-            for shard in replicas.leaders() {
+            for shard in replicas.leader_replicas() {
                 if let Err(reason) = remove_old_events(&shard, uid, &metadata).await {
                     let group = shard.replica.group();
                     tracing::debug!(group, collection_uid = uid, %reason, "cannot remove old events yet");
@@ -50,7 +50,8 @@ async fn remove_old_events(shard: &LocalReplica, uid: u64, metadata: &Arc<Metada
         let state = shard.state.clone();
         let metadata = metadata.clone();
         let now = now_micros();
-        let events = blocking(move || state.old_events(uid, |id| retention_cutoff(&metadata, uid, id, now))).await?;
+        let events =
+            blocking(move || state.find_events_to_remove(uid, |id| retention_cutoff(&metadata, uid, id, now))).await?;
         if events.expired.is_empty() && events.orphaned.is_empty() {
             break;
         }
@@ -72,6 +73,6 @@ fn retention_cutoff(metadata: &Metadata, uid: u64, id: u64, now: i64) -> Option<
             Some(now - MICROS_PER_SECOND * retention.seconds)
         }
         // A higher ID belongs to a subscription that is newer than this metadata, so all its events are kept.
-        Err(_) => (id > last_id(metadata, uid).unwrap_or(0)).then_some(i64::MIN),
+        Err(_) => (id > last_subscription_id(metadata, uid).unwrap_or(0)).then_some(i64::MIN),
     }
 }

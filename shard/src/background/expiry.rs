@@ -44,7 +44,7 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
             _ = ticks.tick() => {
                 let mut by_tenant = BTreeMap::<u64, Vec<_>>::new();
                 for (uid, attribute) in expiring_collections(&metadata.current()) {
-                    by_tenant.entry(admission.accounts.client_of(uid)).or_default().push((uid, attribute));
+                    by_tenant.entry(admission.accounts.client_id_for_collection(uid)).or_default().push((uid, attribute));
                 }
                 for (tenant, collections) in by_tenant {
                     if active_tenants.insert(tenant) {
@@ -59,13 +59,13 @@ pub(crate) async fn run(metadata: &MetadataStateMachine, replicas: &Replicas, ad
 /// Deletes the expired images of `collections` in all groups that this node leads.
 async fn sweep(replicas: &Replicas, collections: Vec<(u64, String)>, permits: &Semaphore) {
     let _permit = permits.acquire().await;
-    for shard in replicas.leaders() {
+    for shard in replicas.leader_replicas() {
         for (uid, attribute) in &collections {
             let until = Timestamp::from(SystemTime::now() - CLOCK_TOLERANCE);
             let group = shard.replica.group();
             let expiry = Expiry {
                 attribute: attribute.clone(),
-                until,
+                cutoff: until,
             };
             match delete_in_group(&shard, *uid, &expiry).await {
                 Ok(0) => {}
@@ -95,8 +95,8 @@ async fn delete_in_group(shard: &LocalReplica, uid: u64, expiry: &Expiry) -> Res
         let state = shard.state.clone();
         let expiry = expiry.clone();
         let find_expired = move || {
-            if state.has_expired(uid, &expiry) {
-                state.matching(uid, &expiry.filter(), &SlotSet::default())
+            if state.has_expired_images(uid, &expiry) {
+                state.prepare_delete_by_filter(uid, &expiry.filter(), &SlotSet::default())
             } else {
                 Ok(DeleteRecords::default())
             }

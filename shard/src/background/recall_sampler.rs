@@ -74,7 +74,7 @@ fn measure(state: ImageState, sample: &RecallSample, is_stopped: &AtomicBool) {
         !is_stopped.load(Ordering::Relaxed) && slice_start < deadline
     };
 
-    match state.recall(sample, may_continue) {
+    match state.measure_recall(sample, may_continue) {
         Ok(Some(recall)) => {
             RECALL_QUERIES.inc();
             RECALL_EXPECTED.add(recall.expected as u64);

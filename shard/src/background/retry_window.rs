@@ -35,7 +35,7 @@ pub(crate) async fn run(replicas: &Replicas, window: Duration) {
         for old_status in history.pop_front().unwrap_or_default() {
             if let Some(shard) = replicas.get(old_status.group)
                 && shard.replica.status().role == Role::Leader
-                && let Err(error) = remove_outcomes(shard, old_status.applied).await
+                && let Err(error) = remove_outcomes(shard, old_status.applied_index).await
             {
                 tracing::debug!(group = old_status.group, %error, "cannot remove old outcomes yet");
             }
@@ -45,8 +45,8 @@ pub(crate) async fn run(replicas: &Replicas, window: Duration) {
 
 async fn remove_outcomes(shard: LocalReplica, until_index: u64) -> Result<(), ApiError> {
     let state = shard.state.clone();
-    if blocking(move || state.remembers_outcomes(until_index)).await? {
-        let command = Command::Forget(ForgetOutcomes { until_index });
+    if blocking(move || state.has_outcomes_up_to(until_index)).await? {
+        let command = Command::ForgetOutcomes(ForgetOutcomes { until_index });
         shard
             .propose_internal(NO_COLLECTION, command, Deadline::after(PROPOSAL_TIMEOUT))
             .await?;

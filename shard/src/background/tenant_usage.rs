@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use omma_common::tenant;
 use omma_proto::internal::v1::Metadata;
 
-use crate::accounts::Accounts;
-use crate::accounts::storage::Space;
+use crate::accounts::TenantAccounts;
+use crate::accounts::storage::ResourceUsage;
 use crate::cluster::Cluster;
 use crate::images::ImageState;
 use crate::replicas::LocalReplica;
@@ -42,8 +42,8 @@ pub(crate) fn bytes_by_tenant<'a>(
 ///
 /// When the disk is nearly full (`--tenant-reserve-percent`), a tenant may pin only as many bytes as it may store. The
 /// tenant's fixed disk quota does not apply, because a snapshot also pins the files of other tenants.
-fn abort_oversized_backups(disk: Space, metadata: &Metadata, shards: &[LocalReplica]) {
-    let violations = Space {
+fn abort_oversized_backups(disk: ResourceUsage, metadata: &Metadata, shards: &[LocalReplica]) {
+    let violations = ResourceUsage {
         quota_mib: None,
         ..disk
     }
@@ -51,14 +51,14 @@ fn abort_oversized_backups(disk: Space, metadata: &Metadata, shards: &[LocalRepl
     for collection in metadata.collections.iter().flat_map(|entry| &entry.collection) {
         if violations.contains_key(&collection.tenant) {
             for shard in shards {
-                shard.state.end_backups(collection.uid);
+                shard.state.abort_backups(collection.uid);
             }
         }
     }
 }
 
 /// Periodically reports the tenants that have reached a storage limit on this node to `accounts`.
-pub(crate) async fn run(cluster: &Cluster, accounts: &Accounts) {
+pub(crate) async fn run(cluster: &Cluster, accounts: &TenantAccounts) {
     let limits = cluster.config.flags.tenants;
     let mut changes = cluster.metadata.watch();
     let has_tenants = |metadata: &Arc<Metadata>| {
@@ -85,21 +85,21 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &Accounts) {
 
             let disk_usage = bytes_by_tenant(&metadata, &shards, ImageState::collection_disk_bytes);
             let used = disk_usage.values().sum();
-            let free = disk.free().unwrap_or(u64::MAX).saturating_sub(disk.reserve);
-            let disk = Space {
+            let free = disk.free_bytes().unwrap_or(u64::MAX).saturating_sub(disk.reserve_bytes);
+            let disk = ResourceUsage {
                 is_memory: false,
-                used,
-                free,
+                used_bytes: used,
+                free_bytes: free,
                 quota_mib: limits.max_tenant_disk_mib,
                 reserve_percent,
             };
             abort_oversized_backups(disk, &metadata, &shards);
 
             let (used, free) = memory.used_and_free().unwrap_or((0, u64::MAX));
-            let memory = Space {
+            let memory = ResourceUsage {
                 is_memory: true,
-                used,
-                free,
+                used_bytes: used,
+                free_bytes: free,
                 quota_mib: limits.max_tenant_memory_mib,
                 reserve_percent,
             };
@@ -110,7 +110,7 @@ pub(crate) async fn run(cluster: &Cluster, accounts: &Accounts) {
         });
 
         let (violations, elapsed) = measurement.await;
-        accounts.report(cluster.node_id, violations);
+        accounts.record_violations(cluster.node_id, violations);
         tokio::time::sleep((elapsed * SLEEP_RATIO).clamp(MIN_INTERVAL, MAX_INTERVAL)).await;
     }
 }

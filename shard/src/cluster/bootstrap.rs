@@ -31,7 +31,7 @@ pub(crate) async fn join_or_form(cluster: &Cluster) {
             tracing::info!(%reason, "not in a cluster yet");
         }
         *cluster.join_error.lock() = join_error;
-        tokio::time::sleep(backoff.next_wait()).await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 
     tracing::info!(
@@ -52,7 +52,7 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
     .await;
 
     // Keyed by node ID, so that a node that is listed twice counts once.
-    let mut discovered_nodes = BTreeMap::from([(cluster.node_id, cluster.discovery().await)]);
+    let mut discovered_nodes = BTreeMap::from([(cluster.node_id, cluster.discover_response().await)]);
     let mut unreachable = Vec::new();
     for (address, response) in addresses.iter().zip(responses) {
         match response {
@@ -66,7 +66,7 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
 
     if let Some(outdated_peer) = discovered_nodes
         .values()
-        .find(|peer| peer.feature_level < feature_level::OLDEST)
+        .find(|peer| peer.feature_level < feature_level::MIN_FEATURE_LEVEL)
     {
         return Err(format!(
             "{} runs too old a version: run this version on all nodes, with empty data folders",
@@ -110,7 +110,7 @@ async fn try_join_or_form(cluster: &Cluster) -> Result<(), String> {
         // Initializing twice is harmless, even on different nodes, as long as the member list is the same.
         _ => {
             let (nodes, _) = initial_cluster_map(cluster, &discovered_nodes)?;
-            let members = planner::metadata_members(&nodes)
+            let members = planner::initial_metadata_voters(&nodes)
                 .into_iter()
                 .map(|node| (node.node_id, node.address.clone()));
             cluster
@@ -134,7 +134,7 @@ async fn form_cluster(cluster: &Cluster, discovered_nodes: &BTreeMap<NodeId, Dis
         cluster_id: uuid::Uuid::new_v4().to_string(),
         nodes,
         groups,
-        encoder_space: Some(cluster.encoder_space()),
+        encoder_space: Some(cluster.default_vector_space()),
         default_model: name_in_cluster(&cluster.encoder.default_model().info().model),
         feature_level: discovered_nodes
             .values()
@@ -150,7 +150,7 @@ fn initial_cluster_map(
     cluster: &Cluster,
     discovered_nodes: &BTreeMap<NodeId, DiscoverResponse>,
 ) -> Result<(Vec<internal::Node>, Vec<Group>), String> {
-    let local_space = cluster.encoder_space();
+    let local_space = cluster.default_vector_space();
     let has_different_model = |peer: &&DiscoverResponse| {
         peer.encoder.as_ref().and_then(|encoder| encoder.vector_space.as_ref()) != Some(&local_space)
     };
@@ -168,7 +168,7 @@ fn initial_cluster_map(
         ..internal::Node::default()
     };
     let nodes: Vec<internal::Node> = discovered_nodes.values().map(to_node).collect();
-    let groups = planner::first_placement(&nodes, cluster.config.flags.groups, cluster.config.flags.replication)
+    let groups = planner::initial_placement(&nodes, cluster.config.flags.groups, cluster.config.flags.replication)
         .map_err(|error| format!("{error}: change --groups, --replication or --peers"))?;
     Ok((nodes, groups))
 }
@@ -177,10 +177,10 @@ fn initial_cluster_map(
 async fn request_join(cluster: &Cluster) -> Result<(), String> {
     let metadata = cluster.metadata.current();
     let request = JoinRequest {
-        node: Some(cluster.description()),
+        node: Some(cluster.local_node_entry()),
         cluster_id: metadata.cluster_id.clone(),
-        encoder_space: Some(cluster.encoder_space()),
-        feature_level: feature_level::NEWEST,
+        encoder_space: Some(cluster.default_vector_space()),
+        feature_level: feature_level::MAX_FEATURE_LEVEL,
     };
 
     let known_addresses = metadata.nodes.iter().map(|node| node.address.clone());
@@ -206,7 +206,7 @@ async fn request_join(cluster: &Cluster) -> Result<(), String> {
 /// Registers this node's address with the cluster: at startup, whenever the cluster map has a different address, and
 /// while the metadata group has no leader. Never returns.
 pub(crate) async fn keep_registered(cluster: &Cluster) {
-    let local = cluster.description();
+    let local = cluster.local_node_entry();
     let mut is_registered = false;
     loop {
         let mut wait = REGISTRATION_INTERVAL;

@@ -27,7 +27,7 @@ use crate::config::ShardConfig;
 use crate::group::AddressBook;
 use crate::group::state_machine::StateError;
 use crate::metadata::MetadataStateMachine;
-use crate::metadata::feature_level::NEWEST;
+use crate::metadata::feature_level::MAX_FEATURE_LEVEL;
 use crate::replicas::Replicas;
 use crate::runtime::blocking;
 
@@ -50,8 +50,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Returns the vector space of this node's default model.
-    // RENAME: default_vector_space
-    pub(crate) fn encoder_space(&self) -> VectorSpace {
+    pub(crate) fn default_vector_space(&self) -> VectorSpace {
         let info = self.encoder.default_model().info();
         VectorSpace {
             id: info.space_id.clone(),
@@ -61,7 +60,7 @@ impl Cluster {
 
     /// Returns an error message if this node's default model differs from the one that the cluster was formed with.
     pub(crate) fn model_mismatch(&self) -> Option<String> {
-        let local_space = self.encoder_space();
+        let local_space = self.default_vector_space();
         let metadata = self.metadata.current();
         let cluster_space = metadata.encoder_space.as_ref().filter(|space| **space != local_space)?;
         Some(format!(
@@ -75,8 +74,7 @@ impl Cluster {
     }
 
     /// Returns this node's entry for the cluster map.
-    // RENAME: local_node_entry
-    pub(crate) fn description(&self) -> internal::Node {
+    pub(crate) fn local_node_entry(&self) -> internal::Node {
         let address = self.config.advertise.clone();
         let zone = self.config.flags.zone.clone();
         internal::Node {
@@ -92,18 +90,17 @@ impl Cluster {
         let counters = self.encoder.counters();
         EncoderStatus {
             model: info.model.clone(),
-            vector_space: Some(self.encoder_space()),
+            vector_space: Some(self.default_vector_space()),
             device: self.encoder.default_model().device().to_string(),
-            runtime: info.runtime.clone(),
+            runtime: info.runtime_path.clone(),
             images_encoded: counters.images,
             batches: counters.batches,
-            text_encoder: info.text_encoder.clone(),
+            text_encoder: info.text_encoder_id.clone(),
         }
     }
 
     /// Returns the response for nodes that are looking for a cluster.
-    // RENAME: discover_response
-    pub(crate) async fn discovery(&self) -> DiscoverResponse {
+    pub(crate) async fn discover_response(&self) -> DiscoverResponse {
         DiscoverResponse {
             node_id: self.node_id,
             address: self.config.advertise.clone(),
@@ -112,7 +109,7 @@ impl Cluster {
             zone: self.config.flags.zone.clone(),
             // If in doubt, keep peers from forming a second cluster.
             forming: self.replicas.metadata.is_initialized().await.unwrap_or(true),
-            feature_level: NEWEST,
+            feature_level: MAX_FEATURE_LEVEL,
         }
     }
 
@@ -130,10 +127,10 @@ impl Cluster {
             .iter()
             .filter_map(|entry| Some((entry.collection.as_ref()?, entry.last_field_id)))
             .find(|(collection, _)| collection.uid == uid)
-            .ok_or(StateError::Dropped)?;
+            .ok_or(StateError::CollectionDropped)?;
         Ok(GroupRequestHeader {
             cluster_id: metadata.cluster_id.clone(),
-            ..omma_common::schema::header(collection, last_field_id)
+            ..omma_common::schema::group_request_header(collection, last_field_id)
         })
     }
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{Cluster, peers};
 use crate::group::{Barrier, Replica, Role};
-use crate::metadata::feature_level::NEWEST;
+use crate::metadata::feature_level::MAX_FEATURE_LEVEL;
 use crate::runtime::blocking;
 
 /// The timeout for a leader to confirm its leadership. With a valid lease, the check is immediate.
@@ -45,20 +45,20 @@ impl Cluster {
         // The first entry is the metadata group, which has no vector index. Only the model decides its `may_lead`.
         replicas[0].may_lead = can_encode;
         for (replica, stats) in replicas.iter_mut().skip(1).zip(stats) {
-            replica.applied_index = stats.applied;
-            replica.may_lead = can_encode && stats.unindexed <= max_unindexed;
-            replica.image_count = stats.images;
+            replica.applied_index = stats.applied_index;
+            replica.may_lead = can_encode && stats.unindexed_count <= max_unindexed;
+            replica.image_count = stats.image_count;
         }
 
         let node_id = self.node_id;
         let group_ids_on_disk = self.replicas.storage.inventory.groups();
-        let disk_space_level = self.config.disk_space.assess().into();
+        let disk_space_level = self.config.disk_space.level().into();
         ObserveNodeResponse {
             node_id,
             replicas,
             group_ids_on_disk,
             disk_space_level,
-            feature_level: NEWEST,
+            feature_level: MAX_FEATURE_LEVEL,
         }
     }
 
@@ -136,11 +136,11 @@ async fn observe_replica(replica: &Replica) -> ObservedReplica {
         is_leader: has_confirmed_leadership && state.role == Role::Leader,
         membership_log_index: state.membership_log_index,
         is_membership_committed: state.is_membership_committed,
-        joint: state.joint,
+        joint: state.is_joint_consensus,
         voter_ids: state.voters,
         learner_ids: state.learners,
-        committed_index: state.committed,
-        applied_index: state.applied,
+        committed_index: state.commit_index,
+        applied_index: state.applied_index,
         may_lead: true,
         image_count: 0,
     }

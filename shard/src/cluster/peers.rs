@@ -43,7 +43,7 @@ macro_rules! define_rpcs {
     ($($client:ident::$name:ident($request:ident) -> $response:ident, $timeout:expr;)*) => {$(
         pub(crate) async fn $name(dialer: &Dialer, address: &str, request: $request) -> Result<$response, Status> {
             let mut client = $client::new(connect(dialer, address).await?).max_decoding_message_size(MAX_MESSAGE_BYTES);
-            Ok(client.$name(Deadline::after($timeout).request(request)).await?.into_inner())
+            Ok(client.$name(Deadline::after($timeout).wrap_request(request)).await?.into_inner())
         }
     )*};
 }
@@ -129,7 +129,7 @@ impl DigestClients {
 
         let client = self.0.get_mut(address)?;
         let deadline = Deadline::after(RPC_TIMEOUT);
-        let response = client.as_mut()?.get_digests(deadline.request(request)).await;
+        let response = client.as_mut()?.get_digests(deadline.wrap_request(request)).await;
         // A frozen node still accepts connections. Skip it for the rest of the round.
         if deadline.has_passed() {
             *client = None;

@@ -14,7 +14,7 @@ use omma_proto::internal::v1::{Metadata, ObserveNodeResponse, ObservedReplica};
 use tokio::time::Instant;
 
 use super::{Cluster, peers};
-use crate::group::CAUGHT_UP_LAG;
+use crate::group::MAX_CAUGHT_UP_LAG;
 use crate::metadata::groups::target_group_count;
 use crate::metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
 
@@ -139,7 +139,7 @@ impl Controller {
                 .unwrap_or((self.started_at, Default::default()));
             let health = match received_at.elapsed() {
                 silence if replace_after > 0 && silence > lost_after => Health::Lost,
-                silence if silence > OFFLINE_TIMEOUT => Health::Away,
+                silence if silence > OFFLINE_TIMEOUT => Health::Offline,
                 _ => Health::Up,
             };
             let disk_space = report.disk_space_level();
@@ -181,25 +181,25 @@ impl Controller {
 
             let replica_on = |id: &NodeId| reports.get(id)?.replicas.iter().find(|member| member.group_id == group);
             let is_caught_up = |id: &NodeId| {
-                replica_on(id).is_some_and(|member| member.applied_index + CAUGHT_UP_LAG >= replica.committed_index)
+                replica_on(id).is_some_and(|member| member.applied_index + MAX_CAUGHT_UP_LAG >= replica.committed_index)
             };
             let members = replica.voter_ids.iter().chain(&replica.learner_ids);
             let caught_up_members: BTreeSet<NodeId> = members.copied().filter(is_caught_up).collect();
             let view = GroupView {
                 leader,
-                stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
+                has_stable_leader: leader_since.elapsed() >= MIN_LEADER_TENURE,
                 membership_log_index: replica.membership_log_index,
-                committed: replica.is_membership_committed,
-                joint: replica.joint,
+                is_membership_committed: replica.is_membership_committed,
+                is_joint_consensus: replica.joint,
                 voters: replica.voter_ids.iter().copied().collect(),
                 learners: replica.learner_ids.iter().copied().collect(),
-                fit_to_lead: caught_up_members
+                eligible_leaders: caught_up_members
                     .iter()
                     .copied()
                     .filter(|id| replica_on(id).is_some_and(|member| member.may_lead))
                     .collect(),
-                ready: caught_up_members,
-                images: replica.image_count,
+                caught_up_members,
+                image_count: replica.image_count,
             };
             (group, view)
         };
@@ -218,7 +218,7 @@ async fn run_steps(
     let mut made_progress = false;
     let mut changes = Vec::new();
     for step in steps {
-        if let Some(command) = step.command(epoch, Some(SystemTime::now().into())) {
+        if let Some(command) = step.to_command(epoch, Some(SystemTime::now().into())) {
             match cluster.propose_command(command).await {
                 Ok(()) => {
                     tracing::info!(?step, "placement");

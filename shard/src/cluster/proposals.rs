@@ -10,7 +10,7 @@ use omma_proto::internal::v1::{MetadataCommand, MetadataOutcome, MetadataRejecti
 use prost::Message;
 
 use super::Cluster;
-use crate::group::{Barrier, Proposed, Role};
+use crate::group::{AppliedProposal, Barrier, Role};
 
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -60,7 +60,7 @@ impl Cluster {
     }
 }
 
-pub(crate) fn decode_metadata_outcome(proposal: Proposed) -> Result<MetadataOutcome, ApiError> {
+pub(crate) fn decode_metadata_outcome(proposal: AppliedProposal) -> Result<MetadataOutcome, ApiError> {
     MetadataOutcome::decode(proposal.outcome)
         .map_err(|error| ApiError::new(Reason::Internal, format!("cannot decode a metadata outcome: {error}")))
 }

@@ -15,7 +15,7 @@ use crate::group::Role;
 use crate::group::state_machine::StateError;
 use crate::metadata::is_placed_on;
 use crate::metrics::REPLICAS_REBUILT;
-use crate::runtime::cores;
+use crate::runtime::core_count;
 
 /// The time after which failed steps are retried, even if the metadata has not changed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -23,9 +23,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const FALLBACK_INIT_DELAY: Duration = Duration::from_secs(5);
 
 /// Returns how many replicas may start concurrently. Each one reads its checkpoint with two threads.
-// RENAME: max_concurrent_starts
-pub(crate) fn concurrent_starts() -> usize {
-    cores().div_ceil(2)
+pub(crate) fn max_concurrent_starts() -> usize {
+    core_count().div_ceil(2)
 }
 
 /// Reconciles this node after every metadata change. Never returns.
@@ -37,7 +36,7 @@ pub(crate) async fn run(cluster: &Cluster) {
         for peer in &metadata.nodes {
             cluster.addresses.set(peer.node_id, peer.address.clone());
         }
-        cluster.config.images.goals.follow(&metadata);
+        cluster.config.images.recall_targets.update_from_metadata(&metadata);
         discard_damaged_replicas(cluster, &metadata).await;
 
         let assigned_groups = metadata
@@ -50,7 +49,7 @@ pub(crate) async fn run(cluster: &Cluster) {
         });
         let starts: Vec<_> = starts.collect();
         stream::iter(starts)
-            .for_each_concurrent(concurrent_starts(), |start| start)
+            .for_each_concurrent(max_concurrent_starts(), |start| start)
             .await;
 
         remove_unassigned_replicas(cluster, &metadata).await;
@@ -103,7 +102,7 @@ async fn start_and_initialize(
 /// run while replicas are being started.
 async fn discard_damaged_replicas(cluster: &Cluster, metadata: &Metadata) {
     let host = &cluster.replicas.storage.host;
-    let damaged_groups = host.damaged();
+    let damaged_groups = host.damaged_groups();
     if damaged_groups.is_empty() {
         return;
     }

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::hidden::Orphans;
+use omma_common::duplicates::hidden::OrphanedKeys;
 use omma_common::error::{ApiError, Reason, reason_of};
 use omma_common::ids::FieldId;
 use omma_common::plan;
@@ -43,20 +43,17 @@ const JOBS_CLIENT_ID: u64 = u64::MAX;
 
 /// Whether work is done for a client's request or for a background job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: Requester
-pub(crate) enum Purpose {
-    // RENAME: Client
-    Request {
+pub(crate) enum Requester {
+    Client {
         client: u64,
     },
     /// A job queries one shard group at a time, which leaves the other cores to requests.
     Job,
 }
 
-impl Purpose {
-    // RENAME: client_id
-    pub(crate) fn client(self) -> u64 {
-        if let Self::Request { client } = self {
+impl Requester {
+    pub(crate) fn client_id(self) -> u64 {
+        if let Self::Client { client } = self {
             client
         } else {
             JOBS_CLIENT_ID
@@ -70,7 +67,7 @@ pub(crate) struct RemoteCollection<'a> {
     pub(crate) metadata: Arc<Metadata>,
     /// The template for request headers, without the fields that are specific to a shard group.
     pub(crate) header: GroupRequestHeader,
-    pub(crate) requester: Purpose,
+    pub(crate) requester: Requester,
     pub(crate) deadline: Deadline,
 }
 
@@ -79,7 +76,7 @@ impl<'a> RemoteCollection<'a> {
     pub(crate) fn new(
         cluster: &'a Cluster,
         header: GroupRequestHeader,
-        requester: Purpose,
+        requester: Requester,
         deadline: Deadline,
     ) -> Self {
         Self {
@@ -111,7 +108,7 @@ impl<'a> RemoteCollection<'a> {
         let query = |embedding: &Bytes| GroupQuery {
             filter: filter.cloned(),
             max_ties: Some(MAX_TIES),
-            ..plan::single(plan::knn(field_id, embedding.clone()), k)
+            ..plan::single_retriever_query(plan::knn_retriever(field_id, embedding.clone()), k)
         };
 
         let mut results = Vec::new();
@@ -119,7 +116,7 @@ impl<'a> RemoteCollection<'a> {
             let requests = self.groups().into_iter().map(|group| {
                 let header = self.header_for(group);
                 let slots = group.slots.clone();
-                let client = self.requester.client();
+                let client = self.requester.client_id();
                 let queries = embeddings.iter().map(query).collect();
                 (
                     group,
@@ -165,7 +162,7 @@ impl<'a> RemoteCollection<'a> {
             .into_iter()
             .map(|(group, ids)| {
                 let header = self.header_for(group);
-                let client = self.requester.client();
+                let client = self.requester.client_id();
                 (
                     group,
                     GetImagesRequest {
@@ -191,7 +188,7 @@ impl<'a> RemoteCollection<'a> {
     pub(crate) async fn list(&self, group: &Group, request: ListGroupRequest) -> Result<ListGroupResponse, ApiError> {
         let header = self.header_for(group);
         let slots = group.slots.clone();
-        let client = self.requester.client();
+        let client = self.requester.client_id();
         let request = ListGroupRequest {
             header,
             slots,
@@ -230,12 +227,11 @@ impl<'a> RemoteCollection<'a> {
     ///
     /// A hidden duplicate refers to its kept copy, the visible image that represents it in search results. If the kept
     /// copy has been deleted, the duplicate is an orphan, and must be shown again.
-    // RENAME: find_orphans
-    pub(crate) async fn orphans(&self) -> Result<Orphans, ApiError> {
+    pub(crate) async fn find_orphans(&self) -> Result<OrphanedKeys, ApiError> {
         let requests = self.groups().into_iter().map(|group| {
             let header = self.header_for(group);
             let slots = group.slots.clone();
-            let client = self.requester.client();
+            let client = self.requester.client_id();
             (
                 group,
                 GetKeptCopiesRequest {
@@ -251,7 +247,7 @@ impl<'a> RemoteCollection<'a> {
                 client.get_kept_copies(request).await
             })
             .await?;
-        Ok(blocking(move || Orphans::from_responses(&responses)).await)
+        Ok(blocking(move || OrphanedKeys::from_responses(&responses)).await)
     }
 
     fn header_for(&self, group: &Group) -> Option<GroupRequestHeader> {
@@ -310,7 +306,7 @@ impl<'a> RemoteCollection<'a> {
             ));
         }
 
-        let concurrency = if self.requester == Purpose::Job {
+        let concurrency = if self.requester == Requester::Job {
             1
         } else {
             self.metadata.groups.len()
@@ -354,10 +350,10 @@ impl<'a> RemoteCollection<'a> {
                 }
             };
 
-            let mut rpc_span = RpcSpan::to_node::<Req>(&node.address);
+            let mut rpc_span = RpcSpan::internal_client::<Req>(&node.address);
             let rpc = send(
                 client,
-                rpc_span.span().in_scope(|| self.deadline.request(request.clone())),
+                rpc_span.span().in_scope(|| self.deadline.wrap_request(request.clone())),
             );
             let response = self.deadline.run("the request to a shard group", rpc).await?;
             rpc_span.end(response.as_ref().err().map(|status| (status.code(), reason_of(status))));

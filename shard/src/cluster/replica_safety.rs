@@ -30,8 +30,7 @@ pub(super) async fn groups_led_elsewhere(dialer: &Dialer, nodes: &[Node], local_
 }
 
 /// Fails if discarding all of this node's data could lose acknowledged writes. `addresses` lists other nodes.
-// RENAME: check_safe_to_discard
-pub(crate) async fn check_data_elsewhere(
+pub(crate) async fn check_safe_to_discard(
     dialer: &Dialer,
     addresses: &[String],
     local_id: NodeId,

@@ -131,7 +131,7 @@ impl GroupClient {
         };
         let mut client = self.client(cluster, metadata).await?;
         let response = client
-            .advance_slot_move(Deadline::after(STEP_TIMEOUT).request(request))
+            .advance_slot_move(Deadline::after(STEP_TIMEOUT).wrap_request(request))
             .await;
         Ok(response.map_err(|error| self.fail_over(&error))?.into_inner())
     }
@@ -210,7 +210,11 @@ impl SlotMover {
                 if action == SlotAction::Release {
                     // This step invalidates the old cluster map, so all nodes should have the new one first.
                     cluster
-                        .wait_applied(metadata, METADATA_GROUP, cluster.replicas.metadata.status().applied)
+                        .wait_applied(
+                            metadata,
+                            METADATA_GROUP,
+                            cluster.replicas.metadata.status().applied_index,
+                        )
                         .await;
                 }
 
@@ -233,7 +237,7 @@ impl SlotMover {
                 tracing::info!(move_id, group, step = step_name, "slots move");
             }
             MoveAction::Copy(cursor) => self.copy_batch(cluster, metadata, cursor).await?,
-            MoveAction::Switch(slot_assignment_log_index) => {
+            MoveAction::UpdateClusterMap(slot_assignment_log_index) => {
                 // The map must not route reads to replicas that do not yet know that they serve the slots.
                 cluster
                     .wait_applied(metadata, self.target.group, slot_assignment_log_index)
@@ -259,7 +263,9 @@ impl SlotMover {
                     key,
                 };
                 let mut client = self.source.client(cluster, metadata).await?;
-                let response = client.purge_slots(Deadline::after(STEP_TIMEOUT).request(request)).await;
+                let response = client
+                    .purge_slots(Deadline::after(STEP_TIMEOUT).wrap_request(request))
+                    .await;
                 let response = response.map_err(|error| self.source.fail_over(&error))?.into_inner();
                 self.purge_cursor = (!response.done).then_some((response.collection_uid, response.key));
             }
@@ -297,7 +303,7 @@ impl SlotMover {
         };
         let mut client = self.source.client(cluster, metadata).await?;
         let export = client
-            .export_events(Deadline::after(STEP_TIMEOUT).request(request))
+            .export_events(Deadline::after(STEP_TIMEOUT).wrap_request(request))
             .await;
         let ExportEventsResponse { collection_uid, batch } =
             export.map_err(|error| self.source.fail_over(&error))?.into_inner();
@@ -312,7 +318,7 @@ impl SlotMover {
         };
         let mut client = self.target.client(cluster, metadata).await?;
         let import = client
-            .import_events(Deadline::after(STEP_TIMEOUT).request(request))
+            .import_events(Deadline::after(STEP_TIMEOUT).wrap_request(request))
             .await;
         import.map_err(|error| self.target.fail_over(&error))?;
         self.last_event = (collection_uid, Some(last));
@@ -328,15 +334,15 @@ impl SlotMover {
         };
         let mut client = self.source.client(cluster, metadata).await?;
         let export = client
-            .export_slots(Deadline::after(STEP_TIMEOUT).request(request))
+            .export_slots(Deadline::after(STEP_TIMEOUT).wrap_request(request))
             .await;
         let export = export.map_err(|error| self.source.fail_over(&error))?.into_inner();
         let batch = export.batch.ok_or("an export without a batch")?;
         let next_cursor = batch.to.unwrap_or_default();
 
         // Between two passes, the `until` of the cursor is 0.
-        let starts_pass = cursor.until == 0;
-        let ends_pass = next_cursor.until == 0;
+        let starts_pass = cursor.pass_end_index == 0;
+        let ends_pass = next_cursor.pass_end_index == 0;
         if starts_pass {
             self.changes_in_pass = Some(0);
         }
@@ -354,7 +360,7 @@ impl SlotMover {
             };
             let mut client = self.target.client(cluster, metadata).await?;
             let import = client
-                .import_slots(Deadline::after(STEP_TIMEOUT).request(request))
+                .import_slots(Deadline::after(STEP_TIMEOUT).wrap_request(request))
                 .await;
             import.map_err(|error| self.target.fail_over(&error))?;
         }

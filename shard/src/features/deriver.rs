@@ -13,7 +13,7 @@ use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes::{self, Attributes};
 use omma_common::ids::FieldId;
 use omma_common::schema::FieldView;
-use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
 use omma_encoder::{EncodedImage, Flow, RgbImage};
@@ -21,7 +21,7 @@ use omma_proto::attributes::float;
 use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, ImageParts};
 use omma_proto::v1::{AttributeValue, BoundingBox, FieldKind, Filter};
 
-use crate::cluster::remote_collection::{Purpose, RemoteCollection};
+use crate::cluster::remote_collection::{RemoteCollection, Requester};
 use crate::node::Node;
 
 /// An entry in the registry of field sources.
@@ -29,15 +29,13 @@ pub(crate) struct Source {
     /// The name by which `Field.source` refers to this source.
     pub(crate) name: &'static str,
     /// The kind and a description of the values, if users can add this source to a collection by name.
-    // RENAME: user_addable
-    pub(crate) addable: Option<(FieldKind, &'static str)>,
+    pub(crate) user_addable: Option<(FieldKind, &'static str)>,
     /// Computes the values. `None` if a dedicated job sets them.
     pub(crate) deriver: Option<&'static dyn Deriver>,
     /// For the kind `ATTRIBUTES`, the names of the attributes. They are stored as `<field>.<name>`.
     pub(crate) attributes: &'static [&'static str],
     /// Whether the source requires a label attribute.
-    // RENAME: requires_labels
-    pub(crate) has_labels: bool,
+    pub(crate) requires_labels: bool,
 }
 
 impl Source {
@@ -45,10 +43,10 @@ impl Source {
     pub(crate) const fn without_deriver(name: &'static str) -> Self {
         Self {
             name,
-            addable: None,
+            user_addable: None,
             deriver: None,
             attributes: &[],
-            has_labels: false,
+            requires_labels: false,
         }
     }
 
@@ -60,18 +58,16 @@ impl Source {
     }
 
     /// Lets users add a field with this source to a collection by the source's name.
-    // RENAME: user_addable
-    pub(crate) const fn addable(self, kind: FieldKind, description: &'static str) -> Self {
+    pub(crate) const fn user_addable(self, kind: FieldKind, description: &'static str) -> Self {
         Self {
-            addable: Some((kind, description)),
+            user_addable: Some((kind, description)),
             ..self
         }
     }
 
     /// Creates a source of numbers that users can add by name, without any settings.
-    // RENAME: numeric
-    pub(crate) const fn number(name: &'static str, description: &'static str, deriver: &'static dyn Deriver) -> Self {
-        Self::new(name, deriver).addable(FieldKind::Number, description)
+    pub(crate) const fn numeric(name: &'static str, description: &'static str, deriver: &'static dyn Deriver) -> Self {
+        Self::new(name, deriver).user_addable(FieldKind::Number, description)
     }
 }
 
@@ -131,8 +127,11 @@ impl Deriver for PixelMetric {
     fn derive<'a>(&'a self, _: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let metric = self.0;
-            let pixels = image.pixels().await?;
-            let value = image.node.compute(image.flow.client, move || metric(&pixels)).await;
+            let pixels = image.decode_thumbnail().await?;
+            let value = image
+                .node
+                .run_blocking_for_client(image.flow.tenant, move || metric(&pixels))
+                .await;
             Ok(values::encode_scalar(&float(value)))
         })
     }
@@ -200,8 +199,7 @@ impl<'a> ImageContext<'a> {
     }
 
     /// Decodes the thumbnail in the sandbox. The result has at least one pixel.
-    // RENAME: decode_thumbnail
-    pub(crate) async fn pixels(&self) -> Result<RgbImage, ApiError> {
+    pub(crate) async fn decode_thumbnail(&self) -> Result<RgbImage, ApiError> {
         self.node
             .inference
             .encoder
@@ -222,7 +220,7 @@ impl<'a> ImageContext<'a> {
                 format!("an image lacks the input of the field {}", field.name),
             )
         };
-        values::whole_embedding(&self.values, field.base().id).ok_or_else(missing_input)
+        values::whole_image_embedding(&self.values, field.base_field().id).ok_or_else(missing_input)
     }
 
     /// Returns a client for the image's collection, and the image's ID. Fails outside a job.
@@ -231,7 +229,7 @@ impl<'a> ImageContext<'a> {
             .job_image
             .ok_or_else(|| ApiError::new(Reason::Internal, "a new image has no neighbors yet"))?;
         Ok((
-            RemoteCollection::new(&self.node.cluster, header.clone(), Purpose::Job, self.deadline),
+            RemoteCollection::new(&self.node.cluster, header.clone(), Requester::Job, self.deadline),
             id,
         ))
     }
@@ -245,7 +243,9 @@ impl<'a> ImageContext<'a> {
     ) -> Result<Vec<GroupHit>, ApiError> {
         let (collection, id) = self.collection_and_id()?;
         let queries = [to_bytes(&self.input_embedding(field)?)];
-        let hits = collection.search(field.base().id, &queries, k + 1, filter).await?;
+        let hits = collection
+            .search(field.base_field().id, &queries, k + 1, filter)
+            .await?;
         Ok(hits.into_iter().flatten().filter(|hit| hit.id != id).take(k).collect())
     }
 
@@ -259,7 +259,7 @@ impl<'a> ImageContext<'a> {
     }
 
     pub(crate) fn stored_boxes(&self) -> Vec<BoundingBox> {
-        file_attributes::boxes(&values::attributes_value(&self.values, FILE).attributes)
+        file_attributes::boxes(&values::decode_attributes(&self.values, FILE_ATTRIBUTES).attributes)
     }
 
     /// Embeds `parts` of the image with the model of `field`, and returns the encoded value. May run on any node.
@@ -278,7 +278,7 @@ impl<'a> ImageContext<'a> {
             vector_space_id: field.space_id().to_owned(),
             parts: parts.into(),
             boxes: self.boxes(),
-            client: self.flow.client,
+            client: self.flow.tenant,
             background: self.job_image.is_some(),
             ..EncodeImageRequest::default()
         };

@@ -66,10 +66,9 @@ pub(crate) fn find_deriver(field: FieldView) -> Result<Option<&'static dyn Deriv
 }
 
 /// Describes the sources that users can add to a collection by name.
-// RENAME: user_addable_sources
-pub(crate) fn addable() -> Vec<FieldSource> {
+pub(crate) fn user_addable_sources() -> Vec<FieldSource> {
     let describe = |source: &Source| {
-        let (kind, description) = source.addable?;
+        let (kind, description) = source.user_addable?;
         let input = source.deriver?.input();
         Some(FieldSource {
             name: source.name.to_owned(),
@@ -77,8 +76,8 @@ pub(crate) fn addable() -> Vec<FieldSource> {
             description: description.to_owned(),
             attributes: source.attributes.iter().map(|name| (*name).to_owned()).collect(),
             has_input: matches!(input, Input::Field | Input::Neighbors),
-            has_neighbors: input == Input::Neighbors,
-            has_labels: source.has_labels,
+            uses_neighbors: input == Input::Neighbors,
+            uses_labels: source.requires_labels,
         })
     };
     SOURCES.iter().filter_map(describe).collect()

@@ -8,8 +8,8 @@ use omma_common::embeddings::Embeddings;
 use omma_common::error::{ApiError, Reason};
 use omma_common::file_attributes;
 use omma_common::retry::Backoff;
-use omma_common::schema::built_in::{ATTRIBUTES, FILE, THUMBNAIL};
-use omma_common::schema::file_value::FileValue;
+use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES, THUMBNAIL};
+use omma_common::schema::file_value::StoredFileAttributes;
 use omma_common::schema::image::is_in_rename_token;
 use omma_common::schema::values::{self, Values};
 use omma_common::schema::{FieldView, Schema};
@@ -109,7 +109,7 @@ impl<'a> RecordBuilder<'a> {
     /// Returns the computed fields that satisfy `predicate`, in dependency order.
     fn tasks(&self, predicate: impl Fn(FieldView, &dyn Deriver) -> bool) -> Result<Vec<Task<'a>>, ApiError> {
         let mut tasks = Vec::new();
-        for field in Schema::from(self.header).all() {
+        for field in Schema::from(self.header).all_fields() {
             if let Some(deriver) = find_deriver(field)?
                 && predicate(field, deriver)
             {
@@ -122,7 +122,8 @@ impl<'a> RecordBuilder<'a> {
     /// Takes the attributes and embeddings that the client supplied out of `image`. A field that the update removes
     /// gets an empty value.
     fn take_supplied_values(&self, image: &mut NewImage) -> Result<Values, ApiError> {
-        let invalid = |problem: String| ApiError::bad_field(Reason::InvalidEmbedding, "embedding", problem);
+        let invalid =
+            |problem: String| ApiError::invalid_field_with_reason(Reason::InvalidEmbedding, "embedding", problem);
         let schema = Schema::from(self.header);
         let field_dropped = || invalid("is for a field that was dropped".to_owned());
 
@@ -164,8 +165,8 @@ impl<'a> RecordBuilder<'a> {
         context: &mut ImageContext<'_>,
     ) -> Result<Bytes, ApiError> {
         let derived_fields = Schema::from(self.header)
-            .all()
-            .filter(|field| field.origin() == Origin::Content && (!reencode || field.id == FILE));
+            .all_fields()
+            .filter(|field| field.origin() == Origin::Content && (!reencode || field.id == FILE_ATTRIBUTES));
         let fields: Vec<_> = derived_fields.map(|field| field.id).collect();
         let content = context.content.clone();
         let state = self.state.clone();
@@ -174,16 +175,16 @@ impl<'a> RecordBuilder<'a> {
         let work = move || {
             let digest = Bytes::copy_from_slice(blake3::hash(&content).as_bytes());
             let stored = state
-                .snapshot_of(uid)?
-                .document(&id, fields)?
+                .collection_snapshot(uid)?
+                .find_document(&id, fields)?
                 .filter(|stored| stored.record.content_digest == digest);
             Ok::<_, StateError>((digest, stored))
         };
-        let (digest, stored) = self.node.compute(self.flow.client, work).await?;
+        let (digest, stored) = self.node.run_blocking_for_client(self.flow.tenant, work).await?;
 
         let stored_values = stored.unwrap_or_default().values;
         if reencode {
-            context.inherited_file_attributes = FileValue::from_values(&stored_values).supplied();
+            context.inherited_file_attributes = StoredFileAttributes::from_values(&stored_values).client_supplied();
         } else {
             context.values.extend(stored_values);
         }
@@ -198,7 +199,7 @@ impl<'a> RecordBuilder<'a> {
             .filter(|token| token.content_digest == content_digest);
         let Some(token) = token else { return };
 
-        let file_attributes = values::attributes_value(&token.values, FILE).attributes;
+        let file_attributes = values::decode_attributes(&token.values, FILE_ATTRIBUTES).attributes;
         context.inherited_file_attributes.extend(file_attributes);
 
         for (id, value) in token.values {
@@ -230,7 +231,7 @@ impl<'a> RecordBuilder<'a> {
             let model = self
                 .node
                 .models
-                .for_parts(field.space_id(), deriver.parts()?, &context.boxes())?;
+                .get_for_image_parts(field.space_id(), deriver.parts()?, &context.boxes())?;
             Some((field.id, model))
         };
         let (field_ids, models): (Vec<_>, Vec<_>) = tasks.iter().filter_map(model).unzip();
@@ -262,7 +263,7 @@ impl<'a> RecordBuilder<'a> {
         models: &[LoadedModel],
         needs_thumbnail: bool,
     ) -> Result<EncodedImage, ApiError> {
-        let mut backoff = Backoff::in_cluster();
+        let mut backoff = Backoff::for_internal_rpcs();
         loop {
             let result = self
                 .node

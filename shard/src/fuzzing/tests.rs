@@ -91,7 +91,7 @@ fn the_snapshot_seed_is_valid() {
     state
         .install(Default::default(), Box::new([Ok(bytes.into())].into_iter()))
         .unwrap();
-    assert_eq!(state.stats().images, 1);
+    assert_eq!(state.stats().image_count, 1);
 }
 
 /// A format change invalidates the whole corpus. If this test fails, replace the corpus with new seeds.
@@ -183,7 +183,7 @@ fn sample_attribute_index() -> Vec<u8> {
     for n in 1..20 {
         index.insert(n << 12, &random_attributes(&mut rng));
     }
-    omma_index::attributes::fuzzing::exported(&RwLock::new(index))
+    omma_index::attributes::fuzzing::export_to_bytes(&RwLock::new(index))
 }
 
 /// Two frames: an entry of 9 bytes with index 3 and metadata of 2 bytes; then an entry, a truncation and a purge.
@@ -260,7 +260,7 @@ fn sample_metadata_commands() -> Vec<internal::MetadataCommand> {
             time: None,
         }),
         Command::RaiseFeatureLevel(internal::RaiseFeatureLevel {
-            feature_level: crate::metadata::feature_level::NEWEST,
+            feature_level: crate::metadata::feature_level::MAX_FEATURE_LEVEL,
         }),
         Command::RemoveCollection(internal::RemoveCollection {
             collection_uid: 1,
@@ -286,7 +286,7 @@ fn sample_record() -> internal::StoredRecord {
 
 fn sample_outcome() -> internal::StoredOutcome {
     internal::StoredOutcome {
-        index: 3,
+        log_index: 3,
         collection_uid: 1,
         request_id: "r".into(),
         ..Default::default()
@@ -331,7 +331,7 @@ fn sample_snapshot() -> Vec<internal::SnapshotItem> {
         record: Some(sample_record()),
         values,
     };
-    let end = internal::SnapshotEnd { records: 1 };
+    let end = internal::SnapshotEnd { record_count: 1 };
     let items = [
         Item::Start(start),
         Item::Outcome(sample_outcome()),
@@ -453,9 +453,9 @@ fn sample_stored_values() -> Vec<Vec<u8>> {
         }],
         collection: None,
         files: Some(internal::CheckpointFiles {
-            parts: 2,
+            part_count: 2,
             digest: vec![3; 32].into(),
-            small: vec![internal::SmallFile {
+            small_files: vec![internal::SmallFile {
                 name: "a".into(),
                 content: vec![4; 32].into(),
             }],

@@ -38,8 +38,10 @@ impl Replica {
     pub async fn read_barrier(&self, barrier: Barrier, deadline: Deadline) -> Result<u64, GroupError> {
         match barrier {
             Barrier::Linearizable if !broken::serves_stale_reads() => self.confirm_leadership(deadline).await,
-            Barrier::AtLeast(index) if self.status().applied < index => self.wait_until_applied(index, deadline).await,
-            _ => Ok(self.status().applied),
+            Barrier::AtLeast(index) if self.status().applied_index < index => {
+                self.wait_until_applied(index, deadline).await
+            }
+            _ => Ok(self.status().applied_index),
         }
     }
 
@@ -68,7 +70,7 @@ impl Replica {
 
         let is_applied = move |metrics: &RaftMetrics<TypeConfig>| metrics.last_applied.index() >= Some(index);
         if self.wait_for(deadline.remaining(), is_applied).await? {
-            Ok(self.status().applied)
+            Ok(self.status().applied_index)
         } else {
             Err(GroupError::deadline_exceeded(self.group()))
         }
@@ -78,7 +80,7 @@ impl Replica {
     /// the caller still has time to try the leader.
     async fn wait_until_index_is_known(&self, index: u64, deadline: Deadline) -> Result<(), GroupError> {
         let group = self.group();
-        let timeout = deadline.within(self.inner.max_election_time).remaining();
+        let timeout = deadline.capped_at(self.inner.max_election_time).remaining();
         let is_known = move |metrics: &RaftMetrics<TypeConfig>| {
             GroupState::from_metrics(group, metrics).last_known_index() >= index
         };
@@ -99,7 +101,7 @@ impl Replica {
              this cluster returned them, or omit them",
             self.group()
         );
-        ApiError::field("session_tokens", problem).into()
+        ApiError::invalid_field("session_tokens", problem).into()
     }
 
     /// Confirms that this replica is the leader, and returns an applied index that covers every write acknowledged so
@@ -120,7 +122,7 @@ impl Replica {
     async fn confirm_leadership_with_raft(&self, deadline: Deadline) -> Result<u64, GroupError> {
         let lease = &self.inner.lease;
         let started_at = Instant::now();
-        let mut backoff = Backoff::in_cluster();
+        let mut backoff = Backoff::for_internal_rpcs();
 
         // After the lease has been revoked, only heartbeats that are sent from now on prove that there is no other
         // leader.
@@ -156,8 +158,10 @@ impl Replica {
             .map_err(|_| GroupError::deadline_exceeded(self.group()))?;
 
         match result {
-            Ok(read_log_id) => Ok(self.status().applied.max(read_log_id.index())),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(error))) => Err(self.forward_error(&error)),
+            Ok(read_log_id) => Ok(self.status().applied_index.max(read_log_id.index())),
+            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(error))) => {
+                Err(self.convert_forward_error(&error))
+            }
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
                 Err(self.unavailable_error("its leader cannot reach a quorum"))
             }

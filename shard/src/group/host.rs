@@ -211,8 +211,7 @@ impl GroupHost {
     }
 
     /// Returns the length and the capacity of the write-ahead log's queue, in operations.
-    // RENAME: log_queue_usage
-    pub fn log_queue(&self) -> (usize, usize) {
+    pub fn log_queue_usage(&self) -> (usize, usize) {
         let queue = &self.shared_log.writer_queue;
         let free_slots = queue.capacity();
         (queue.max_capacity() - free_slots, queue.max_capacity())
@@ -236,8 +235,7 @@ impl GroupHost {
     /// # Errors
     /// Fails if the replica is still running, if its vote is damaged, if the host has been shut down, or if the write
     /// fails.
-    // RENAME: erase_log
-    pub async fn erase(&self, group: GroupId) -> Result<(), GroupError> {
+    pub async fn erase_log(&self, group: GroupId) -> Result<(), GroupError> {
         let mut guard = self.log_stores.lock().await;
         let log_stores = guard.as_mut().ok_or_else(|| GroupError::stopped(group))?;
         if self.get(group).is_some() {
@@ -256,8 +254,7 @@ impl GroupHost {
     }
 
     /// Returns the damage that has not been repaired yet, by group.
-    // RENAME: damaged_groups
-    pub fn damaged(&self) -> BTreeMap<GroupId, Damage> {
+    pub fn damaged_groups(&self) -> BTreeMap<GroupId, Damage> {
         self.shared_log.damage.0.lock().clone()
     }
 

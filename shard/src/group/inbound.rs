@@ -23,15 +23,15 @@ use super::replica::Replica;
 use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotSpool};
 use super::state_machine::SnapshotChunks;
 use super::types::{Snapshot, TypeConfig};
-use super::wire::{self, Malformed};
+use super::wire::{self, MalformedMessage};
 use crate::runtime::blocking;
 
 type RpcResult<T> = Result<Response<T>, Status>;
 /// The messages of one snapshot transfer: a header, any number of chunks, and a trailer.
 type SnapshotMessages = BoxStream<'static, Result<InstallSnapshotRequest, Status>>;
 
-impl From<Malformed> for Status {
-    fn from(error: Malformed) -> Self {
+impl From<MalformedMessage> for Status {
+    fn from(error: MalformedMessage) -> Self {
         Self::invalid_argument(error.to_string())
     }
 }
@@ -96,7 +96,7 @@ impl RaftService for RaftApi {
         // End the stream when its connection reaches its maximum age. The leader then opens a new stream on a new
         // connection.
         let connection_retired = match request.extensions().get::<ConnectInfo>() {
-            Some(connection) => future::Either::Left(connection.retired()),
+            Some(connection) => future::Either::Left(connection.wait_until_draining()),
             None => future::Either::Right(future::pending()),
         };
         let mut requests = request.into_inner().take_until(connection_retired).boxed();
@@ -179,7 +179,7 @@ impl GroupHost {
     /// unusable.
     fn admit_append(&self, request: AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
         if !request.entries.is_empty() {
-            self.disk_space.check_for_log().map_err(GroupError::from)?;
+            self.disk_space.check_room_for_log().map_err(GroupError::from)?;
         }
         Ok(wire::decode_append_request(request)?)
     }
@@ -190,7 +190,7 @@ impl GroupHost {
         mut messages: SnapshotMessages,
     ) -> Result<InstallSnapshotResponse, Status> {
         let Message::Header(header) = next_snapshot_message(&mut messages).await? else {
-            return Err(Malformed("the snapshot does not start with a header".into()).into());
+            return Err(MalformedMessage("the snapshot does not start with a header".into()).into());
         };
         let replica = self.find_replica(header.group_id, header.to)?;
         let (vote, meta) = wire::decode_snapshot_header(&header)?;
@@ -200,7 +200,7 @@ impl GroupHost {
             let cause = "this replica is already receiving a snapshot";
             return Err(replica.unavailable_error(cause).into());
         };
-        self.disk_space.check_for_images().map_err(GroupError::from)?;
+        self.disk_space.check_room_for_images().map_err(GroupError::from)?;
 
         let data_dir = self.data_dir.clone();
         let chunks = blocking(move || spool_snapshot(&data_dir, messages)).await?;
@@ -217,11 +217,11 @@ async fn next_snapshot_message(messages: &mut SnapshotMessages) -> Result<Messag
     let next = tokio::time::timeout(SNAPSHOT_STALL_TIMEOUT, messages.next())
         .await
         .map_err(|_| Status::deadline_exceeded("the snapshot transfer has stalled"))?;
-    let request = next.ok_or_else(|| Malformed("the snapshot ends without a trailer".into()))??;
+    let request = next.ok_or_else(|| MalformedMessage("the snapshot ends without a trailer".into()))??;
 
     let message = request
         .message
-        .ok_or_else(|| Malformed("empty snapshot message".into()))?;
+        .ok_or_else(|| MalformedMessage("empty snapshot message".into()))?;
     Ok(message)
 }
 

@@ -14,7 +14,7 @@ use openraft::raft::Precondition;
 use openraft::{BasicNode, ChangeMembers, LogIdOptionExt, RaftMetrics};
 
 use super::error::GroupError;
-use super::replica::{CAUGHT_UP_LAG, Replica};
+use super::replica::{MAX_CAUGHT_UP_LAG, Replica};
 use super::types::TypeConfig;
 
 impl Replica {
@@ -65,7 +65,7 @@ impl Replica {
         self.inner.lease.record_membership_change();
         let group = self.group();
         let retain_as_learners = group == METADATA_GROUP;
-        let mut backoff = Backoff::in_cluster();
+        let mut backoff = Backoff::for_internal_rpcs();
         loop {
             if !remains_voter {
                 // If a single voter remains, it becomes leader immediately, without waiting for this leader's lease to
@@ -88,7 +88,7 @@ impl Replica {
                 Err(RaftError::APIError(error)) => error,
             };
             if !is_transient(&error) {
-                return Err(self.write_error(&error));
+                return Err(self.convert_write_error(&error));
             }
             if !backoff.sleep(deadline).await {
                 return Err(GroupError::deadline_exceeded(group));
@@ -106,7 +106,7 @@ fn is_lagging_non_voter(metrics: &RaftMetrics<TypeConfig>, node: NodeId) -> bool
         .and_then(|replication| replication.get(&node)?.index());
     let last_index = metrics.last_log_index.unwrap_or(0);
 
-    !is_voter && matched_index.is_none_or(|matched| matched + CAUGHT_UP_LAG < last_index)
+    !is_voter && matched_index.is_none_or(|matched| matched + MAX_CAUGHT_UP_LAG < last_index)
 }
 
 /// Returns whether a membership change that failed with `error` should be retried on this replica.

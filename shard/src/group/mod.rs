@@ -45,8 +45,8 @@ pub use error::GroupError;
 pub use host::GroupHost;
 pub(crate) use inbound::RaftApi;
 pub use peers::AddressBook;
-pub use proposals::{Proposed, Usage};
-pub use replica::{CAUGHT_UP_LAG, Replica};
+pub use proposals::{AppliedProposal, QueueUsage};
+pub use replica::{MAX_CAUGHT_UP_LAG, Replica};
 pub use status::{GroupState, Role};
 pub use timings::RaftTimings;
 

@@ -33,7 +33,7 @@ use super::snapshot::{SNAPSHOT_STALL_TIMEOUT, SnapshotChecksum};
 use super::state_machine::{SnapshotChunks, StateError};
 use super::storage::purging::SnapshotTransfers;
 use super::types::{Instant, RpcError, Snapshot, TypeConfig, Vote};
-use super::wire::{self, Malformed, VoteKind};
+use super::wire::{self, MalformedMessage, VoteKind};
 
 /// An append stream is closed and reopened if a request has had no response for this long. The timeout is generous
 /// because a follower responds only after its fsync, and because detecting dead followers is the job of the heartbeats.
@@ -111,7 +111,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-fn malformed_response(error: Malformed) -> RpcError {
+fn malformed_response(error: MalformedMessage) -> RpcError {
     NetworkError::new(&error).into()
 }
 

@@ -36,8 +36,8 @@ impl Eq for ProposalTrace {}
 impl ProposalTrace {
     /// Starts the trace of a proposal that is made now, in the current span.
     pub(super) fn from_current_span() -> Self {
-        let parent = ParentSpan::here();
-        if !parent.is_recorded() {
+        let parent = ParentSpan::current();
+        if !parent.is_sampled() {
             return Self(None);
         }
 
@@ -57,10 +57,10 @@ impl ProposalTrace {
         let Some(trace) = &self.0 else { return };
         let parent = &trace.parent;
 
-        parent.interval("raft append", trace.proposed_at, queued_at, &[]);
-        parent.interval("log queue", queued_at, flush.started_at, &[]);
+        parent.record_child("raft append", trace.proposed_at, queued_at, &[]);
+        parent.record_child("log queue", queued_at, flush.started_at, &[]);
         let attributes = [("entries", flush.entry_count as i64)];
-        parent.interval("log fsync", flush.started_at, flush.finished_at, &attributes);
+        parent.record_child("log fsync", flush.started_at, flush.finished_at, &attributes);
 
         // An entry is flushed only once, so this cannot fail.
         let _ = trace.durable_at.set(flush.finished_at);
@@ -74,8 +74,8 @@ impl ProposalTrace {
 
         // The entry may not be durable here yet, because the followers alone can form the quorum that commits it.
         if let Some(durable_at) = trace.durable_at.get() {
-            parent.interval("raft commit", *durable_at, started_at, &[]);
+            parent.record_child("raft commit", *durable_at, started_at, &[]);
         }
-        parent.interval("apply", started_at, finished_at, &[("entries", entry_count as i64)]);
+        parent.record_child("apply", started_at, finished_at, &[("entries", entry_count as i64)]);
     }
 }

@@ -47,8 +47,7 @@ type CallerPermit = Arc<dyn Send + Sync>;
 
 /// The result of a proposal that has been committed and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
-// RENAME: AppliedProposal
-pub struct Proposed {
+pub struct AppliedProposal {
     /// The log index of the command.
     pub index: u64,
     /// The state machine's result for the command.
@@ -57,8 +56,7 @@ pub struct Proposed {
 
 /// The length and the capacity of a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: QueueUsage
-pub struct Usage {
+pub struct QueueUsage {
     /// Number of items that are queued or in progress.
     pub length: usize,
     /// The length at which the queue rejects new items.
@@ -74,7 +72,7 @@ impl Replica {
     /// After [`Reason::DeadlineExceeded`] or [`Reason::OutcomeUnknown`], the command may still take effect. It does not
     /// after any other error, such as [`Reason::NotLeader`], [`Reason::GroupUnavailable`], [`Reason::Overloaded`] or
     /// [`Reason::MessageTooLarge`].
-    pub async fn propose(&self, command: Bytes, deadline: Deadline) -> Result<Proposed, GroupError> {
+    pub async fn propose(&self, command: Bytes, deadline: Deadline) -> Result<AppliedProposal, GroupError> {
         let no_permit = Arc::new(());
         self.propose_with_permit(command, no_permit, deadline).await
     }
@@ -86,9 +84,9 @@ impl Replica {
         command: Bytes,
         permit: CallerPermit,
         deadline: Deadline,
-    ) -> Result<Proposed, GroupError> {
+    ) -> Result<AppliedProposal, GroupError> {
         let started_at = Instant::now();
-        let span = telemetry::child(|| tracing::debug_span!("propose", group = self.group()));
+        let span = telemetry::child_span_if_traced(|| tracing::debug_span!("propose", group = self.group()));
         let result = self.submit_and_wait(command, permit, deadline).instrument(span).await;
 
         match &result {
@@ -111,7 +109,7 @@ impl Replica {
         command: Bytes,
         permit: CallerPermit,
         deadline: Deadline,
-    ) -> Result<Proposed, GroupError> {
+    ) -> Result<AppliedProposal, GroupError> {
         let group = self.group();
         if command.len() > MAX_COMMAND_BYTES {
             let size = command.len();
@@ -124,8 +122,8 @@ impl Replica {
             trace: ProposalTrace::from_current_span(),
         };
         let queue = &self.inner.proposals;
-        let retry_deadline = deadline.within(queue.new_leader_timeout);
-        let mut backoff = Backoff::in_cluster();
+        let retry_deadline = deadline.capped_at(queue.new_leader_timeout);
+        let mut backoff = Backoff::for_internal_rpcs();
         loop {
             let running_state = self.inner.raft.metrics().borrow_watched().running_state.clone();
             running_state.map_err(|error| self.fatal_error(&error))?;
@@ -141,7 +139,7 @@ impl Replica {
 
             let rejection = match result {
                 Ok(applied) => {
-                    return Ok(Proposed {
+                    return Ok(AppliedProposal {
                         index: applied.log_id.index,
                         outcome: applied.response,
                     });
@@ -156,14 +154,14 @@ impl Replica {
                 ClientWriteError::ForwardToLeader(forward) if forward.reason == ForwardReason::LeaseExpired
             );
             if !has_no_lease || !backoff.sleep(retry_deadline).await {
-                return Err(self.write_error(&rejection));
+                return Err(self.convert_write_error(&rejection));
             }
         }
     }
 
     /// Returns the number of pending proposals, and its limit.
-    pub fn queue_usage(&self) -> Usage {
-        Usage {
+    pub fn queue_usage(&self) -> QueueUsage {
+        QueueUsage {
             length: MAX_PENDING_PROPOSALS - self.inner.proposals.limiters.count.available_permits(),
             limit: MAX_PENDING_PROPOSALS,
         }

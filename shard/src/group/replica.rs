@@ -31,8 +31,7 @@ use crate::runtime::blocking;
 
 /// A replica that lags by at most this many entries counts as caught up, because it can receive and apply them within
 /// moments.
-// RENAME: MAX_CAUGHT_UP_LAG
-pub const CAUGHT_UP_LAG: u64 = 1_000;
+pub const MAX_CAUGHT_UP_LAG: u64 = 1_000;
 
 /// This node's replica of one Raft group. Clones refer to the same replica.
 #[derive(Clone)]
@@ -65,12 +64,13 @@ impl Replica {
     ///
     /// Returns `None` once it has caught up, even if it falls behind again later. Also returns `None` while there is no
     /// leader, because the commit index is then unknown.
-    // RENAME: startup_lag
-    pub fn catching_up(&self) -> Option<u64> {
+    pub fn startup_lag(&self) -> Option<u64> {
         let state = self.status();
-        let lag = state.leader.map(|_| state.committed.saturating_sub(state.applied))?;
+        let lag = state
+            .leader
+            .map(|_| state.commit_index.saturating_sub(state.applied_index))?;
 
-        let is_caught_up = lag <= CAUGHT_UP_LAG;
+        let is_caught_up = lag <= MAX_CAUGHT_UP_LAG;
         let was_caught_up = self.inner.has_caught_up.fetch_or(is_caught_up, Ordering::Relaxed);
         (!was_caught_up && !is_caught_up).then_some(lag)
     }
@@ -272,14 +272,15 @@ impl Replica {
             && let Some(node) = membership.get_node(&id)
         {
             let address = self.inner.peers.resolve_address(id, &node.addr);
-            error = error.with("leader_node_id", id).with("leader_address", address);
+            error = error
+                .with_metadata("leader_node_id", id)
+                .with_metadata("leader_address", address);
         }
         error.into()
     }
 
     /// Converts openraft's rejection of a request that only an active leader can serve.
-    // RENAME: convert_forward_error
-    pub(super) fn forward_error(&self, error: &ForwardToLeader<TypeConfig>) -> GroupError {
+    pub(super) fn convert_forward_error(&self, error: &ForwardToLeader<TypeConfig>) -> GroupError {
         match error.reason {
             ForwardReason::NotLeader => self.not_leader_error(error.leader_id),
             ForwardReason::LeadershipTransfer => self.unavailable_error("a leadership transfer is in progress"),
@@ -288,10 +289,9 @@ impl Replica {
     }
 
     /// Converts openraft's error for a proposal or a membership change.
-    // RENAME: convert_write_error
-    pub(super) fn write_error(&self, error: &ClientWriteError<TypeConfig>) -> GroupError {
+    pub(super) fn convert_write_error(&self, error: &ClientWriteError<TypeConfig>) -> GroupError {
         match error {
-            ClientWriteError::ForwardToLeader(error) => self.forward_error(error),
+            ClientWriteError::ForwardToLeader(error) => self.convert_forward_error(error),
             ClientWriteError::LogEntryDiscarded(_) => GroupError::outcome_unknown(self.group()),
             ClientWriteError::ChangeMembershipError(error) => self.membership_error(error),
             ClientWriteError::PreconditionFailed(error) => self.membership_error(error),

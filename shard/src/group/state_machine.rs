@@ -34,8 +34,7 @@ pub enum StateError {
     },
     /// The collection was deleted.
     #[error("the collection was deleted")]
-    // RENAME: CollectionDropped
-    Dropped,
+    CollectionDropped,
     /// A field was dropped, or the caller's schema is out of date.
     #[error("the collection's fields have changed")]
     FieldDropped,
@@ -45,12 +44,10 @@ pub enum StateError {
     SlotsMoved,
     /// The response exceeds the message size limit.
     #[error("the response would be too large: request less at a time")]
-    // RENAME: ResponseTooLarge
-    TooLarge,
+    ResponseTooLarge,
     /// Grouping the hits of a search exceeded its time limit.
     #[error("grouping the hits takes more than {0:?}: request fewer hits, lower the accuracy, or add a filter")]
-    // RENAME: GroupingTimeout
-    TooSlow(std::time::Duration),
+    GroupingTimeout(std::time::Duration),
     /// The snapshot of a backup has expired.
     #[error(
         "the backup's snapshot has expired, because it was not read for two minutes, or because its node restarted or \

@@ -24,27 +24,21 @@ pub struct GroupState {
     /// The current leader, if this replica knows one.
     pub leader: Option<NodeId>,
     /// Index of the last entry in this replica's log, or 0 if the log is empty.
-    // RENAME: last_log_index
-    pub last_log: u64,
+    pub last_log_index: u64,
     /// Index of the last entry that is known to be committed.
-    // RENAME: commit_index
-    pub committed: u64,
+    pub commit_index: u64,
     /// Index of the last entry that this replica has applied.
-    // RENAME: applied_index
-    pub applied: u64,
+    pub applied_index: u64,
     /// IDs of the voters, in ascending order.
     pub voters: Vec<NodeId>,
     /// IDs of the learners, in ascending order.
     pub learners: Vec<NodeId>,
     /// Log index of the latest membership that this replica knows.
-    // RENAME: membership_log_index
     pub membership_log_index: u64,
     /// Whether the latest membership is committed.
-    // RENAME: is_membership_committed
     pub is_membership_committed: bool,
     /// Whether the group is in joint consensus, which means that a change of voters is in progress or was interrupted.
-    // RENAME: is_joint_consensus
-    pub joint: bool,
+    pub is_joint_consensus: bool,
 }
 
 impl GroupState {
@@ -68,20 +62,20 @@ impl GroupState {
             role,
             term: metrics.current_term,
             leader: metrics.current_leader,
-            last_log: metrics.last_log_index.unwrap_or(0),
-            committed: commit_index,
-            applied: metrics.last_applied.index().unwrap_or(0),
+            last_log_index: metrics.last_log_index.unwrap_or(0),
+            commit_index,
+            applied_index: metrics.last_applied.index().unwrap_or(0),
             voters: membership.voter_ids().collect(),
             learners: membership.non_write_voter_ids().collect(),
-            membership_log_index: membership_log_index,
+            membership_log_index,
             is_membership_committed: membership_log_index <= commit_index,
-            joint: membership.get_joint_config().len() > 1,
+            is_joint_consensus: membership.get_joint_config().len() > 1,
         }
     }
 
     /// Returns the highest log index that this replica knows to exist.
     pub(super) fn last_known_index(&self) -> u64 {
-        self.last_log.max(self.committed)
+        self.last_log_index.max(self.commit_index)
     }
 
     /// Returns whether `index` is so far beyond [`Self::last_known_index`] that the group cannot have written it.
@@ -89,15 +83,14 @@ impl GroupState {
     /// Always returns `false` if the replica has no leader or has not received anything yet, because such a replica can
     /// be arbitrarily far behind.
     pub(super) fn is_implausible_index(&self, index: u64) -> bool {
-        let is_connected = self.leader.is_some() && self.committed > 0;
+        let is_connected = self.leader.is_some() && self.commit_index > 0;
         is_connected && index > self.last_known_index().saturating_add(MAX_UNKNOWN_LAG)
     }
 }
 
 impl Replica {
     /// Returns whether this replica is the leader, and has heard from a quorum within the last two election timeouts.
-    // RENAME: is_active_leader
-    pub fn leads(&self) -> bool {
+    pub fn is_active_leader(&self) -> bool {
         let metrics = self.metrics();
         let is_only_voter = metrics.membership_config.voter_ids().count() == 1;
         let has_recent_quorum = metrics
@@ -110,8 +103,7 @@ impl Replica {
 
     /// Returns each other member with its match index, the last log index that it is known to have. The list is empty
     /// unless this replica is the leader.
-    // RENAME: follower_match_indexes
-    pub fn followers(&self) -> Vec<(NodeId, u64)> {
+    pub fn follower_match_indexes(&self) -> Vec<(NodeId, u64)> {
         let metrics = self.metrics();
         metrics
             .replication
@@ -133,14 +125,14 @@ mod tests {
             role: Role::Follower,
             term: 1,
             leader,
-            last_log: last_log_index,
-            committed: commit_index,
-            applied: 0,
+            last_log_index,
+            commit_index,
+            applied_index: 0,
             voters: vec![1],
             learners: vec![],
             membership_log_index: 0,
             is_membership_committed: true,
-            joint: false,
+            is_joint_consensus: false,
         }
     }
 

@@ -33,15 +33,12 @@ pub struct RaftTimings {
     /// nobody else for this long.
     pub election_max: Duration,
     /// Number of applied entries after which a replica flushes its state machine, which allows it to purge its log.
-    // RENAME: entries_per_flush
-    pub snapshot_every: u64,
+    pub entries_per_flush: u64,
     /// Number of entries that are kept for slow followers, although the flushed state machine already contains them.
-    // RENAME: retained_entries
-    pub keep_logs: u64,
+    pub retained_entries: u64,
     /// Size of a group's log, in bytes, above which the state machine is flushed and the log purged regardless of the
     /// number of entries.
-    // RENAME: max_log_bytes
-    pub keep_log_bytes: u64,
+    pub max_log_bytes: u64,
 }
 
 impl Default for RaftTimings {
@@ -57,9 +54,9 @@ impl RaftTimings {
             heartbeat: (election_max / HEARTBEATS_PER_ELECTION_TIMEOUT).min(MAX_HEARTBEAT_INTERVAL),
             election_min: election_max / 2,
             election_max,
-            snapshot_every: 5_000,
-            keep_logs: 4_000,
-            keep_log_bytes: 256 << 20,
+            entries_per_flush: 5_000,
+            retained_entries: 4_000,
+            max_log_bytes: 256 << 20,
         }
     }
 
@@ -77,8 +74,8 @@ impl RaftTimings {
             install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
             max_payload_entries: MAX_ENTRIES_PER_MESSAGE,
             max_append_entries: Some(MAX_ENTRIES_PER_MESSAGE),
-            replication_lag_threshold: self.snapshot_every + self.keep_logs,
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
+            replication_lag_threshold: self.entries_per_flush + self.retained_entries,
+            snapshot_policy: SnapshotPolicy::LogsSinceLast(self.entries_per_flush),
             // Disable openraft's own purging in favor of `storage::purging`.
             max_in_snapshot_log_to_keep: u64::MAX,
             api_channel_size: Some(CHANNEL_CAPACITY),

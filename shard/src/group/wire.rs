@@ -18,10 +18,9 @@ use super::types::{Command, Entry, LeaderId, LogId, Membership, SnapshotMeta, St
 /// The error for a message or stored record that is incomplete or inconsistent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed Raft message: {0}")]
-// RENAME: MalformedMessage
-pub(super) struct Malformed(pub(super) String);
+pub(super) struct MalformedMessage(pub(super) String);
 
-impl Malformed {
+impl MalformedMessage {
     fn missing(field: &str) -> Self {
         Self(format!("{field} is missing"))
     }
@@ -52,16 +51,17 @@ pub(super) fn decode_vote(vote: proto::RaftVote) -> Vote {
     }
 }
 
-fn decode_required_vote(vote: Option<proto::RaftVote>) -> Result<Vote, Malformed> {
-    vote.map(decode_vote).ok_or_else(|| Malformed::missing("the vote"))
+fn decode_required_vote(vote: Option<proto::RaftVote>) -> Result<Vote, MalformedMessage> {
+    vote.map(decode_vote)
+        .ok_or_else(|| MalformedMessage::missing("the vote"))
 }
 
 /// Decodes the vote in a message that only a leader may send. The vote must be *committed*, that is, granted by a
 /// quorum; openraft panics otherwise.
-fn decode_leader_vote(vote: Option<proto::RaftVote>) -> Result<Vote, Malformed> {
+fn decode_leader_vote(vote: Option<proto::RaftVote>) -> Result<Vote, MalformedMessage> {
     let vote = decode_required_vote(vote)?;
     if !vote.committed {
-        return Err(Malformed("the sender is a candidate, not a leader".into()));
+        return Err(MalformedMessage("the sender is a candidate, not a leader".into()));
     }
     Ok(vote)
 }
@@ -102,7 +102,7 @@ pub(super) fn encode_membership(membership: &Membership) -> proto::RaftMembershi
     proto::RaftMembership { configs, nodes }
 }
 
-pub(super) fn decode_membership(membership: &proto::RaftMembership) -> Result<Membership, Malformed> {
+pub(super) fn decode_membership(membership: &proto::RaftMembership) -> Result<Membership, MalformedMessage> {
     let configs: Vec<BTreeSet<NodeId>> = membership
         .configs
         .iter()
@@ -118,7 +118,7 @@ pub(super) fn decode_membership(membership: &proto::RaftMembership) -> Result<Me
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
-    Membership::new(configs, nodes).map_err(|error| Malformed(format!("invalid membership: {error}")))
+    Membership::new(configs, nodes).map_err(|error| MalformedMessage(format!("invalid membership: {error}")))
 }
 
 pub(super) fn encode_entry(entry: &Entry) -> proto::RaftEntry {
@@ -135,11 +135,16 @@ pub(super) fn encode_entry(entry: &Entry) -> proto::RaftEntry {
     }
 }
 
-pub(super) fn decode_entry(entry: proto::RaftEntry) -> Result<Entry, Malformed> {
+pub(super) fn decode_entry(entry: proto::RaftEntry) -> Result<Entry, MalformedMessage> {
     use proto::raft_entry::Payload;
 
-    let log_id = entry.log_id.ok_or_else(|| Malformed::missing("an entry's log id"))?;
-    let payload = match entry.payload.ok_or_else(|| Malformed::missing("an entry's payload"))? {
+    let log_id = entry
+        .log_id
+        .ok_or_else(|| MalformedMessage::missing("an entry's log id"))?;
+    let payload = match entry
+        .payload
+        .ok_or_else(|| MalformedMessage::missing("an entry's payload"))?
+    {
         Payload::Blank(_) => EntryPayload::Blank,
         Payload::Command(bytes) => EntryPayload::Normal(Command::untraced(bytes)),
         Payload::Membership(membership) => EntryPayload::Membership(decode_membership(&membership)?),
@@ -163,12 +168,12 @@ pub(super) fn encode_applied_state(meta: &SnapshotMeta) -> proto::RaftApplied {
     }
 }
 
-pub(super) fn decode_applied_state(applied: &proto::RaftApplied) -> Result<SnapshotMeta, Malformed> {
+pub(super) fn decode_applied_state(applied: &proto::RaftApplied) -> Result<SnapshotMeta, MalformedMessage> {
     let Some(stored_membership) = &applied.membership else {
-        return Err(Malformed::missing("the membership"));
+        return Err(MalformedMessage::missing("the membership"));
     };
     let Some(membership) = &stored_membership.membership else {
-        return Err(Malformed::missing("the list of members"));
+        return Err(MalformedMessage::missing("the list of members"));
     };
 
     let membership_log_id = stored_membership.log_id.map(decode_log_id);
@@ -194,7 +199,7 @@ pub(super) fn encode_vote_request(
     }
 }
 
-pub(super) fn decode_vote_request(request: &proto::VoteRequest) -> Result<VoteRequest<TypeConfig>, Malformed> {
+pub(super) fn decode_vote_request(request: &proto::VoteRequest) -> Result<VoteRequest<TypeConfig>, MalformedMessage> {
     let vote = decode_required_vote(request.vote)?;
     let mut decoded = VoteRequest::new(vote, request.last_log_id.map(decode_log_id));
     decoded.leadership_transfer_from = request.transfer_from.map(decode_vote);
@@ -209,7 +214,9 @@ pub(super) fn encode_vote_response(response: &VoteResponse<TypeConfig>) -> proto
     }
 }
 
-pub(super) fn decode_vote_response(response: &proto::VoteResponse) -> Result<VoteResponse<TypeConfig>, Malformed> {
+pub(super) fn decode_vote_response(
+    response: &proto::VoteResponse,
+) -> Result<VoteResponse<TypeConfig>, MalformedMessage> {
     let vote = decode_required_vote(response.vote)?;
     let last_log_id = response.last_log_id.map(decode_log_id);
     Ok(VoteResponse::new(vote, last_log_id, response.vote_granted))
@@ -232,7 +239,7 @@ pub(super) fn encode_append_request(
 
 pub(super) fn decode_append_request(
     request: proto::AppendRequest,
-) -> Result<AppendEntriesRequest<TypeConfig>, Malformed> {
+) -> Result<AppendEntriesRequest<TypeConfig>, MalformedMessage> {
     let request = AppendEntriesRequest::<TypeConfig> {
         vote: decode_leader_vote(request.vote)?,
         prev_log_id: request.prev_log_id.map(decode_log_id),
@@ -249,7 +256,7 @@ pub(super) fn decode_append_request(
     for (expected_index, entry) in (first_index..).zip(&request.entries) {
         let index = entry.log_id.index;
         if index != expected_index {
-            return Err(Malformed(format!(
+            return Err(MalformedMessage(format!(
                 "expected entry {expected_index}, found entry {index}"
             )));
         }
@@ -272,10 +279,12 @@ pub(super) fn encode_append_response(result: &AppendResult<TypeConfig>) -> proto
     proto::AppendResponse { result: Some(result) }
 }
 
-pub(super) fn decode_append_response(response: &proto::AppendResponse) -> Result<AppendResult<TypeConfig>, Malformed> {
+pub(super) fn decode_append_response(
+    response: &proto::AppendResponse,
+) -> Result<AppendResult<TypeConfig>, MalformedMessage> {
     use proto::append_response::Result as ProtoResult;
 
-    let result = response.result.ok_or_else(|| Malformed::missing("the result"))?;
+    let result = response.result.ok_or_else(|| MalformedMessage::missing("the result"))?;
     Ok(match result {
         ProtoResult::Accepted(accepted) => Ok(accepted.matching.map(decode_log_id)),
         ProtoResult::Conflict(log_id) => Err(AppendError::Conflict {
@@ -301,9 +310,9 @@ pub(super) fn encode_snapshot_header(
 }
 
 /// Returns the leader's vote and the snapshot's metadata.
-pub(super) fn decode_snapshot_header(header: &proto::SnapshotHeader) -> Result<(Vote, SnapshotMeta), Malformed> {
+pub(super) fn decode_snapshot_header(header: &proto::SnapshotHeader) -> Result<(Vote, SnapshotMeta), MalformedMessage> {
     let Some(applied) = &header.applied else {
-        return Err(Malformed::missing("the snapshot's applied state"));
+        return Err(MalformedMessage::missing("the snapshot's applied state"));
     };
     let leader_vote = decode_leader_vote(header.vote)?;
     let meta = decode_applied_state(applied)?;
@@ -316,7 +325,7 @@ pub(super) fn encode_snapshot_response(follower_vote: &Vote) -> proto::InstallSn
     }
 }
 
-pub(super) fn decode_snapshot_response(response: &proto::InstallSnapshotResponse) -> Result<Vote, Malformed> {
+pub(super) fn decode_snapshot_response(response: &proto::InstallSnapshotResponse) -> Result<Vote, MalformedMessage> {
     decode_required_vote(response.vote)
 }
 
@@ -334,7 +343,7 @@ pub(super) fn encode_transfer_request(
 
 pub(super) fn decode_transfer_request(
     request: &proto::TransferLeaderRequest,
-) -> Result<TransferLeaderRequest<TypeConfig>, Malformed> {
+) -> Result<TransferLeaderRequest<TypeConfig>, MalformedMessage> {
     let leader_vote = decode_required_vote(request.from)?;
     let last_log_id = request.last_log_id.map(decode_log_id);
     Ok(TransferLeaderRequest::new(leader_vote, request.to, last_log_id))
@@ -363,7 +372,7 @@ pub(super) fn encode_transfer_response(response: &TransferLeaderResponse<TypeCon
 
 pub(super) fn decode_transfer_response(
     response: &proto::TransferLeaderResponse,
-) -> Result<TransferLeaderResponse<TypeConfig>, Malformed> {
+) -> Result<TransferLeaderResponse<TypeConfig>, MalformedMessage> {
     use proto::transfer_leader_response::Rejection;
 
     Ok(match response.rejection {

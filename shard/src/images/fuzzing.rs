@@ -7,7 +7,7 @@ use omma_proto::internal::v1::{CheckpointManifest, StoredCollection, StoredOutco
 use prost::Message;
 
 use super::replica::generations::state_table;
-use super::store::documents::{Images, open_embeddings, open_value};
+use super::store::documents::{DocumentReader, decode_embeddings, decode_value};
 use super::store::{digest, keys};
 use super::transfer::snapshot;
 use crate::format::{read_message, read_u64, with_checksum};
@@ -25,7 +25,7 @@ const CHECKED_UID_LIMIT: u64 = 4;
 pub fn snapshot(store: &Store, bytes: &[u8]) {
     let chunks = [Ok(Bytes::copy_from_slice(bytes))];
     let table = state_table(store, GROUP, GENERATION).unwrap_or_else(|error| panic!("{error}"));
-    let installed = snapshot::write(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
+    let installed = snapshot::install(&table, &Bytes::new(), Box::new(chunks.into_iter()), &AtomicU64::new(0));
 
     if installed.is_ok() {
         for uid in 0..CHECKED_UID_LIMIT {
@@ -33,7 +33,7 @@ pub fn snapshot(store: &Store, bytes: &[u8]) {
                 .get(keys::collection(uid))
                 .unwrap_or_else(|error| panic!("{error}"));
             let collection: StoredCollection = stored.and_then(|stored| decode(&stored)).unwrap_or_default();
-            let images = Images {
+            let images = DocumentReader {
                 table: &*table,
                 collection: &collection,
             };
@@ -64,7 +64,7 @@ pub fn stored(bytes: &[u8]) {
             0 => drop(decode::<StoredRecord>(&value)),
             1 => drop(decode::<StoredCollection>(&value).map(|collection| digest::from_bytes(&collection.digest))),
             2 => drop(decode::<StoredOutcome>(&value)),
-            3 => drop(open_value(1, &value).and_then(|value| open_embeddings(&value.bytes))),
+            3 => drop(decode_value(1, &value).and_then(|value| decode_embeddings(&value.bytes))),
             4 => drop(read_u64("number", &value)),
             _ => drop(decode::<CheckpointManifest>(&value)),
         }

@@ -14,8 +14,7 @@ use crate::store::{Store, Table};
 ///
 /// # Errors
 /// Fails if the store cannot be read.
-// RENAME: open_table
-pub fn table(store: &Store, group: GroupId) -> Result<Table, StateError> {
+pub fn open_table(store: &Store, group: GroupId) -> Result<Table, StateError> {
     state_table(store, group, current_generation(store, group)?)
 }
 
@@ -29,8 +28,11 @@ pub fn table(store: &Store, group: GroupId) -> Result<Table, StateError> {
 pub fn read_checkpoints(store: &Store, group: GroupId) -> Result<(usize, impl Sized + use<>), StateError> {
     let generation = current_generation(store, group)?;
     let folder = checkpoint_dir(store.path(), group, generation);
-    let loaded = preload::read(&folder, generation, &ImagesConfig::default());
+    let loaded = preload::load_checkpoints(&folder, generation, &ImagesConfig::default());
 
-    let image_count = loaded.values().map(|indexes| indexes.covered.lock().count).sum();
+    let image_count = loaded
+        .values()
+        .map(|indexes| indexes.checkpoint_extent.lock().embedding_count)
+        .sum();
     Ok((image_count, loaded))
 }

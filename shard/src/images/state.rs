@@ -15,9 +15,9 @@ use omma_proto::internal::v1::{DigestAtIndex, StoredCollection, StoredSlotMove};
 use super::ImagesConfig;
 use super::maintenance::Maintenance;
 use super::replica::data::ReplicaData;
-use super::replica::preload::Preloaded;
+use super::replica::preload::PreloadedIndexes;
 use super::replica::{Replica, generations};
-use super::store::outcomes::between;
+use super::store::outcomes::outcomes_between;
 use super::store::writes::data_bytes;
 use super::store::{digest, keys};
 use crate::group::state_machine::StateError;
@@ -34,11 +34,9 @@ pub struct ImageState {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct StateStats {
     /// Log index of the last applied entry.
-    // RENAME: applied_index
-    pub applied: u64,
+    pub applied_index: u64,
     /// Number of live images in all collections.
-    // RENAME: image_count
-    pub images: u64,
+    pub image_count: u64,
     /// Total size of all thumbnails, in bytes.
     pub thumbnail_bytes: u64,
     /// Digest of all records.
@@ -46,27 +44,21 @@ pub struct StateStats {
     /// The slot move in which the group takes part, if any.
     pub slot_move: Option<StoredSlotMove>,
     /// Number of images in HNSW graphs, including tombstones.
-    // RENAME: graph_image_count
-    pub graph: u64,
+    pub graph_image_count: u64,
     /// Number of images not yet in a graph.
-    // RENAME: unindexed_count
-    pub unindexed: u64,
+    pub unindexed_count: u64,
     /// Number of removed images that are still in graphs.
-    // RENAME: tombstone_count
-    pub tombstones: u64,
+    pub tombstone_count: u64,
     /// Log index up to which every collection has a checkpoint.
-    // RENAME: checkpoint_log_index
-    pub checkpoint: u64,
+    pub checkpoint_log_index: u64,
     /// Live collections.
     pub collections: Vec<StoredCollection>,
     /// Number of images added to graphs since the latest checkpoints.
-    // RENAME: images_since_checkpoint
-    pub unsaved: u64,
+    pub images_since_checkpoint: u64,
     /// Time since this process last wrote a checkpoint.
     pub checkpoint_age: Option<Duration>,
     /// Number of records received so far from the snapshot that is being installed; 0 if there is none.
-    // RENAME: snapshot_records_received
-    pub received: u64,
+    pub snapshot_records_received: u64,
 }
 
 impl ImageState {
@@ -75,16 +67,15 @@ impl ImageState {
     /// # Errors
     /// Fails if the store cannot be read or is corrupt, or if the thread cannot be started.
     pub fn open(store: Store, group: GroupId, config: &ImagesConfig) -> Result<Self, StateError> {
-        Self::open_with(store, group, config, Preloaded::new())
+        Self::open_preloaded(store, group, config, PreloadedIndexes::new())
     }
 
     /// Opens the state like [`ImageState::open`], using checkpoints that are already loaded.
-    // RENAME: open_preloaded
-    pub(crate) fn open_with(
+    pub(crate) fn open_preloaded(
         store: Store,
         group: GroupId,
         config: &ImagesConfig,
-        preloaded: Preloaded,
+        preloaded: PreloadedIndexes,
     ) -> Result<Self, StateError> {
         let replica = Arc::new(Replica::open(store, group, config, preloaded)?);
         let maintenance = Arc::new(Maintenance::start(replica.clone())?);
@@ -120,36 +111,39 @@ impl ImageState {
         // The lock ensures that the applied index, the counts and the digest are consistent.
         let apply_lock = data.apply_lock.lock();
         let mut stats = StateStats {
-            applied: data.applied(),
+            applied_index: data.applied_index(),
             digest: digest::to_bytes(data.collections.digest(&HashMap::new())).to_vec(),
             slot_move: data.slots().current_move.clone(),
-            collections: data.collections.live_stored(),
+            collections: data.collections.live_collections(),
             ..StateStats::default()
         };
         drop(apply_lock);
 
-        stats.images = stats.collections.iter().map(|collection| collection.image_count).sum();
+        stats.image_count = stats.collections.iter().map(|collection| collection.image_count).sum();
         stats.thumbnail_bytes = stats
             .collections
             .iter()
             .filter_map(|collection| collection.totals.get(&THUMBNAIL))
             .map(|totals| totals.bytes)
             .sum();
-        stats.received = self.replica.received.load(Ordering::Relaxed);
+        stats.snapshot_records_received = self.replica.snapshot_records_received.load(Ordering::Relaxed);
         stats.checkpoint_age = self.replica.last_checkpoint_time.lock().map(|time| time.elapsed());
 
-        let all_indexes = data.collections.all_live();
-        stats.checkpoint = all_indexes
+        let all_indexes = data.collections.all_indexes();
+        stats.checkpoint_log_index = all_indexes
             .iter()
-            .map(|indexes| keys::index_of(indexes.covered.lock().watermark))
+            .map(|indexes| keys::log_index_of(indexes.checkpoint_extent.lock().watermark))
             .min()
             .unwrap_or(0);
         for collection in all_indexes {
             let index_stats = collection.stats();
-            stats.graph += index_stats.graph as u64;
-            stats.unindexed += index_stats.unindexed as u64;
-            stats.tombstones += index_stats.removed as u64;
-            stats.unsaved += index_stats.graph.saturating_sub(collection.covered.lock().count) as u64;
+            stats.graph_image_count += index_stats.graph as u64;
+            stats.unindexed_count += index_stats.unindexed as u64;
+            stats.tombstone_count += index_stats.removed as u64;
+            stats.images_since_checkpoint += index_stats
+                .graph
+                .saturating_sub(collection.checkpoint_extent.lock().embedding_count)
+                as u64;
         }
         stats
     }
@@ -162,7 +156,7 @@ impl ImageState {
         let mut digests: Vec<DigestAtIndex> = data.digest_history.lock().0.iter().cloned().collect();
         let digest = digest::to_bytes(data.collections.digest(&HashMap::new()));
         digests.push(DigestAtIndex {
-            applied_index: data.applied(),
+            applied_index: data.applied_index(),
             digest,
         });
         digests
@@ -172,10 +166,9 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    // RENAME: has_outcomes_up_to
-    pub fn remembers_outcomes(&self, until: u64) -> Result<bool, StateError> {
+    pub fn has_outcomes_up_to(&self, until: u64) -> Result<bool, StateError> {
         let data = self.data();
-        let oldest = between(&data.table, data.forgotten.load(Ordering::Relaxed), until).next();
+        let oldest = outcomes_between(&data.table, data.forgotten_index.load(Ordering::Relaxed), until).next();
         Ok(oldest.transpose()?.is_some())
     }
 
@@ -189,7 +182,7 @@ impl ImageState {
     pub fn index_memory_bytes(&self) -> u64 {
         self.data()
             .collections
-            .all_live()
+            .all_indexes()
             .iter()
             .map(|indexes| indexes.memory_bytes())
             .sum()
@@ -199,14 +192,13 @@ impl ImageState {
     pub fn collection_memory_bytes(&self, uid: u64) -> u64 {
         self.data()
             .collections
-            .live(uid)
+            .indexes(uid)
             .map_or(0, |collection| collection.memory_bytes())
     }
 
     /// The measured recall of each vector index of a collection. Indexes without a measurement are omitted.
-    // RENAME: measured_recalls
-    pub(crate) fn recalls(&self, uid: u64) -> Vec<(FieldId, f32)> {
-        let Some(indexes) = self.data().collections.live(uid) else {
+    pub(crate) fn measured_recalls(&self, uid: u64) -> Vec<(FieldId, f32)> {
+        let Some(indexes) = self.data().collections.indexes(uid) else {
             return Vec::new();
         };
         let vectors = indexes.vectors.read().clone();
@@ -227,46 +219,44 @@ impl ImageState {
     }
 
     /// The indexing backlog of a collection: the largest number of unindexed images in any of its vector indexes.
-    // RENAME: indexing_backlog
-    pub fn backlog(&self, uid: u64) -> usize {
+    pub fn indexing_backlog(&self, uid: u64) -> usize {
         let vectors = self
             .data()
             .collections
-            .live(uid)
-            .map(|indexes| indexes.all_vectors())
+            .indexes(uid)
+            .map(|indexes| indexes.vector_indexes())
             .unwrap_or_default();
         vectors.iter().map(|vector| vector.index.unindexed()).max().unwrap_or(0)
     }
 
     /// Whether updates to a collection's attribute index are queued in memory, behind a slow read or the drop of a
     /// field.
-    // RENAME: has_blocked_index_updates
-    pub(crate) fn has_deferred(&self, uid: u64) -> bool {
+    pub(crate) fn has_blocked_index_updates(&self, uid: u64) -> bool {
         let data = self.data();
-        data.collections.live(uid).is_some_and(|indexes| {
-            indexes.is_behind(data.applied()) && (indexes.attributes.is_locked() || indexes.has_deferred_drop())
+        data.collections.indexes(uid).is_some_and(|indexes| {
+            indexes.has_deferred_updates(data.applied_index())
+                && (indexes.attributes.is_locked() || indexes.has_deferred_drop())
         })
     }
 
     /// Applies the deferred updates to a collection's attribute index, unless a read holds its lock. Blocks.
-    // RENAME: try_apply_deferred
-    pub(crate) fn try_catch_up(&self, uid: u64) -> Result<(), StateError> {
+    pub(crate) fn try_apply_deferred(&self, uid: u64) -> Result<(), StateError> {
         let data = self.data();
-        if let Some(indexes) = data.collections.live(uid) {
-            indexes.try_catch_up(data.applied())?;
+        if let Some(indexes) = data.collections.indexes(uid) {
+            indexes.try_apply_deferred(data.applied_index())?;
         }
         Ok(())
     }
 
     /// Sets the tenant that owns a collection, so that indexing time is shared fairly between tenants.
     pub(crate) fn set_tenant(&self, uid: u64, tenant: u64) {
-        if let Some(indexes) = self.data().collections.live(uid) {
+        if let Some(indexes) = self.data().collections.indexes(uid) {
             indexes.tenant.store(tenant, Ordering::Relaxed);
         }
     }
 
     /// A collection's schema and counts, or `None` if this group has never seen it.
     pub fn collection(&self, uid: u64) -> Option<Arc<StoredCollection>> {
-        self.data().collections.stored(uid)
+        self.data().collections.get(uid)
     }
 }

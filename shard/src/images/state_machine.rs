@@ -4,14 +4,14 @@ use bytes::Bytes;
 
 use super::ImageState;
 use super::apply::apply;
-use super::store::documents::payload;
+use super::store::documents::read_entry_payload;
 use super::store::keys;
 use super::transfer::snapshot;
 use crate::group::state_machine::{CommittedEntry, SnapshotChunks, StateError, StateMachine};
 
 impl StateMachine for ImageState {
     fn raft_state(&self) -> Result<Option<Bytes>, StateError> {
-        payload(&self.data().table, keys::RAFT, "Raft's state")
+        read_entry_payload(&self.data().table, keys::RAFT_STATE, "Raft's state")
     }
 
     fn apply(&self, entries: Vec<CommittedEntry>, raft_state: Bytes) -> Result<Vec<Bytes>, StateError> {
@@ -25,11 +25,11 @@ impl StateMachine for ImageState {
     }
 
     fn snapshot(&self) -> Result<(Bytes, SnapshotChunks), StateError> {
-        Ok((self.raft_state()?.unwrap_or_default(), snapshot::read(&self.data())))
+        Ok((self.raft_state()?.unwrap_or_default(), snapshot::create(&self.data())))
     }
 
     fn install(&self, raft_state: Bytes, chunks: SnapshotChunks) -> Result<(), StateError> {
         self.replica
-            .install(|table, progress| snapshot::write(table, &raft_state, chunks, progress))
+            .install_generation(|table, progress| snapshot::install(table, &raft_state, chunks, progress))
     }
 }

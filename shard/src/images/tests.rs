@@ -56,7 +56,7 @@ pub(crate) fn seed() -> u64 {
 pub(crate) fn open(dir: &TempDir) -> ImageState {
     let store = Store::open(dir.path(), 64 << 20).unwrap();
     let config = ImagesConfig {
-        precision: Some(Quantization::I16),
+        default_quantization: Some(Quantization::I16),
         index_threads: 2,
         ..ImagesConfig::default()
     };
@@ -150,7 +150,7 @@ impl History {
         let thumbnails: usize = self.model.values().map(|embedding| thumbnail_bytes(embedding)).sum();
         let stats = state.stats();
         assert_eq!(
-            (stats.images, stats.thumbnail_bytes),
+            (stats.image_count, stats.thumbnail_bytes),
             (self.model.len() as u64, thumbnails as u64)
         );
 
@@ -189,7 +189,7 @@ fn the_state_matches_a_model_across_restarts() {
         history.check(&state);
         history.run(&state, 150);
         history.check(&state);
-        until("the graph has all images", || state.stats().unindexed == 0);
+        until("the graph has all images", || state.stats().unindexed_count == 0);
         history.check(&state);
         assert_eq!(state.raft_state().unwrap().unwrap()[..], history.index.to_le_bytes());
         state.flush().unwrap();
@@ -203,14 +203,20 @@ fn a_dropped_collection_leaves_nothing_behind() {
     let mut history = History::new(seed());
     history.run(&state, 100);
     apply(&state, 101, Command::Drop(DropRecords {}));
-    assert_eq!(state.stats().images, 0);
-    assert!(matches!(state.search(&[1.0; DIMENSION], 3), Err(StateError::Dropped)));
-    assert!(matches!(state.get(UID, "i1", &[FIRST]), Err(StateError::Dropped)));
+    assert_eq!(state.stats().image_count, 0);
+    assert!(matches!(
+        state.search(&[1.0; DIMENSION], 3),
+        Err(StateError::CollectionDropped)
+    ));
+    assert!(matches!(
+        state.get(UID, "i1", &[FIRST]),
+        Err(StateError::CollectionDropped)
+    ));
 
     let stored = || {
-        keys::contents(UID)
+        keys::collection_data_prefixes(UID)
             .iter()
-            .map(|prefix| state.data().table.prefix(prefix).count())
+            .map(|prefix| state.data().table.scan_prefix(prefix).count())
             .sum::<usize>()
     };
     until("its records are removed", || {

@@ -93,7 +93,7 @@ impl Inference {
         request: EncodeImageRequest,
         deadline: Deadline,
     ) -> Result<Embeddings, ApiError> {
-        let mut backoff = Backoff::in_cluster();
+        let mut backoff = Backoff::for_internal_rpcs();
         let mut failures = 0;
         loop {
             let metadata = self.cluster.metadata.current();
@@ -144,7 +144,7 @@ impl Inference {
         let response = deadline
             .run(
                 "encoding on another node",
-                client.encode_image(deadline.request(request)),
+                client.encode_image(deadline.wrap_request(request)),
             )
             .await?;
         let timeout_reason = deadline.has_passed().then_some(Reason::DeadlineExceeded);

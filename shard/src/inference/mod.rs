@@ -50,12 +50,12 @@ impl Inference {
         deadline: Deadline,
     ) -> Result<EncodeImageResponse, ApiError> {
         for bounding_box in request.boxes.iter().chain(&request.crop) {
-            boxes::check(*bounding_box).map_err(|problem| ApiError::field("box", problem))?;
+            boxes::check(*bounding_box).map_err(|problem| ApiError::invalid_field("box", problem))?;
         }
 
         let model = self
             .models
-            .for_parts(&request.vector_space_id, request.parts(), &request.boxes)
+            .get_for_image_parts(&request.vector_space_id, request.parts(), &request.boxes)
             .ok_or_else(|| self.model_not_loaded(&request.vector_space_id))?;
         let EncodeImageRequest {
             content,
@@ -79,7 +79,10 @@ impl Inference {
         }
 
         let models = [model];
-        let flow = Flow { client, urgent: true };
+        let flow = Flow {
+            tenant: client,
+            is_urgent: true,
+        };
         let encoded = self
             .encoder
             .encode_cropped(content, crop, &models, flow, deadline, thumbnail)
@@ -91,9 +94,9 @@ impl Inference {
                 .first()
                 .map(|embeddings| embeddings.to_message(quantize)),
             thumbnail: encoded.thumbnail,
-            decode_micros: encoded.decode.as_micros() as u64,
-            queue_micros: encoded.queue.as_micros() as u64,
-            inference_micros: encoded.inference.as_micros() as u64,
+            decode_micros: encoded.decode_time.as_micros() as u64,
+            queue_micros: encoded.queue_time.as_micros() as u64,
+            inference_micros: encoded.inference_time.as_micros() as u64,
         })
     }
 

@@ -14,7 +14,7 @@ use omma_common::deadline::Deadline;
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_MESSAGE_BYTES, MAX_REGIONS};
-use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::values::Values;
 use omma_common::schema::{FieldView, Schema};
 use omma_encoder::Flow;
@@ -27,9 +27,9 @@ use super::{Step, TARGET_STEP_DURATION};
 use crate::features::deriver::ImageContext;
 use crate::features::find_deriver;
 use crate::group::state_machine::StateError;
-use crate::images::{DocId, Document, Scan, ScanResult, schema_of};
+use crate::images::{BackfillScan, DocId, Document, ScanResult, schema_of};
 use crate::node::Node;
-use crate::runtime::{blocking, cores};
+use crate::runtime::{blocking, core_count};
 
 /// The maximum number of images in one step.
 const MAX_IMAGES_PER_STEP: usize = 4096;
@@ -56,9 +56,9 @@ impl Step<'_> {
             .shard
             .state
             .collection(uid)
-            .is_none_or(|stored| schema_of(&stored).last_id < id)
+            .is_none_or(|stored| schema_of(&stored).last_field_id < id)
         {
-            self.shard.announce_schema(&header).await?;
+            self.shard.replicate_schema(&header).await?;
         }
 
         self.begin_read().await?;
@@ -66,13 +66,13 @@ impl Step<'_> {
         let scan = self.next_scan(field);
         let is_backward_pass = self.progress.last_doc != BACKWARD_PASS_DONE;
         let (batch, missing_count) = blocking(move || {
-            let snapshot = state.snapshot_of(uid)?;
+            let snapshot = state.collection_snapshot(uid)?;
             let batch = if is_backward_pass {
-                snapshot.scan_back(&scan)?
+                snapshot.scan_for_backfill_reverse(&scan)?
             } else {
-                snapshot.scan(&scan)?
+                snapshot.scan_for_backfill(&scan)?
             };
-            let missing_count = snapshot.missing(id, &scan.slots, batch.is_end && !is_backward_pass)?;
+            let missing_count = snapshot.count_missing(id, &scan.slots, batch.is_end && !is_backward_pass)?;
             Ok::<_, StateError>((batch, missing_count))
         })
         .await?;
@@ -119,23 +119,23 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn next_scan(&self, field: FieldView) -> Scan {
+    fn next_scan(&self, field: FieldView) -> BackfillScan {
         let images_per_step = (self.progress.images_per_second * TARGET_STEP_DURATION.as_secs_f64()) as usize;
         let cursor = match self.progress.last_doc {
             NOT_STARTED => DocId::MAX,
             BACKWARD_PASS_DONE => self.progress.cursor,
             last_doc => last_doc,
         };
-        Scan {
+        BackfillScan {
             missing_field: field.id,
             // The scan skips and counts the images that lack the required field. A text field (OCR) cannot be
             // backfilled, because original files are not stored. It therefore requires itself, which skips every image.
-            required_field: Some(if field.is_text() {
+            required_field: Some(if field.is_ocr_text() {
                 field.id
             } else {
                 field.computed_from().map_or(THUMBNAIL, |input| input.id)
             }),
-            fields: vec![FILE],
+            fields: vec![FILE_ATTRIBUTES],
             cursor,
             last_doc: DocId::MAX,
             slots: self.slots.clone(),
@@ -152,10 +152,10 @@ impl Step<'_> {
             .node
             .models
             .get(field.space_id())
-            .map_or(0, |model| model.job_capacity());
+            .map_or(0, |model| model.job_concurrency());
         model_capacity
             .clamp(1, MAX_IN_FLIGHT)
-            .max(self.node.cluster.metadata.current().nodes.len().max(1) * 2 * cores())
+            .max(self.node.cluster.metadata.current().nodes.len().max(1) * 2 * core_count())
     }
 
     /// Computes and stores as many values as possible. Returns the number of unusable images, or the first other error.
@@ -225,8 +225,8 @@ async fn compute(
         .copied()
         .unwrap_or(0);
     let flow = Flow {
-        client: node.admission.accounts.client_of(header.collection_uid),
-        urgent: false,
+        tenant: node.admission.accounts.client_id_for_collection(header.collection_uid),
+        is_urgent: false,
     };
     let mut context = ImageContext {
         job_image: Some((header, &document.record.id)),
@@ -237,7 +237,7 @@ async fn compute(
 
     let targets: Vec<_> = schema
         .user_fields()
-        .filter(|other| other.id == field.id || other.base().id == field.id)
+        .filter(|other| other.id == field.id || other.base_field().id == field.id)
         .collect();
     for target in targets {
         let Some(deriver) = find_deriver(target)? else { continue };
@@ -256,6 +256,6 @@ async fn compute(
         value,
         input_version,
         dependents: values,
-        replaces: false,
+        overwrite: false,
     })
 }

@@ -9,8 +9,8 @@ use omma_proto::internal::v1::image_command::Command;
 use omma_proto::v1::Filter;
 
 use super::{PROPOSAL_TIMEOUT, Step, TARGET_STEP_DURATION};
-use crate::cluster::remote_collection::{Purpose, RemoteCollection};
-use crate::images::MAX_DELETES;
+use crate::cluster::remote_collection::{RemoteCollection, Requester};
+use crate::images::MAX_DELETES_PER_COMMAND;
 use crate::runtime::blocking;
 
 const KEPT_COPIES_TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ impl Step<'_> {
             let state = self.shard.state.clone();
             let filter = filter.clone();
             let slots = self.slots.clone();
-            let deletion = blocking(move || state.matching(uid, &filter, &slots)).await?;
+            let deletion = blocking(move || state.prepare_delete_by_filter(uid, &filter, &slots)).await?;
 
             let count = deletion.ids.len();
             let mut deleted_count = 0;
@@ -42,7 +42,7 @@ impl Step<'_> {
             }
 
             // An image that has changed in the meantime was not deleted, but may still match.
-            if count < MAX_DELETES && deleted_count == count {
+            if count < MAX_DELETES_PER_COMMAND && deleted_count == count {
                 self.progress.finished = true;
                 self.progress.remaining_count = 0;
                 return Ok(());
@@ -72,11 +72,11 @@ impl Step<'_> {
 
         let header = self.node.cluster.collection_header(self.uid)?;
         let deadline = Deadline::after(KEPT_COPIES_TIMEOUT);
-        let orphans = RemoteCollection::new(&self.node.cluster, header, Purpose::Job, deadline)
-            .orphans()
+        let orphans = RemoteCollection::new(&self.node.cluster, header, Requester::Job, deadline)
+            .find_orphans()
             .await?;
         for occurrence in hidden_conditions(&mut filter) {
-            orphans.restrict(occurrence.condition);
+            orphans.exclude_orphans_from(occurrence.condition);
         }
         Ok(filter)
     }

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
-use omma_common::duplicates::state::matches_value;
+use omma_common::duplicates::state::encode_matches;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{FILE, MATCHES, THUMBNAIL};
+use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{ComputedValue, JobEntry, Matches};
 use omma_proto::v1::{JobState, SkipReason};
 
 use super::stall::{Severity, StepError};
 use super::{Step, TARGET_STEP_DURATION, progress, report};
-use crate::cluster::remote_collection::Purpose;
+use crate::cluster::remote_collection::Requester;
 use crate::features::duplicates::{DedupImage, DuplicateFinder, Regrouping};
-use crate::images::command::RECORDS_PER_COMMAND;
-use crate::images::{DocId, Document, Scan, ScanResult};
+use crate::images::command::MAX_RECORDS_PER_COMMAND;
+use crate::images::{BackfillScan, DocId, Document, ScanResult};
 use crate::runtime::blocking;
 
 const MIN_IMAGES_PER_STEP: usize = 16;
@@ -39,7 +39,7 @@ impl<'a> Step<'a> {
         DuplicateFinder::new(
             self.node,
             self.node.cluster.collection_header(self.uid)?,
-            Purpose::Job,
+            Requester::Job,
             Deadline::after(STEP_TIMEOUT),
         )
     }
@@ -49,22 +49,22 @@ impl<'a> Step<'a> {
         let uid = self.uid;
         let finder = self.finder()?;
         self.begin_read().await?;
-        let scan = self.next_images(finder.field());
-        if scan.limit > 0 && self.must_wait_for_backfill(finder.field(), &scan).await? {
+        let scan = self.next_images(finder.vector_field_id());
+        if scan.limit > 0 && self.must_wait_for_backfill(finder.vector_field_id(), &scan).await? {
             return Ok(());
         }
 
         let state = self.shard.state.clone();
         let last_doc = scan.last_doc;
-        let retry_scan = Scan {
+        let retry_scan = BackfillScan {
             cursor: self.progress.retry_cursor,
             last_doc: scan.cursor,
             ..scan.clone()
         };
         let (is_retry, batch) = blocking(move || {
-            let skipped_batch = state.scan_marked(uid, &retry_scan)?;
+            let skipped_batch = state.scan_marked_for_retry(uid, &retry_scan)?;
             let is_retry = !skipped_batch.is_end || !skipped_batch.documents.is_empty();
-            let new_batch = state.snapshot_of(uid)?.scan(&Scan {
+            let new_batch = state.collection_snapshot(uid)?.scan_for_backfill(&BackfillScan {
                 limit: if is_retry { 0 } else { scan.limit },
                 ..scan
             })?;
@@ -89,7 +89,7 @@ impl<'a> Step<'a> {
                 &document.record.id,
                 &document.record.content_digest,
                 &document.values,
-                finder.field(),
+                finder.vector_field_id(),
             )
         };
         let mut matches = Vec::new();
@@ -104,12 +104,14 @@ impl<'a> Step<'a> {
             .zip(matches)
             .filter_map(|(document, matches)| changed_value(&finder, document, matches))
             .collect();
-        self.set_values(MATCHES, &finder.collection.header, values).await?;
+        self.set_values(DUPLICATE_MATCHES, &finder.collection.header, values)
+            .await?;
 
         let state = self.shard.state.clone();
         let slots = self.slots.clone();
         let is_end = is_end && unprocessed.is_empty();
-        self.progress.skipped_count = blocking(move || state.count_not_compared(uid, &slots, is_end)).await?;
+        self.progress.skipped_count =
+            blocking(move || state.count_unchecked_for_duplicates(uid, &slots, is_end)).await?;
 
         let cursor = match unprocessed.first() {
             Some(document) => document.doc - 1,
@@ -131,15 +133,15 @@ impl<'a> Step<'a> {
         result
     }
 
-    fn next_images(&self, field: FieldId) -> Scan {
+    fn next_images(&self, field: FieldId) -> BackfillScan {
         let images_per_step = (self.progress.images_per_second * TARGET_STEP_DURATION.as_secs_f64()) as usize;
         // The job ignores images that are written after its first step, so that it ends under any write load. Each log
         // entry owns a range of `RECORDS_PER_COMMAND` document IDs.
-        let newest_doc = (self.progress.applied_index + 1) * RECORDS_PER_COMMAND as u64 - 1;
-        Scan {
-            missing_field: MATCHES,
+        let newest_doc = (self.progress.applied_index + 1) * MAX_RECORDS_PER_COMMAND as u64 - 1;
+        BackfillScan {
+            missing_field: DUPLICATE_MATCHES,
             required_field: None,
-            fields: vec![FILE, THUMBNAIL, MATCHES, field],
+            fields: vec![FILE_ATTRIBUTES, THUMBNAIL, DUPLICATE_MATCHES, field],
             cursor: self.progress.cursor,
             last_doc: if self.progress.last_doc == 0 {
                 newest_doc
@@ -158,7 +160,7 @@ impl<'a> Step<'a> {
 
     /// Returns whether this job must wait for a backfill of `field`, because images in the range of `job_scan` have no
     /// embedding yet. Searches could not find these images. Fails if the backfill is paused or has failed.
-    async fn must_wait_for_backfill(&self, field: FieldId, job_scan: &Scan) -> Result<bool, ApiError> {
+    async fn must_wait_for_backfill(&self, field: FieldId, job_scan: &BackfillScan) -> Result<bool, ApiError> {
         let uid = self.uid;
         let metadata = self.node.cluster.metadata.current();
         let state = self.shard.state.clone();
@@ -170,8 +172,8 @@ impl<'a> Step<'a> {
             return Ok(false);
         };
 
-        let cursor = progress::resume(job, self.progress.group_id, &self.progress.slots).cursor;
-        let scan = Scan {
+        let cursor = progress::resume_point(job, self.progress.group_id, &self.progress.slots).cursor;
+        let scan = BackfillScan {
             missing_field: field,
             required_field: Some(THUMBNAIL),
             fields: Vec::new(),
@@ -179,7 +181,7 @@ impl<'a> Step<'a> {
             limit: 1,
             ..job_scan.clone()
         };
-        let is_behind = !blocking(move || state.snapshot_of(uid)?.scan(&scan))
+        let is_behind = !blocking(move || state.collection_snapshot(uid)?.scan_for_backfill(&scan))
             .await?
             .documents
             .is_empty();
@@ -227,20 +229,20 @@ impl<'a> Step<'a> {
 fn changed_value(finder: &DuplicateFinder, document: &Document, mut matches: Matches) -> Option<ComputedValue> {
     let may_get_thumbnail = !document.record.content_digest.is_empty() && !finder.collection.header.without_thumbnails;
     let has_thumbnail = document.values.contains_key(&THUMBNAIL);
-    let has_embedding = document.values.contains_key(&finder.field());
+    let has_embedding = document.values.contains_key(&finder.vector_field_id());
     if has_thumbnail && !has_embedding {
         matches.set_skip_reason(SkipReason::NoEmbedding);
     } else if !has_thumbnail && (may_get_thumbnail || !has_embedding) {
         matches.set_skip_reason(SkipReason::NoThumbnail);
     }
 
-    let value = matches_value(&matches);
-    let old = document.values.get(&MATCHES);
+    let value = encode_matches(&matches);
+    let old = document.values.get(&DUPLICATE_MATCHES);
     let has_changed = old.map_or(!value.is_empty(), |old| *old != value);
     has_changed.then(|| ComputedValue {
         doc: document.doc,
         value,
-        replaces: old.is_some(),
+        overwrite: old.is_some(),
         ..ComputedValue::default()
     })
 }

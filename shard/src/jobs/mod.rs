@@ -40,10 +40,10 @@ use tonic::Code;
 use self::duplicates::Grouping;
 use self::permits::StepPermits;
 use self::report::Reporter;
-use self::stall::{Stall, StepError};
+use self::stall::{StallTracker, StepError};
 use crate::group::{Barrier, Role};
 use crate::images::slots::slot_set;
-use crate::metadata::jobs::GROUPING;
+use crate::metadata::jobs::GROUPING_STAGE;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
 use crate::runtime::blocking;
@@ -84,8 +84,7 @@ struct Step<'a> {
 }
 
 /// Runs the jobs of the groups that this node leads. Never returns.
-// RENAME: run_jobs
-pub(crate) async fn drive(node: &Node) {
+pub(crate) async fn run_jobs(node: &Node) {
     tokio::join!(start_workers(node), leaderless::watch(node));
 }
 
@@ -128,14 +127,14 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
     let progress_deadline = Duration::from_secs(node.config.flags.job_progress_deadline);
     let mut reporter = Reporter::new(node, job_id);
     let mut progress = JobPart::default();
-    let mut stall = Stall::default();
+    let mut stall = StallTracker::default();
     let mut attempt = None;
     let mut grouping = None;
 
     while let Some(job) = job_with_work(node, job_id, group) {
         let requested_at = Instant::now();
         let uid = job.collection_uid;
-        let tenant = node.admission.accounts.client_of(uid);
+        let tenant = node.admission.accounts.client_id_for_collection(uid);
         let permit = permits.acquire(&job, tenant).await;
 
         // The job may have been paused during that wait, and leadership may have moved.
@@ -145,9 +144,9 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         let Some(shard) = node.replicas.get(group).filter(is_leader) else {
             break;
         };
-        let slots = progress::slots_of(&node.cluster.metadata.current(), group).to_vec();
+        let slots = progress::group_slots(&node.cluster.metadata.current(), group).to_vec();
         if progress.slots != slots {
-            progress = progress::resume(&job, group, &slots);
+            progress = progress::resume_point(&job, group, &slots);
         }
         if attempt.is_some_and(|previous| previous != job.attempt) {
             stall.reset(&mut progress);
@@ -176,7 +175,7 @@ async fn run_worker(node: &Node, job_id: u64, group: GroupId, permits: &StepPerm
         let made_progress = step.made_progress || done_count > 0;
         drop(step);
         drop(shard);
-        progress::record_step(&mut progress, done_count, requested_at.elapsed());
+        progress::update_throughput(&mut progress, done_count, requested_at.elapsed());
 
         // An outage does not fail a job that has nothing to do.
         let is_idle = job.state() == JobState::Waiting && progress.finished;
@@ -227,7 +226,7 @@ fn job_with_work(node: &Node, job_id: u64, group: GroupId) -> Option<JobEntry> {
 /// How long a worker waits after a successful step that took `step_time`.
 fn delay_after_step(job: &JobEntry, progress: &JobPart, made_progress: bool, step_time: Duration) -> Duration {
     match job.work {
-        Some(Work::FindDuplicates(_)) if made_progress && (!progress.finished || job.work == GROUPING) => {
+        Some(Work::FindDuplicates(_)) if made_progress && (!progress.finished || job.work == GROUPING_STAGE) => {
             Duration::ZERO
         }
         // The job waits for its next stage, or for another job.
@@ -255,7 +254,7 @@ impl Step<'_> {
                     .await?)
             }
             Some(Work::Backfill(field)) => Ok(self.backfill(*field).await?),
-            Some(Work::FindDuplicates(_)) if job.work == GROUPING => self.form_groups(job.id).await,
+            Some(Work::FindDuplicates(_)) if job.work == GROUPING_STAGE => self.form_groups(job.id).await,
             Some(Work::FindDuplicates(_)) => Ok(self.match_images().await?),
             None => Err(ApiError::new(Reason::Internal, "this version does not know the kind of the job").into()),
         }
@@ -269,7 +268,7 @@ impl Step<'_> {
             .permits
             .lock_filter_steps(self.uid, self.shard.replica.group())
             .await;
-        report::confirm(self.node, job.id).await?;
+        report::confirm_still_running(self.node, job.id).await?;
         Ok(lock)
     }
 

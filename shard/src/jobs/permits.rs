@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::limiters::JobLimiters;
-use crate::metadata::jobs::GROUPING;
+use crate::metadata::jobs::GROUPING_STAGE;
 
 /// The permits for the job steps on one node.
 pub(super) struct StepPermits {
@@ -35,7 +35,7 @@ impl StepPermits {
     pub(super) async fn acquire(&self, job: &JobEntry, tenant: u64) -> Option<Permits> {
         let semaphore = match job.work {
             Some(Work::Backfill(_)) => &self.limiters.backfills,
-            Some(Work::FindDuplicates(_)) if job.work == GROUPING => &self.limiters.groupings,
+            Some(Work::FindDuplicates(_)) if job.work == GROUPING_STAGE => &self.limiters.groupings,
             Some(Work::FindDuplicates(_)) => &self.limiters.matches,
             Some(Work::DeleteMatching(_) | Work::UpdateMatching(_)) | None => &self.limiters.filter_jobs,
         };
@@ -93,7 +93,7 @@ mod tests {
             Work::DeleteMatching(Default::default()),
             Work::FindDuplicates(1),
         ];
-        for work in kinds.map(Some).into_iter().chain([GROUPING]) {
+        for work in kinds.map(Some).into_iter().chain([GROUPING_STAGE]) {
             let job = JobEntry {
                 work,
                 ..JobEntry::default()

@@ -9,14 +9,13 @@ use omma_common::ids::GroupId;
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{JobEntry, JobPart, Metadata, SlotRange};
 
-use crate::metadata::jobs::{GROUPING, may_step};
+use crate::metadata::jobs::{GROUPING_STAGE, is_runnable};
 
 /// The interval between the reports of a stalled job, in seconds.
 const STALL_REPORT_SECONDS: f64 = 15.0;
 
 /// Returns the slots that the cluster map assigns to a group.
-// RENAME: group_slots
-pub(super) fn slots_of(metadata: &Metadata, group: GroupId) -> &[SlotRange] {
+pub(super) fn group_slots(metadata: &Metadata, group: GroupId) -> &[SlotRange] {
     metadata
         .groups
         .iter()
@@ -34,17 +33,16 @@ fn parts_in<'a>(job: &'a JobEntry, slots: &'a [SlotRange]) -> impl Iterator<Item
 /// Normally, a group has work until all its parts are finished. A backfill continues until the whole job ends, because
 /// new images may lack the field. The grouping phase of duplicate detection runs only in the group that owns slot 0.
 pub(super) fn has_work(metadata: &Metadata, job: &JobEntry, group: GroupId) -> bool {
-    if job.work == GROUPING {
-        return may_step(job) && slots_of(metadata, group).iter().any(|range| range.first == 0);
+    if job.work == GROUPING_STAGE {
+        return is_runnable(job) && group_slots(metadata, group).iter().any(|range| range.first == 0);
     }
     let is_backfill = matches!(job.work, Some(Work::Backfill(_)));
-    may_step(job) && parts_in(job, slots_of(metadata, group)).any(|part| is_backfill || !part.finished)
+    is_runnable(job) && parts_in(job, group_slots(metadata, group)).any(|part| is_backfill || !part.finished)
 }
 
 /// Returns the progress from which a new leader resumes. If some of the slots were moved here from another group, their
 /// images have new document IDs, so the job restarts from the beginning.
-// RENAME: resume_point
-pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobPart {
+pub(super) fn resume_point(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> JobPart {
     let parts = parts_in(job, slots);
     let earliest = parts
         .clone()
@@ -58,14 +56,13 @@ pub(super) fn resume(job: &JobEntry, group: GroupId, slots: &[SlotRange]) -> Job
         ..earliest.cloned().unwrap_or_default()
     };
     JobPart {
-        finished: part.finished || job.work == GROUPING,
+        finished: part.finished || job.work == GROUPING_STAGE,
         ..part
     }
 }
 
 /// Updates the moving average of the throughput in `part` after a step.
-// RENAME: update_throughput
-pub(super) fn record_step(part: &mut JobPart, done_count: u64, elapsed: Duration) {
+pub(super) fn update_throughput(part: &mut JobPart, done_count: u64, elapsed: Duration) {
     let rate = done_count as f64 / elapsed.as_secs_f64().max(1e-3);
     let is_first = part.images_per_second == 0.0;
     part.images_per_second = if is_first || part.finished {
@@ -111,7 +108,7 @@ mod tests {
             ..Default::default()
         };
         let resumed = |first, last, group| {
-            let part = resume(&job, group, &[SlotRange { first, last }]);
+            let part = resume_point(&job, group, &[SlotRange { first, last }]);
             (part.cursor, part.finished)
         };
         assert_eq!(resumed(0, 4, 1), (70, true));

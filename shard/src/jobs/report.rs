@@ -82,8 +82,7 @@ impl<'a> Reporter<'a> {
 }
 
 /// Checks with the metadata leader that the job is still running.
-// RENAME: confirm_still_running
-pub(super) async fn confirm(node: &Node, job_id: u64) -> Result<(), ApiError> {
+pub(super) async fn confirm_still_running(node: &Node, job_id: u64) -> Result<(), ApiError> {
     propose(
         node,
         Command::ReportJob(ReportJob {
@@ -127,7 +126,7 @@ async fn propose(node: &Node, report: Command) -> Result<(), ApiError> {
         request: None,
     };
     let deadline = Deadline::after(PROPOSAL_TIMEOUT);
-    let mut backoff = Backoff::in_cluster();
+    let mut backoff = Backoff::for_internal_rpcs();
 
     let outcome = loop {
         let leader = node

@@ -48,13 +48,12 @@ impl<E: Into<ApiError>> From<E> for StepError {
 /// The failures of one job in one shard group since it last made progress. The duration of the stall is stored in the
 /// [`JobPart`], so that it survives a failover.
 #[derive(Debug, Default)]
-// RENAME: StallTracker
-pub(super) struct Stall {
+pub(super) struct StallTracker {
     /// For each severity, the number of failures with that or a higher severity.
     failures: [u32; 3],
 }
 
-impl Stall {
+impl StallTracker {
     pub(super) fn reset(&mut self, progress: &mut JobPart) {
         self.failures = [0; 3];
         progress.stalled_seconds = 0.0;
@@ -108,7 +107,7 @@ mod tests {
     /// Simulates steps that fail with `reasons` in a cycle. Returns the seconds until the job fails, and whether an
     /// error was shown to users before that.
     fn run_until_failure(reasons: &[Reason]) -> (u32, bool) {
-        let mut stall = Stall::default();
+        let mut stall = StallTracker::default();
         let mut progress = JobPart::default();
         let step_errors = reasons
             .iter()
@@ -149,7 +148,7 @@ mod tests {
         };
         let election = ApiError::new(Reason::GroupUnavailable, "why").into();
         assert!(
-            Stall::default()
+            StallTracker::default()
                 .record_failure(&mut progress, &election, Duration::ZERO, Duration::from_secs(300))
                 .is_ok()
         );

@@ -12,7 +12,7 @@ use omma_proto::v1::attribute_value::Kind;
 use prost::Message;
 
 use super::{Step, TARGET_STEP_DURATION};
-use crate::replicas::propose::upsert_records;
+use crate::replicas::propose::build_upsert;
 use crate::runtime::blocking;
 use crate::upsert::Upsert;
 
@@ -36,7 +36,7 @@ impl Step<'_> {
                 .await?,
         );
 
-        let (mean_attribute_bytes, _) = self.shard.state.mean_bytes(uid);
+        let (mean_attribute_bytes, _) = self.shard.state.mean_attribute_and_image_bytes(uid);
         let bytes_per_image = update.encoded_len() + mean_attribute_bytes;
         let list_lengths = update.set.values().map(|value| match &value.kind {
             Some(Kind::StringListValue(list)) => list.values.len(),
@@ -56,7 +56,7 @@ impl Step<'_> {
             let slots = self.slots.clone();
             let cursor = self.progress.cursor;
             let (images, remaining) =
-                blocking(move || state.next_matching(uid, &scan_filter, &slots, cursor, batch_size)).await?;
+                blocking(move || state.next_matching_images(uid, &scan_filter, &slots, cursor, batch_size)).await?;
             self.progress.finished = images.is_empty();
             self.progress.remaining_count = (images.len() + remaining) as u64;
             if self.progress.finished {
@@ -75,7 +75,7 @@ impl Step<'_> {
             };
             let command = UpsertRecords {
                 limits,
-                ..upsert_records(header, images.iter().map(record).collect())
+                ..build_upsert(header, images.iter().map(record).collect())
             };
             let condition = filter.condition.is_some().then(|| filter.clone());
             let processed_count = self

@@ -4,7 +4,7 @@
 
 use super::change::{FrameContents, RecordHeader, decode_record_headers};
 use super::frame::{FRAME_HEADER_BYTES, Frame, FrameReader, align_up, encode_frame, header_checksum};
-use super::index::Index;
+use super::index::WalIndex;
 
 /// Salt of the generated segments.
 pub(super) const SALT: u32 = 77;
@@ -111,7 +111,7 @@ pub(super) fn is_detected_or_harmless(segment: &[u8], written: &[FrameContents])
 
 /// Applies `frames` to an index, each as a separate segment, and checks the invariants of the index.
 fn check_index<'a>(frames: impl Iterator<Item = Frame<'a>>) {
-    let mut index = Index::default();
+    let mut index = WalIndex::default();
     let mut last_segment = 0;
     for frame in frames {
         if exceeds_max_entry_index(&frame) {
@@ -138,7 +138,7 @@ fn check_index<'a>(frames: impl Iterator<Item = Frame<'a>>) {
         entries: 0..0,
         entries_intact: true,
     };
-    let mut restored = Index::default();
+    let mut restored = WalIndex::default();
     assert!(restored.apply(1, &first_frame).is_some());
     assert!(
         restored.metadata_snapshot().record_headers == snapshot.record_headers,

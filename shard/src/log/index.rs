@@ -103,8 +103,7 @@ impl GroupIndex {
 
 /// The index of all groups' logs.
 #[derive(Debug, Default)]
-// RENAME: WalIndex
-pub(crate) struct Index {
+pub(crate) struct WalIndex {
     groups: BTreeMap<GroupId, GroupIndex>,
     /// Total size of the live entries in each segment. Segments without live entries are absent.
     live_bytes_by_segment: BTreeMap<u32, u64>,
@@ -112,7 +111,7 @@ pub(crate) struct Index {
     pub(super) oldest_segment: u32,
 }
 
-impl Index {
+impl WalIndex {
     /// Applies the changes in `frame`, which is stored in `segment`.
     ///
     /// Returns `None` if a change is invalid. The changes before it remain applied.
@@ -200,8 +199,7 @@ impl Index {
 
     /// Returns the first log index to keep in order to shrink the group's log to half of `max_bytes`, or `None` if the
     /// log does not exceed `max_bytes`.
-    // RENAME: first_index_to_keep
-    pub(crate) fn trim_index(&self, group: GroupId, max_bytes: u64) -> Option<u64> {
+    pub(crate) fn first_index_to_keep(&self, group: GroupId, max_bytes: u64) -> Option<u64> {
         let group = self.groups.get(&group)?;
         let total_bytes: u64 = group.locations.iter().map(|location| u64::from(location.length)).sum();
         if total_bytes <= max_bytes {
@@ -269,7 +267,7 @@ mod tests {
 
     /// Applies `changes` as one frame of `segment`, with the entries at offset 100. Returns whether the frame was
     /// accepted.
-    fn apply(index: &mut Index, segment: u32, changes: &[Change]) -> bool {
+    fn apply(index: &mut WalIndex, segment: u32, changes: &[Change]) -> bool {
         let mut contents = FrameContents::default();
         for change in changes {
             contents.push(change);
@@ -294,7 +292,7 @@ mod tests {
 
     #[test]
     fn removed_and_relocated_entries_release_their_segment() {
-        let mut index = Index::default();
+        let mut index = WalIndex::default();
         assert!(apply(&mut index, 1, &[entry(1, 5), entry(1, 6), entry(2, 0)]));
         assert!(apply(&mut index, 2, &[entry(1, 7), entry(1, 8)]));
         assert_eq!(index.entry_range(1), Some((5, 9)));
@@ -332,7 +330,7 @@ mod tests {
 
     #[test]
     fn entries_can_be_applied_out_of_order() {
-        let mut index = Index::default();
+        let mut index = WalIndex::default();
         assert!(apply(&mut index, 4, &[entry(1, 12)]));
         assert!(apply(&mut index, 5, &[entry(1, 10)]));
         assert_eq!(index.entry_range(1), Some((10, 13)));
@@ -344,19 +342,19 @@ mod tests {
 
     #[test]
     fn log_over_its_size_limit_is_trimmed_to_half_the_limit() {
-        let mut index = Index::default();
+        let mut index = WalIndex::default();
         let entries: Vec<Change> = (5..15).map(|log_index| entry(1, log_index)).collect();
         assert!(apply(&mut index, 1, &entries));
 
-        assert_eq!(index.trim_index(1, 100), None);
-        assert_eq!(index.trim_index(1, 99), Some(11));
-        assert_eq!(index.trim_index(1, 0), Some(15));
-        assert_eq!(index.trim_index(2, 0), None);
+        assert_eq!(index.first_index_to_keep(1, 100), None);
+        assert_eq!(index.first_index_to_keep(1, 99), Some(11));
+        assert_eq!(index.first_index_to_keep(1, 0), Some(15));
+        assert_eq!(index.first_index_to_keep(2, 0), None);
     }
 
     #[test]
     fn invalid_frames_are_rejected() {
-        let mut index = Index::default();
+        let mut index = WalIndex::default();
         assert!(apply(&mut index, 1, &[entry(1, 5)]));
 
         assert!(!apply(&mut index, 1, &[entry(1, u64::MAX)]));

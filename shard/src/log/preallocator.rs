@@ -135,7 +135,7 @@ fn join<T>(thread: Option<JoinHandle<T>>) {
 /// Preallocates a file of `size` bytes if the disk has room for it. On failure, deletes the partial file and returns
 /// `None`.
 fn preallocate(path: &Path, size: usize, disk_space: &DiskSpace, canceled: &AtomicBool) -> Option<File> {
-    let result = match disk_space.check_for_file(size as u64) {
+    let result = match disk_space.check_room_for_optional_file(size as u64) {
         Ok(()) => create_zeroed_file(path, size, canceled),
         Err(error) => Err(io::Error::other(error)),
     };

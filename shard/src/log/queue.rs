@@ -55,8 +55,7 @@ pub(crate) enum WriterRequest {
 ///
 /// The order of the parameters matters. They are dropped in reverse, so by the time a sender sees the queue close,
 /// `writer` has released the WAL's directory lock.
-// RENAME: run_writer_loop
-pub(crate) fn run(mut queue: mpsc::Receiver<WriterRequest>, mut writer: Writer) {
+pub(crate) fn run_writer_loop(mut queue: mpsc::Receiver<WriterRequest>, mut writer: Writer) {
     let mut stopping = false;
     while !stopping && let Some(first_request) = queue.blocking_recv() {
         let mut batch = Vec::new();

@@ -9,13 +9,12 @@ use std::sync::{Arc, OnceLock};
 use omma_common::ids::GroupId;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
-use super::index::{EntryLocation, Index};
+use super::index::{EntryLocation, WalIndex};
 use super::segment;
 use crate::store::StoreError;
 
 /// State that the writer and all readers share.
-// RENAME: SharedState
-pub(super) struct Shared {
+pub(super) struct SharedState {
     /// The directory of the segments.
     pub(super) dir: PathBuf,
     pub(super) contents: Mutex<LogContents>,
@@ -26,18 +25,18 @@ pub(super) struct Shared {
 /// The index, and the files that it points into.
 #[derive(Default)]
 pub(super) struct LogContents {
-    pub(super) index: Index,
+    pub(super) index: WalIndex,
     /// The open segment files, by segment number.
     pub(super) segments: BTreeMap<u32, Arc<File>>,
 }
 
 /// A handle for reading the WAL. Clones refer to the same WAL.
 #[derive(Clone)]
-pub(crate) struct Reader(pub(super) Arc<Shared>);
+pub(crate) struct Reader(pub(super) Arc<SharedState>);
 
 impl Reader {
     /// Locks the index. The writer and all other readers are blocked until the guard is dropped.
-    pub(crate) fn index(&self) -> MappedMutexGuard<'_, Index> {
+    pub(crate) fn index(&self) -> MappedMutexGuard<'_, WalIndex> {
         MutexGuard::map(self.0.contents.lock(), |contents| &mut contents.index)
     }
 

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::change::{RecordHeader, decode_record_headers};
 use super::frame::{Frame, FrameReader, SECTOR_BYTES, is_all_zeros};
-use super::reader::{LogContents, Reader, Shared};
+use super::reader::{LogContents, Reader, SharedState};
 use super::segment::{self, SEGMENT_HEADER_BYTES, SegmentHeader, damaged};
 use super::writer::{ActiveSegment, Writer};
 use crate::disk_space::DiskSpace;
@@ -53,7 +53,7 @@ pub(crate) fn open(dir: &Path, segment_bytes: usize, disk_space: DiskSpace) -> R
     let mut replay = Replay::run(dir)?;
     replay.delete_obsolete_segments(dir).map_err(open_error)?;
 
-    let reader = Reader(Arc::new(Shared {
+    let reader = Reader(Arc::new(SharedState {
         dir: dir.to_owned(),
         contents: Mutex::new(replay.contents),
         fatal_error: OnceLock::new(),

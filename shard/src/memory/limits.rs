@@ -6,8 +6,7 @@ use std::path::Path;
 
 /// The memory that is still available under one limit. Values are ordered by their free bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-// RENAME: Headroom
-pub(crate) struct Limit {
+pub(crate) struct Headroom {
     /// The bytes that can still be allocated.
     pub(crate) free: u64,
     /// What imposes the limit, as a phrase for error messages.
@@ -22,20 +21,20 @@ pub(super) struct Usage {
     /// The lowest limit, in bytes.
     pub(super) total: u64,
     /// The limit with the least headroom, which other processes may share.
-    pub(super) tightest: Limit,
+    pub(super) tightest: Headroom,
 }
 
 /// The size of a limit in bytes, and the headroom under it.
 struct SizedLimit {
     total: u64,
-    headroom: Limit,
+    headroom: Headroom,
 }
 
 impl SizedLimit {
     fn new(total: u64, free: u64, cause: &'static str) -> Self {
         Self {
             total,
-            headroom: Limit { free, cause },
+            headroom: Headroom { free, cause },
         }
     }
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use omma_common::metrics::Scrape;
 use parking_lot::Mutex;
 
-pub(crate) use limits::Limit;
+pub(crate) use limits::Headroom;
 use limits::Usage;
 pub(crate) use shares::{MIN_MEMORY_MIB, MemoryShares};
 
@@ -37,8 +37,7 @@ pub(crate) struct MemoryFull {
 ///
 /// This only works on Linux. On other systems, and with [`MemoryMonitor::default`], all checks pass.
 #[derive(Debug, Clone, Default)]
-// RENAME: MemoryMonitor
-pub struct Memory(Option<Arc<MonitorState>>);
+pub struct MemoryMonitor(Option<Arc<MonitorState>>);
 
 #[derive(Debug)]
 struct MonitorState {
@@ -59,7 +58,7 @@ fn measure(max_bytes: Option<u64>) -> Measurement {
     }
 }
 
-impl Memory {
+impl MemoryMonitor {
     /// Creates a monitor whose limit is the lowest of `max_bytes`, the container's limit and the machine's memory.
     pub(crate) fn new(max_bytes: Option<u64>) -> Self {
         let latest = Mutex::new(measure(max_bytes));
@@ -76,14 +75,12 @@ impl Memory {
     }
 
     /// Returns the limit with the least headroom.
-    // RENAME: min_headroom
-    pub(crate) fn tightest(&self) -> Option<Limit> {
+    pub(crate) fn min_headroom(&self) -> Option<Headroom> {
         self.usage().map(|usage| usage.tightest)
     }
 
     /// Returns the lowest limit in bytes, regardless of how much is in use.
-    // RENAME: limit_bytes
-    pub(crate) fn total(&self) -> Option<u64> {
+    pub(crate) fn limit_bytes(&self) -> Option<u64> {
         self.usage().map(|usage| usage.total)
     }
 
@@ -94,8 +91,7 @@ impl Memory {
 
     /// Whether the free memory would still be at least 1.25 times the used memory after allocating `bytes`. The margin
     /// ensures that the allocation does not make [`Self::is_half_full`] true.
-    // RENAME: has_ample_room_for
-    pub(crate) fn has_plenty_for(&self, bytes: usize) -> bool {
+    pub(crate) fn has_ample_room_for(&self, bytes: usize) -> bool {
         let Some(usage) = self.usage() else { return true };
         let free_after = usage.tightest.free.saturating_sub(bytes as u64);
         let used_after = usage.used + bytes as u64;
@@ -111,8 +107,7 @@ impl Memory {
     ///
     /// # Errors
     /// Fails if less than the reserve is free.
-    // RENAME: check_room_for_images
-    pub(crate) fn check_for_images(&self) -> Result<(), MemoryFull> {
+    pub(crate) fn check_room_for_images(&self) -> Result<(), MemoryFull> {
         let Some(usage) = self.usage() else { return Ok(()) };
         require_free(usage, reserve(usage))
     }
@@ -121,8 +116,7 @@ impl Memory {
     ///
     /// # Errors
     /// Fails if less than half of [`MIN_RESERVE_BYTES`] would remain free.
-    // RENAME: check_room_for_maintenance
-    pub(crate) fn check_for_work(&self, bytes: usize) -> Result<(), MemoryFull> {
+    pub(crate) fn check_room_for_maintenance(&self, bytes: usize) -> Result<(), MemoryFull> {
         let Some(usage) = self.usage() else { return Ok(()) };
         require_free(usage, bytes as u64 + MIN_RESERVE_BYTES / 2)
     }
@@ -131,8 +125,7 @@ impl Memory {
     ///
     /// # Errors
     /// Fails if less than the reserve would remain free.
-    // RENAME: check_room_for_job
-    pub(crate) fn check_for_job(&self, bytes: usize) -> Result<(), MemoryFull> {
+    pub(crate) fn check_room_for_job(&self, bytes: usize) -> Result<(), MemoryFull> {
         let Some(usage) = self.usage() else { return Ok(()) };
         require_free(usage, bytes as u64 + reserve(usage))
     }
@@ -164,7 +157,7 @@ fn free_above_reserve(usage: Usage) -> u64 {
 }
 
 fn require_free(usage: Usage, required: u64) -> Result<(), MemoryFull> {
-    let Limit { free, cause } = usage.tightest;
+    let Headroom { free, cause } = usage.tightest;
     if free < required {
         return Err(MemoryFull {
             used: usage.used,

@@ -12,17 +12,13 @@ pub(crate) const MIN_MEMORY_MIB: u64 = 512;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
     /// The bytes for the store's cache, and again for the cache of embeddings that searches read: 1/16 each.
-    // RENAME: cache_bytes
-    pub(crate) cache: usize,
+    pub(crate) cache_bytes: usize,
     /// The bytes for decoding images: 1/2.
-    // RENAME: decode_bytes
-    pub(crate) decode: u64,
+    pub(crate) decode_bytes: u64,
     /// The bytes for image files that are waiting to be decoded: 1/8.
-    // RENAME: decode_queue_bytes
-    pub(crate) waiting: usize,
+    pub(crate) decode_queue_bytes: usize,
     /// The bytes for read responses that have not been sent yet: 1/16.
-    // RENAME: response_bytes
-    pub(crate) responses: usize,
+    pub(crate) response_bytes: usize,
 }
 
 impl MemoryShares {
@@ -31,32 +27,31 @@ impl MemoryShares {
         let Some(limit_mib) = limit_mib else {
             let EncoderConfig {
                 decode_memory,
-                waiting_bytes,
+                max_queued_bytes: waiting_bytes,
                 ..
             } = EncoderConfig::default();
             return Self {
-                cache: 512 << 20,
-                decode: decode_memory,
-                waiting: waiting_bytes,
-                responses: 256 << 20,
+                cache_bytes: 512 << 20,
+                decode_bytes: decode_memory,
+                decode_queue_bytes: waiting_bytes,
+                response_bytes: 256 << 20,
             };
         };
 
         let bytes = limit_mib.max(MIN_MEMORY_MIB) << 20;
         let fraction = |divisor: u64| usize::try_from(bytes / divisor).unwrap_or(usize::MAX);
         Self {
-            cache: fraction(16),
-            decode: bytes / 2,
-            waiting: fraction(8),
-            responses: fraction(16),
+            cache_bytes: fraction(16),
+            decode_bytes: bytes / 2,
+            decode_queue_bytes: fraction(8),
+            response_bytes: fraction(16),
         }
     }
 
     /// Returns the maximum number of pixels of an accepted image. The decoding share is enough to decode an image of
     /// this size in any format.
-    // RENAME: max_image_pixels
-    pub(crate) fn pixels(&self) -> u64 {
-        let decodable_pixels = max_image_memory(self.decode) / MAX_DECODE_BYTES_PER_PIXEL;
+    pub(crate) fn max_image_pixels(&self) -> u64 {
+        let decodable_pixels = max_image_memory(self.decode_bytes) / MAX_DECODE_BYTES_PER_PIXEL;
         decodable_pixels.min(EncoderConfig::default().max_image_pixels)
     }
 }
@@ -70,12 +65,14 @@ mod tests {
         for limit in [0, 512, 1024, 65_536] {
             let shares = MemoryShares::from_limit_mib(Some(limit));
             let budget = limit.max(MIN_MEMORY_MIB) << 20;
-            let sum = 2 * shares.cache as u64 + shares.decode + (shares.waiting + shares.responses) as u64;
+            let sum = 2 * shares.cache_bytes as u64
+                + shares.decode_bytes
+                + (shares.decode_queue_bytes + shares.response_bytes) as u64;
             assert!(sum <= budget / 16 * 13 && sum > budget / 16 * 13 - 8, "{limit}");
-            assert!(shares.pixels() * MAX_DECODE_BYTES_PER_PIXEL <= shares.decode);
+            assert!(shares.max_image_pixels() * MAX_DECODE_BYTES_PER_PIXEL <= shares.decode_bytes);
         }
         assert!(
-            MemoryShares::from_limit_mib(Some(1024)).pixels() > 33_000_000,
+            MemoryShares::from_limit_mib(Some(1024)).max_image_pixels() > 33_000_000,
             "the images of most cameras fit"
         );
     }

@@ -91,7 +91,7 @@ mod tests {
     }
 
     fn create(name: &str) -> Command {
-        testing::create(testing::collection(name))
+        testing::create_collection_command(testing::collection(name))
     }
 
     fn set(name: &str, collection: &str, previous_collection: &str) -> Command {

@@ -86,7 +86,7 @@ pub(super) fn restore(metadata: &mut Metadata, restore: RestoreCollection) -> Co
         Ok(_) | Err(MetadataRejection::CollectionExists) => {}
         Err(rejection) => return Err(rejection),
     }
-    if !schema::differences(live_collection(&mut updated, &backup.name)?, &backup).is_empty() {
+    if !schema::incompatible_settings(live_collection(&mut updated, &backup.name)?, &backup).is_empty() {
         return Err(MetadataRejection::CollectionExists);
     }
     fields::choose_default(live_entry(&mut updated, &backup.name)?, &backup.default_field)?;
@@ -164,7 +164,7 @@ pub(super) fn mark_deleting(metadata: &mut Metadata, mark: &MarkCollectionDeleti
 
     let collection = entry.collection.clone().unwrap_or_default();
     let uid = collection.uid;
-    jobs::end_all(
+    jobs::end_matching_jobs(
         metadata,
         |job| job.collection_uid == uid,
         JobState::Cancelled,

@@ -15,12 +15,10 @@ use omma_proto::internal::v1::Metadata;
 use crate::group::state_machine::StateError;
 
 /// The highest level that this version supports.
-// RENAME: MAX_FEATURE_LEVEL
-pub(crate) const NEWEST: u32 = 14;
+pub(crate) const MAX_FEATURE_LEVEL: u32 = 14;
 /// The lowest level that this version supports. Versions that support only lower levels interpret the log differently,
 /// and must never be in the same cluster as this one.
-// RENAME: MIN_FEATURE_LEVEL
-pub(crate) const OLDEST: u32 = NEWEST;
+pub(crate) const MIN_FEATURE_LEVEL: u32 = MAX_FEATURE_LEVEL;
 /// The level of a cluster that has not been formed yet.
 const UNFORMED: u32 = 0;
 
@@ -39,7 +37,7 @@ pub(super) fn raise(metadata: &mut Metadata, level: u32) -> bool {
 /// [`StateError::UnknownFeatureLevel`] if it does not.
 pub(super) fn check(metadata: &Metadata) -> Result<(), StateError> {
     let level = metadata.feature_level;
-    if level == UNFORMED || (OLDEST..=NEWEST).contains(&level) {
+    if level == UNFORMED || (MIN_FEATURE_LEVEL..=MAX_FEATURE_LEVEL).contains(&level) {
         Ok(())
     } else {
         Err(StateError::UnknownFeatureLevel(level))

@@ -3,8 +3,8 @@
 
 use omma_common::ids::{FieldId, check_collection_name};
 use omma_common::limits::{MAX_FIELDS, MAX_PROJECTION_BYTES_PER_COLLECTION, MAX_VECTOR_FIELDS};
-use omma_common::models::computes;
-use omma_common::schema::built_in::LAST_RESERVED;
+use omma_common::models::supports_vector_space;
+use omma_common::schema::built_in::LAST_RESERVED_ID;
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{AddField, CollectionEntry, DropField, JobEntry, Metadata, MetadataRejection, Origin};
@@ -54,7 +54,7 @@ pub(super) fn insert(
         return Err(MetadataRejection::TooManyFields);
     }
 
-    let highest_id = entry.last_field_id.max(LAST_RESERVED);
+    let highest_id = entry.last_field_id.max(LAST_RESERVED_ID);
     let id = highest_id.checked_add(1).ok_or(MetadataRejection::TooManyFields)?;
     entry.last_field_id = id;
     collection.fields.push(Field { id, ..new });
@@ -64,13 +64,18 @@ pub(super) fn insert(
 /// Checks the invariants that shard groups rely on. The coordinator has already validated the request, with detailed
 /// error messages, but its metadata may have been stale.
 fn validate(field: FieldView, models: &[Model], collection: &Collection) -> Result<(), MetadataRejection> {
-    if !field.settings().input.is_empty() && field.input().is_none() {
+    if !field.definition().input.is_empty() && field.input().is_none() {
         return Err(MetadataRejection::FieldNotFound);
     }
 
-    let needs_model = field.has_model() || (field.is_text() && field.is_computed());
-    let matches_field =
-        |model: &Model| model.name == field.model && field.vector_space.iter().all(|space| computes(model, space));
+    let needs_model = field.has_model() || (field.is_ocr_text() && field.is_computed());
+    let matches_field = |model: &Model| {
+        model.name == field.model
+            && field
+                .vector_space
+                .iter()
+                .all(|space| supports_vector_space(model, space))
+    };
     if needs_model && !models.iter().any(matches_field) {
         return Err(MetadataRejection::ModelNotFound);
     }
@@ -120,7 +125,7 @@ fn has_base_vector_input(field: FieldView) -> bool {
 /// Whether the field can be computed after a write, from a stored embedding or thumbnail.
 fn can_run_in_background(field: FieldView, collection: &Collection) -> bool {
     field.is_derived_attribute()
-        || (field.origin() == Origin::Content && !collection.without_thumbnails && !field.is_text())
+        || (field.origin() == Origin::Content && !collection.without_thumbnails && !field.is_ocr_text())
 }
 
 /// Whether the size of the weights, such as a projection matrix, matches their field. The metadata may hold only a
@@ -246,7 +251,7 @@ pub(super) fn drop(metadata: &mut Metadata, drop: &DropField) -> CommandResult {
     let backfills_dropped_field = |job: &JobEntry| {
         job.collection_uid == before.uid && matches!(job.work, Some(Work::Backfill(id)) if dropped_ids.contains(&id))
     };
-    jobs::end_all(metadata, backfills_dropped_field, JobState::Cancelled, drop.time);
+    jobs::end_matching_jobs(metadata, backfills_dropped_field, JobState::Cancelled, drop.time);
     Ok(Effect::changed(collection))
 }
 
@@ -267,7 +272,7 @@ fn set_default(collection: &mut Collection, name: &str) -> Result<(), MetadataRe
 /// `FieldNotFound` if the collection has no vector field with this name.
 pub(super) fn choose_default(entry: &mut CollectionEntry, name: &str) -> Result<(), MetadataRejection> {
     set_default(entry.collection.get_or_insert_default(), name)?;
-    entry.default_chosen_at = entry.last_field_id;
+    entry.last_field_id_at_default_choice = entry.last_field_id;
     Ok(())
 }
 
@@ -285,7 +290,7 @@ pub(super) fn complete_backfill(entry: &mut CollectionEntry, id: FieldId) {
     let Some(field) = field else { return };
 
     field.set_state(FieldState::Ready);
-    if id > default_id.max(entry.default_chosen_at) {
+    if id > default_id.max(entry.last_field_id_at_default_choice) {
         let name = field.name.clone();
         // This only fails if the field is not a vector field, in which case the default stays.
         let _ = set_default(collection, &name);

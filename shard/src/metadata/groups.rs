@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use omma_common::ids::GroupId;
-use omma_common::slot::{SLOTS, SlotSet};
+use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_proto::internal::v1::{
     AddGroup, BeginSlotMove, Group, Metadata, MetadataRejection, RetireGroup, SetGroups, SlotMove, SwitchSlots,
 };
@@ -23,7 +23,7 @@ const MAX_RETIRED_IDS: usize = 10_000;
 /// # Errors
 /// `Invalid` unless the number is between 1 and the number of slots.
 pub(super) fn set_target_count(metadata: &mut Metadata, set: &SetGroups) -> ChangeResult {
-    if set.groups == 0 || set.groups > u32::from(SLOTS) {
+    if set.groups == 0 || set.groups > u32::from(SLOT_COUNT) {
         return Err(MetadataRejection::Invalid);
     }
 

@@ -8,7 +8,7 @@ mod queue;
 
 use bytes::Bytes;
 use omma_common::ids::FieldId;
-use omma_common::slot::{SLOTS, SlotSet};
+use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{
     CompleteDuplicates, DuplicatesStage, FailJob, JobEntry, JobPart, Metadata, MetadataRejection, ReportJob,
@@ -27,8 +27,7 @@ use crate::images::slots::{slot_ranges, slot_set};
 /// The first stage of finding duplicates, in which each shard group looks for the copies of its images.
 const MATCHING_STAGE: Work = Work::FindDuplicates(DuplicatesStage::Matching as i32);
 /// The second stage of finding duplicates, which forms the groups.
-// RENAME: GROUPING_STAGE
-pub(crate) const GROUPING: Option<Work> = Some(Work::FindDuplicates(DuplicatesStage::Grouping as i32));
+pub(crate) const GROUPING_STAGE: Option<Work> = Some(Work::FindDuplicates(DuplicatesStage::Grouping as i32));
 
 /// Whether a job is done or canceled. A failed job has not ended, because it can be resumed.
 pub(super) fn has_ended(job: &JobEntry) -> bool {
@@ -36,8 +35,7 @@ pub(super) fn has_ended(job: &JobEntry) -> bool {
 }
 
 /// Whether a step of the job may begin.
-// RENAME: is_runnable
-pub(crate) fn may_step(job: &JobEntry) -> bool {
+pub(crate) fn is_runnable(job: &JobEntry) -> bool {
     matches!(job.state(), JobState::Running | JobState::Waiting)
 }
 
@@ -101,7 +99,7 @@ fn start_by_filter(metadata: &mut Metadata, uid: u64, work: Work, time: Option<T
         .last()
         .filter(|last| last.state() == JobState::Failed && last.work.as_ref() == Some(&work))
         .map(|last| last.id);
-    end_all(metadata, |job| Some(job.id) == replaced_id, JobState::Cancelled, time);
+    end_matching_jobs(metadata, |job| Some(job.id) == replaced_id, JobState::Cancelled, time);
 
     let job_id = add(metadata, &collection, work, time);
     Ok(Effect {
@@ -128,7 +126,7 @@ pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) 
 
     let is_replaced =
         |job: &JobEntry| queue.contains(job) && matches!(job.state(), JobState::Paused | JobState::Failed);
-    end_all(metadata, is_replaced, JobState::Cancelled, start.time);
+    end_matching_jobs(metadata, is_replaced, JobState::Cancelled, start.time);
 
     let job_id = queued_id.unwrap_or_else(|| add(metadata, &collection, MATCHING_STAGE, start.time));
     Ok(Effect {
@@ -140,8 +138,8 @@ pub(super) fn start_duplicates(metadata: &mut Metadata, start: StartDuplicates) 
 
 /// Ends a job that has stored its groups of duplicates.
 pub(super) fn complete_duplicates(metadata: &mut Metadata, complete: CompleteDuplicates) -> ChangeResult {
-    let is_completed = |job: &JobEntry| job.id == complete.job_id && job.work == GROUPING;
-    end_all(metadata, is_completed, JobState::Done, complete.time);
+    let is_completed = |job: &JobEntry| job.id == complete.job_id && job.work == GROUPING_STAGE;
+    end_matching_jobs(metadata, is_completed, JobState::Done, complete.time);
     Ok(true)
 }
 
@@ -162,7 +160,7 @@ pub(super) fn start_backfill(
         return running.id;
     }
 
-    end_all(metadata, is_same, JobState::Cancelled, time);
+    end_matching_jobs(metadata, is_same, JobState::Cancelled, time);
     add(metadata, collection, Work::Backfill(field_id), time)
 }
 
@@ -172,7 +170,7 @@ fn add(metadata: &mut Metadata, collection: &Collection, work: Work, time: Optio
     let all_slots = JobPart {
         slots: vec![SlotRange {
             first: 0,
-            last: u32::from(SLOTS) - 1,
+            last: u32::from(SLOT_COUNT) - 1,
         }],
         ..JobPart::default()
     };
@@ -194,8 +192,7 @@ fn add(metadata: &mut Metadata, collection: &Collection, work: Work, time: Optio
 }
 
 /// Ends the selected jobs that have not ended yet, starts the jobs that were queued behind them, and trims the history.
-// RENAME: end_matching_jobs
-pub(super) fn end_all(
+pub(super) fn end_matching_jobs(
     metadata: &mut Metadata,
     is_selected: impl Fn(&JobEntry) -> bool,
     state: JobState,
@@ -226,7 +223,9 @@ pub(super) fn set_state(metadata: &mut Metadata, set: &SetJobState) -> ChangeRes
     match (job.state(), set.state()) {
         (JobState::Cancelled, JobState::Cancelled) | (JobState::Failed, JobState::Paused) => return Ok(false),
         (JobState::Done | JobState::Cancelled, _) => return Err(MetadataRejection::JobEnded),
-        (_, JobState::Cancelled) => end_all(metadata, |job| job.id == set.job_id, JobState::Cancelled, set.time),
+        (_, JobState::Cancelled) => {
+            end_matching_jobs(metadata, |job| job.id == set.job_id, JobState::Cancelled, set.time)
+        }
         (_, JobState::Paused) => {
             job.set_state(JobState::Paused);
             job.blocking_job_id = 0;
@@ -259,7 +258,7 @@ fn begin_next_attempt(job: &mut JobEntry) {
 /// Fails if the job does not exist.
 pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> ChangeResult {
     let job = job_mut(metadata, fail.job_id)?;
-    if !may_step(job) || job.attempt != fail.attempt {
+    if !is_runnable(job) || job.attempt != fail.attempt {
         return Ok(false);
     }
 
@@ -284,7 +283,7 @@ pub(super) fn fail(metadata: &mut Metadata, fail: FailJob) -> ChangeResult {
 pub(super) fn report(metadata: &mut Metadata, report: ReportJob) -> ChangeResult {
     let job = job_mut(metadata, report.job_id)?;
     let Some(part) = report.part else {
-        return if may_step(job) {
+        return if is_runnable(job) {
             Ok(false)
         } else {
             Err(MetadataRejection::JobEnded)
@@ -323,7 +322,7 @@ fn remove_slots(part: &mut JobPart, removed: &SlotSet) {
 /// Updates the state of a running or waiting job from the progress of its parts. A backfill that has computed all
 /// values also marks its field as ready.
 fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timestamp>) {
-    let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && may_step(job)) else {
+    let Some(job) = metadata.jobs.iter_mut().find(|job| job.id == id && is_runnable(job)) else {
         return;
     };
     if !job.parts.iter().all(|part| part.finished) {
@@ -331,7 +330,7 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
         return;
     }
     if finds_duplicates(job) {
-        job.work = GROUPING;
+        job.work = GROUPING_STAGE;
         return;
     }
 
@@ -352,7 +351,7 @@ fn update_state_from_parts(metadata: &mut Metadata, id: u64, time: Option<Timest
             }
         }
     }
-    end_all(metadata, |job| job.id == id, JobState::Done, time);
+    end_matching_jobs(metadata, |job| job.id == id, JobState::Done, time);
 }
 
 #[cfg(test)]

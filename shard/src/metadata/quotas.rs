@@ -130,7 +130,7 @@ pub(crate) const RESOURCES: [Resource; 8] = [
         flag: "max-subscription-mib",
         unit: 1 << 20,
         quota: |quotas| quotas.subscription_mib,
-        amount: |resources| resources.subscriptions.iter().map(subscriptions::size).sum(),
+        amount: |resources| resources.subscriptions.iter().map(subscriptions::quota_bytes).sum(),
         advice: "delete a subscription",
     },
 ];

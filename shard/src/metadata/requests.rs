@@ -31,7 +31,7 @@ pub(super) fn find_original(
     let has_same_id =
         |other: &RequestIdentity| other.caller == request.caller && other.request_id == request.request_id;
     let original = metadata
-        .requests
+        .recent_requests
         .iter()
         .find(|remembered| identity(remembered).is_some_and(has_same_id));
 
@@ -49,13 +49,13 @@ pub(super) fn remember(metadata: &mut Metadata, mut command: MetadataCommand, ef
     }
 
     strip_large_fields(&mut command);
-    metadata.requests.push(RememberedRequest {
+    metadata.recent_requests.push(RememberedRequest {
         command: Some(command),
         collection: Some(effect.collection.clone()),
         job_id: effect.job_id,
     });
-    if metadata.requests.len() > MAX_REMEMBERED_REQUESTS {
-        evict_one(&mut metadata.requests);
+    if metadata.recent_requests.len() > MAX_REMEMBERED_REQUESTS {
+        evict_one(&mut metadata.recent_requests);
     }
     true
 }
@@ -156,7 +156,7 @@ mod tests {
             run(&mut metadata, 2, &i.to_string(), pause(false));
         }
 
-        assert_eq!(metadata.requests.len(), MAX_REMEMBERED_REQUESTS);
+        assert_eq!(metadata.recent_requests.len(), MAX_REMEMBERED_REQUESTS);
         assert!(run(&mut metadata, 1, "quiet", pause(true)).first_command.is_some());
         assert!(run(&mut metadata, 2, "0", pause(false)).first_command.is_none());
     }
@@ -177,7 +177,7 @@ mod tests {
             match position {
                 ..MAX_VECTOR_FIELDS => Field {
                     vector_space: vector_space.clone(),
-                    ..testing::supplied(&name)
+                    ..testing::client_supplied_field(&name)
                 },
                 _ => Field {
                     source: name.clone(),
@@ -199,7 +199,7 @@ mod tests {
             text_attributes: vec![padded_name("t", number, MAX_TEXT_ATTRIBUTE_NAME_BYTES); MAX_TEXT_ATTRIBUTES],
             image_url: padded_name("u", number, MAX_IMAGE_URL_BYTES),
             expiry_attribute: padded_name("e", number, MAX_ATTRIBUTE_NAME_BYTES),
-            ..testing::collection_of(name, (0..MAX_FIELDS).map(field).collect())
+            ..testing::collection_with_fields(name, (0..MAX_FIELDS).map(field).collect())
         }
     }
 
@@ -210,7 +210,7 @@ mod tests {
         for number in 0..MAX_COLLECTIONS.max(MAX_ALIASES) {
             let name = padded_name("c", number, MAX_COLLECTION_NAME_BYTES);
             let request_id = padded_name("r", number, MAX_REQUEST_ID_BYTES);
-            let create = testing::create(largest_collection(&name, number));
+            let create = testing::create_collection_command(largest_collection(&name, number));
             run(&mut metadata, u64::MAX, &request_id, create);
 
             let set_alias = SetAlias {
@@ -223,7 +223,7 @@ mod tests {
 
         assert_eq!(metadata.collections.len(), MAX_COLLECTIONS);
         assert_eq!(metadata.aliases.len(), MAX_ALIASES);
-        assert_eq!(metadata.requests.len(), MAX_REMEMBERED_REQUESTS);
+        assert_eq!(metadata.recent_requests.len(), MAX_REMEMBERED_REQUESTS);
         let size = metadata.encoded_len();
         assert!(size < MAX_SNAPSHOT_BYTES.min(MAX_MESSAGE_BYTES) / 2, "{size} bytes");
     }

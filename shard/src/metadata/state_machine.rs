@@ -191,26 +191,26 @@ mod tests {
             machine.apply(vec![CommittedEntry { index, command }], Bytes::new())
         };
         let is_newer = |error: StateError| match error {
-            StateError::UnknownFeatureLevel(level) => level > feature_level::NEWEST,
+            StateError::UnknownFeatureLevel(level) => level > feature_level::MAX_FEATURE_LEVEL,
             _ => false,
         };
         let raise_to = |feature_level| Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level });
 
         apply(1, Command::FormCluster(form)).unwrap();
         let too_old = Metadata {
-            feature_level: feature_level::OLDEST - 1,
+            feature_level: feature_level::MIN_FEATURE_LEVEL - 1,
             ..Metadata::default()
         };
         assert!(feature_level::check(&too_old).is_err());
 
-        apply(2, raise_to(feature_level::NEWEST)).unwrap();
+        apply(2, raise_to(feature_level::MAX_FEATURE_LEVEL)).unwrap();
         let before = machine.current();
-        assert!(apply(3, raise_to(feature_level::NEWEST + 1)).is_err_and(is_newer));
+        assert!(apply(3, raise_to(feature_level::MAX_FEATURE_LEVEL + 1)).is_err_and(is_newer));
         assert_eq!(machine.current(), before);
 
         // A newer version may also send its metadata in a snapshot, or leave it on the disk.
         let newer_metadata = Metadata {
-            feature_level: feature_level::NEWEST + 1,
+            feature_level: feature_level::MAX_FEATURE_LEVEL + 1,
             ..(*before).clone()
         };
         let snapshot = Bytes::from(newer_metadata.encode_to_vec());

@@ -39,8 +39,7 @@ pub(crate) fn has_uid(entry: &CollectionEntry, uid: u64) -> bool {
 }
 
 /// Returns the highest subscription ID that the collection has ever assigned, or `None` if the collection was deleted.
-// RENAME: last_subscription_id
-pub(crate) fn last_id(metadata: &Metadata, uid: u64) -> Option<u64> {
+pub(crate) fn last_subscription_id(metadata: &Metadata, uid: u64) -> Option<u64> {
     match metadata.collections.iter().find(|entry| has_uid(entry, uid)) {
         Some(entry) => Some(entry.last_subscription_id),
         // The collection is newer than this metadata, so none of its subscriptions are known yet.
@@ -57,8 +56,7 @@ fn subscription_name(entry: &SubscriptionEntry) -> &str {
 }
 
 /// Returns the bytes that a subscription counts toward quotas. Its IDs are excluded, because a restore changes them.
-// RENAME: quota_bytes
-pub(super) fn size(entry: &SubscriptionEntry) -> usize {
+pub(super) fn quota_bytes(entry: &SubscriptionEntry) -> usize {
     let ids = SubscriptionEntry {
         id: entry.id,
         collection_uid: entry.collection_uid,
@@ -89,7 +87,7 @@ pub(super) fn create(metadata: &mut Metadata, new: SubscriptionEntry) -> ChangeR
     {
         return Err(MetadataRejection::SubscriptionExists);
     }
-    let total_bytes: usize = existing.iter().chain([&new]).map(size).sum();
+    let total_bytes: usize = existing.iter().chain([&new]).map(quota_bytes).sum();
     if existing.len() >= MAX_SUBSCRIPTIONS || total_bytes > MAX_SUBSCRIPTION_BYTES {
         return Err(MetadataRejection::TooManySubscriptions);
     }

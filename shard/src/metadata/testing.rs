@@ -26,12 +26,11 @@ pub(super) fn apply_at(metadata: &mut Metadata, index: u64, command: Command) ->
 }
 
 /// Returns a field whose embeddings the client supplies, in a vector space with the same name.
-// RENAME: client_supplied_field
-pub(crate) fn supplied(name: &str) -> Field {
+pub(crate) fn client_supplied_field(name: &str) -> Field {
     Field {
         name: name.into(),
         kind: FieldKind::Vector.into(),
-        source: source::SUPPLIED.into(),
+        source: source::CLIENT_SUPPLIED.into(),
         vector_space: Some(VectorSpace {
             id: name.into(),
             dimension: 4,
@@ -42,8 +41,7 @@ pub(crate) fn supplied(name: &str) -> Field {
 }
 
 /// Returns a collection with `fields`, of which the first is the default field.
-// RENAME: collection_with_fields
-pub(crate) fn collection_of(name: &str, fields: Vec<Field>) -> Collection {
+pub(crate) fn collection_with_fields(name: &str, fields: Vec<Field>) -> Collection {
     Collection {
         name: name.into(),
         default_field: fields[0].name.clone(),
@@ -54,11 +52,10 @@ pub(crate) fn collection_of(name: &str, fields: Vec<Field>) -> Collection {
 
 /// Returns a collection with one field, whose embeddings the client supplies.
 pub(crate) fn collection(name: &str) -> Collection {
-    collection_of(name, vec![supplied("v")])
+    collection_with_fields(name, vec![client_supplied_field("v")])
 }
 
-// RENAME: create_collection_command
-pub(crate) fn create(collection: Collection) -> Command {
+pub(crate) fn create_collection_command(collection: Collection) -> Command {
     Command::CreateCollection(CreateCollection {
         collection: Some(collection),
     })

@@ -56,7 +56,7 @@ fn hash_and_serve(directory: &Path, files: &ModelFiles) -> Result<Vec<ModelFile>
             digest: digest.as_bytes().to_vec(),
             size_bytes: hasher.count(),
         });
-        files.serve_from(digest.into(), path);
+        files.add_external_file(digest.into(), path);
     }
     Ok(list)
 }

@@ -9,28 +9,27 @@ use omma_proto::v1::{Model, VectorSpace};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 
-use super::loader::{Installed, Loaded, Loader};
+use super::loader::{InstalledModel, Loader, RunnableModel};
 
 /// The delay before the first retry of a failed load.
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// A model on this node. Dropping the entry aborts a running load and unloads the model.
-// RENAME: ModelEntry
-pub(super) struct Entry {
+pub(super) struct ModelEntry {
     /// The name and the files of the model.
     model: Model,
     /// The expiry time of a prepared model, which is loaded on trial before a client registers it in the metadata.
     pub(super) prepared_until: Option<Instant>,
     /// The result of the latest attempt that has finished.
-    outcome: Arc<Mutex<Option<Result<Installed, ApiError>>>>,
+    outcome: Arc<Mutex<Option<Result<InstalledModel, ApiError>>>>,
     /// The task of the latest attempt.
     task: Option<AbortHandle>,
     backoff: Backoff,
     retry_at: Option<Instant>,
 }
 
-impl Entry {
+impl ModelEntry {
     /// Creates an entry, and starts loading its model in the background.
     pub(super) fn start(loader: &Arc<Loader>, model: &Model, prepared_until: Option<Instant>) -> Self {
         let mut entry = Self {
@@ -70,8 +69,7 @@ impl Entry {
 
     /// Returns the loaded model, or the error of the latest attempt. Returns `None` until the first attempt has
     /// finished.
-    // RENAME: load_result
-    pub(super) fn outcome(&self) -> Option<Result<Loaded, ApiError>> {
+    pub(super) fn load_result(&self) -> Option<Result<RunnableModel, ApiError>> {
         let outcome = self.outcome.lock();
         match outcome.as_ref()? {
             Ok(installed) => Some(Ok(installed.model.clone())),
@@ -84,7 +82,7 @@ impl Entry {
     pub(super) fn reconcile(&mut self, loader: &Arc<Loader>, space: &VectorSpace, now: Instant) {
         self.prepared_until = None;
         let is_idle = self.task.as_ref().is_none_or(AbortHandle::is_finished);
-        match self.outcome() {
+        match self.load_result() {
             Some(Ok(model)) if model.space().id == space.id => {}
             Some(Ok(model)) => {
                 let message = format!(
@@ -95,7 +93,7 @@ impl Entry {
                 *self.outcome.lock() = Some(Err(ApiError::new(Reason::UnusableModel, message)));
             }
             _ if is_idle => {
-                let retry_at = *self.retry_at.get_or_insert_with(|| now + self.backoff.next_wait());
+                let retry_at = *self.retry_at.get_or_insert_with(|| now + self.backoff.next_delay());
                 if now >= retry_at {
                     self.retry_at = None;
                     self.spawn_load(loader);
@@ -106,7 +104,7 @@ impl Entry {
     }
 }
 
-impl Drop for Entry {
+impl Drop for ModelEntry {
     fn drop(&mut self) {
         if let Some(task) = &self.task {
             task.abort();

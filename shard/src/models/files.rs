@@ -128,8 +128,7 @@ impl ModelFiles {
     }
 
     /// Whether there is a complete file with this digest and size. Its contents are not verified.
-    // RENAME: contains
-    pub(super) fn has(&self, digest: Digest, size: u64) -> bool {
+    pub(super) fn contains(&self, digest: Digest, size: u64) -> bool {
         self.path(digest).metadata().is_ok_and(|file| file.len() == size)
     }
 
@@ -140,7 +139,7 @@ impl ModelFiles {
     /// Fails if the part is invalid, if there is no room, or on a disk error. If the complete file does not match its
     /// digest, it is deleted and this fails.
     pub(crate) fn store(&self, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
-        self.store_for(None, part)
+        self.store_for_client(None, part)
     }
 
     /// Stores a part like [`ModelFiles::store`], and counts the file toward the limits of `client` until it is
@@ -148,9 +147,8 @@ impl ModelFiles {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if the client has too many unregistered files, and the errors of [`ModelFiles::store`].
-    // RENAME: store_for_client
-    pub(crate) fn store_for(&self, client: Option<u64>, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
-        let digest = model_files::check_part(part)?;
+    pub(crate) fn store_for_client(&self, client: Option<u64>, part: &UploadModelFileRequest) -> Result<u64, ApiError> {
+        let digest = model_files::check_upload_chunk(part)?;
         let size = part.size_bytes;
         let now = Instant::now();
 
@@ -158,7 +156,7 @@ impl ModelFiles {
         if let Some(client) = client {
             state.charge(client, digest, now)?;
         }
-        if self.has(digest, size) {
+        if self.contains(digest, size) {
             state.complete.insert(digest, Some(now + UNUSED_TTL));
             return Ok(size);
         }
@@ -169,7 +167,7 @@ impl ModelFiles {
             .filter(|file| file.size == size)
             .map_or(0, PartialFile::received_bytes);
         self.disk_space
-            .check_for_model(size - received)
+            .check_room_for_model(size - received)
             .map_err(|full| ApiError::new(Reason::DiskFull, full.to_string()))?;
         if part.offset != received || (part.data.is_empty() && size > 0) {
             return Ok(received);
@@ -207,7 +205,7 @@ impl ModelFiles {
     /// Verifies a fully received file, and durably moves it into `files`.
     fn commit(&self, state: &mut State, digest: Digest, partial: PartialFile, now: Instant) -> Result<(), ApiError> {
         if partial.hasher.finalize() != digest {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 "digest",
                 "is not the BLAKE3-256 of the file's bytes: hash and upload it again",
             ));
@@ -232,8 +230,7 @@ impl ModelFiles {
     }
 
     /// Makes a file outside the store available to [`ModelFiles::read`].
-    // RENAME: add_external_file
-    pub(super) fn serve_from(&self, digest: Digest, path: PathBuf) {
+    pub(super) fn add_external_file(&self, digest: Digest, path: PathBuf) {
         self.state.lock().external.insert(digest, path);
     }
 
@@ -289,15 +286,14 @@ impl ModelFiles {
     ///
     /// # Errors
     /// Fails if a digest is malformed, or on a disk error.
-    // RENAME: create_model_directory
-    pub(super) fn link(&self, name: &str, files: &[ModelFile]) -> Result<TempDir, ApiError> {
+    pub(super) fn create_model_directory(&self, name: &str, files: &[ModelFile]) -> Result<TempDir, ApiError> {
         let directory = self
             .ensure_directory("folders")
             .and_then(TempDir::new_in)
             .map_err(disk_error)?;
         for file in files {
             let link = directory.path().join(name).join(&file.path);
-            let digest = model_files::digest("digest", &file.digest)?;
+            let digest = model_files::parse_digest("digest", &file.digest)?;
             if let Some(parent) = link.parent() {
                 fs::create_dir_all(parent).map_err(disk_error)?;
             }

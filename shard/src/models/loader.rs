@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use super::files::ModelFiles;
-use crate::memory::{Limit, Memory};
+use crate::memory::{Headroom, MemoryMonitor};
 use crate::runtime::blocking;
 
 /// The timeout for checking whether a peer has a file.
@@ -36,13 +36,12 @@ const MIB: u64 = 1 << 20;
 
 /// A model that is ready to run.
 #[derive(Clone)]
-// RENAME: RunnableModel
-pub(super) enum Loaded {
+pub(super) enum RunnableModel {
     Embedding(LoadedModel),
     Ocr(Arc<OcrEngine>),
 }
 
-impl Loaded {
+impl RunnableModel {
     pub(super) fn space(&self) -> VectorSpace {
         match self {
             Self::Embedding(model) => VectorSpace {
@@ -55,9 +54,8 @@ impl Loaded {
 }
 
 /// A loaded model, with the resources that must live as long as it does.
-// RENAME: InstalledModel
-pub(super) struct Installed {
-    pub(super) model: Loaded,
+pub(super) struct InstalledModel {
+    pub(super) model: RunnableModel,
     /// The directory of symlinks to the files. It must stay, because jobs open more inference sessions later.
     _directory: Option<TempDir>,
     /// The model's estimated memory in bytes. It counts toward the loader's total until this is dropped.
@@ -75,11 +73,10 @@ pub(crate) struct Loader {
     /// This node's address, for error messages.
     pub(crate) address: String,
     pub(crate) memory_limit_mib: Option<u64>,
-    pub(crate) node_memory: Memory,
+    pub(crate) node_memory: MemoryMonitor,
     /// The estimated bytes of each installed model. The lock is held during a load, so that concurrent loads cannot
     /// claim the same free memory.
-    // RENAME: memory_reservations
-    pub(crate) memory: Mutex<Vec<Weak<u64>>>,
+    pub(crate) memory_reservations: Mutex<Vec<Weak<u64>>>,
 }
 
 type Peer = ShardServiceClient<Channel>;
@@ -94,7 +91,7 @@ impl Loader {
     /// # Errors
     /// `MODEL_NOT_READY` if no peer has sent a file, and `UNUSABLE_MODEL` if the model cannot be loaded or needs too
     /// much memory. Also fails if the list of files is invalid, or on a disk error.
-    pub(super) async fn install(self: Arc<Self>, model: Model) -> Result<Installed, ApiError> {
+    pub(super) async fn install(self: Arc<Self>, model: Model) -> Result<InstalledModel, ApiError> {
         model_files::check_files(&model.files)?;
         for file in &model.files {
             self.ensure_local(file).await?;
@@ -114,7 +111,7 @@ impl Loader {
     /// `MODEL_NOT_READY` if no peer has sent the file. Also fails if the digest is malformed, or on a disk error.
     pub(super) async fn ensure_local(&self, file: &ModelFile) -> Result<(), ApiError> {
         let files = self.files.clone();
-        let digest = model_files::digest("digest", &file.digest)?;
+        let digest = model_files::parse_digest("digest", &file.digest)?;
         let is_intact = blocking(move || files.verify(digest)).await?;
         if is_intact {
             return Ok(());
@@ -123,18 +120,18 @@ impl Loader {
     }
 
     /// Loads a model whose files are on this node. A model without files is built in. Blocks.
-    fn load(&self, Model { name, files, .. }: &Model) -> Result<Installed, ApiError> {
+    fn load(&self, Model { name, files, .. }: &Model) -> Result<InstalledModel, ApiError> {
         let directory = if files.is_empty() {
             None
         } else {
-            Some(self.files.link(name, files)?)
+            Some(self.files.create_model_directory(name, files)?)
         };
         let source = match &directory {
             Some(directory) => ModelSource::Directory(directory.path().join(name)),
             None => built_in(name)?,
         };
 
-        let mut reservations = self.memory.lock();
+        let mut reservations = self.memory_reservations.lock();
         reservations.retain(|bytes| bytes.strong_count() > 0);
         let reserved_bytes = reservations.iter().filter_map(Weak::upgrade).map(|bytes| *bytes).sum();
         let ocr_files = directory
@@ -147,10 +144,10 @@ impl Loader {
         self.check_memory(name, needed_bytes, reserved_bytes)?;
 
         let model = match ocr_files {
-            Some(files) => Loaded::Ocr(Arc::new(OcrEngine::load(self.encoder.graph_loader(), files)?)),
-            None => Loaded::Embedding(self.encoder.load(&source)?),
+            Some(files) => RunnableModel::Ocr(Arc::new(OcrEngine::load(self.encoder.graph_loader(), files)?)),
+            None => RunnableModel::Embedding(self.encoder.load(&source)?),
         };
-        let installed = Installed {
+        let installed = InstalledModel {
             model,
             _directory: directory,
             memory_bytes: Arc::new(needed_bytes),
@@ -162,12 +159,12 @@ impl Loader {
     /// Checks that a model fits into the node's free memory, and that together with the `reserved_bytes` of the
     /// installed models it fits into half of `--memory-limit-mib`.
     fn check_memory(&self, name: &str, needed_bytes: u64, reserved_bytes: u64) -> Result<(), ApiError> {
-        let budget = self.memory_limit_mib.map(|limit_mib| Limit {
+        let budget = self.memory_limit_mib.map(|limit_mib| Headroom {
             free: (limit_mib.saturating_mul(MIB) / 2).saturating_sub(reserved_bytes),
             cause: "half of its --memory-limit-mib",
         });
-        let tightest = budget.into_iter().chain(self.node_memory.tightest()).min();
-        let Some(Limit { free, cause }) = tightest.filter(|limit| needed_bytes > limit.free) else {
+        let tightest = budget.into_iter().chain(self.node_memory.min_headroom()).min();
+        let Some(Headroom { free, cause }) = tightest.filter(|limit| needed_bytes > limit.free) else {
             return Ok(());
         };
 
@@ -193,12 +190,12 @@ impl Loader {
 
         for (index, file) in model.files.iter().enumerate() {
             let files = self.files.clone();
-            let digest = model_files::digest("digest", &file.digest)?;
+            let digest = model_files::parse_digest("digest", &file.digest)?;
             let size = file.size_bytes;
-            let is_local = blocking(move || files.has(digest, size)).await;
+            let is_local = blocking(move || files.contains(digest, size)).await;
             if !is_local && self.peers_with(file).next().await.is_none() {
                 let problem = format!("({}) is not on any reachable shard node: upload it again", file.path);
-                return Err(ApiError::field(format!("files[{index}]"), problem));
+                return Err(ApiError::invalid_field(format!("files[{index}]"), problem));
             }
         }
         Ok(())
@@ -290,7 +287,7 @@ async fn read_part(peer: &mut Peer, file: &ModelFile, offset: u64, timeout: Dura
     let deadline = Deadline::after(timeout);
     let unreachable = |message: &str| ApiError::new(Reason::NodeUnreachable, message);
 
-    let rpc = peer.read_model_file(deadline.request(request));
+    let rpc = peer.read_model_file(deadline.wrap_request(request));
     let response = deadline
         .run("reading a model's file", rpc)
         .await
@@ -301,5 +298,5 @@ async fn read_part(peer: &mut Peer, file: &ModelFile, offset: u64, timeout: Dura
 
 fn built_in(name: &str) -> Result<ModelSource, ApiError> {
     let problem = || format!("must not be empty: there is no built-in model {name:?}");
-    ModelSource::built_in(name).ok_or_else(|| ApiError::field("files", problem()))
+    ModelSource::built_in(name).ok_or_else(|| ApiError::invalid_field("files", problem()))
 }

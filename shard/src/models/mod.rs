@@ -19,16 +19,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use entry::Entry;
+use entry::ModelEntry;
 pub(crate) use files::ModelFiles;
 pub(crate) use loader::Loader;
-use loader::{Loaded, OcrEngine};
+use loader::{OcrEngine, RunnableModel};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::check_collection_name;
 use omma_common::metrics::Scrape;
 use omma_common::model_files::{self, Digest};
 use omma_common::models::base_space_id;
-use omma_encoder::{Calibration, Framing, LoadedModel, ScoreScale};
+use omma_encoder::{Calibration, CropMode, LoadedModel, ScoreScale};
 use omma_proto::internal::v1::{self as internal, ImageParts, Metadata, ModelTraits};
 use omma_proto::v1::{BoundingBox, Model, ModelFile, ModelStatus, VectorSpace};
 use parking_lot::RwLock;
@@ -52,7 +52,7 @@ pub(crate) struct Models {
     loader: Arc<Loader>,
     pub(crate) weights: WeightsCache,
     /// One entry for each model except the default model.
-    entries: RwLock<Vec<Entry>>,
+    entries: RwLock<Vec<ModelEntry>>,
     /// Whether the node has tried to load all models that were registered when it started.
     has_started: AtomicBool,
     /// The cached result of [`Models::default_files`].
@@ -76,8 +76,7 @@ impl Models {
         self.loader.current_metadata()
     }
 
-    // RENAME: watch_metadata
-    pub(crate) fn watch(&self) -> watch::Receiver<Arc<Metadata>> {
+    pub(crate) fn watch_metadata(&self) -> watch::Receiver<Arc<Metadata>> {
         self.loader.metadata.clone()
     }
 
@@ -87,40 +86,43 @@ impl Models {
 
     /// Returns the loaded model for a vector space, with the crop mode that applies to query images.
     pub(crate) fn get(&self, space_id: &str) -> Option<LoadedModel> {
-        self.for_parts(space_id, ImageParts::Unspecified, &[])
+        self.get_for_image_parts(space_id, ImageParts::Unspecified, &[])
     }
 
     /// Returns the loaded model for a vector space, with the crop mode that embeds these `parts` of an image. `boxes` are
     /// the regions that the client has specified.
-    // RENAME: get_for_image_parts
-    pub(crate) fn for_parts(&self, space_id: &str, parts: ImageParts, boxes: &[BoundingBox]) -> Option<LoadedModel> {
+    pub(crate) fn get_for_image_parts(
+        &self,
+        space_id: &str,
+        parts: ImageParts,
+        boxes: &[BoundingBox],
+    ) -> Option<LoadedModel> {
         let model_space_id = base_space_id(space_id);
         let crop_mode = match parts {
-            ImageParts::Regions => Framing::regions(boxes),
+            ImageParts::Regions => CropMode::from_regions(boxes),
             // The base vector space of a model uses its default preprocessing.
-            _ if model_space_id == space_id => Framing::Standard,
-            ImageParts::Views => Framing::Views,
-            ImageParts::Unspecified => Framing::Whole,
+            _ if model_space_id == space_id => CropMode::ModelDefault,
+            ImageParts::Views => CropMode::WholeImageAndTiles,
+            ImageParts::Unspecified => CropMode::WholeImage,
         };
 
         let has_space = |model: &LoadedModel| model.info().space_id == model_space_id;
         let default_model = self.loader.encoder.default_model();
         if has_space(default_model) {
-            return Some(default_model.with_framing(crop_mode));
+            return Some(default_model.with_crop_mode(crop_mode));
         }
         self.embedding_models()
             .into_iter()
             .find(has_space)
-            .map(|model| model.with_framing(crop_mode))
+            .map(|model| model.with_crop_mode(crop_mode))
     }
 
     /// Returns the registered OCR model with this name, if it is loaded.
-    // RENAME: ocr_engine
-    pub(crate) fn reader(&self, name: &str) -> Option<Arc<OcrEngine>> {
+    pub(crate) fn ocr_engine(&self, name: &str) -> Option<Arc<OcrEngine>> {
         let metadata = self.metadata();
         let model = metadata.models.iter().find(|model| model.name == name)?;
         match self.outcome(model)? {
-            Ok(Loaded::Ocr(engine)) => Some(engine),
+            Ok(RunnableModel::Ocr(engine)) => Some(engine),
             _ => None,
         }
     }
@@ -133,12 +135,12 @@ impl Models {
     fn embedding_models(&self) -> Vec<LoadedModel> {
         let entries = self.entries.read();
         let metadata = self.metadata();
-        let (registered, prepared): (Vec<&Entry>, Vec<&Entry>) =
+        let (registered, prepared): (Vec<&ModelEntry>, Vec<&ModelEntry>) =
             entries.iter().partition(|entry| is_registered(entry, &metadata));
 
         let mut models = vec![self.loader.encoder.default_model().clone()];
         for entry in registered.into_iter().chain(prepared) {
-            if let Some(Ok(Loaded::Embedding(model))) = entry.outcome() {
+            if let Some(Ok(RunnableModel::Embedding(model))) = entry.load_result() {
                 models.push(model);
             }
         }
@@ -146,8 +148,7 @@ impl Models {
     }
 
     /// Returns the registered embedding models that are loaded.
-    // RENAME: registered_embedding_models
-    pub(crate) fn listed(&self) -> impl Iterator<Item = LoadedModel> + use<> {
+    pub(crate) fn registered_embedding_models(&self) -> impl Iterator<Item = LoadedModel> + use<> {
         let metadata = self.metadata();
         let loaded: Vec<LoadedModel> = metadata
             .models
@@ -170,8 +171,7 @@ impl Models {
     }
 
     /// Returns the score calibration and text support of each loaded embedding model, by the ID of its vector space.
-    // RENAME: traits_by_vector_space
-    pub(crate) fn traits(&self) -> BTreeMap<String, ModelTraits> {
+    pub(crate) fn traits_by_vector_space(&self) -> BTreeMap<String, ModelTraits> {
         let mut traits = BTreeMap::new();
         for model in self.embedding_models() {
             // If several models have the same vector space, the first one takes precedence.
@@ -199,7 +199,7 @@ impl Models {
         let embedding_model = model.vector_space.as_ref().and_then(|space| self.get(&space.id));
 
         match (self.outcome(model), embedding_model) {
-            (Some(Ok(Loaded::Ocr(_))), _) => {
+            (Some(Ok(RunnableModel::Ocr(_))), _) => {
                 status.loaded = true;
                 status.device = "cpu".to_owned();
             }
@@ -218,8 +218,12 @@ impl Models {
         status
     }
 
-    fn outcome(&self, model: &Model) -> Option<Result<Loaded, ApiError>> {
-        self.entries.read().iter().find(|entry| entry.matches(model))?.outcome()
+    fn outcome(&self, model: &Model) -> Option<Result<RunnableModel, ApiError>> {
+        self.entries
+            .read()
+            .iter()
+            .find(|entry| entry.matches(model))?
+            .load_result()
     }
 
     /// Describes the model that a starting node is still waiting for, if any. It does not wait for a model that has
@@ -238,7 +242,7 @@ impl Models {
     /// Fails if the model is invalid, if no node has one of its files, or if too many models are being prepared. Also
     /// fails if loading has failed, in which case the next call starts a new attempt.
     pub(crate) async fn prepare(&self, model: &Model) -> Result<Option<VectorSpace>, ApiError> {
-        check_collection_name(&model.name).map_err(|problem| ApiError::field("name", problem))?;
+        check_collection_name(&model.name).map_err(|problem| ApiError::invalid_field("name", problem))?;
         model_files::check_files(&model.files)?;
 
         let prepared_until = Some(Instant::now() + PREPARED_TTL);
@@ -246,7 +250,7 @@ impl Models {
             let mut entries = self.entries.write();
             if let Some(position) = entries.iter().position(|entry| entry.matches(model)) {
                 entries[position].prepared_until = prepared_until;
-                match entries[position].outcome() {
+                match entries[position].load_result() {
                     None => return Ok(None),
                     Some(Ok(loaded)) => return Ok(Some(loaded.space())),
                     Some(Err(error)) => {
@@ -266,16 +270,15 @@ impl Models {
         let mut entries = self.entries.write();
         if !entries.iter().any(|entry| entry.matches(model)) {
             evict_prepared(&mut entries, model, &self.metadata())?;
-            entries.push(Entry::start(&self.loader, model, prepared_until));
+            entries.push(ModelEntry::start(&self.loader, model, prepared_until));
         }
         Ok(None)
     }
 
     /// Runs forever, and keeps this node in sync with the metadata: loads missing models, unloads removed ones, and
     /// deletes unused files.
-    // RENAME: run_reconciler
-    pub(crate) async fn follow(&self) {
-        let mut changes = self.watch();
+    pub(crate) async fn run_reconciler(&self) {
+        let mut changes = self.watch_metadata();
         let startup_deadline = Instant::now() + MAX_STARTUP_TIME;
         loop {
             let metadata = changes.borrow_and_update().clone();
@@ -299,30 +302,30 @@ impl Models {
     /// Adds, retries and removes entries to match the metadata. Returns the digests of the files that the entries need.
     fn reconcile(&self, metadata: &Metadata, now: Instant) -> HashSet<Digest> {
         let mut entries = self.entries.write();
-        let is_wanted = |entry: &Entry| non_default_models(metadata).any(|model| entry.matches(model));
+        let is_wanted = |entry: &ModelEntry| non_default_models(metadata).any(|model| entry.matches(model));
         entries.retain(|entry| is_wanted(entry) || entry.prepared_until.is_some_and(|until| now < until));
 
         for model in non_default_models(metadata) {
             match entries.iter_mut().find(|entry| entry.matches(model)) {
                 Some(entry) => entry.reconcile(&self.loader, &model.vector_space.clone().unwrap_or_default(), now),
-                None => entries.push(Entry::start(&self.loader, model, None)),
+                None => entries.push(ModelEntry::start(&self.loader, model, None)),
             }
         }
-        digests(entries.iter().map(Entry::model))
+        digests(entries.iter().map(ModelEntry::model))
     }
 }
 
 /// Makes room for preparing `model`, by removing unregistered models that have finished loading. Fails if
 /// [`MAX_PREPARED_MODELS`] models remain.
-fn evict_prepared(entries: &mut Vec<Entry>, model: &Model, metadata: &Metadata) -> Result<(), ApiError> {
+fn evict_prepared(entries: &mut Vec<ModelEntry>, model: &Model, metadata: &Metadata) -> Result<(), ApiError> {
     // Such a model was rejected, or its client has gone away.
-    let is_evictable = |entry: &Entry| !is_registered(entry, metadata) && entry.outcome().is_some();
+    let is_evictable = |entry: &ModelEntry| !is_registered(entry, metadata) && entry.load_result().is_some();
 
     // After a rejection, a client retries with another name or other files, and needs the memory of its first attempt.
-    let is_superseded = |entry: &Entry| entry.model().name == model.name || entry.model().files == model.files;
+    let is_superseded = |entry: &ModelEntry| entry.model().name == model.name || entry.model().files == model.files;
     entries.retain(|entry| !(is_superseded(entry) && is_evictable(entry)));
 
-    let is_prepared = |entry: &Entry| entry.prepared_until.is_some();
+    let is_prepared = |entry: &ModelEntry| entry.prepared_until.is_some();
     if entries.iter().filter(|entry| is_prepared(entry)).count() >= MAX_PREPARED_MODELS {
         let position = entries
             .iter()
@@ -333,21 +336,21 @@ fn evict_prepared(entries: &mut Vec<Entry>, model: &Model, metadata: &Metadata) 
     Ok(())
 }
 
-fn is_registered(entry: &Entry, metadata: &Metadata) -> bool {
+fn is_registered(entry: &ModelEntry, metadata: &Metadata) -> bool {
     metadata.models.iter().any(|model| entry.matches(model))
 }
 
 fn model_traits(model: &LoadedModel) -> ModelTraits {
     let to_proto = |scale: ScoreScale| internal::ScoreScale {
-        unrelated: scale.unrelated,
+        unrelated_score: scale.unrelated,
         match_threshold: scale.match_threshold,
     };
     let info = model.info();
     let Calibration { images, texts } = info.calibration;
     ModelTraits {
         calibration: Some(internal::Calibration {
-            images: images.map(to_proto),
-            texts: texts.map(to_proto),
+            image_queries: images.map(to_proto),
+            text_queries: texts.map(to_proto),
         }),
         supports_text: info.supports_text,
     }

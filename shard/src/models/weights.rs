@@ -41,7 +41,7 @@ impl WeightsCache {
     /// # Errors
     /// `MODEL_NOT_READY` if no reachable node has them.
     pub(crate) async fn get(&self, reference: &Weights) -> Result<Arc<[f32]>, ApiError> {
-        let digest = model_files::digest("weights.digest", &reference.digest)?;
+        let digest = model_files::parse_digest("weights.digest", &reference.digest)?;
         let cached = || self.by_digest.lock().get(&digest).cloned();
         if let Some(weights) = cached() {
             return Ok(weights);
@@ -65,8 +65,7 @@ impl WeightsCache {
     }
 
     /// Runs forever. Loads all weights in the metadata, so that every node has a copy of each, and evicts all others.
-    // RENAME: run_reconciler
-    pub(crate) async fn follow(&self) {
+    pub(crate) async fn run_reconciler(&self) {
         loop {
             let in_use: Vec<Weights> = all_weights(&self.loader.current_metadata()).cloned().collect();
             let digests: HashSet<&[u8]> = in_use.iter().map(|reference| &reference.digest[..]).collect();
@@ -92,5 +91,5 @@ fn read_weights(files: &ModelFiles, digest: Digest) -> Result<Vec<f32>, ApiError
         }
         bytes.extend_from_slice(&part);
     }
-    vector::from_bytes(&bytes).map_err(|problem| ApiError::field("weights", problem))
+    vector::from_bytes(&bytes).map_err(|problem| ApiError::invalid_field("weights", problem))
 }

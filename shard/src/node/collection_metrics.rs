@@ -8,7 +8,7 @@ use crate::replicas::LocalReplica;
 /// Writes the metrics of each collection, summed over this node's replicas to keep the number of series low. Only
 /// leaders report stored data, so the sum over all nodes is the cluster total.
 pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalReplica]) {
-    let leaders: Vec<_> = shards.iter().filter(|shard| shard.replica.leads()).collect();
+    let leaders: Vec<_> = shards.iter().filter(|shard| shard.replica.is_active_leader()).collect();
     for collection in metadata
         .collections
         .iter()
@@ -49,7 +49,7 @@ pub(super) fn scrape(out: &mut Scrape, metadata: &Metadata, shards: &[LocalRepli
 
         let recalls: Vec<_> = shards
             .iter()
-            .flat_map(|shard| shard.state.recalls(collection.uid))
+            .flat_map(|shard| shard.state.measured_recalls(collection.uid))
             .collect();
         for field in &collection.fields {
             let field_recalls: Vec<_> = recalls

@@ -59,7 +59,7 @@ impl Node {
                 };
             }
 
-            let damaged_groups = self.replicas.storage.host.damaged();
+            let damaged_groups = self.replicas.storage.host.damaged_groups();
             for (group, damage) in &damaged_groups {
                 if *group == METADATA_GROUP || damage.vote_lost || self.is_only_copy(*group) {
                     return damaged_node_error(data_dir, damage.reason.clone()).await;
@@ -106,7 +106,7 @@ pub(super) async fn startup_error(data_dir: &Path, storage: &Storage, error: Gro
     let fatal_error = store_error(&storage.store)
         .await
         .or_else(|| storage.host.log_fatal_error());
-    let recorded_damage = storage.host.damaged().remove(&METADATA_GROUP);
+    let recorded_damage = storage.host.damaged_groups().remove(&METADATA_GROUP);
     let error = NodeError::Group(error);
     match damage_found_at_start(&error, fatal_error, recorded_damage) {
         Some(reason) => damaged_node_error(data_dir, reason).await,
@@ -126,7 +126,7 @@ fn damage_found_at_start(
             .map(|error| error.to_string())
     };
     error
-        .damage()
+        .damage_reason()
         .or_else(store_damage)
         .or(recorded_damage.map(|damage| damage.reason))
 }

@@ -5,7 +5,7 @@ use omma_proto::internal::v1::job_entry::Work;
 use omma_proto::internal::v1::{JobEntry, JobPart};
 use omma_proto::v1::JobState;
 
-use crate::metadata::jobs::may_step;
+use crate::metadata::jobs::is_runnable;
 
 const KINDS: [&str; 4] = ["backfill", "delete_matching", "find_duplicates", "update_matching"];
 /// The states of jobs that have not ended.
@@ -42,7 +42,7 @@ pub(super) fn scrape(out: &mut Scrape, jobs: &[JobEntry]) {
             );
         }
 
-        let parts = jobs.filter(|job| may_step(job)).flat_map(|job| &job.parts);
+        let parts = jobs.filter(|job| is_runnable(job)).flat_map(|job| &job.parts);
         let sum = |count: fn(&JobPart) -> u64| parts.clone().fold(0.0, |sum, part| sum + count(part) as f64);
         let mut gauge = |name, help, value| out.gauge(name, help, &[("kind", kind)], value);
         gauge(

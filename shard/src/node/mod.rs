@@ -18,7 +18,7 @@ use omma_encoder::Encoder;
 use parking_lot::Mutex;
 
 use self::identity::Identity;
-use crate::accounts::Accounts;
+use crate::accounts::TenantAccounts;
 use crate::admission::Admission;
 use crate::background::digest_comparison::Divergence;
 use crate::background::recall_sampler::RecallSampler;
@@ -60,7 +60,7 @@ impl Node {
         let addresses = AddressBook::default();
         let data_dir = config.flags.data_dir.clone();
         let encoder_config = config.encoder.clone();
-        config.probes.step("taking the data folder");
+        config.probes.set_startup_step("taking the data folder");
         let identity = blocking(move || Identity::open(&data_dir)).await?;
 
         // Loading the model and opening the stores each keep a core busy, so they run at the same time.
@@ -83,11 +83,11 @@ impl Node {
             address: config.advertise.clone(),
             memory_limit_mib: config.flags.memory_limit_mib,
             node_memory: config.images.memory.clone(),
-            memory: Mutex::default(),
+            memory_reservations: Mutex::default(),
         });
         let models = Arc::new(models);
 
-        let accounts = Arc::new(Accounts::new(stores.metadata.clone()));
+        let accounts = Arc::new(TenantAccounts::new(stores.metadata.clone()));
         let replicas = Arc::new(Replicas::new(
             stores.storage,
             metadata_replica,
@@ -126,8 +126,11 @@ impl Node {
 
     /// Runs a short CPU-bound part of a request on a blocking thread. Each client can use only a few of these threads,
     /// because the Raft groups need them too.
-    // RENAME: run_blocking_for_client
-    pub(crate) async fn compute<T: Send + 'static>(&self, client: u64, work: impl FnOnce() -> T + Send + 'static) -> T {
+    pub(crate) async fn run_blocking_for_client<T: Send + 'static>(
+        &self,
+        client: u64,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
         let permit = self.admission.limiters.computations.acquire(client, 1).await;
         blocking_with_permit(permit, work).await
     }
@@ -151,8 +154,8 @@ impl Node {
             cluster::reconcile::run(&self.cluster),
             cluster::placement::run(&self.cluster),
             cluster::slot_moves::run(&self.cluster),
-            self.models.follow(),
-            self.models.weights.follow(),
+            self.models.run_reconciler(),
+            self.models.weights.run_reconciler(),
             background::collection_deletion::run(&self.cluster),
             background::digest_comparison::run(&self.cluster, &self.admission, &self.divergence),
             background::dropped_fields::run(metadata, &self.replicas),

@@ -70,7 +70,7 @@ impl HealthSource for Node {
 
         let (group, lag) = replicas
             .iter()
-            .find_map(|replica| Some((replica.group(), replica.catching_up()?)))?;
+            .find_map(|replica| Some((replica.group(), replica.startup_lag()?)))?;
         Some(format!("catching up: group {group} has {lag} log entries to go"))
     }
 
@@ -92,10 +92,10 @@ impl HealthSource for Node {
             proposal_limit += usage.limit;
         }
         let queues = [
-            ("encoder", self.inference.encoder.occupancy()),
+            ("encoder", self.inference.encoder.queue_occupancy()),
             ("proposals", (proposal_count, proposal_limit)),
-            ("log", self.replicas.storage.host.log_queue()),
-            ("reads", self.admission.limiters.reads.waiting()),
+            ("log", self.replicas.storage.host.log_queue_usage()),
+            ("reads", self.admission.limiters.reads.queue_length_and_limit()),
         ];
         for (queue, (length, limit)) in queues {
             let labels = [("queue", queue)];
@@ -195,7 +195,7 @@ impl HealthSource for DiskSpace {
     }
 
     fn scrape(&self, out: &mut Scrape) {
-        if let Some(free) = self.free() {
+        if let Some(free) = self.free_bytes() {
             out.gauge(
                 "omma_disk_free_bytes",
                 "Free space on the data folder's disk.",
@@ -204,7 +204,7 @@ impl HealthSource for DiskSpace {
             );
         }
         let help = "Free space below which new images are rejected.";
-        out.gauge("omma_disk_reserved_bytes", help, &[], self.reserve as f64);
+        out.gauge("omma_disk_reserved_bytes", help, &[], self.reserve_bytes as f64);
     }
 }
 
@@ -214,7 +214,7 @@ fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
     let mut gauge = |name, help, value: u64| out.gauge(name, help, &[("group", group)], value as f64);
     gauge("omma_raft_term", "Raft's term.", state.term);
     let help = "1 if this replica leads its group and heard from a majority within two election timeouts.";
-    gauge("omma_raft_leader", help, u64::from(replica.leads()));
+    gauge("omma_raft_leader", help, u64::from(replica.is_active_leader()));
     // Alerts compare this gauge with the number of voters, so learners do not report it.
     if state.voters.contains(&node_id) {
         let help = "1 if this voter runs, 0 if its log or state failed; its process then ends.";
@@ -224,23 +224,27 @@ fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
     gauge(
         "omma_raft_last_log_index",
         "Last entry of this replica's log.",
-        state.last_log,
+        state.last_log_index,
     );
     gauge(
         "omma_raft_committed_index",
         "Last entry known to be committed.",
-        state.committed,
+        state.commit_index,
     );
-    gauge("omma_raft_applied_index", "Last entry applied here.", state.applied);
+    gauge(
+        "omma_raft_applied_index",
+        "Last entry applied here.",
+        state.applied_index,
+    );
 
-    for (peer, match_index) in replica.followers() {
+    for (peer, match_index) in replica.follower_match_indexes() {
         let labels = [("group", group), ("peer", &*peer.to_string())];
         let help = "Log entries that a follower does not have yet, as far as its leader knows.";
         out.gauge(
             "omma_raft_follower_lag_entries",
             help,
             &labels,
-            state.last_log.saturating_sub(match_index) as f64,
+            state.last_log_index.saturating_sub(match_index) as f64,
         );
     }
 }
@@ -248,18 +252,18 @@ fn scrape_raft(out: &mut Scrape, replica: &Replica, node_id: NodeId) {
 fn scrape_images(out: &mut Scrape, group: &str, state: &ImageState) {
     let stats = state.stats();
     let mut gauge = |name, help, value: f64| out.gauge(name, help, &[("group", group)], value);
-    gauge("omma_images", "Images of this replica.", stats.images as f64);
+    gauge("omma_images", "Images of this replica.", stats.image_count as f64);
     gauge(
         "omma_index_graph_images",
         "Images in HNSW graphs, including tombstones.",
-        stats.graph as f64,
+        stats.graph_image_count as f64,
     );
     let help = "Images that are not in a graph yet, and are searched by a full scan.";
-    gauge("omma_index_unindexed_images", help, stats.unindexed as f64);
+    gauge("omma_index_unindexed_images", help, stats.unindexed_count as f64);
     gauge(
         "omma_index_tombstones",
         "Removed images that are still in graphs.",
-        stats.tombstones as f64,
+        stats.tombstone_count as f64,
     );
     gauge(
         "omma_index_memory_bytes",
@@ -269,7 +273,7 @@ fn scrape_images(out: &mut Scrape, group: &str, state: &ImageState) {
     gauge(
         "omma_checkpoint_unsaved_images",
         "Images in graphs that no checkpoint covers.",
-        stats.unsaved as f64,
+        stats.images_since_checkpoint as f64,
     );
     if let Some(age) = stats.checkpoint_age {
         let help = "Time since this process last wrote a checkpoint; absent before the first.";

@@ -69,7 +69,7 @@ pub(super) async fn reset_node(
         .cloned()
         .collect();
     let deadline = Instant::now() + PEERS_TIMEOUT;
-    while let Err(risk) = replica_safety::check_data_elsewhere(dialer, &peers, old_id).await {
+    while let Err(risk) = replica_safety::check_safe_to_discard(dialer, &peers, old_id).await {
         if peers.is_empty() || Instant::now() > deadline {
             return Err(NodeError::OnlyCopy {
                 folder: config.flags.data_dir.clone(),

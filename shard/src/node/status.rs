@@ -54,7 +54,7 @@ impl Node {
             status.replicas.push(self.replica_state(
                 &state,
                 StateStats {
-                    applied: state.applied,
+                    applied_index: state.applied_index,
                     ..StateStats::default()
                 },
             ));
@@ -71,7 +71,7 @@ impl Node {
                     digest: stored.digest.clone(),
                     thumbnail_bytes: stored.totals.get(&THUMBNAIL).map_or(0, |totals| totals.bytes),
                     memory_bytes: shard.state.collection_memory_bytes(uid),
-                    recalls: shard.state.recalls(uid).into_iter().collect(),
+                    recalls: shard.state.measured_recalls(uid).into_iter().collect(),
                 });
             }
         }
@@ -95,24 +95,24 @@ impl Node {
     fn replica_state(&self, state: &GroupState, stats: StateStats) -> ReplicaState {
         // Report the log index at which the counts and the digest were read.
         let applied_index = if state.group == METADATA_GROUP {
-            state.applied
+            state.applied_index
         } else {
-            stats.applied
+            stats.applied_index
         };
         let status = ReplicaStatus {
             node_id: self.cluster.node_id,
             reachable: true,
             role: state.role as i32,
-            last_log_index: state.last_log,
-            committed_index: state.committed,
+            last_log_index: state.last_log_index,
+            committed_index: state.commit_index,
             applied_index,
-            image_count: stats.images,
+            image_count: stats.image_count,
             digest: stats.digest,
-            graph_count: stats.graph,
-            unindexed_count: stats.unindexed,
-            tombstone_count: stats.tombstones,
-            checkpoint_index: stats.checkpoint,
-            received_count: stats.received,
+            graph_count: stats.graph_image_count,
+            unindexed_count: stats.unindexed_count,
+            tombstone_count: stats.tombstone_count,
+            checkpoint_index: stats.checkpoint_log_index,
+            received_count: stats.snapshot_records_received,
             thumbnail_bytes: stats.thumbnail_bytes,
         };
         ReplicaState {

@@ -9,11 +9,11 @@ use omma_common::tls::Dialer;
 
 use super::identity::Identity;
 use super::{failure, rejoin};
-use crate::cluster::reconcile::concurrent_starts;
+use crate::cluster::reconcile::max_concurrent_starts;
 use crate::config::ShardConfig;
 use crate::error::NodeError;
 use crate::group::{AddressBook, GroupHost, Replica};
-use crate::images::Preloads;
+use crate::images::CheckpointPreloader;
 use crate::metadata::MetadataStateMachine;
 use crate::replicas::Storage;
 use crate::replicas::inventory::Inventory;
@@ -35,11 +35,11 @@ pub(super) async fn open(
     addresses: &AddressBook,
     dialer: &Dialer,
     mut identity: Identity,
-) -> Result<(Identity, Stores, Replica, Preloads), NodeError> {
+) -> Result<(Identity, Stores, Replica, CheckpointPreloader), NodeError> {
     // On a full disk, the stores cannot be opened.
-    while let Err(error) = config.disk_space.check_for_log() {
+    while let Err(error) = config.disk_space.check_room_for_log() {
         let health: Arc<dyn HealthSource> = Arc::new(config.disk_space.clone());
-        config.probes.watch(&health);
+        config.probes.set_health_source(&health);
         tracing::error!(%error, "the node starts when there is room on the disk");
         tokio::time::sleep(DISK_CHECK_INTERVAL).await;
     }
@@ -49,10 +49,10 @@ pub(super) async fn open(
     }
 
     // Start loading the index checkpoints while the stores are being opened.
-    let preloads = Preloads::begin(
+    let preloads = CheckpointPreloader::start(
         &config.flags.data_dir.join("state"),
         &config.images,
-        concurrent_starts(),
+        max_concurrent_starts(),
     );
     let open = |node_id| {
         let config = config.clone();
@@ -60,12 +60,12 @@ pub(super) async fn open(
         let dialer = dialer.clone();
         blocking(move || -> Result<Stores, NodeError> {
             let data_dir = &config.flags.data_dir;
-            config.probes.step("opening the store of the state");
+            config.probes.set_startup_step("opening the store of the state");
             let store = Store::open(&data_dir.join("state"), config.cache_bytes)?;
             let metadata = MetadataStateMachine::open(store.clone())?;
             let inventory = Arc::new(Inventory::open(&store)?);
 
-            config.probes.step("opening the Raft log");
+            config.probes.set_startup_step("opening the Raft log");
             let host = GroupHost::open(
                 data_dir,
                 node_id,
@@ -75,7 +75,7 @@ pub(super) async fn open(
                 config.disk_space.clone(),
             )?;
 
-            config.probes.step("loading the encoder's model");
+            config.probes.set_startup_step("loading the encoder's model");
             Ok(Stores {
                 storage: Storage { host, store, inventory },
                 metadata,
@@ -84,7 +84,7 @@ pub(super) async fn open(
     };
 
     let stores = match open(identity.node_id).await {
-        Err(error) => match error.damage() {
+        Err(error) => match error.damage_reason() {
             Some(reason) => {
                 preloads.discard().await;
                 identity = rejoin::reset_node(config, dialer, identity, reason).await?;

@@ -2,13 +2,13 @@
 
 use omma_common::metrics::Scrape;
 
-use crate::accounts::Accounts;
+use crate::accounts::TenantAccounts;
 use crate::background::tenant_usage::bytes_by_tenant;
 use crate::cluster::Cluster;
 use crate::images::ImageState;
 use crate::metadata::quotas::{self, RESOURCES};
 
-pub(super) fn scrape(out: &mut Scrape, cluster: &Cluster, accounts: &Accounts) {
+pub(super) fn scrape(out: &mut Scrape, cluster: &Cluster, accounts: &TenantAccounts) {
     let metadata = cluster.metadata.current();
     let shards = cluster.replicas.shards();
     let violations = accounts.violations_on(cluster.node_id);

@@ -22,7 +22,7 @@ use tonic::Status;
 use super::worker::EncoderWorker;
 use crate::disk_space::DiskSpace;
 use crate::error::NodeError;
-use crate::memory::Memory;
+use crate::memory::MemoryMonitor;
 use crate::models::{Loader, ModelFiles, Models};
 use crate::runtime::blocking;
 
@@ -87,7 +87,7 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
     let (folder, _lock) = lock_data_folder(&args)?;
     omma_encoder::init_metrics();
 
-    probes.step("testing the device");
+    probes.set_startup_step("testing the device");
     let device = args.device;
     let precision = args.model_precision;
     let runtime_library = args.onnxruntime;
@@ -122,14 +122,14 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
         node_id,
         address: name.clone(),
         memory_limit_mib: None,
-        node_memory: Memory::new(None),
-        memory: Mutex::default(),
+        node_memory: MemoryMonitor::new(None),
+        memory_reservations: Mutex::default(),
     });
     let node = Arc::new(EncoderNode {
         models,
         connection_error: Mutex::new(Some("no shard node has responded yet".into())),
     });
-    probes.watch(&(node.clone() as Arc<dyn HealthSource>));
+    probes.set_health_source(&(node.clone() as Arc<dyn HealthSource>));
 
     let worker = EncoderWorker {
         node_id,
@@ -142,14 +142,14 @@ pub async fn run_encoder_node(args: EncoderNodeArgs, probes: Probes, shutdown: S
         // Wait for the first configuration. Without it, all model files would be deleted as unused.
         let _ = node
             .models
-            .watch()
+            .watch_metadata()
             .wait_for(|metadata| !metadata.nodes.is_empty())
             .await;
-        tokio::join!(node.models.follow(), worker.run())
+        tokio::join!(node.models.run_reconciler(), worker.run())
     };
     tokio::select! {
         _ = async { tokio::join!(node.poll_cluster(&args.peers, &dialer, metadata_sender), work) } => {}
-        () = shutdown.begun() => {}
+        () = shutdown.wait() => {}
     }
     Ok(())
 }

@@ -36,8 +36,7 @@ pub(crate) type EncoderNodes = Mutex<BTreeMap<u64, EncoderNodeStatus>>;
 type Assignment = (OffloadedTask, String);
 
 /// The connection to one remote encoder.
-// RENAME: RemoteEncoderLink
-pub(crate) struct Link<'a> {
+pub(crate) struct RemoteEncoderLink<'a> {
     pub(crate) models: &'a Models,
     pub(crate) encoder_nodes: &'a EncoderNodes,
     /// `false` if the peer's certificate identifies it as an encoder node. Only encoder nodes get the test image.
@@ -65,7 +64,7 @@ enum Task {
 }
 
 struct Session<'a> {
-    link: Link<'a>,
+    link: RemoteEncoderLink<'a>,
     id: u64,
     /// Keyed by vector space ID. Dropped before `pending_tasks`, so that those tasks are reassigned to other nodes.
     model_states: HashMap<String, ModelState>,
@@ -74,7 +73,7 @@ struct Session<'a> {
     assignment_sender: UnboundedSender<Assignment>,
 }
 
-impl Link<'_> {
+impl RemoteEncoderLink<'_> {
     /// Exchanges messages with the remote encoder until it disconnects or fails.
     pub(crate) async fn serve(self, mut messages: Streaming<RunTasksRequest>) -> Result<(), Status> {
         let (assignment_sender, mut assignments) = unbounded_channel();
@@ -102,7 +101,7 @@ impl Link<'_> {
                     }
                 }
                 Some((task, space_id)) = assignments.recv() => {
-                    session.send(task_to_message(task.inference.clone(), space_id), Task::Image(task));
+                    session.send(task_to_message(task.request.clone(), space_id), Task::Image(task));
                 }
                 _ = ticks.tick(), if !session.pending_tasks.is_empty() => session.reassign_overdue_tasks(),
                 () = sleep_until((last_message_at + IDLE_TIMEOUT).into()) => break,
@@ -167,7 +166,7 @@ impl Session<'_> {
         };
 
         for (handle, load) in handles.iter().zip(loads) {
-            handle.report(load);
+            handle.record_load(load);
         }
         handles
     }

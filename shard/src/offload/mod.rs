@@ -24,8 +24,8 @@ fn micros(time: Duration) -> u32 {
 fn load_to_message(load: Load) -> EncoderLoad {
     EncoderLoad {
         latency_micros: (load.speed.latency * 1e6) as u32,
-        interval_micros: (load.speed.interval * 1e6) as u32,
-        queue_length: load.ahead as u32,
+        interval_micros: (load.speed.seconds_per_image * 1e6) as u32,
+        queue_length: load.queue_length as u32,
     }
 }
 
@@ -34,9 +34,9 @@ fn load_from_message(message: EncoderLoad) -> Load {
     Load {
         speed: Speed {
             latency: seconds(message.latency_micros),
-            interval: seconds(message.interval_micros),
+            seconds_per_image: seconds(message.interval_micros),
         },
-        ahead: message.queue_length as usize,
+        queue_length: message.queue_length as usize,
     }
 }
 
@@ -44,7 +44,10 @@ fn load_from_message(message: EncoderLoad) -> Load {
 fn task_to_message(inference: InferenceRequest, vector_space_id: String) -> RunTasksResponse {
     let InferenceRequest {
         pixels,
-        flow: Flow { client, urgent },
+        flow: Flow {
+            tenant: client,
+            is_urgent: urgent,
+        },
         is_background: background,
         is_last_view,
         deadline,
@@ -75,7 +78,10 @@ fn task_from_message(task: RunTasksResponse) -> InferenceRequest {
     let deadline = Deadline::after(Duration::from_millis(timeout_millis.into()));
     InferenceRequest {
         pixels,
-        flow: Flow { client, urgent },
+        flow: Flow {
+            tenant: client,
+            is_urgent: urgent,
+        },
         is_background: background,
         is_last_view,
         deadline,

@@ -48,7 +48,7 @@ pub(crate) struct EncoderWorker<'a> {
 impl EncoderWorker<'_> {
     /// Maintains a stream to every other shard node in the cluster, for as long as this node runs.
     pub(crate) async fn run(&self) {
-        let mut changes = self.models.watch();
+        let mut changes = self.models.watch_metadata();
         let mut streams = FuturesUnordered::new();
         let mut active_addresses = HashSet::new();
         loop {
@@ -114,7 +114,7 @@ impl EncoderWorker<'_> {
             let delay = if is_rejected {
                 REJECTION_DELAY
             } else {
-                backoff.next_wait()
+                backoff.next_delay()
             };
             tokio::time::sleep(delay).await;
         }
@@ -177,12 +177,12 @@ impl EncoderWorker<'_> {
 
         let offer = |model: LoadedModel| EncoderModel {
             vector_space_id: model.info().space_id.clone(),
-            request_load: Some(load_to_message(model.load(/* background */ false))),
-            job_load: Some(load_to_message(model.load(/* background */ true))),
+            request_load: Some(load_to_message(model.current_load(/* background */ false))),
+            job_load: Some(load_to_message(model.current_load(/* background */ true))),
         };
         EncoderReport {
             node: Some(node),
-            models: self.models.listed().map(offer).collect(),
+            models: self.models.registered_embedding_models().map(offer).collect(),
         }
     }
 
@@ -203,7 +203,7 @@ impl EncoderWorker<'_> {
             task_id,
             embedding: result.map(|embedding| vector::to_bytes(&embedding)).unwrap_or_default(),
             elapsed_micros: micros(started_at.elapsed()),
-            queue_length: model.load(background).ahead as u32,
+            queue_length: model.current_load(background).queue_length as u32,
         }
     }
 }

@@ -31,7 +31,7 @@ impl Inventory {
     pub(crate) fn open(store: &Store) -> Result<Self, StateError> {
         let table = store.table(TABLE)?;
         let mut states = BTreeMap::new();
-        for entry in table.prefix(b"") {
+        for entry in table.scan_prefix(b"") {
             let (key, value) = entry?;
             let key = key
                 .as_ref()

@@ -18,10 +18,10 @@ use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
 use self::inventory::{DiskState, Inventory};
-use crate::accounts::{Accounts, write_cost};
+use crate::accounts::{TenantAccounts, write_cost};
 use crate::error::NodeError;
 use crate::group::{GroupError, GroupHost, Replica, Role};
-use crate::images::{ImageState, ImagesConfig, Preloads};
+use crate::images::{CheckpointPreloader, ImageState, ImagesConfig};
 use crate::limiters::WriteLimiters;
 use crate::runtime::blocking;
 use crate::store::Store;
@@ -34,7 +34,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct LocalReplica {
     pub(crate) replica: Replica,
     pub(crate) state: ImageState,
-    accounts: Arc<Accounts>,
+    accounts: Arc<TenantAccounts>,
     limiters: Arc<WriteLimiters>,
 }
 
@@ -52,9 +52,9 @@ pub(crate) struct Replicas {
     pub(crate) metadata: Replica,
     pub(crate) storage: Storage,
     /// Index checkpoints that are being loaded ahead of the start of their replicas.
-    preloads: Preloads,
+    preloads: CheckpointPreloader,
     config: ImagesConfig,
-    accounts: Arc<Accounts>,
+    accounts: Arc<TenantAccounts>,
     /// The running replicas of shard groups.
     shards: RwLock<HashMap<GroupId, LocalReplica>>,
     /// The states of stopped replicas, which searches or maintenance threads may still be using.
@@ -65,9 +65,9 @@ impl Replicas {
     pub(crate) fn new(
         storage: Storage,
         metadata: Replica,
-        preloads: Preloads,
+        preloads: CheckpointPreloader,
         config: ImagesConfig,
-        accounts: Arc<Accounts>,
+        accounts: Arc<TenantAccounts>,
     ) -> Self {
         Self {
             metadata,
@@ -93,8 +93,7 @@ impl Replicas {
     }
 
     /// Returns the replicas of the shard groups that this node leads.
-    // RENAME: leader_replicas
-    pub(crate) fn leaders(&self) -> impl Iterator<Item = LocalReplica> + Send {
+    pub(crate) fn leader_replicas(&self) -> impl Iterator<Item = LocalReplica> + Send {
         self.shards()
             .into_iter()
             .filter(|shard| shard.replica.status().role == Role::Leader)
@@ -130,7 +129,7 @@ impl Replicas {
         let store = self.storage.store.clone();
         let config = self.config.clone();
         let preload = self.preloads.take(group).await;
-        let state = blocking(move || ImageState::open_with(store, group, &config, preload)).await?;
+        let state = blocking(move || ImageState::open_preloaded(store, group, &config, preload)).await?;
         let replica = self.storage.host.start(group, Arc::new(state.clone())).await?;
 
         let shard = LocalReplica {
@@ -164,7 +163,7 @@ impl Replicas {
     /// Removes the data of a stopped replica. Returns `false` if its state is still in use, and cannot be removed yet.
     pub(crate) async fn remove(&self, group: GroupId) -> Result<bool, NodeError> {
         self.update_inventory(group, Some(DiskState::Removing)).await?;
-        self.storage.host.erase(group).await?;
+        self.storage.host.erase_log(group).await?;
         if !self.wait_until_released(group).await {
             return Ok(false);
         }

@@ -40,17 +40,15 @@ pub(crate) fn now_micros() -> i64 {
 }
 
 /// Wraps `command` with the collection UID and the request scope (the namespace of request IDs) from `header`.
-// RENAME: build_command
-pub(crate) fn command_for(header: &GroupRequestHeader, request_id: &str, command: Command) -> ImageCommand {
+pub(crate) fn build_command(header: &GroupRequestHeader, request_id: &str, command: Command) -> ImageCommand {
     ImageCommand {
         request_scope: header.request_scope,
-        ..command::new(request_id, header.collection_uid, command)
+        ..command::build(request_id, header.collection_uid, command)
     }
 }
 
 /// Builds an upsert of `records` that generates no subscription events.
-// RENAME: build_upsert
-pub(crate) fn upsert_records(header: &GroupRequestHeader, records: Vec<UpsertRecord>) -> UpsertRecords {
+pub(crate) fn build_upsert(header: &GroupRequestHeader, records: Vec<UpsertRecord>) -> UpsertRecords {
     let schema = Some(stored::from_header(header));
     let expiry_attribute = header.expiry_attribute.clone();
     UpsertRecords {
@@ -72,18 +70,16 @@ fn has_client_data(record: &UpsertRecord) -> bool {
 
 impl LocalReplica {
     /// Checks that the tenant of a collection may store more on every member of the group.
-    // RENAME: check_tenant_limits
-    pub(crate) fn check_account(&self, uid: u64) -> Result<(), ApiError> {
-        self.accounts.check(uid, |node| {
+    pub(crate) fn check_tenant_limits(&self, uid: u64) -> Result<(), ApiError> {
+        self.accounts.check_storage_limits(uid, |node| {
             let state = self.replica.status();
             state.voters.contains(&node) || state.learners.contains(&node)
         })
     }
 
     /// Replicates the schema in `header`. The group then rejects upserts that were prepared with an older schema.
-    // RENAME: replicate_schema
-    pub(crate) async fn announce_schema(&self, header: &GroupRequestHeader) -> Result<(), ApiError> {
-        let command = Command::Upsert(upsert_records(header, Vec::new()));
+    pub(crate) async fn replicate_schema(&self, header: &GroupRequestHeader) -> Result<(), ApiError> {
+        let command = Command::Upsert(build_upsert(header, Vec::new()));
         self.propose_internal(header.collection_uid, command, Deadline::after(SCHEMA_PROPOSAL_TIMEOUT))
             .await?;
         Ok(())
@@ -91,9 +87,9 @@ impl LocalReplica {
 
     /// Waits until the collection's attribute index has applied the changes that were deferred during a slow read.
     async fn wait_for_attribute_index(&self, uid: u64) -> Result<(), StateError> {
-        while self.state.has_deferred(uid) {
+        while self.state.has_blocked_index_updates(uid) {
             let state = self.state.clone();
-            blocking(move || state.try_catch_up(uid)).await?;
+            blocking(move || state.try_apply_deferred(uid)).await?;
             tokio::time::sleep(INDEX_POLL_INTERVAL).await;
         }
         Ok(())
@@ -108,7 +104,7 @@ impl LocalReplica {
         deadline: Deadline,
     ) -> Result<(ImageOutcome, u64), ApiError> {
         let request_id = "";
-        self.propose_command(command::new(request_id, uid, command), deadline)
+        self.propose_command(command::build(request_id, uid, command), deadline)
             .await
     }
 
@@ -169,8 +165,8 @@ impl LocalReplica {
         let bytes = command.encode_to_vec();
 
         // The mean alone would underestimate the cost if a collection has many small images and a few large ones.
-        let (mean_attribute_bytes, mean_image_bytes) = self.state.mean_bytes(uid);
-        let largest = self.state.largest_bytes(uid);
+        let (mean_attribute_bytes, mean_image_bytes) = self.state.mean_attribute_and_image_bytes(uid);
+        let largest = self.state.max_indexing_cost(uid);
         let mut cost = write_cost::estimate(
             command.command.as_ref(),
             bytes.len(),
@@ -179,7 +175,7 @@ impl LocalReplica {
         // A retry is expensive, because applying it reads all stored outcomes with the same request ID.
         if self
             .state
-            .knows_request(command.request_scope, uid, &command.request_id)?
+            .has_seen_request(command.request_scope, uid, &command.request_id)?
         {
             cost = cost.max(write_cost::BUDGET as usize / 2);
         }
@@ -187,9 +183,12 @@ impl LocalReplica {
             matches!(&command.command, Some(Command::Upsert(upsert)) if upsert.records.iter().any(has_client_data));
         drop(command);
 
-        let permit = self.limiters.cost.acquire(self.accounts.client_of(uid), cost);
+        let permit = self
+            .limiters
+            .cost
+            .acquire(self.accounts.client_id_for_collection(uid), cost);
         let permit = deadline.run("waiting for the tenant's earlier writes", permit).await?;
-        if self.state.has_deferred(uid) {
+        if self.state.has_blocked_index_updates(uid) {
             deadline
                 .run(
                     "waiting for the collection's attribute index",
@@ -199,7 +198,7 @@ impl LocalReplica {
         }
         // Earlier writes may have exhausted the tenant's quota since this write was admitted.
         if stores_data && tenant_limits == TenantLimits::Enforce {
-            self.check_account(uid)?;
+            self.check_tenant_limits(uid)?;
         }
 
         let proposal = self
@@ -219,13 +218,13 @@ impl LocalReplica {
 pub(crate) fn rejection_error(rejection: ImageRejection, uid: u64) -> ApiError {
     match rejection {
         ImageRejection::CollectionDropped => {
-            ApiError::new(Reason::CollectionNotFound, format!("collection {uid} was deleted")).with("uid", uid)
+            ApiError::new(Reason::CollectionNotFound, format!("collection {uid} was deleted")).with_metadata("uid", uid)
         }
-        ImageRejection::Dimension => ApiError::new(
+        ImageRejection::WrongDimension => ApiError::new(
             Reason::InvalidEmbedding,
             format!("collection {uid} has embeddings of another dimension; refresh the collection"),
         ),
-        ImageRejection::RequestIdReused => ApiError::field(
+        ImageRejection::RequestIdReused => ApiError::invalid_field(
             "request_id",
             "was used before, for a different write or in a deleted collection: use a new ID for each write",
         ),

@@ -38,12 +38,12 @@ fn chunk_lengths(sizes: impl IntoIterator<Item = usize>) -> Vec<usize> {
 
 /// Returns the ID of each record and the cost of its attributes, as input for [`LocalReplica::plan_command_sizes`].
 pub(crate) fn record_costs(upsert: &UpsertRecords, records: &[UpsertRecord]) -> Vec<(String, usize)> {
-    let fields: Vec<_> = upsert.schema.iter().flat_map(stored::filterable).collect();
+    let fields: Vec<_> = upsert.schema.iter().flat_map(stored::filterable_field_ids).collect();
     let new_cost = |record: &UpsertRecord| {
         fields
             .iter()
             .filter_map(|id| record.values.get(id))
-            .map(|value| stored::cost(value))
+            .map(|value| stored::indexing_cost(value))
             .sum()
     };
     records
@@ -65,13 +65,12 @@ pub(crate) fn merge_outcome(total: &mut ImageOutcome, next: ImageOutcome) {
 impl LocalReplica {
     /// Returns the number of images to include in each command. `images` holds the ID of each image and the cost of its
     /// new values. The stored images are read only if the total could exceed [`MAX_BYTES_PER_COMMAND`].
-    // RENAME: plan_command_sizes
-    pub(crate) async fn command_lengths(
+    pub(crate) async fn plan_command_sizes(
         &self,
         uid: u64,
         images: Vec<(String, usize)>,
     ) -> Result<Vec<usize>, StateError> {
-        let largest = self.state.largest_bytes(uid);
+        let largest = self.state.max_indexing_cost(uid);
         if images.iter().map(|(_, new_cost)| largest + new_cost).sum::<usize>() <= MAX_BYTES_PER_COMMAND {
             return Ok(vec![images.len()]);
         }
@@ -80,16 +79,17 @@ impl LocalReplica {
         let _permit = self
             .limiters
             .size_estimates
-            .acquire(self.accounts.client_of(uid), 1)
+            .acquire(self.accounts.client_id_for_collection(uid), 1)
             .await;
         blocking(move || {
-            let snapshot = state.snapshot_of(uid)?;
+            let snapshot = state.collection_snapshot(uid)?;
             let size = |(id, new_cost): &(String, usize)| {
-                let document = snapshot.document(id, stored::filterable(schema_of(snapshot.collection())))?;
+                let document =
+                    snapshot.find_document(id, stored::filterable_field_ids(schema_of(snapshot.collection())))?;
                 Ok(document
                     .iter()
                     .flat_map(|document| document.values.values())
-                    .map(|value| stored::cost(value))
+                    .map(|value| stored::indexing_cost(value))
                     .sum::<usize>()
                     + new_cost)
             };
@@ -113,7 +113,7 @@ impl LocalReplica {
         let mut outcome = ImageOutcome::default();
         let mut index = 0;
         let images: Vec<_> = delete.ids.iter().map(|id| (id.clone(), 0)).collect();
-        for length in self.command_lengths(request.collection_uid, images).await? {
+        for length in self.plan_command_sizes(request.collection_uid, images).await? {
             let part = DeleteRecords {
                 ids: delete.ids.drain(..length).collect(),
                 versions: delete.versions.drain(..length.min(delete.versions.len())).collect(),

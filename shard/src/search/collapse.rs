@@ -31,7 +31,7 @@ impl Search<'_> {
         &self,
         Collapse { attribute, max_hits }: &Collapse,
     ) -> Result<Vec<Candidate>, StateError> {
-        let mut collapser = Collapser::new(*max_hits as usize).after(self.query.previous_pages.as_ref());
+        let mut collapser = Collapser::new(*max_hits as usize).with_previous_pages(self.query.previous_pages.as_ref());
         let mut scope = Cow::Borrowed(&self.filters.scope);
         let mut hits = Vec::new();
         let limit = self.query.limit as usize;
@@ -49,9 +49,9 @@ impl Search<'_> {
                 let value = self.snapshot.attributes(candidate.doc)?.remove(attribute);
                 let collapsed_by = value_fingerprints(value.as_ref());
                 let is_admitted =
-                    !self.previous_hits.contains(&candidate.id) && collapser.try_admit_partial(&collapsed_by);
+                    !self.previous_hits.contains(&candidate.id) && collapser.try_admit_in_shard(&collapsed_by);
                 if full_bytes < MAX_FULL_VALUE_BYTES {
-                    for full_value in collapser.full_among(value.as_ref()) {
+                    for full_value in collapser.values_at_limit(value.as_ref()) {
                         if let Entry::Vacant(entry) = full_values.entry(value_key(&full_value)) {
                             full_bytes += entry.key().len();
                             entry.insert(full_value);
@@ -81,7 +81,7 @@ impl Search<'_> {
                 // This reads the current index instead of the snapshot. An image whose attribute has changed to a full
                 // value since the snapshot is excluded, just as it would be in a slightly later search.
                 let has_full_value = is_in(attribute, full_values.into_values());
-                if let Some(selection) = self.snapshot.select_now(&has_full_value)? {
+                if let Some(selection) = self.snapshot.select_from_latest_index(&has_full_value)? {
                     allowed.remove_all(&selection);
                 }
 
@@ -93,6 +93,6 @@ impl Search<'_> {
                 };
             }
         }
-        Err(StateError::TooSlow(COLLAPSE_TIMEOUT))
+        Err(StateError::GroupingTimeout(COLLAPSE_TIMEOUT))
     }
 }

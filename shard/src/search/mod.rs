@@ -42,15 +42,15 @@ pub struct SearchOptions<'a> {
 /// Fails if the group does not serve all requested slots, if the collection or one of the fields has been dropped, or
 /// if the hits exceed the maximum message size.
 pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -> Result<GroupHits, StateError> {
-    let (snapshot, mut filters) = state.snapshot_with(options.uid, options.slots, |context| {
+    let (snapshot, mut filters) = state.snapshot_and_select(options.uid, options.slots, |context| {
         FilterResults::evaluate(context, query, options.expiry)
     })?;
     for (index, id) in query.excluded_ids.iter().enumerate() {
-        let doc = snapshot.doc_of(id)?;
-        filters.scope.skipped.extend(doc);
+        let doc = snapshot.find_doc_id(id)?;
+        filters.scope.excluded_docs.extend(doc);
         // The first excluded image is the query image. Search as if it had never been indexed.
         if query.treat_as_unseen && index == 0 {
-            filters.scope.left_out = doc;
+            filters.scope.unseen_doc = doc;
         }
     }
 
@@ -73,10 +73,11 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
             scores,
             collapsed_by,
         } = candidate;
-        let keyword_match = match plan::words_of(query).filter(|(index, _)| filters.score(*index, doc).is_some()) {
-            Some((_, words)) => score::of_image(words, &id, &snapshot.attributes(doc)?),
-            None => None,
-        };
+        let keyword_match =
+            match plan::find_keyword_retriever(query).filter(|(index, _)| filters.score(*index, doc).is_some()) {
+                Some((_, words)) => score::score_image(words, &id, &snapshot.attributes(doc)?),
+                None => None,
+            };
         let retriever_scores = (0..)
             .zip(scores)
             .filter(|_| query.retrievers.len() > 1)
@@ -87,14 +88,14 @@ pub fn execute(state: &ImageState, options: SearchOptions, query: &GroupQuery) -
             r#box: fused.region,
             scores: retriever_scores.collect(),
             values: snapshot.values(doc, options.fields)?,
-            collapsed_by,
+            collapse_fingerprints: collapsed_by,
             matches: keyword_match.map(|(_, matches)| matches).unwrap_or_default(),
         };
 
         // Check the size after each hit, because a query can have a thousand large ones.
         bytes += hit.values.values().map(Bytes::len).sum::<usize>();
         if bytes > MAX_MESSAGE_BYTES {
-            Err(StateError::TooLarge)
+            Err(StateError::ResponseTooLarge)
         } else {
             Ok(hit)
         }

@@ -16,14 +16,14 @@ use bytes::Bytes;
 use omma_common::ids::FieldId;
 use omma_common::plan::fusion::{self, Score};
 use omma_common::plan::previous_pages::PreviousPageIds;
-use omma_common::topk::rank;
+use omma_common::topk::compare_by_rank;
 use omma_common::vector;
 use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{Bonus, Fusion, GroupQuery, Signal};
 
 use super::select::FilterResults;
 use crate::group::state_machine::StateError;
-use crate::images::{DocId, Nearest, Scope, Snapshot};
+use crate::images::{DocId, KnnQuery, SearchScope, Snapshot};
 
 /// If there are several signals, each one retrieves twice the number of requested hits plus this many candidates.
 const EXTRA_CANDIDATES: usize = 64;
@@ -84,14 +84,14 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the `limit` images in `scope` with the highest fused scores, best first.
-    pub(super) fn top_candidates(&self, scope: &Scope, limit: usize) -> Result<Vec<Candidate>, StateError> {
+    pub(super) fn top_candidates(&self, scope: &SearchScope, limit: usize) -> Result<Vec<Candidate>, StateError> {
         self.top_candidates_above(scope, limit, None)
     }
 
     /// Like [`Self::top_candidates`], but omits images that score below `min_score`.
     pub(super) fn top_candidates_above(
         &self,
-        scope: &Scope,
+        scope: &SearchScope,
         limit: usize,
         min_score: Option<f32>,
     ) -> Result<Vec<Candidate>, StateError> {
@@ -109,7 +109,7 @@ impl<'a> Search<'a> {
     fn search_hybrid(
         &self,
         bonus: Bonus,
-        scope: &Scope,
+        scope: &SearchScope,
         limit: usize,
         min_score: Option<f32>,
     ) -> Result<Vec<Candidate>, StateError> {
@@ -144,13 +144,13 @@ impl<'a> Search<'a> {
         let vector_hits = self.search_signals(scope, limit, min_signal_score)?;
         let max_signal_score = vector_hits
             .iter()
-            .map(|candidate| fusion::without_bonus(&self.fusion, &candidate.scores).value)
-            .fold(fusion::without_bonus(&self.fusion, &[]).value, f32::max);
+            .map(|candidate| fusion::visual_score(&self.fusion, &candidate.scores).value)
+            .fold(fusion::visual_score(&self.fusion, &[]).value, f32::max);
         merge(&mut candidates, vector_hits);
 
         // Stop at the first tier in which even the best vector score would not be enough.
         for (keyword_score, tier) in tiers {
-            let upper_bound = fusion::with_bonus(&self.fusion, max_signal_score, keyword_score);
+            let upper_bound = fusion::add_keyword_bonus(&self.fusion, max_signal_score, keyword_score);
             if threshold(&candidates).is_some_and(|score| score > upper_bound) {
                 break;
             }
@@ -167,7 +167,7 @@ impl<'a> Search<'a> {
         &self,
         retriever: usize,
         keyword_score: f32,
-        tier: &Scope,
+        tier: &SearchScope,
         limit: usize,
     ) -> Result<Vec<Candidate>, StateError> {
         let mut candidates = self.search_signals(tier, limit, None)?;
@@ -187,7 +187,7 @@ impl<'a> Search<'a> {
     /// Images whose signals score below `min_score` may be omitted.
     fn search_signals(
         &self,
-        scope: &Scope,
+        scope: &SearchScope,
         limit: usize,
         min_score: Option<f32>,
     ) -> Result<Vec<Candidate>, StateError> {
@@ -234,7 +234,7 @@ impl<'a> Search<'a> {
     fn collect_signal(
         &self,
         signal: &Signal,
-        scope: &Scope,
+        scope: &SearchScope,
         depth: usize,
         mut min_score: Option<f32>,
         by_doc: &mut BTreeMap<DocId, Candidate>,
@@ -288,19 +288,19 @@ impl<'a> Search<'a> {
     fn retrieve(
         &self,
         retriever: usize,
-        scope: &Scope,
+        scope: &SearchScope,
         k: usize,
         min_score: f32,
     ) -> Result<Vec<Candidate>, StateError> {
         if let Some(Some((field, embedding))) = self.knn.get(retriever) {
-            let query = Nearest {
+            let query = KnnQuery {
                 field: *field,
                 embedding,
                 k,
                 min_score,
                 accuracy: self.query.accuracy.unwrap_or(1.0),
             };
-            let nearest = self.snapshot.nearest(query, scope)?.into_iter();
+            let nearest = self.snapshot.search_nearest(query, scope)?.into_iter();
             return Ok(nearest
                 .map(|neighbor| self.new_candidate(retriever, neighbor.doc, neighbor.record.id.clone(), neighbor.score))
                 .collect());
@@ -322,11 +322,11 @@ impl<'a> Search<'a> {
         &self,
         retriever: usize,
         value: f32,
-        tier: &Scope,
+        tier: &SearchScope,
         k: usize,
         predicate: impl Fn(DocId) -> bool,
     ) -> Result<Vec<Candidate>, StateError> {
-        let predicate = |doc| predicate(doc) && !tier.skipped.contains(&doc);
+        let predicate = |doc| predicate(doc) && !tier.excluded_docs.contains(&doc);
         let docs = tier
             .allowed
             .iter()
@@ -334,7 +334,7 @@ impl<'a> Search<'a> {
 
         let mut candidates = Vec::new();
         for doc in docs {
-            if let Some(id) = self.snapshot.id_of(doc)? {
+            if let Some(id) = self.snapshot.image_id(doc)? {
                 candidates.push(self.new_candidate(retriever, doc, id, Score { value, region: None }));
             }
         }
@@ -361,7 +361,7 @@ impl<'a> Search<'a> {
                 continue;
             };
             *score = match &self.knn[retriever] {
-                Some((field, embedding)) => self.snapshot.score(*field, embedding, candidate.doc)?,
+                Some((field, embedding)) => self.snapshot.score_document(*field, embedding, candidate.doc)?,
                 None => self
                     .filters
                     .score(retriever, candidate.doc)
@@ -401,5 +401,5 @@ fn merge(candidates: &mut Vec<Candidate>, additions: Vec<Candidate>) {
 
 /// Sorts by descending fused score, and breaks ties by ID.
 pub(super) fn sort(candidates: &mut [Candidate]) {
-    candidates.sort_by(|a, b| rank(a.fused.value, &a.id, b.fused.value, &b.id));
+    candidates.sort_by(|a, b| compare_by_rank(a.fused.value, &a.id, b.fused.value, &b.id));
 }

@@ -8,7 +8,7 @@ use omma_proto::internal::v1::retriever::Kind;
 use omma_proto::internal::v1::{GroupQuery, Retriever};
 use omma_proto::v1::Filter;
 
-use crate::images::{DocId, Expiry, Scope, Selecting};
+use crate::images::{DocId, Expiry, FilterEvaluator, SearchScope};
 
 /// Up to this many excluded images are simply skipped during retrieval. More are excluded with an allow list.
 const MAX_SKIPPED: usize = 64;
@@ -16,7 +16,7 @@ const MAX_SKIPPED: usize = 64;
 /// The documents that the filters of a query select.
 pub(super) struct FilterResults {
     /// The documents that are eligible as hits.
-    pub(super) scope: Scope,
+    pub(super) scope: SearchScope,
     /// All documents, including skipped ones. Set only if the query collapses its hits and `scope` has no allow list.
     all_docs: Option<Selection>,
     /// The results of each condition or keyword retriever, by its position in the query. The results are grouped into
@@ -25,10 +25,10 @@ pub(super) struct FilterResults {
 }
 
 impl FilterResults {
-    pub(super) fn evaluate(context: Selecting, query: &GroupQuery, expiry: Option<&Expiry>) -> Self {
+    pub(super) fn evaluate(context: FilterEvaluator, query: &GroupQuery, expiry: Option<&Expiry>) -> Self {
         let tiers = |(position, retriever): (usize, &Retriever)| match &retriever.kind {
             Some(Kind::Condition(filter)) => Some((position, vec![(1.0, context.index.select(filter))])),
-            Some(Kind::Words(words)) => Some((position, context.index.tiers(words))),
+            Some(Kind::Words(words)) => Some((position, context.index.keyword_score_tiers(words))),
             _ => None,
         };
         let tiers = query.retrievers.iter().enumerate().filter_map(tiers).collect();
@@ -36,17 +36,17 @@ impl FilterResults {
         let exclusions: Vec<_> = query
             .excluded
             .iter()
-            .filter_map(|filter| context.index.select_any(filter))
-            .chain(context.expired(expiry))
+            .filter_map(|filter| context.index.select_non_empty(filter))
+            .chain(context.select_expired(expiry))
             .collect();
         let select_all = || context.index.select(&Filter::default());
-        let mut scope = Scope {
-            allowed: query.filter.as_ref().map(|filter| context.satisfying(filter)),
+        let mut scope = SearchScope {
+            allowed: query.filter.as_ref().map(|filter| context.select_unrestricted(filter)),
             max_ties: query.max_ties,
-            ..Scope::default()
+            ..SearchScope::default()
         };
         if scope.allowed.is_none() && exclusions.iter().map(Selection::len).sum::<usize>() <= MAX_SKIPPED {
-            scope.skipped.extend(exclusions.iter().flat_map(Selection::keys));
+            scope.excluded_docs.extend(exclusions.iter().flat_map(Selection::keys));
         } else {
             let allowed = scope.allowed.get_or_insert_with(select_all);
             for selection in &exclusions {
@@ -60,16 +60,20 @@ impl FilterResults {
 
     /// Returns the scope with an explicit allow list, which the caller can narrow. Only valid for a query that uses
     /// field collapsing.
-    pub(super) fn explicit_scope(&self) -> Scope {
-        Scope {
+    pub(super) fn explicit_scope(&self) -> SearchScope {
+        SearchScope {
             allowed: self.scope.allowed.clone().or_else(|| self.all_docs.clone()),
-            skipped: self.scope.skipped.clone(),
+            excluded_docs: self.scope.excluded_docs.clone(),
             ..self.scope
         }
     }
 
     /// Returns the non-empty tiers of a condition or keyword retriever within `scope`, with their scores, best first.
-    pub(super) fn tiers<'a>(&'a self, scope: &'a Scope, retriever: usize) -> impl Iterator<Item = (f32, Scope)> + 'a {
+    pub(super) fn tiers<'a>(
+        &'a self,
+        scope: &'a SearchScope,
+        retriever: usize,
+    ) -> impl Iterator<Item = (f32, SearchScope)> + 'a {
         self.tiers
             .get(&retriever)
             .into_iter()
@@ -82,9 +86,9 @@ impl FilterResults {
                 if allowed.is_empty() {
                     return None;
                 }
-                let tier_scope = Scope {
+                let tier_scope = SearchScope {
                     allowed: Some(allowed),
-                    skipped: scope.skipped.clone(),
+                    excluded_docs: scope.excluded_docs.clone(),
                     ..*scope
                 };
                 Some((*score, tier_scope))

@@ -40,7 +40,7 @@ fn embeddings(seed: u64) -> [Embeddings; 2] {
         target.parts.push((
             BoundingBox {
                 width: 1.0 / (n + 2) as f32,
-                ..boxes::WHOLE
+                ..boxes::WHOLE_IMAGE
             },
             embedding,
         ));
@@ -135,7 +135,7 @@ fn assert_matches_brute_force(state: &ImageState, seeds_by_id: &BTreeMap<String,
             inputs: vec![fusion::whole_image_input(0), fusion::region_input(1)],
         };
         let query = fused_query(
-            [FIRST, PARTS].map(|field| plan::knn(field, to_bytes(&embedding))),
+            [FIRST, PARTS].map(|field| plan::knn_retriever(field, to_bytes(&embedding))),
             vec![signal],
             k,
         );
@@ -178,7 +178,7 @@ fn an_image_is_returned_once_with_the_score_of_its_best_part() {
 
     for round in 1..=3 {
         until("there is a checkpoint", || {
-            state.stats().unindexed == 0 && (round > 1 || state.stats().checkpoint_age.is_some())
+            state.stats().unindexed_count == 0 && (round > 1 || state.stats().checkpoint_age.is_some())
         });
         let mut random_ids = || {
             (0..60)
@@ -217,7 +217,7 @@ fn an_image_is_returned_once_with_the_score_of_its_best_part() {
     let embedding = state.embedding_of(id).unwrap();
     assert_eq!(
         embedding,
-        embeddings(*seed)[0].whole,
+        embeddings(*seed)[0].whole_image,
         "only the whole-image embedding is returned"
     );
 }
@@ -261,7 +261,10 @@ fn several_fields_rank_by_the_weighted_sum_of_their_scores() {
         baseline: MISSING_SCORE,
         inputs: vec![fusion::whole_image_input(retriever)],
     };
-    let retrievers = [plan::knn(FIRST, to_bytes(&first)), plan::knn(SECOND, to_bytes(&second))];
+    let retrievers = [
+        plan::knn_retriever(FIRST, to_bytes(&first)),
+        plan::knn_retriever(SECOND, to_bytes(&second)),
+    ];
     let hits = state
         .find(
             fused_query(retrievers, [(0, 0.25), (1, 0.75)].map(signal).into(), 20),
@@ -298,7 +301,7 @@ fn hybrid_search_matches_brute_force_for_any_keyword_weight() {
     });
     let keywords = Words {
         words: keywords.collect(),
-        attributes: vec![words::ID.to_owned()],
+        attributes: vec![words::ID_ATTRIBUTE.to_owned()],
     };
     for (k, weight) in [1, 3, 10, 99]
         .into_iter()
@@ -311,7 +314,10 @@ fn hybrid_search_matches_brute_force_for_any_keyword_weight() {
             inputs: vec![fusion::whole_image_input(0)],
         };
         let mut query = fused_query(
-            [plan::knn(FIRST, to_bytes(&embedding)), plan::words(keywords.clone())],
+            [
+                plan::knn_retriever(FIRST, to_bytes(&embedding)),
+                plan::keyword_retriever(keywords.clone()),
+            ],
             vec![signal],
             k,
         );
@@ -320,11 +326,11 @@ fn hybrid_search_matches_brute_force_for_any_keyword_weight() {
 
         let score = |(id, vector): &(String, Vec<f32>)| {
             let similarity = dot(&embedding, vector);
-            let keyword_score = score::of_image(&keywords, id, &BTreeMap::new());
+            let keyword_score = score::score_image(&keywords, id, &BTreeMap::new());
             (
                 id.clone(),
                 keyword_score.map_or(similarity, |(keyword_score, _)| {
-                    fusion::with_bonus(query_fusion, similarity, keyword_score)
+                    fusion::add_keyword_bonus(query_fusion, similarity, keyword_score)
                 }),
             )
         };

@@ -60,13 +60,12 @@ impl Lookup for TableView {
 }
 
 /// A table overlaid with a batch that has not been applied yet. Lookups see the batch's changes (read-your-writes).
-// RENAME: StagedTable
-pub(crate) struct Staged<'a> {
+pub(crate) struct StagedTable<'a> {
     pub(crate) table: &'a TableView,
     pub(crate) batch: Batch,
 }
 
-impl<'a> Staged<'a> {
+impl<'a> StagedTable<'a> {
     /// Starts an empty batch on top of `table`.
     pub(crate) fn new(table: &'a TableView) -> Self {
         Self {
@@ -76,7 +75,7 @@ impl<'a> Staged<'a> {
     }
 }
 
-impl Lookup for Staged<'_> {
+impl Lookup for StagedTable<'_> {
     fn look_up(&self, key: &[u8]) -> Result<Option<Value>, StoreError> {
         match self.batch.0.get(key) {
             Some(staged_value) => Ok(staged_value.clone()),

@@ -52,7 +52,7 @@ fn versions_retained_by_a_dropped_view_are_released_without_further_writes() {
     let table = open_store(&dir).table("t").unwrap();
     table.insert("a", "old").unwrap();
 
-    let view = table.view();
+    let view = table.snapshot_view();
     for _ in 0..20 {
         table.insert("a", "new").unwrap();
         table.release_old_versions().unwrap();
@@ -74,8 +74,8 @@ fn slow_reader_does_not_retain_writes_to_other_tables() {
     table.insert("a", "old").unwrap();
     table.insert("b", "old").unwrap();
 
-    let view = table.view();
-    let iterators = [view.prefix(b""), table.prefix(b"")];
+    let view = table.snapshot_view();
+    let iterators = [view.scan_prefix(b""), table.scan_prefix(b"")];
     for _ in 0..24 {
         table.insert("a", "new").unwrap();
         table.remove("b").unwrap();
@@ -101,11 +101,11 @@ fn pinned_view_survives_compactions_and_retains_no_later_writes() {
     table.insert("in memory", "old").unwrap();
     table.remove("removed").unwrap();
 
-    let view = table.view();
+    let view = table.snapshot_view();
     table.insert("later", "new").unwrap();
     table.compact().unwrap();
 
-    let view = view.pinned();
+    let view = view.into_pinned();
     for _ in 0..10 {
         table.remove("in a file").unwrap();
         table.insert("in memory", "new").unwrap();
@@ -114,7 +114,7 @@ fn pinned_view_survives_compactions_and_retains_no_later_writes() {
     }
 
     assert!(max_retained_versions(dir.path()) < 10);
-    assert_eq!(keys(view.prefix(b"")), [b"in a file", b"in memory"]);
+    assert_eq!(keys(view.scan_prefix(b"")), [b"in a file", b"in memory"]);
     assert_eq!(view.get("in memory").unwrap().unwrap(), b"old");
     assert_eq!(view.get("removed").unwrap(), None);
 }
@@ -131,7 +131,7 @@ fn scans_and_prefix_removal_see_an_applied_batch() {
     }
     batch.remove("a1");
     table.apply(batch).unwrap();
-    assert_eq!(keys(table.prefix(b"a")), [b"a2"]);
+    assert_eq!(keys(table.scan_prefix(b"a")), [b"a2"]);
     assert_eq!(keys(table.range(b"a".to_vec()..)), [b"a2", b"b1"]);
 
     assert_eq!(table.remove_prefix(b"a", || ()).unwrap(), 1);
@@ -187,10 +187,10 @@ fn flushed_data_survives_reopening() {
     drop(store);
 
     let store = open_store(&dir);
-    assert_eq!(store.table("t").unwrap().prefix(b"").count(), 1000);
+    assert_eq!(store.table("t").unwrap().scan_prefix(b"").count(), 1000);
 
     store.drop_table("t").unwrap();
-    assert_eq!(store.table("t").unwrap().prefix(b"").count(), 0);
+    assert_eq!(store.table("t").unwrap().scan_prefix(b"").count(), 0);
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn dropped_tables_stay_empty_after_reopening() {
         let store = open_store(&dir);
         for name in ["a", "b"] {
             let table = store.table(name).unwrap();
-            assert_eq!(table.prefix(b"").count(), 0, "table {name} in round {round}");
+            assert_eq!(table.scan_prefix(b"").count(), 0, "table {name} in round {round}");
 
             table.apply(large_batch(500)).unwrap();
             store.flush().unwrap();
@@ -245,15 +245,15 @@ fn view_is_isolated_from_later_changes() {
     table.insert("a", "1").unwrap();
     table.insert("b", "1").unwrap();
 
-    let view = table.view();
+    let view = table.snapshot_view();
     table.insert("a", "2").unwrap();
     table.remove_prefix(b"b", || ()).unwrap();
     assert_eq!(view.get("a").unwrap().unwrap(), b"1");
-    assert_eq!(keys(view.prefix(b"")).len(), 2);
+    assert_eq!(keys(view.scan_prefix(b"")).len(), 2);
     assert_eq!(table.get("a").unwrap().unwrap(), b"2");
-    assert_eq!(keys(table.prefix(b"")).len(), 1);
+    assert_eq!(keys(table.scan_prefix(b"")).len(), 1);
 
     store.drop_table("t").unwrap();
-    assert_eq!(keys(view.prefix(b"")).len(), 2, "the view outlives its table");
-    assert_eq!(keys(store.table("t").unwrap().prefix(b"")).len(), 0);
+    assert_eq!(keys(view.scan_prefix(b"")).len(), 2, "the view outlives its table");
+    assert_eq!(keys(store.table("t").unwrap().scan_prefix(b"")).len(), 0);
 }

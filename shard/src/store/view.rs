@@ -129,8 +129,7 @@ impl TableView {
     ///
     /// A pinned view releases its fjall snapshot at once, so it retains no later writes at all. It also supports
     /// [`TableView::retained_disk_bytes`].
-    // RENAME: into_pinned
-    pub fn pinned(mut self) -> Self {
+    pub fn into_pinned(mut self) -> Self {
         let frozen = self.frozen.take().unwrap_or_else(|| self.freeze());
         let sstables = self.current_sstables();
         *frozen.pinned_sstables.lock() = sstables;
@@ -144,8 +143,7 @@ impl TableView {
 
     /// Returns the approximate size of the SSTables that compaction has replaced since this view was pinned. They stay
     /// on disk until the view is dropped. Returns 0 if the view is not pinned.
-    // RENAME: retained_disk_bytes
-    pub fn replaced_bytes(&self) -> u64 {
+    pub fn retained_disk_bytes(&self) -> u64 {
         let Some(frozen) = &self.frozen else { return 0 };
 
         let current: HashMap<TableId, u64> = self.current_sstables().into_iter().collect();
@@ -210,8 +208,10 @@ impl TableView {
 
     /// Iterates over the entries whose keys start with `prefix`, in ascending key order. The iterator ends after its
     /// first error.
-    // RENAME: scan_prefix
-    pub fn prefix(&self, prefix: &[u8]) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<> {
+    pub fn scan_prefix(
+        &self,
+        prefix: &[u8],
+    ) -> impl Iterator<Item = Result<(Value, Value), StoreError>> + Send + use<> {
         self.range(prefix_to_range(prefix))
     }
 

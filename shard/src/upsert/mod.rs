@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 use omma_common::deadline::Deadline;
 use omma_common::error::{ApiError, Reason};
-use omma_common::schema::image::timestamp;
-use omma_common::schema::inheritance::successor;
+use omma_common::schema::image::micros_to_timestamp;
+use omma_common::schema::inheritance::image_after_write;
 use omma_common::schema::update::apply_update;
 use omma_common::schema::{stored, values};
 use omma_index::attributes::matches;
@@ -27,7 +27,7 @@ use crate::admission::Admission;
 use crate::group::state_machine::StateError;
 use crate::images::{Document, Expiry, ImageState};
 use crate::metadata::MetadataStateMachine;
-use crate::replicas::propose::command_for;
+use crate::replicas::propose::build_command;
 use crate::replicas::{LocalReplica, split};
 use crate::runtime::blocking_with_permit;
 
@@ -75,7 +75,7 @@ impl Upserter {
         let mut index = 0;
 
         let costs = split::record_costs(&upsert.command, &remaining);
-        for length in shard.command_lengths(upsert.header.collection_uid, costs).await? {
+        for length in shard.plan_command_sizes(upsert.header.collection_uid, costs).await? {
             let mut part = upsert.clone();
             part.command.records = remaining.drain(..length).collect();
             part.command.is_partial |= !remaining.is_empty();
@@ -139,12 +139,12 @@ impl Upserter {
             command.last_subscription_id = Some(subscriptions.last_id);
             if subscriptions.is_empty() && !has_conditions {
                 return shard
-                    .propose_command(command_for(header, request_id, Command::Upsert(command)), deadline)
+                    .propose_command(build_command(header, request_id, Command::Upsert(command)), deadline)
                     .await;
             }
 
             // Evaluating an image costs about as much as a search, so it needs a read permit.
-            let client = self.admission.accounts.client_of(uid);
+            let client = self.admission.accounts.client_id_for_collection(uid);
             let permit = self.admission.admit_read(client, deadline).await?;
             let evaluation = Evaluation {
                 subscriptions,
@@ -156,7 +156,7 @@ impl Upserter {
             let upsert = command.clone();
             let upsert = blocking_with_permit(permit, move || evaluation.run(&state, upsert)).await?;
             if let Some(result) = shard
-                .try_propose(command_for(header, request_id, Command::Upsert(upsert)), deadline)
+                .try_propose(build_command(header, request_id, Command::Upsert(upsert)), deadline)
                 .await?
             {
                 return Ok(result);
@@ -189,18 +189,18 @@ impl Evaluation {
     ///
     /// Drops the remaining records once the event limit or the time limit is exceeded. Blocks on disk I/O.
     fn run(&self, state: &ImageState, mut upsert: UpsertRecords) -> Result<UpsertRecords, StateError> {
-        let snapshot = state.snapshot_of(self.header.collection_uid)?;
+        let snapshot = state.collection_snapshot(self.header.collection_uid)?;
         let schema = stored::from_header(&self.header);
         let expiry = Expiry {
             attribute: upsert.expiry_attribute.clone(),
-            until: timestamp(upsert.write_micros),
+            cutoff: micros_to_timestamp(upsert.write_micros),
         };
         let all_fields: Vec<_> = schema.fields.keys().copied().collect();
         let embedding_fields = schema
             .fields
             .iter()
             .filter(|(_, field)| stored::has_embeddings(field) && !self.subscriptions.is_empty());
-        let update_fields: Vec<_> = stored::filterable(&schema)
+        let update_fields: Vec<_> = stored::filterable_field_ids(&schema)
             .chain(embedding_fields.map(|(id, _)| *id))
             .collect();
 
@@ -212,7 +212,7 @@ impl Evaluation {
             } else {
                 &all_fields
             };
-            let previous = snapshot.document(&record.id, fields.iter().copied())?;
+            let previous = snapshot.find_document(&record.id, fields.iter().copied())?;
             let version = |field| {
                 previous
                     .as_ref()
@@ -229,7 +229,7 @@ impl Evaluation {
                 // apart.
                 let attributes = previous
                     .as_ref()
-                    .map(|previous| values::filterable(&schema, &previous.values))
+                    .map(|previous| values::filterable_attributes(&schema, &previous.values))
                     .unwrap_or_default();
                 record.fails_condition = !matches(condition, &record.id, &attributes);
             }
@@ -239,12 +239,12 @@ impl Evaluation {
 
             let predecessor = previous
                 .as_ref()
-                .filter(|previous| !expiry.includes(&previous.values))
+                .filter(|previous| !expiry.is_expired(&previous.values))
                 .map(Document::as_predecessor);
             let new_image = match &record.update {
                 Some(update) => predecessor
                     .and_then(|previous| apply_update(previous, update, upsert.limits.unwrap_or_default()).ok()),
-                None => successor(&schema, predecessor, record).map(|new_image| new_image.values),
+                None => image_after_write(&schema, predecessor, record).map(|new_image| new_image.values),
             };
             record.matches = new_image
                 .map(|new_image| {

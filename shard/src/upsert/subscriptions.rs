@@ -22,9 +22,9 @@ use omma_proto::v1::Filter;
 use parking_lot::Mutex;
 use tokio::sync::RwLock;
 
-use crate::images::best_part;
+use crate::images::best_embedding_score;
 use crate::metadata::MetadataStateMachine;
-use crate::metadata::subscriptions::{collection_subscriptions, last_id};
+use crate::metadata::subscriptions::{collection_subscriptions, last_subscription_id};
 
 /// The subscriptions of a collection.
 #[derive(Default)]
@@ -68,7 +68,7 @@ impl Subscriptions {
             .filter(|field| field.has_embeddings())
             .filter_map(decode_field)
             .collect();
-        let attributes = values::filterable(stored_schema, values);
+        let attributes = values::filterable_attributes(stored_schema, values);
 
         let match_subscription = |(entry, (query, filter)): (&SubscriptionEntry, &(Vec<f32>, Option<Filter>))| {
             let passes_filter = || filter.as_ref().is_none_or(|filter| matches(filter, id, &attributes));
@@ -88,7 +88,7 @@ impl Subscriptions {
                 Some(field),
                 field.regions_field().filter(|_| subscription.text.is_empty()),
             ];
-            let scores = fields.map(|field| best_part(query, embeddings.get(&field?.id)?));
+            let scores = fields.map(|field| best_embedding_score(query, embeddings.get(&field?.id)?));
             // Combine the two scores as a search would. The inputs refer to positions in `scores`.
             let signal = Signal {
                 weight: 1.0,
@@ -138,7 +138,7 @@ impl SubscriptionCache {
     /// Returns the subscriptions of a collection. First waits until the local metadata includes subscription `min_id`.
     pub(crate) async fn get(&self, uid: u64, min_id: u64, deadline: Deadline) -> Result<Arc<Subscriptions>, ApiError> {
         let mut changes = self.metadata.watch();
-        let is_known = |metadata: &Arc<Metadata>| last_id(metadata, uid).is_none_or(|last| last >= min_id);
+        let is_known = |metadata: &Arc<Metadata>| last_subscription_id(metadata, uid).is_none_or(|last| last >= min_id);
         deadline
             .run("waiting for a new subscription", async {
                 drop(changes.wait_for(is_known).await)
@@ -146,7 +146,7 @@ impl SubscriptionCache {
             .await?;
 
         let metadata = self.metadata.current();
-        let last_id = last_id(&metadata, uid).unwrap_or(min_id);
+        let last_id = last_subscription_id(&metadata, uid).unwrap_or(min_id);
         let entries = collection_subscriptions(&metadata, uid);
         let mut cache = self.by_collection.lock();
         let subscriptions = cache.entry(uid).or_default();

@@ -18,14 +18,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use omma_common::tls::{Plaintext, ServerTrust, config_with_empty_trust_store};
+use omma_common::tls::{PlaintextPolicy, ServerTrust, config_with_empty_trust_store};
 use parking_lot::Mutex;
 use reqwest::cookie::{CookieStore, Jar};
 use reqwest::header::{COOKIE, HeaderMap, LOCATION, SET_COOKIE};
 use reqwest::{Client, Proxy, Response};
 use url::{Origin, Url};
 
-use crate::causes::{find, root_cause};
+use crate::causes::{find_cause, root_cause};
 use address_space::{AddressBlocked, AddressSpace, Resolver};
 pub use proxies::Proxies;
 
@@ -54,7 +54,7 @@ pub enum RequestError {
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Which servers may be contacted without TLS.
-    pub plaintext: Plaintext,
+    pub plaintext: PlaintextPolicy,
     /// The certificate authorities.
     pub trust: ServerTrust,
     /// The proxies to use. By default they are read from the environment.
@@ -70,7 +70,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            plaintext: Plaintext::Loopback,
+            plaintext: PlaintextPolicy::Loopback,
             trust: ServerTrust::default(),
             proxies: Arc::new(Proxies::new(|name| std::env::var(name).ok())),
             connect_timeout: Duration::from_secs(10),
@@ -237,7 +237,7 @@ impl HttpClient {
                 self.failures.lock().remove(&url.origin());
                 return Ok(response);
             }
-            Err(error) if find::<AddressBlocked>(&error).is_some() => return Err(redirect::blocked_error(url)),
+            Err(error) if find_cause::<AddressBlocked>(&error).is_some() => return Err(redirect::blocked_error(url)),
             Err(error) => error.without_url(),
         };
         if error.is_builder() {
@@ -250,7 +250,7 @@ impl HttpClient {
         let reason = format!(
             "{} cannot be reached{}: {}",
             host(url),
-            self.route(url),
+            self.describe_proxy(url),
             root_cause(&error)
         );
         if error.is_connect() {
@@ -263,9 +263,8 @@ impl HttpClient {
     }
 
     /// Describes the proxy for `url`, for use in messages. See [`Proxies::describe_proxy`].
-    // RENAME: describe_proxy
-    pub fn route(&self, url: &Url) -> String {
-        self.settings.proxies.route(url)
+    pub fn describe_proxy(&self, url: &Url) -> String {
+        self.settings.proxies.describe_proxy(url)
     }
 }
 

@@ -93,8 +93,7 @@ impl Proxies {
 
     /// Returns the phrase " through the proxy http://…" for messages about `url`, without the proxy's password. Returns
     /// an empty string if there is no proxy.
-    // RENAME: describe_proxy
-    pub fn route(&self, url: &Url) -> String {
+    pub fn describe_proxy(&self, url: &Url) -> String {
         let Ok(Some(proxy)) = self.for_url(url) else {
             return String::new();
         };
@@ -146,7 +145,7 @@ mod tests {
         let proxies = Proxies::new(|name| value(name).map(str::to_owned));
         let url = Url::parse(url).unwrap();
         proxies.for_url(&url)?;
-        Ok(proxies.route(&url).replace(" through the proxy ", ""))
+        Ok(proxies.describe_proxy(&url).replace(" through the proxy ", ""))
     }
 
     #[test]

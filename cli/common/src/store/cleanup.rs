@@ -10,25 +10,24 @@ use std::time::UNIX_EPOCH;
 use object_store::{Error, ObjectStoreExt};
 use walkdir::WalkDir;
 
-use super::BackupLocation;
-use super::{ObjectInfo, Store, StoreError, path};
+use super::StoreLocation;
+use super::{ObjectInfo, Store, StoreError, object_path};
 
 impl Store {
     /// Returns the names of the subfolders, excluding symbolic links.
     ///
     /// # Errors
     /// Fails if the location cannot be listed.
-    // RENAME: list_folders
-    pub async fn folders(&self) -> Result<Vec<String>, StoreError> {
+    pub async fn list_folders(&self) -> Result<Vec<String>, StoreError> {
         let action = format!("list {}", self.location);
-        if let BackupLocation::Folder(root) = &self.location {
+        if let StoreLocation::Folder(root) = &self.location {
             return run_blocking(&action, root, list_folders).await;
         }
         let listed = self
             .objects
             .list_with_delimiter(None)
             .await
-            .map_err(|e| self.explain(&action, &e))?;
+            .map_err(|e| self.explain_error(&action, &e))?;
         Ok(listed.common_prefixes.into_iter().map(String::from).collect())
     }
 
@@ -36,11 +35,10 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the location cannot be listed.
-    // RENAME: list_files
-    pub async fn files(&self) -> Result<Vec<ObjectInfo>, StoreError> {
+    pub async fn list_files(&self) -> Result<Vec<ObjectInfo>, StoreError> {
         match &self.location {
-            BackupLocation::Folder(root) => run_blocking(&format!("list {}", self.location), root, list_files).await,
-            BackupLocation::Bucket { .. } => self.list().await,
+            StoreLocation::Folder(root) => run_blocking(&format!("list {}", self.location), root, list_files).await,
+            StoreLocation::Bucket { .. } => self.list().await,
         }
     }
 
@@ -50,13 +48,13 @@ impl Store {
     /// Fails if the file exists and cannot be deleted.
     pub async fn delete(&self, name: &str) -> Result<(), StoreError> {
         let action = format!("delete {}", self.location.display_path(name));
-        if let BackupLocation::Folder(root) = &self.location {
+        if let StoreLocation::Folder(root) = &self.location {
             let file = root.join(name);
             return run_blocking(&action, root, move |root| delete_file(root, &file)).await;
         }
-        match self.objects.delete(&path(name)).await {
+        match self.objects.delete(&object_path(name)).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(self.explain(&action, &error)),
+            Err(error) => Err(self.explain_error(&action, &error)),
         }
     }
 }
@@ -71,7 +69,7 @@ async fn run_blocking<T: Send + 'static>(
     let joined = tokio::task::spawn_blocking(move || work(&root)).await;
     joined
         .unwrap_or_else(|error| Err(error.into()))
-        .map_err(|error| StoreError::cannot(action, error))
+        .map_err(|error| StoreError::action_failed(action, error))
 }
 
 fn list_folders(root: &Path) -> io::Result<Vec<String>> {
@@ -108,7 +106,7 @@ fn list_files(root: &Path) -> io::Result<Vec<ObjectInfo>> {
         files.push(ObjectInfo {
             name: name.to_owned(),
             bytes: metadata.len(),
-            modified: mtime_nanos,
+            mtime_nanos,
         });
     }
     Ok(files)

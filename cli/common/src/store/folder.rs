@@ -8,13 +8,13 @@ use std::sync::Arc;
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 
-use super::Purpose;
+use super::AccessMode;
 use super::layout;
 use crate::causes::root_cause;
 
 /// Opens a folder. Files are written under a temporary name, synced and renamed; then the folder is synced.
-pub(super) fn open(folder: &Path, mode: Purpose) -> Result<Arc<dyn ObjectStore>> {
-    if mode == Purpose::Writing {
+pub(super) fn open(folder: &Path, mode: AccessMode) -> Result<Arc<dyn ObjectStore>> {
+    if mode == AccessMode::Writing {
         create_durably(folder)?;
         remove_temporary_files(folder)?;
     }
@@ -60,8 +60,8 @@ mod tests {
     fn opening_for_writing_creates_the_folder_and_removes_only_temporary_files() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("a").join("b");
-        assert!(open(&folder, Purpose::Reading).is_err());
-        open(&folder, Purpose::Writing).unwrap();
+        assert!(open(&folder, AccessMode::Reading).is_err());
+        open(&folder, AccessMode::Writing).unwrap();
 
         let names = [
             "group-1-00000.part",
@@ -75,13 +75,13 @@ mod tests {
             std::fs::write(folder.join(name), "").unwrap();
         }
 
-        open(&folder, Purpose::Reading).unwrap();
+        open(&folder, AccessMode::Reading).unwrap();
         assert_eq!(std::fs::read_dir(&folder).unwrap().count(), names.len());
-        open(&folder, Purpose::Writing).unwrap();
+        open(&folder, AccessMode::Writing).unwrap();
         let exists_in_folder = |name: &str| folder.join(name).exists();
         assert_eq!(names.map(exists_in_folder), [true, false, false, true, true, true]);
 
         std::fs::write(dir.path().join("file"), "").unwrap();
-        assert!(open(&dir.path().join("file"), Purpose::Writing).is_err());
+        assert!(open(&dir.path().join("file"), AccessMode::Writing).is_err());
     }
 }

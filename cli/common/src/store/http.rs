@@ -6,7 +6,7 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Limited};
 use object_store::client::{self, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService};
 use object_store::{ClientConfigKey, ClientOptions};
-use omma_common::tls::Plaintext;
+use omma_common::tls::PlaintextPolicy;
 use tokio::sync::Semaphore;
 use url::Url;
 
@@ -48,7 +48,7 @@ impl HttpConnector for LimitedConnector {
         let timeout = duration(ClientConfigKey::Timeout).unwrap_or(DEFAULT_TIMEOUT);
 
         let client = HttpClient::new(Settings {
-            plaintext: Plaintext::from_flag(allow_http),
+            plaintext: PlaintextPolicy::from_flag(allow_http),
             connect_timeout: duration(ClientConfigKey::ConnectTimeout).unwrap_or(DEFAULT_TIMEOUT),
             read_timeout: timeout,
             // Sizes and ranges must refer to the bytes as they are stored.

@@ -15,7 +15,7 @@ use std::time::SystemTime;
 
 use omma_common::ids::check_collection_name;
 
-use super::location::BackupLocation;
+use super::location::StoreLocation;
 
 /// The manifest of a whole backup. It is written last and deleted first.
 pub const MANIFEST: &str = "manifest.json";
@@ -33,11 +33,10 @@ pub fn group_manifest(group: u32) -> String {
 ///
 /// In a bucket, the name gets a random suffix. Buckets cannot be locked, so two concurrent backups could otherwise
 /// overwrite each other's parts.
-// RENAME: new_part_name
-pub fn part(location: &BackupLocation, group: u32, number: usize) -> String {
+pub fn new_part_name(location: &StoreLocation, group: u32, number: usize) -> String {
     match location {
-        BackupLocation::Folder(_) => format!("group-{group}-{number:05}.part"),
-        BackupLocation::Bucket { .. } => format!("group-{group}-{number:05}-{}.part", RandomState::new().hash_one(())),
+        StoreLocation::Folder(_) => format!("group-{group}-{number:05}.part"),
+        StoreLocation::Bucket { .. } => format!("group-{group}-{number:05}-{}.part", RandomState::new().hash_one(())),
     }
 }
 
@@ -53,14 +52,12 @@ pub fn collection_folder(name: &str) -> Option<String> {
 ///
 /// Names sort chronologically. Microseconds distinguish commands that a scheduler starts at the same time. Colons are
 /// omitted because some file systems reject them.
-// RENAME: timestamped_folder
-pub fn time_folder(time: SystemTime) -> String {
+pub fn timestamped_folder(time: SystemTime) -> String {
     humantime::format_rfc3339_micros(time).to_string().replace(':', "")
 }
 
 /// Returns whether `name` has the format of [`timestamped_folder`].
-// RENAME: is_timestamped_folder
-pub fn is_time_folder(name: &str) -> bool {
+pub fn is_timestamped_folder(name: &str) -> bool {
     name.replace(|c: char| c.is_ascii_digit(), "0") == "0000-00-00T000000.000000Z"
 }
 
@@ -100,14 +97,14 @@ mod tests {
     #[test]
     fn only_backup_files_are_recognized() {
         let folder = collection_folder("photos-1").unwrap();
-        let [disk, bucket] = ["a", "s3://abc"].map(|location| BackupLocation::parse(location.as_ref()).unwrap());
-        assert_ne!(part(&bucket, 3, 0), part(&bucket, 3, 0));
+        let [disk, bucket] = ["a", "s3://abc"].map(|location| StoreLocation::parse(location.as_ref()).unwrap());
+        assert_ne!(new_part_name(&bucket, 3, 0), new_part_name(&bucket, 3, 0));
         for file in [
             MANIFEST.into(),
             ORIGIN.into(),
             group_manifest(12),
-            part(&disk, 3, 123_456),
-            part(&bucket, 3, 0),
+            new_part_name(&disk, 3, 123_456),
+            new_part_name(&bucket, 3, 0),
         ] {
             for path in [
                 file.clone(),
@@ -141,8 +138,12 @@ mod tests {
 
     #[test]
     fn folders_of_a_series_are_named_after_their_time() {
-        let name = time_folder(UNIX_EPOCH + Duration::from_millis(1_795_575_600_007));
+        let name = timestamped_folder(UNIX_EPOCH + Duration::from_millis(1_795_575_600_007));
         assert_eq!(name, "2026-11-25T030000.007000Z");
-        assert!(is_time_folder(&name) && !is_time_folder(&format!("{name}-mine")) && !is_time_folder("2026-11-25"));
+        assert!(
+            is_timestamped_folder(&name)
+                && !is_timestamped_folder(&format!("{name}-mine"))
+                && !is_timestamped_folder("2026-11-25")
+        );
     }
 }

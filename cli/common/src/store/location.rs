@@ -7,8 +7,7 @@ const S3_SCHEME: &str = "s3://";
 
 /// A folder, or `s3://BUCKET/PREFIX`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-// RENAME: StoreLocation
-pub enum BackupLocation {
+pub enum StoreLocation {
     /// A local folder.
     Folder(PathBuf),
     /// A bucket in S3 or an S3-compatible store.
@@ -25,7 +24,7 @@ pub fn is_bucket(path: &Path) -> bool {
     path.to_str().is_some_and(|text| text.starts_with(S3_SCHEME))
 }
 
-impl BackupLocation {
+impl StoreLocation {
     /// Parses a location from the command line. Anything without `://` is a folder.
     ///
     /// # Errors
@@ -84,7 +83,7 @@ impl BackupLocation {
     }
 }
 
-impl fmt::Display for BackupLocation {
+impl fmt::Display for StoreLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(folder) => write!(f, "{}", folder.display()),
@@ -98,18 +97,14 @@ impl fmt::Display for BackupLocation {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Result<BackupLocation, String> {
-        BackupLocation::parse(Path::new(text))
+    fn parse(text: &str) -> Result<StoreLocation, String> {
+        StoreLocation::parse(Path::new(text))
     }
 
     #[test]
     fn parses_folders_and_buckets() {
         for folder in ["a", "/a/b", "s3", "s3:/a", "./s3:a", "C:\\a"] {
-            assert_eq!(
-                parse(folder).unwrap(),
-                BackupLocation::Folder(folder.into()),
-                "{folder}"
-            );
+            assert_eq!(parse(folder).unwrap(), StoreLocation::Folder(folder.into()), "{folder}");
         }
         for (text, name, prefix, child) in [
             ("s3://abc", "abc", "", "s3://abc/x"),
@@ -120,7 +115,7 @@ mod tests {
             let location = parse(text).unwrap();
             assert_eq!(
                 location,
-                BackupLocation::Bucket {
+                StoreLocation::Bucket {
                     name: name.into(),
                     prefix: prefix.into()
                 },
@@ -129,7 +124,7 @@ mod tests {
             assert_eq!(location.display_path("x"), child);
             assert_eq!(location.join("x"), parse(child).unwrap());
         }
-        assert_eq!(BackupLocation::Folder("/a".into()).display_path("x"), "/a/x");
+        assert_eq!(StoreLocation::Folder("/a".into()).display_path("x"), "/a/x");
     }
 
     #[test]

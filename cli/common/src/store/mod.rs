@@ -20,10 +20,10 @@ use object_store::path::Path;
 use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, WriteMultipart};
 
 use layout::MANIFEST;
-pub use location::{BackupLocation, is_bucket};
+pub use location::{StoreLocation, is_bucket};
 pub use s3::custom_endpoint;
 pub use store_error::StoreError;
-use store_error::{BucketDetails, ErrorKind, explain};
+use store_error::{BucketDetails, ErrorKind, explain_error};
 
 /// Bytes per request. This is the smallest part size that S3 accepts in a multipart upload.
 const CHUNK_BYTES: u64 = 5 << 20;
@@ -34,8 +34,7 @@ const PARTS_IN_FLIGHT: usize = 1;
 
 /// How a store will be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: AccessMode
-pub enum Purpose {
+pub enum AccessMode {
     /// `omma backup`: creates the folder if it is missing.
     Writing,
     /// `omma restore`.
@@ -49,7 +48,7 @@ pub enum Purpose {
 pub struct Store {
     objects: Arc<dyn ObjectStore>,
     /// Where the files are.
-    pub location: BackupLocation,
+    pub location: StoreLocation,
     /// Details for error messages, or `None` for a folder.
     bucket: Option<BucketDetails>,
     /// Set when a read finds the server unavailable. Later reads then fail immediately with this error.
@@ -64,8 +63,7 @@ pub struct ObjectInfo {
     /// Size in bytes.
     pub bytes: u64,
     /// Modification time in nanoseconds since the Unix epoch.
-    // RENAME: mtime_nanos
-    pub modified: u64,
+    pub mtime_nanos: u64,
 }
 
 impl ObjectInfo {
@@ -82,12 +80,12 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the folder or bucket is missing or inaccessible, or if the S3 settings are invalid.
-    pub async fn open(location: BackupLocation, mode: Purpose) -> Result<Self, StoreError> {
+    pub async fn open(location: StoreLocation, mode: AccessMode) -> Result<Self, StoreError> {
         let unavailable = OnceLock::new();
         match &location {
-            BackupLocation::Folder(path) => {
+            StoreLocation::Folder(path) => {
                 let backend = folder::open(path, mode);
-                let objects = backend.map_err(|e| StoreError::cannot(&format!("use {location}"), e))?;
+                let objects = backend.map_err(|e| StoreError::action_failed(&format!("use {location}"), e))?;
                 Ok(Self {
                     objects,
                     location,
@@ -95,10 +93,10 @@ impl Store {
                     unavailable,
                 })
             }
-            BackupLocation::Bucket { name, prefix } => {
+            StoreLocation::Bucket { name, prefix } => {
                 let backend = s3::open(name, prefix, std::env::vars())?;
                 let mut store = Self {
-                    objects: backend.probe,
+                    objects: backend.probe_store,
                     location,
                     bucket: Some(backend.details),
                     unavailable,
@@ -116,12 +114,12 @@ impl Store {
     /// # Errors
     /// Fails if another backup holds the lock.
     pub fn lock(&self) -> Result<Option<File>, StoreError> {
-        let BackupLocation::Folder(path) = &self.location else {
+        let StoreLocation::Folder(path) = &self.location else {
             return Ok(None);
         };
         let folder = File::open(path).ok();
         if let Some(Err(TryLockError::WouldBlock)) = folder.as_ref().map(File::try_lock) {
-            return Err(StoreError::cannot(
+            return Err(StoreError::action_failed(
                 &format!("use {}", self.location),
                 "another backup is being written there",
             ));
@@ -130,18 +128,18 @@ impl Store {
     }
 
     /// Checks that the bucket exists and may be read.
-    async fn check_access(&self, mode: Purpose) -> Result<(), StoreError> {
+    async fn check_access(&self, mode: AccessMode) -> Result<(), StoreError> {
         let action = match mode {
             // A bucket of images has no manifest, so the message should not mention one.
-            Purpose::Indexing => format!("read {}", self.location),
-            Purpose::Writing | Purpose::Reading => self.describe_read(MANIFEST),
+            AccessMode::Indexing => format!("read {}", self.location),
+            AccessMode::Writing | AccessMode::Reading => self.describe_read(MANIFEST),
         };
 
         // Use GET instead of HEAD, because the response to HEAD has no body that explains an error.
-        let Err(error) = self.objects.get_range(&path(MANIFEST), 0..1).await else {
+        let Err(error) = self.objects.get_range(&object_path(MANIFEST), 0..1).await else {
             return Ok(());
         };
-        let store_error = self.explain(&action, &error);
+        let store_error = self.explain_error(&action, &error);
         match (store_error.kind, &error) {
             (ErrorKind::NoBucket, _) => return Err(store_error),
             (_, Error::NotFound { .. }) => {}
@@ -155,7 +153,7 @@ impl Store {
         let Some(Err(error)) = self.objects.list(None).next().await else {
             return Ok(());
         };
-        let store_error = self.explain(&action, &error);
+        let store_error = self.explain_error(&action, &error);
         if store_error.kind == ErrorKind::NoBucket {
             Err(store_error)
         } else {
@@ -176,11 +174,11 @@ impl Store {
             ObjectInfo {
                 name: unsupported_keys::unescape(meta.location.as_ref()),
                 bytes: meta.size,
-                modified: mtime_nanos.unwrap_or_default(),
+                mtime_nanos: mtime_nanos.unwrap_or_default(),
             }
         };
         let result = self.objects.list(None).map_ok(object).try_collect().await;
-        result.map_err(|e| self.explain(&format!("list {}", self.location), &e))
+        result.map_err(|e| self.explain_error(&format!("list {}", self.location), &e))
     }
 
     /// Reads a whole file. Returns `None` if it does not exist.
@@ -192,9 +190,9 @@ impl Store {
             None => Ok(None),
             Some(size) if size > max_bytes => {
                 let reason = format!("it has {size} bytes, and at most {max_bytes} are expected");
-                Err(StoreError::cannot(&self.describe_read(name), reason))
+                Err(StoreError::action_failed(&self.describe_read(name), reason))
             }
-            Some(size) => self.read_first(name, size).await.map(Some),
+            Some(size) => self.read_exact(name, size).await.map(Some),
         }
     }
 
@@ -202,19 +200,19 @@ impl Store {
     ///
     /// # Errors
     /// Fails if the file is shorter or cannot be read.
-    // RENAME: read_exact
-    pub async fn read_first(&self, name: &str, bytes: u64) -> Result<Bytes, StoreError> {
+    pub async fn read_exact(&self, name: &str, bytes: u64) -> Result<Bytes, StoreError> {
         let buffer = BytesMut::with_capacity(bytes as usize);
-        let content = self.chunks(name, bytes).try_fold(buffer, async |mut content, chunk| {
-            content.extend_from_slice(&chunk);
-            Ok(content)
-        });
+        let content = self
+            .read_chunks(name, bytes)
+            .try_fold(buffer, async |mut content, chunk| {
+                content.extend_from_slice(&chunk);
+                Ok(content)
+            });
         content.await.map(BytesMut::freeze)
     }
 
     /// Streams the first `bytes` bytes of a file in chunks. Yields an error if the file is shorter or cannot be read.
-    // RENAME: read_chunks
-    pub fn chunks(&self, name: &str, bytes: u64) -> impl Stream<Item = Result<Bytes, StoreError>> {
+    pub fn read_chunks(&self, name: &str, bytes: u64) -> impl Stream<Item = Result<Bytes, StoreError>> {
         let ranges = (0..bytes)
             .step_by(CHUNK_BYTES as usize)
             .map(move |offset| offset..bytes.min(offset + CHUNK_BYTES));
@@ -224,14 +222,14 @@ impl Store {
                 return Err(error.clone());
             }
             let expected = range.end - range.start;
-            match self.objects.get_range(&path(name), range).await {
+            match self.objects.get_range(&object_path(name), range).await {
                 Ok(chunk) if chunk.len() as u64 == expected => Ok(chunk),
-                Ok(_) => Err(StoreError::cannot(
+                Ok(_) => Err(StoreError::action_failed(
                     &self.describe_read(name),
                     "it is shorter than before",
                 )),
                 Err(error) => {
-                    let error = self.explain(&self.describe_read(name), &error);
+                    let error = self.explain_error(&self.describe_read(name), &error);
                     if error.is_unavailable() {
                         let _ = self.unavailable.set(error.clone());
                     }
@@ -247,11 +245,11 @@ impl Store {
     /// # Errors
     /// Fails if the request fails or the bucket does not exist.
     pub async fn size(&self, name: &str) -> Result<Option<u64>, StoreError> {
-        let error = match self.objects.head(&path(name)).await {
+        let error = match self.objects.head(&object_path(name)).await {
             Ok(meta) => return Ok(Some(meta.size)),
             Err(error) => error,
         };
-        let store_error = self.explain(&self.describe_read(name), &error);
+        let store_error = self.explain_error(&self.describe_read(name), &error);
         let is_missing = matches!(error, Error::NotFound { .. }) && store_error.kind != ErrorKind::NoBucket;
         if is_missing { Ok(None) } else { Err(store_error) }
     }
@@ -261,21 +259,21 @@ impl Store {
     /// # Errors
     /// Fails if the file cannot be written.
     pub async fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
-        let put = self.objects.put(&path(name), bytes.into()).await;
-        put.map(drop).map_err(|e| self.explain(&self.describe_write(name), &e))
+        let put = self.objects.put(&object_path(name), bytes.into()).await;
+        put.map(drop)
+            .map_err(|e| self.explain_error(&self.describe_write(name), &e))
     }
 
     /// Creates a file unless it already exists. Returns whether the file now has exactly this content.
     ///
     /// # Errors
     /// Fails if the file can neither be written nor read back.
-    // RENAME: create_if_absent
-    pub async fn create(&self, name: &str, bytes: Vec<u8>) -> Result<bool, StoreError> {
+    pub async fn create_if_absent(&self, name: &str, bytes: Vec<u8>) -> Result<bool, StoreError> {
         // Check first, because some servers ignore the condition of a conditional write.
         if self.size(name).await?.is_none() {
             match self
                 .objects
-                .put_opts(&path(name), bytes.clone().into(), PutMode::Create.into())
+                .put_opts(&object_path(name), bytes.clone().into(), PutMode::Create.into())
                 .await
             {
                 Ok(_) => return Ok(true),
@@ -288,23 +286,22 @@ impl Store {
         }
 
         let length = bytes.len() as u64;
-        Ok(self.size(name).await? == Some(length) && self.read_first(name, length).await? == bytes)
+        Ok(self.size(name).await? == Some(length) && self.read_exact(name, length).await? == bytes)
     }
 
     /// Starts an upload that creates or replaces a file. An existing file stays until the upload is finished.
     ///
     /// # Errors
     /// Fails if the server rejects the upload or cannot be reached.
-    // RENAME: start_upload
-    pub async fn upload(&self, name: &str) -> Result<Upload, StoreError> {
+    pub async fn start_upload(&self, name: &str) -> Result<Upload, StoreError> {
         let action = self.describe_write(name);
         let bucket = self.bucket.clone();
 
         let upload = self
             .objects
-            .put_multipart(&path(name))
+            .put_multipart(&object_path(name))
             .await
-            .map_err(|e| self.explain(&action, &e))?;
+            .map_err(|e| self.explain_error(&action, &e))?;
         Ok(Upload {
             writer: WriteMultipart::new_with_chunk_size(upload, CHUNK_BYTES as usize),
             action,
@@ -312,9 +309,8 @@ impl Store {
         })
     }
 
-    // RENAME: explain_error
-    fn explain(&self, action: &str, error: &Error) -> StoreError {
-        explain(action, self.bucket.as_ref(), error)
+    fn explain_error(&self, action: &str, error: &Error) -> StoreError {
+        explain_error(action, self.bucket.as_ref(), error)
     }
 
     fn describe_read(&self, name: &str) -> String {
@@ -327,8 +323,7 @@ impl Store {
 }
 
 /// Converts a file name to an object path, percent-encoding it if it is not valid as it is.
-// RENAME: object_path
-fn path(name: &str) -> Path {
+fn object_path(name: &str) -> Path {
     Path::parse(name).unwrap_or_else(|_| Path::from(name))
 }
 
@@ -347,7 +342,7 @@ impl Upload {
     /// Fails if an earlier part could not be uploaded.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), StoreError> {
         let result = self.writer.wait_for_capacity(PARTS_IN_FLIGHT + 1).await;
-        result.map_err(|e| explain(&self.action, self.bucket.as_ref(), &e))?;
+        result.map_err(|e| explain_error(&self.action, self.bucket.as_ref(), &e))?;
         self.writer.write(bytes);
         Ok(())
     }
@@ -360,7 +355,7 @@ impl Upload {
         let result = self.writer.finish().await;
         result
             .map(drop)
-            .map_err(|e| explain(&self.action, self.bucket.as_ref(), &e))
+            .map_err(|e| explain_error(&self.action, self.bucket.as_ref(), &e))
     }
 
     /// Aborts the upload. An existing file is left unchanged.

@@ -29,8 +29,7 @@ const PROBE_RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct OpenBucket {
     /// The store for the initial access check, which has fewer retries.
-    // RENAME: probe_store
-    pub(super) probe: Arc<dyn ObjectStore>,
+    pub(super) probe_store: Arc<dyn ObjectStore>,
     pub(super) objects: Arc<dyn ObjectStore>,
     pub(super) details: BucketDetails,
 }
@@ -89,7 +88,7 @@ pub(super) fn open(
         ..Settings::default()
     };
     let via_proxy = Url::parse(&endpoint)
-        .map(|url| settings.proxies.route(&url))
+        .map(|url| settings.proxies.describe_proxy(&url))
         .unwrap_or_default();
     let details = BucketDetails {
         bucket: bucket.to_owned(),
@@ -104,7 +103,7 @@ pub(super) fn open(
         .with_client_options(options)
         .with_http_connector(connector);
 
-    let prefix = Path::parse(prefix).map_err(StoreError::settings)?;
+    let prefix = Path::parse(prefix).map_err(StoreError::invalid_settings)?;
     let build = |max_retries, retry_timeout| {
         let backoff = BackoffConfig {
             init_backoff: Duration::from_millis(100),
@@ -119,11 +118,11 @@ pub(super) fn open(
                 retry_timeout,
             })
             .build();
-        let store = built.map_err(|error| StoreError::settings(root_cause(&error)))?;
+        let store = built.map_err(|error| StoreError::invalid_settings(root_cause(&error)))?;
         Ok::<Arc<dyn ObjectStore>, StoreError>(Arc::new(PrefixStore::new(store, prefix.clone())))
     };
     Ok(OpenBucket {
-        probe: build(PROBE_MAX_RETRIES, PROBE_RETRY_TIMEOUT)?,
+        probe_store: build(PROBE_MAX_RETRIES, PROBE_RETRY_TIMEOUT)?,
         objects: build(MAX_RETRIES, RETRY_TIMEOUT)?,
         details,
     })

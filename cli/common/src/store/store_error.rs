@@ -5,7 +5,7 @@ use std::fmt::Display;
 use object_store::Error;
 use object_store::client::HttpError;
 
-use crate::causes::{find, root_cause};
+use crate::causes::{find_cause, root_cause};
 use crate::http_client::RequestError;
 
 /// Why a folder or bucket cannot be read or written.
@@ -28,16 +28,14 @@ pub(super) enum ErrorKind {
 }
 
 impl StoreError {
-    // RENAME: action_failed
-    pub(super) fn cannot(action: &str, reason: impl Display) -> Self {
+    pub(super) fn action_failed(action: &str, reason: impl Display) -> Self {
         Self {
             kind: ErrorKind::Other,
             text: format!("cannot {action}: {reason}"),
         }
     }
 
-    // RENAME: invalid_settings
-    pub(super) fn settings(reason: impl Display) -> Self {
+    pub(super) fn invalid_settings(reason: impl Display) -> Self {
         Self {
             kind: ErrorKind::Rejected,
             text: format!("the settings of the object store cannot be used: {reason}"),
@@ -89,10 +87,9 @@ const CREDENTIAL_ERROR_CODES: [&str; 7] = [
 
 /// Converts `error`, which occurred during `action` (such as "read s3://bucket/file"), into a message with advice.
 /// `details` is `None` for a folder.
-// RENAME: explain_error
-pub(super) fn explain(action: &str, details: Option<&BucketDetails>, error: &Error) -> StoreError {
+pub(super) fn explain_error(action: &str, details: Option<&BucketDetails>, error: &Error) -> StoreError {
     let Some(details) = details else {
-        return StoreError::cannot(action, root_cause(error));
+        return StoreError::action_failed(action, root_cause(error));
     };
     let BucketDetails {
         endpoint, via_proxy, ..
@@ -107,13 +104,13 @@ pub(super) fn explain(action: &str, details: Option<&BucketDetails>, error: &Err
         ));
     }
 
-    if let Some(failure) = find::<HttpError>(error) {
+    if let Some(failure) = find_cause::<HttpError>(error) {
         let reason = root_cause(failure);
-        return match find::<RequestError>(failure) {
+        return match find_cause::<RequestError>(failure) {
             Some(RequestError::Plaintext(_)) => StoreError::rejected(format!(
                 "{reason}: use https, or set AWS_ALLOW_HTTP=true, which lets everybody on the network read what is sent"
             )),
-            Some(_) => StoreError::settings(reason),
+            Some(_) => StoreError::invalid_settings(reason),
             None => StoreError::unavailable(format!(
                 "cannot {action}: {endpoint} cannot be reached{via_proxy}: {reason}; check AWS_ENDPOINT_URL and AWS_REGION"
             )),
@@ -177,7 +174,7 @@ fn explain_response(action: &str, details: &BucketDetails, message: &str) -> Sto
                 "cannot {action}: {endpoint} is not available{via_proxy} ({code}); {advice}"
             ))
         }
-        _ => StoreError::cannot(action, xml_element(message, "Message").unwrap_or(message)),
+        _ => StoreError::action_failed(action, xml_element(message, "Message").unwrap_or(message)),
     }
 }
 
@@ -211,7 +208,7 @@ mod tests {
             store: "S3",
             source: text.into(),
         };
-        explain("read x", Some(&details()), &error)
+        explain_error("read x", Some(&details()), &error)
     }
 
     fn explain_s3_error(status: &str, code: &str, extra_xml: &str) -> StoreError {
@@ -265,7 +262,7 @@ mod tests {
     fn connection_errors_have_hints() {
         let http = |source| {
             let source = HttpError::new_boxed(object_store::client::HttpErrorKind::Connect, source);
-            explain(
+            explain_error(
                 "read x",
                 Some(&details()),
                 &Error::Generic {
@@ -287,7 +284,7 @@ mod tests {
             store: "L",
             source: std::io::Error::other("no space left").into(),
         };
-        let text = explain("write /a/x", None, &disk_full).to_string();
+        let text = explain_error("write /a/x", None, &disk_full).to_string();
         assert_eq!(text, "cannot write /a/x: no space left");
     }
 }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::super::manifest::ClusterManifest;
 use super::*;
-use crate::store::BackupLocation;
+use crate::store::StoreLocation;
 
 /// A temporary backup destination.
 struct Destination {
@@ -13,13 +13,13 @@ struct Destination {
 }
 
 fn our_origin() -> BackupOrigin {
-    BackupOrigin::cluster("ours".into())
+    BackupOrigin::for_cluster("ours".into())
 }
 
 impl Destination {
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let store = Store::open(BackupLocation::Folder(dir.path().to_owned()), Purpose::Writing)
+        let store = Store::open(StoreLocation::Folder(dir.path().to_owned()), Purpose::Writing)
             .await
             .unwrap();
         Self { dir, store }
@@ -98,7 +98,9 @@ async fn rotation_keeps_unrelated_files_and_backups() {
     let destination = Destination::new().await;
     let elsewhere = tempfile::tempdir().unwrap();
     let root = destination.dir.path();
-    destination.back_up(&BackupOrigin::cluster("theirs".into()), 9).await;
+    destination
+        .back_up(&BackupOrigin::for_cluster("theirs".into()), 9)
+        .await;
     destination
         .back_up(
             &BackupOrigin {

@@ -2,7 +2,7 @@
 
 use omma_client::proto::GetClusterStatusResponse;
 
-use crate::text::count;
+use crate::text::format_count;
 
 /// If the estimate is at least this long, the message suggests ways to speed up the backfill.
 const SLOW_BACKFILL_SECONDS: f64 = 3600.0;
@@ -30,7 +30,7 @@ pub(super) fn describe_backfill_time(status: &GetClusterStatusResponse, model: &
     } else {
         " To speed this up, add a GPU with `omma encoder`."
     };
-    let images = count(images, "image", "images");
+    let images = format_count(images, "image", "images");
     let time = format_rounded(seconds);
 
     Some(format!(
@@ -46,7 +46,7 @@ fn format_rounded(seconds: f64) -> String {
         ..172_800.0 => (3600.0, "hour", "hours"),
         _ => (86_400.0, "day", "days"),
     };
-    count((seconds / unit_seconds).round() as u64, singular, plural)
+    format_count((seconds / unit_seconds).round() as u64, singular, plural)
 }
 
 #[cfg(test)]

@@ -8,18 +8,18 @@ use omma_client::Omma;
 use omma_client::proto::{Collection, Field, MapSettings, MislabeledSettings, OcrSettings, TagSettings, VectorSpace};
 use omma_common::ids::check_collection_name;
 use omma_common::limits::MAX_VECTOR_FIELDS;
-use omma_common::models::{is_ocr_model, name_in_cluster, whole_space};
+use omma_common::models::{is_ocr_model, name_in_cluster, uncropped_space};
 use omma_common::schema::Schema;
 use serde_json::json;
 
 use super::estimate;
-use super::show::describe;
+use super::show::describe_collection;
 use crate::commands::Context;
 use crate::commands::search::float_in_range;
 use crate::exit::CliError;
-use crate::job_progress::{follow, outcome};
+use crate::job_progress::{describe_job_result, follow_job};
 use crate::model_upload::{self, MODEL_HELP};
-use crate::output::note;
+use crate::output::print_note;
 
 #[derive(Debug, Args)]
 pub(crate) struct AddModelArgs {
@@ -130,7 +130,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     let space = if args.as_published {
         native_space
     } else {
-        whole_space(&native_space)
+        uncropped_space(&native_space)
     };
 
     // Adding an existing field resumes its backfill. The field keeps its background mode, even without --background.
@@ -145,7 +145,7 @@ pub(super) async fn add_model(context: &Context, omma: &Omma, args: AddModelArgs
     // Reading the cluster status fails if the API key is limited to this collection. The estimate is then omitted.
     let status = omma.status().await.unwrap_or_default();
     if let Some(message) = estimate::describe_backfill_time(&status, &model.name, missing_count) {
-        note(message);
+        print_note(message);
     }
 
     let name = args.name.unwrap_or_default();
@@ -176,17 +176,17 @@ pub(super) async fn add_computed_field(
         omma.get_job(job_id).await?.field
     );
     if no_wait {
-        return context.output.result(
+        return context.output.print_result(
             || json!(response),
             || format!("{start_message}. Run `omma jobs wait {job_id}` to follow its progress."),
         );
     }
 
-    note(format!("{start_message}. Searches and writes remain available."));
-    let job = follow(omma, job_id).await?;
-    let text = outcome(omma, &job).await?;
+    print_note(format!("{start_message}. Searches and writes remain available."));
+    let job = follow_job(omma, job_id).await?;
+    let text = describe_job_result(omma, &job).await?;
     let updated_collection = omma.get_collection(collection).await?;
-    context.output.result(
+    context.output.print_result(
         || json!({ "collection": updated_collection, "job_id": job_id, "job": job }),
         || text,
     )
@@ -261,9 +261,9 @@ pub(super) async fn add_field(context: &Context, omma: &Omma, args: AddFieldArgs
         )
         .await?;
 
-    context.output.result(
+    context.output.print_result(
         || json!(response),
-        || describe(&response.collection.clone().unwrap_or_default()),
+        || describe_collection(&response.collection.clone().unwrap_or_default()),
     )
 }
 
@@ -276,7 +276,7 @@ pub(super) async fn drop_field(context: &Context, omma: &Omma, args: DropArgs) -
             updated_collection.default_field
         )
     };
-    context.output.result(|| json!(updated_collection), text)
+    context.output.print_result(|| json!(updated_collection), text)
 }
 
 fn tag_settings(names: &[String], min_score: Option<f32>) -> Option<Box<TagSettings>> {

@@ -15,7 +15,7 @@ use omma_client::{CollectionChanges, CollectionOptions, Omma};
 use omma_common::limits::MAX_DIMENSION;
 use regions::RegionsMode;
 use serde_json::json;
-use show::{count_expired, describe, describe_with_expired_count, table};
+use show::{count_expired, describe_collection, describe_with_expired_count, field_table};
 
 use super::Context;
 use crate::exit::CliError;
@@ -175,17 +175,17 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             };
             context
                 .output
-                .result(render_json, || describe_with_expired_count(&collection, expired_count))
+                .print_result(render_json, || describe_with_expired_count(&collection, expired_count))
         }
         CollectionCommand::List => {
             let collections = omma.list_collections().await?;
-            context.output.result(
+            context.output.print_result(
                 || json!({ "collections": collections }),
                 || {
                     if collections.is_empty() {
                         "There are no collections yet.".into()
                     } else {
-                        table(&collections)
+                        field_table(&collections)
                     }
                 },
             )
@@ -204,8 +204,10 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
             };
             let collection = omma.update_collection(&name, changes).await?;
             match regions {
-                Some(regions) => regions::set(context, &omma, collection, regions, no_wait).await,
-                None => context.output.result(|| json!(collection), || describe(&collection)),
+                Some(regions) => regions::set_mode(context, &omma, collection, regions, no_wait).await,
+                None => context
+                    .output
+                    .print_result(|| json!(collection), || describe_collection(&collection)),
             }
         }
         CollectionCommand::Recall(args) => recall::run(context, &omma, args).await,
@@ -215,7 +217,9 @@ pub(crate) async fn run(context: &Context, command: CollectionCommand) -> Result
         CollectionCommand::Delete { name } => {
             omma.delete_collection(&name).await?;
             let text = || format!("Deleted the collection {name} and every image in it.");
-            context.output.result(|| json!({ "name": name, "deleted": true }), text)
+            context
+                .output
+                .print_result(|| json!({ "name": name, "deleted": true }), text)
         }
     }
 }
@@ -241,7 +245,7 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         });
     }
     if args.regions != RegionsMode::Off {
-        fields.push(args.regions.field());
+        fields.push(args.regions.to_field());
     }
 
     let options = CollectionOptions {
@@ -260,7 +264,9 @@ async fn create(context: &Context, omma: &Omma, args: CreateArgs) -> Result<(), 
         target_recall: args.target_recall,
     };
     let collection = omma.create_collection_with(&args.name, options).await?;
-    context.output.result(|| json!(collection), || describe(&collection))
+    context
+        .output
+        .print_result(|| json!(collection), || describe_collection(&collection))
 }
 
 /// Trims, sorts and deduplicates the items of a comma-separated list, and drops empty ones.

@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::progress;
-use crate::text::count;
+use crate::text::format_count;
 
 /// The maximum number of pages of IDs from which queries are sampled.
 const MAX_PAGES: usize = 2_000;
@@ -100,8 +100,8 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: RecallArgs) -> Res
     let sum_of_squares: f64 = recalls.iter().map(|recall| (recall - mean).powi(2)).sum();
     let standard_error = sum_of_squares.sqrt() / sample_size;
     let k = args.k;
-    let searches = count(recalls.len() as u64, "search", "searches");
-    context.output.result(
+    let searches = format_count(recalls.len() as u64, "search", "searches");
+    context.output.print_result(
         || {
             json!({
                 "recall": mean,

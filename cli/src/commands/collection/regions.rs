@@ -8,7 +8,7 @@ use omma_common::schema::{Schema, source};
 use serde_json::json;
 
 use super::fields::add_computed_field;
-use super::show::describe;
+use super::show::describe_collection;
 use crate::commands::Context;
 use crate::exit::CliError;
 
@@ -27,8 +27,7 @@ pub(super) enum RegionsMode {
 
 impl RegionsMode {
     /// Returns the definition of a regions field with this setting.
-    // RENAME: to_field
-    pub(super) fn field(self) -> Field {
+    pub(super) fn to_field(self) -> Field {
         Field {
             source: source::REGIONS.to_owned(),
             background: self == Self::Background,
@@ -38,8 +37,7 @@ impl RegionsMode {
 }
 
 /// Adds a regions field for the default model, or drops all regions fields if `setting` is `Off`.
-// RENAME: set_mode
-pub(super) async fn set(
+pub(super) async fn set_mode(
     context: &Context,
     omma: &Omma,
     mut collection: Collection,
@@ -53,17 +51,19 @@ pub(super) async fn set(
         {
             collection = omma.drop_field(&collection.name, &field.name).await?;
         }
-        return context.output.result(|| json!(collection), || describe(&collection));
+        return context
+            .output
+            .print_result(|| json!(collection), || describe_collection(&collection));
     }
 
     let existing_field = Schema::from(&collection)
         .default_field()
-        .and_then(|default| default.base().regions_field());
-    if existing_field.is_some_and(|existing_field| existing_field.background != setting.field().background) {
+        .and_then(|default| default.base_field().regions_field());
+    if existing_field.is_some_and(|existing_field| existing_field.background != setting.to_field().background) {
         let name = &collection.name;
         return Err(CliError::Failed(format!(
             "{name} already has regions with a different setting: turn them off first"
         )));
     }
-    add_computed_field(context, omma, &collection.name, setting.field(), no_wait).await
+    add_computed_field(context, omma, &collection.name, setting.to_field(), no_wait).await
 }

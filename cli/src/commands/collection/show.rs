@@ -9,7 +9,7 @@ use omma_common::schema::{FieldView, Schema};
 use crate::exit::CliError;
 use crate::json;
 use crate::table::Table;
-use crate::text::{count, thousands};
+use crate::text::{format_count, format_thousands};
 
 /// Whether a table of fields starts with a column for the collection's name.
 #[derive(Clone, Copy)]
@@ -19,8 +19,7 @@ enum CollectionColumn {
 }
 
 /// Describes one collection, without mentioning expired images.
-// RENAME: describe_collection
-pub(super) fn describe(collection: &Collection) -> String {
+pub(super) fn describe_collection(collection: &Collection) -> String {
     describe_with_expired_count(collection, 0)
 }
 
@@ -28,7 +27,7 @@ pub(super) fn describe(collection: &Collection) -> String {
 pub(super) fn describe_with_expired_count(collection: &Collection, expired_count: u64) -> String {
     let images = collection
         .image_count
-        .map(|n| format!(", with {}", count(n, "image", "images")));
+        .map(|n| format!(", with {}", format_count(n, "image", "images")));
     let create_time = collection
         .create_time
         .map(|time| prost_types::Timestamp { nanos: 0, ..time });
@@ -83,8 +82,7 @@ fn describe_recall(collection: &Collection) -> String {
 }
 
 /// Renders a table with one row for each field of each collection.
-// RENAME: field_table
-pub(in crate::commands) fn table(collections: &[Collection]) -> String {
+pub(in crate::commands) fn field_table(collections: &[Collection]) -> String {
     render_fields(collections, CollectionColumn::Show)
 }
 
@@ -132,13 +130,13 @@ fn render_fields(collections: &[Collection], collection_column: CollectionColumn
                     String::new()
                 },
                 space.id,
-                field.image_count.map(thousands).unwrap_or_default(),
+                field.image_count.map(format_thousands).unwrap_or_default(),
                 memory
                     .take()
                     .map(|bytes| DecimalBytes(bytes).to_string())
                     .unwrap_or_default(),
             ];
-            table.row(cells[visible_columns.clone()].to_vec());
+            table.add_row(cells[visible_columns.clone()].to_vec());
         }
     }
     table.render()
@@ -154,7 +152,10 @@ fn describe_state(field: FieldView, collection: &Collection) -> String {
     };
     let regions = if field.is_regions() { ", regions" } else { "" };
     let prefilter = if field.has_ocr_prefilter() { ", prefilter" } else { "" };
-    format!("{}{regions}{prefilter}{background}{default}", json::name(field.state()))
+    format!(
+        "{}{regions}{prefilter}{background}{default}",
+        json::enum_name(field.state())
+    )
 }
 
 /// Returns the number of images that have expired but are not deleted yet.
@@ -174,7 +175,7 @@ pub(super) async fn count_expired(omma: &Omma, collection: &Collection) -> Resul
 fn describe_expiry(collection: &Collection, expired_count: u64) -> String {
     let expired_note = match expired_count {
         0 => String::new(),
-        n => format!(" Expired but not deleted yet: {}.", count(n, "image", "images")),
+        n => format!(" Expired but not deleted yet: {}.", format_count(n, "image", "images")),
     };
     match collection.expiry_attribute.as_str() {
         "" => String::new(),

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use clap::Args;
 use omma_client::Omma;
 use omma_client::proto::{Collection, Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Verdict};
-use omma_common::duplicates::File;
+use omma_common::duplicates::FileAttributesView;
 use omma_sync::Observer;
-use omma_sync::clean::{self, Options, Outcome, Pair, Plan, PlannedFile, Skipped, Strictness};
+use omma_sync::clean::{self, DuplicatePair, Options, Outcome, Plan, PlannedFile, SkippedFile, Strictness};
 use serde_json::{Value, json};
 
 use super::display;
@@ -20,11 +20,11 @@ use super::groups::{FramesAndPages, for_each_group};
 use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::job_progress::follow;
-use crate::output::note;
+use crate::job_progress::follow_job;
+use crate::output::print_note;
 use crate::progress;
 use crate::table::Table;
-use crate::text::{count, size};
+use crate::text::{format_count, format_size};
 
 /// The maximum number of files to list before the confirmation prompt.
 const MAX_LISTED_FILES: usize = 20;
@@ -95,7 +95,9 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
         } else {
             "No copy is redundant. Run `omma duplicates` to look for copies."
         };
-        return context.output.result(|| plan_json(&[], &[]), || message.to_owned());
+        return context
+            .output
+            .print_result(|| plan_json(&[], &[]), || message.to_owned());
     }
 
     let bar = progress::bar(pairs.len() as u64, "Checking");
@@ -104,7 +106,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
 
     let files = plan.files();
     if args.dry_run || files.is_empty() {
-        return context.output.result(
+        return context.output.print_result(
             || plan_json(&files, &plan.skipped),
             || describe_plan(&files, &plan.skipped, &args, usize::MAX),
         );
@@ -112,7 +114,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
 
     context
         .output
-        .message(describe_plan(&files, &plan.skipped, &args, MAX_LISTED_FILES))?;
+        .print_status(describe_plan(&files, &plan.skipped, &args, MAX_LISTED_FILES))?;
     if !args.yes && !context.output.confirm("Move them?") {
         return Err(CliError::Failed(
             "nothing was moved; pass --yes to move the files without confirmation".to_owned(),
@@ -125,7 +127,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
     bar.finish_and_clear();
 
     skipped.extend_from_slice(&outcome.skipped);
-    context.output.result(
+    context.output.print_result(
         || outcome_json(&outcome.moved, &skipped),
         || describe_outcome(&outcome, &args),
     )?;
@@ -134,7 +136,7 @@ pub(super) async fn run(context: &Context, omma: &Omma, args: CleanArgs) -> Resu
 }
 
 /// Returns the images whose files should be removed, each paired with its kept copy, in order of ID.
-async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<Vec<Pair>, CliError> {
+async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<Vec<DuplicatePair>, CliError> {
     // `Unspecified` selects all kinds of duplicates except similar shots.
     let mut kinds = vec![DuplicateKind::Unspecified];
     if args.hidden {
@@ -159,7 +161,11 @@ async fn list_pairs(omma: &Omma, collection: &str, args: &CleanArgs) -> Result<V
 
 /// Pairs `image` with its kept copy, or returns `None` if `args` does not select the image for removal. `group` has
 /// the IDs of all images in the same duplicate group.
-fn pair_with_kept_copy(image: &DuplicateImage, group: &Arc<HashSet<String>>, args: &CleanArgs) -> Option<Pair> {
+fn pair_with_kept_copy(
+    image: &DuplicateImage,
+    group: &Arc<HashSet<String>>,
+    args: &CleanArgs,
+) -> Option<DuplicatePair> {
     let is_redundant = image.verdict() == Verdict::Redundant;
     let is_selected = if args.hidden {
         image.decision() == Decision::Hidden
@@ -167,7 +173,7 @@ fn pair_with_kept_copy(image: &DuplicateImage, group: &Arc<HashSet<String>>, arg
         is_redundant
     };
     // A multi-page file is represented by its first page.
-    if !is_selected || File(&image.file_attributes).is_later_page() {
+    if !is_selected || FileAttributesView(&image.file_attributes).is_later_page() {
         return None;
     }
 
@@ -176,7 +182,7 @@ fn pair_with_kept_copy(image: &DuplicateImage, group: &Arc<HashSet<String>>, arg
     } else {
         &image.kept_copy_id
     };
-    Some(Pair {
+    Some(DuplicatePair {
         redundant_id: image.id.clone(),
         kept_id: kept_id.clone(),
         // `FirstId` means that the copies are equally good, and the tie was broken by ID.
@@ -189,11 +195,15 @@ fn pair_with_kept_copy(image: &DuplicateImage, group: &Arc<HashSet<String>>, arg
 /// Returns a summary such as "38 files (5.3 MB)".
 fn summarize(files: &[PlannedFile]) -> String {
     let bytes: u64 = files.iter().map(|file| file.bytes).sum();
-    format!("{} ({})", count(files.len() as u64, "file", "files"), size(bytes))
+    format!(
+        "{} ({})",
+        format_count(files.len() as u64, "file", "files"),
+        format_size(bytes)
+    )
 }
 
 /// Describes a plan. Lists up to `limit` files that would be moved, and up to `limit` skipped files.
-fn describe_plan(files: &[PlannedFile], skipped: &[Skipped], args: &CleanArgs, limit: usize) -> String {
+fn describe_plan(files: &[PlannedFile], skipped: &[SkippedFile], args: &CleanArgs, limit: usize) -> String {
     let reasons = describe_skipped(skipped, limit);
     if files.is_empty() {
         return format!("{reasons}No file can be moved.");
@@ -207,7 +217,7 @@ fn describe_plan(files: &[PlannedFile], skipped: &[Skipped], args: &CleanArgs, l
         if !file.sidecars.is_empty() {
             name.push_str(&format!(" (+{})", file.sidecars.len()));
         }
-        table.row([name, size(file.bytes), shorten(&file.kept)]);
+        table.add_row([name, format_size(file.bytes), shorten(&file.kept_path)]);
     }
 
     let mut text = format!(
@@ -240,7 +250,7 @@ fn describe_outcome(outcome: &Outcome, args: &CleanArgs) -> String {
 }
 
 /// Returns one line for each of the first `limit` skipped files, with the reason why it is not moved.
-fn describe_skipped(skipped: &[Skipped], limit: usize) -> String {
+fn describe_skipped(skipped: &[SkippedFile], limit: usize) -> String {
     let mut lines: String = skipped
         .iter()
         .take(limit)
@@ -252,7 +262,7 @@ fn describe_skipped(skipped: &[Skipped], limit: usize) -> String {
     lines
 }
 
-fn plan_json(files: &[PlannedFile], skipped: &[Skipped]) -> Value {
+fn plan_json(files: &[PlannedFile], skipped: &[SkippedFile]) -> Value {
     let files: Vec<Value> = files.iter().map(file_json).collect();
     let skipped: Vec<Value> = skipped
         .iter()
@@ -261,7 +271,7 @@ fn plan_json(files: &[PlannedFile], skipped: &[Skipped]) -> Value {
     json!({ "moved": false, "files": files, "skipped": skipped })
 }
 
-fn outcome_json(moved: &[PlannedFile], skipped: &[Skipped]) -> Value {
+fn outcome_json(moved: &[PlannedFile], skipped: &[SkippedFile]) -> Value {
     let mut report = plan_json(moved, skipped);
     report["moved"] = Value::Bool(true);
     report
@@ -271,7 +281,7 @@ fn file_json(file: &PlannedFile) -> Value {
     json!({
         "id": file.id,
         "path": file.path.display().to_string(),
-        "kept": file.kept.display().to_string(),
+        "kept": file.kept_path.display().to_string(),
         "sidecars": path_strings(&file.sidecars),
         "bytes": file.bytes,
     })
@@ -286,32 +296,37 @@ async fn undo(context: &Context, omma: &Omma, collection: &Collection) -> Result
     let outcome = clean::undo(omma, collection, bar.clone()).await?;
     bar.finish_and_clear();
     let Some(outcome) = outcome else {
-        return context.output.result(
+        return context.output.print_result(
             || json!({ "restored": 0, "missing": [] }),
             || "There is nothing to undo.".to_owned(),
         );
     };
 
     for path in &outcome.missing {
-        note(format!(
+        print_note(format!(
             "{} is missing or has changed. If its folder was renamed or its disk unmounted, put it back.",
             path.display()
         ));
     }
     for failure in &outcome.failures {
-        note(format!("{}: {}", failure.id, failure.reason));
+        print_note(format!("{}: {}", failure.id, failure.reason));
     }
 
     if let Some(journal) = &outcome.journal {
-        note(format!(
+        print_note(format!(
             "Fix this and undo again. To give up on these files, delete {}",
             journal.display()
         ));
     }
 
-    context.output.result(
-        || json!({ "restored": outcome.restored, "missing": path_strings(&outcome.missing) }),
-        || format!("Brought back {}.", count(outcome.restored, "file", "files")),
+    context.output.print_result(
+        || json!({ "restored": outcome.restored_count, "missing": path_strings(&outcome.missing) }),
+        || {
+            format!(
+                "Brought back {}.",
+                format_count(outcome.restored_count, "file", "files")
+            )
+        },
     )?;
     refresh_groups(omma, collection).await;
     ensure_no_failures(outcome.missing.len() + outcome.failures.len())
@@ -326,9 +341,9 @@ fn ensure_no_failures(failure_count: usize) -> Result<(), CliError> {
 
 /// Recomputes the groups of duplicates. A failure is only a warning, because the files have already been moved.
 async fn refresh_groups(omma: &Omma, collection: &Collection) {
-    let job = async { follow(omma, omma.find_duplicates(&collection.name).await?.job_id).await };
+    let job = async { follow_job(omma, omma.find_duplicates(&collection.name).await?.job_id).await };
     if let Err(error) = job.await {
-        note(format!(
+        print_note(format!(
             "The groups are out of date until the next `omma duplicates`: {error}"
         ));
     }

@@ -6,14 +6,14 @@ use omma_client::proto::{Duplicate, DuplicatesOfImage};
 use omma_common::duplicates::relation::is_copy;
 use serde_json::json;
 
-use super::display::{csv_cells, describe};
+use super::display::{format_relation, relation_csv_cells};
 use super::{ListArgs, print_csv, to_proto_kind};
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::output::note;
+use crate::output::print_note;
 use crate::progress;
 use crate::table::Table;
-use crate::text::{count, thousands};
+use crate::text::{format_count, format_thousands};
 
 /// Explains why a search for copies can be incomplete.
 const INCOMPLETE_CAUSES: &str = "Both images of a pair need a thumbnail and an embedding in the same vector space. \
@@ -38,7 +38,7 @@ pub(in crate::commands) async fn search_duplicates(
         _ => return Err(CliError::Usage("--copies takes one image file or one --id".into())),
     };
     if response.incomplete {
-        note(format!(
+        print_note(format!(
             "Copies may be missing: the image could not be compared with all similar images. {INCOMPLETE_CAUSES}"
         ));
     }
@@ -46,7 +46,7 @@ pub(in crate::commands) async fn search_duplicates(
     let copies = &response.duplicates;
     let mut table = Table::new(&["id", ">score", "relation"]);
     for copy in copies {
-        table.row([copy.id.clone(), format!("{:.4}", copy.score), describe_relation(copy)]);
+        table.add_row([copy.id.clone(), format!("{:.4}", copy.score), describe_relation(copy)]);
     }
 
     let render_text = || {
@@ -58,11 +58,11 @@ pub(in crate::commands) async fn search_duplicates(
             table.render()
         }
     };
-    context.output.result(|| json!(response), render_text)
+    context.output.print_result(|| json!(response), render_text)
 }
 
 fn describe_relation(copy: &Duplicate) -> String {
-    copy.relation.as_ref().map(describe).unwrap_or_default()
+    copy.relation.as_ref().map(format_relation).unwrap_or_default()
 }
 
 /// Implements `omma duplicates --in`: lists the images that have copies in the `reference` collection.
@@ -97,10 +97,10 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
 
     bar.finish_and_clear();
     if incomplete_count > 0 {
-        note(format!(
+        print_note(format!(
             "Copies may be missing: {} could not be compared with all similar images of {reference}. \
              {INCOMPLETE_CAUSES}",
-            count(incomplete_count, "image", "images")
+            format_count(incomplete_count, "image", "images")
         ));
     }
 
@@ -114,7 +114,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     };
     if args.csv {
         let row = |(id, copy): (String, &Duplicate)| {
-            let [kind, is_whole, region, differences] = csv_cells(copy.relation.as_ref());
+            let [kind, is_whole, region, differences] = relation_csv_cells(copy.relation.as_ref());
             [id, copy.id.clone(), kind, is_whole, region, differences]
         };
         return print_csv(
@@ -126,14 +126,14 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
     let render_text = || {
         let mut table = Table::new(&["id", "copy", "relation"]);
         for (id, copy) in pairs() {
-            table.row([id, copy.id.clone(), describe_relation(copy)]);
+            table.add_row([id, copy.id.clone(), describe_relation(copy)]);
         }
         let table = if match_count > 0 {
             table.render() + "\n"
         } else {
             String::new()
         };
-        let total = count(checked_count, "image", "images");
+        let total = format_count(checked_count, "image", "images");
         let hint = if match_count > limit {
             " Use -n 0 or --csv to list all."
         } else {
@@ -141,7 +141,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
         };
         format!(
             "{table}Found {} of the {total} of {collection} in {reference}.{hint}",
-            thousands(match_count as u64)
+            format_thousands(match_count as u64)
         )
     };
     let render_json = || {
@@ -152,5 +152,5 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs, refere
             "more": match_count > limit,
         })
     };
-    context.output.result(render_json, render_text)
+    context.output.print_result(render_json, render_text)
 }

@@ -7,7 +7,7 @@ use clap::Args;
 use omma_client::proto::{DecideDuplicatesRequest, Decision, DuplicateGroup, DuplicateImage, Image, ImageIds, Verdict};
 use omma_client::{ListOptions, Omma, filter};
 use omma_common::duplicates::relation::is_copy;
-use omma_common::duplicates::state::KEPT_COPY;
+use omma_common::duplicates::state::KEPT_COPY_ATTRIBUTE;
 use omma_common::limits::MAX_IDS;
 use serde_json::json;
 
@@ -15,7 +15,7 @@ use super::{Kind, groups, to_proto_kind};
 use crate::args::CollectionArg;
 use crate::commands::Context;
 use crate::exit::CliError;
-use crate::text::count;
+use crate::text::format_count;
 
 #[derive(Debug, Args)]
 pub(super) struct IdArgs {
@@ -52,10 +52,10 @@ fn new_request(scope: &CollectionArg) -> DecideDuplicatesRequest {
 
 /// Prints the result of a decision. The "{}" in `template` is replaced with a count such as "3 images".
 fn print_outcome(context: &Context, image_count: usize, template: &str) -> Result<(), CliError> {
-    let render_text = || template.replace("{}", &count(image_count as u64, "image", "images"));
+    let render_text = || template.replace("{}", &format_count(image_count as u64, "image", "images"));
     context
         .output
-        .result(|| json!({ "image_count": image_count }), render_text)
+        .print_result(|| json!({ "image_count": image_count }), render_text)
 }
 
 pub(super) async fn keep(context: &Context, omma: &Omma, IdArgs { ids, scope }: IdArgs) -> Result<(), CliError> {
@@ -115,7 +115,7 @@ pub(super) async fn set_visibility(
         // Every hidden image has the `KEPT_COPY` attribute. Listing the duplicate groups instead would miss some hidden
         // images, such as those whose kept copy has been deleted.
         let options = ListOptions {
-            filter: Some(filter::exists(KEPT_COPY)),
+            filter: Some(filter::exists(KEPT_COPY_ATTRIBUTE)),
             page_size: MAX_IDS as u32,
             ..ListOptions::default()
         };

@@ -10,12 +10,11 @@ use crate::json;
 
 /// Returns a readable name for an enum value, such as "same image".
 pub(super) fn enum_label(value: impl Serialize) -> String {
-    json::name(value).replace('_', " ")
+    json::enum_name(value).replace('_', " ")
 }
 
 /// Describes how an image relates to another one, such as "same image (mirrored, grayscale)".
-// RENAME: format_relation
-pub(super) fn describe(relation: &Relation) -> String {
+pub(super) fn format_relation(relation: &Relation) -> String {
     let area_percent = relation
         .r#box
         .map(|region| (region.width * region.height * 100.0).round());
@@ -70,8 +69,7 @@ pub(super) fn explain_verdict(image: &DuplicateImage) -> String {
 }
 
 /// Returns the values of the CSV columns `kind`, `is_whole`, `box` and `differences`.
-// RENAME: relation_csv_cells
-pub(super) fn csv_cells(relation: Option<&Relation>) -> [String; 4] {
+pub(super) fn relation_csv_cells(relation: Option<&Relation>) -> [String; 4] {
     let Some(relation) = relation else {
         return Default::default();
     };
@@ -82,12 +80,16 @@ pub(super) fn csv_cells(relation: Option<&Relation>) -> [String; 4] {
         )
     };
     [
-        json::name(relation.kind()),
+        json::enum_name(relation.kind()),
         relation
             .r#box
             .map(|_| relation.is_whole.to_string())
             .unwrap_or_default(),
         relation.r#box.map(format_box).unwrap_or_default(),
-        relation.differences().map(json::name).collect::<Vec<_>>().join(" "),
+        relation
+            .differences()
+            .map(json::enum_name)
+            .collect::<Vec<_>>()
+            .join(" "),
     ]
 }

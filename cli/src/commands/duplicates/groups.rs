@@ -7,17 +7,17 @@ use omma_client::Omma;
 use omma_client::proto::{
     Decision, DuplicateGroup, DuplicateImage, DuplicateKind, DuplicateKindCount, ListDuplicatesRequest, Verdict,
 };
-use omma_common::duplicates::File;
-use omma_common::file_attributes::MISSING;
+use omma_common::duplicates::FileAttributesView;
+use omma_common::file_attributes::MISSING_FLAG;
 use serde_json::json;
 
-use super::display::{csv_cells, describe, enum_label, explain_verdict};
+use super::display::{enum_label, explain_verdict, format_relation, relation_csv_cells};
 use super::{ListArgs, print_csv, to_proto_kind};
 use crate::commands::Context;
 use crate::exit::CliError;
 use crate::json;
 use crate::table::Table;
-use crate::text::{count, size, thousands};
+use crate::text::{format_count, format_size, format_thousands};
 
 const CSV_COLUMNS: [&str; 16] = [
     "group",
@@ -106,9 +106,9 @@ impl Listing {
     /// Adds `group` to the totals, and stores it unless `limit` groups are already stored.
     fn add(&mut self, group: DuplicateGroup, limit: usize) {
         for image in &group.images {
-            let file = File(&image.file_attributes);
+            let file = FileAttributesView(&image.file_attributes);
             // Count a multi-page file only once, and skip files that are no longer on disk.
-            if image.verdict() == Verdict::Redundant && !file.is_later_page() && !file.flag(MISSING) {
+            if image.verdict() == Verdict::Redundant && !file.is_later_page() && !file.flag(MISSING_FLAG) {
                 self.redundant_files += 1;
                 self.redundant_bytes = self
                     .redundant_bytes
@@ -162,7 +162,7 @@ pub(super) async fn list(context: &Context, omma: &Omma, args: &ListArgs) -> Res
             "redundant_bytes": redundant_bytes,
         })
     };
-    context.output.result(render_json, || render_text(&listing))
+    context.output.print_result(render_json, || render_text(&listing))
 }
 
 /// Formats one of an image's file attributes. Returns an empty string if it is missing.
@@ -175,13 +175,13 @@ fn file_attribute(image: &DuplicateImage, name: &str) -> String {
 }
 
 fn csv_row(group: &DuplicateGroup, image: &DuplicateImage) -> [String; 16] {
-    let [kind, is_whole, region, differences] = csv_cells(image.relation.as_ref());
+    let [kind, is_whole, region, differences] = relation_csv_cells(image.relation.as_ref());
     let [width, height, bytes] = ["width", "height", "bytes"].map(|name| file_attribute(image, name));
     let names = [
-        json::name(image.reason()),
-        json::name(image.decision()),
-        json::name(image.verdict()),
-        json::name(image.review_reason()),
+        json::enum_name(image.reason()),
+        json::enum_name(image.decision()),
+        json::enum_name(image.verdict()),
+        json::enum_name(image.review_reason()),
     ];
     let [reason, decision, verdict, review_reason] = names.map(|name| name.replace("unspecified", ""));
     let group = group.group_id.clone();
@@ -215,10 +215,10 @@ pub(crate) fn group_table(groups: &[DuplicateGroup]) -> String {
     for (index, group) in groups.iter().enumerate() {
         if index > 0 {
             // An empty row separates the groups.
-            table.row(Vec::<String>::new());
+            table.add_row(Vec::<String>::new());
         }
         for image in &group.images {
-            table.row(table_row(image));
+            table.add_row(table_row(image));
         }
     }
     table.render()
@@ -230,12 +230,12 @@ fn render_text(listing: &Listing) -> String {
         .iter()
         .filter(|count| count.image_count > 0)
         .map(|count| match count.hidden_count {
-            0 => format!("{} {}", thousands(count.image_count), enum_label(count.kind())),
+            0 => format!("{} {}", format_thousands(count.image_count), enum_label(count.kind())),
             hidden => format!(
                 "{} {} ({} hidden)",
-                thousands(count.image_count),
+                format_thousands(count.image_count),
                 enum_label(count.kind()),
-                thousands(hidden)
+                format_thousands(hidden)
             ),
         });
     let totals = totals.collect::<Vec<_>>().join(", ");
@@ -256,15 +256,15 @@ fn render_text(listing: &Listing) -> String {
         lines.push(format!(
             "{} redundant ({}). Run `omma duplicates clean` to move them to the trash, or \
              `omma duplicates hide --all` to hide them from searches.",
-            count(listing.redundant_files, "copy is", "copies are"),
-            size(listing.redundant_bytes)
+            format_count(listing.redundant_files, "copy is", "copies are"),
+            format_size(listing.redundant_bytes)
         ));
     }
 
     if listing.review_count > 0 {
         lines.push(format!(
             "{} review. The web UI shows them side by side.",
-            count(listing.review_count, "copy needs", "copies need")
+            format_count(listing.review_count, "copy needs", "copies need")
         ));
     }
     lines.join("\n")
@@ -272,8 +272,8 @@ fn render_text(listing: &Listing) -> String {
 
 fn table_row(image: &DuplicateImage) -> [String; 5] {
     let verdict = match image.decision() {
-        Decision::Unspecified => json::name(image.verdict()),
-        decision => json::name(decision),
+        Decision::Unspecified => json::enum_name(image.verdict()),
+        decision => json::enum_name(decision),
     };
     let width = file_attribute(image, "width");
     let height = file_attribute(image, "height");
@@ -284,7 +284,7 @@ fn table_row(image: &DuplicateImage) -> [String; 5] {
     };
 
     let relation = match image.identical_to.as_str() {
-        "" => image.relation.as_ref().map(describe).unwrap_or_default(),
+        "" => image.relation.as_ref().map(format_relation).unwrap_or_default(),
         other_id => format!("identical to {other_id}"),
     };
     [verdict, image.id.clone(), pixels, relation, explain_verdict(image)]

@@ -15,8 +15,8 @@ pub(crate) use self::groups::{group_table, list_groups};
 use super::Context;
 use crate::args::CollectionArg;
 use crate::exit::CliError;
-use crate::job_progress::{follow, outcome};
-use crate::output::note;
+use crate::job_progress::{describe_job_result, follow_job};
+use crate::output::print_note;
 
 /// The default for `--limit` when the output is a table.
 const DEFAULT_TABLE_LIMIT: usize = 20;
@@ -110,8 +110,8 @@ pub(crate) async fn run(context: &Context, args: DuplicatesArgs) -> Result<(), C
         (None, Some(reference)) => copies::list(context, omma, &args.list, &reference).await,
         (None, None) => {
             let job = omma.find_duplicates(&args.list.scope.collection).await?;
-            let job = follow(omma, job.job_id).await?;
-            note(outcome(omma, &job).await?);
+            let job = follow_job(omma, job.job_id).await?;
+            print_note(describe_job_result(omma, &job).await?);
             groups::list(context, omma, &args.list).await
         }
         (Some(DuplicatesCommand::List(list)), _) => groups::list(context, omma, &list).await,
@@ -130,8 +130,8 @@ pub(crate) async fn run(context: &Context, args: DuplicatesArgs) -> Result<(), C
 
 fn print_csv<const N: usize>(columns: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Result<(), CliError> {
     let to_cli_error = |error: csv::Error| match error.into_kind() {
-        csv::ErrorKind::Io(error) => CliError::output(error),
-        other => CliError::output(std::io::Error::other(format!("{other:?}"))),
+        csv::ErrorKind::Io(error) => CliError::from_stdout_error(error),
+        other => CliError::from_stdout_error(std::io::Error::other(format!("{other:?}"))),
     };
 
     let mut writer = csv::Writer::from_writer(std::io::stdout().lock());
@@ -139,7 +139,7 @@ fn print_csv<const N: usize>(columns: [&str; N], rows: impl Iterator<Item = [Str
     for row in rows {
         writer.write_record(row.map(escape_formulas)).map_err(to_cli_error)?;
     }
-    writer.flush().map_err(CliError::output)
+    writer.flush().map_err(CliError::from_stdout_error)
 }
 
 /// Prevents CSV injection (CWE-1236) through image IDs, by prefixing anything that looks like a formula with an

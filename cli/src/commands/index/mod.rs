@@ -12,14 +12,14 @@ use omma_sync::{Event, Observer, Options};
 
 use super::Context;
 use crate::exit::CliError;
-use crate::output::{Output, note};
+use crate::output::{Output, print_note};
 use crate::progress;
-use crate::text::{count, duration, printable, thousands};
+use crate::text::{format_count, format_duration, format_thousands, sanitize_for_terminal};
 
 pub(crate) async fn run(context: &Context, options: Options) -> Result<(), CliError> {
     Ok(omma_sync::run(
         &options,
-        context.client(),
+        context.client_builder(),
         Arc::new(context.output),
         Shutdown::on_signals,
     )
@@ -29,35 +29,32 @@ pub(crate) async fn run(context: &Context, options: Options) -> Result<(), CliEr
 impl Observer for Output {
     fn event(&self, event: Event<'_>) -> Result<(), Box<dyn Error + Send + Sync>> {
         match event {
-            Event::CollectionCreated(name) => self.message(format!("Created the collection {name}."))?,
+            Event::CollectionCreated(name) => self.print_status(format!("Created the collection {name}."))?,
             Event::MixedTypes { difference, example } => {
                 self.note(&format!(
                     "{difference}, such as {}: a filter matches only one of the types",
                     serde_json::json!(example)
                 ));
             }
-            Event::Indexed {
-                collection,
-                tally: results,
-            } => report::show(*self, collection, results)?,
-            Event::Watching => self.message("Watching the folder. Press Ctrl-C to stop.")?,
+            Event::Indexed { collection, results } => report::print_report(*self, collection, results)?,
+            Event::Watching => self.print_status("Watching the folder. Press Ctrl-C to stop.")?,
             Event::WatchStopped {
                 elapsed,
-                created,
-                replaced,
-                deleted,
-                failed,
+                created_count: created,
+                replaced_count: replaced,
+                deleted_count: deleted,
+                failure_count: failed,
             } => {
-                let elapsed = duration(elapsed);
-                let added = count(created, "image was", "images were");
-                let replaced = thousands(replaced);
-                let deleted = thousands(deleted);
+                let elapsed = format_duration(elapsed);
+                let added = format_count(created, "image was", "images were");
+                let replaced = format_thousands(replaced);
+                let deleted = format_thousands(deleted);
                 let failures = if failed > 0 {
                     format!(", {failed} failed")
                 } else {
                     String::new()
                 };
-                self.message(format!(
+                self.print_status(format!(
                     "Watched for {elapsed}: {added} added, {replaced} replaced, {deleted} deleted{failures}."
                 ))?;
             }
@@ -66,7 +63,7 @@ impl Observer for Output {
     }
 
     fn note(&self, text: &str) {
-        note(format!("omma: {text}"));
+        print_note(format!("omma: {text}"));
     }
 
     fn progress(&self, files: u64) -> ProgressBar {
@@ -78,7 +75,7 @@ impl Observer for Output {
             return false;
         }
 
-        let _ = write!(std::io::stderr(), "{} [y/N] ", printable(question));
+        let _ = write!(std::io::stderr(), "{} [y/N] ", sanitize_for_terminal(question));
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer).is_ok() && answer.trim().to_lowercase().starts_with('y')
     }

@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use omma_sync::{ContainerKind, Examples, Failure, KeepReason, SkipReason, Tally};
+use omma_sync::{ContainerKind, CountWithExample, Failure, KeepReason, PassResults, SkipReason};
 use serde_json::{Value, json};
 
 use crate::exit::CliError;
 use crate::json;
 use crate::output::Output;
-use crate::text::{count, duration, thousands};
+use crate::text::{format_count, format_duration, format_thousands};
 
 /// The maximum number of distinct failure reasons in the text report. The JSON report lists every failed file.
 const MAX_FAILURE_REASONS: usize = 20;
@@ -19,14 +19,13 @@ const PRUNE_HINT: &str = " (--prune deletes them)";
 /// A lower bound for the elapsed time, which prevents division by zero in throughput figures.
 const MIN_ELAPSED_SECONDS: f64 = 1e-6;
 
-// RENAME: print_report
-pub(super) fn show(output: Output, collection: &str, results: &Tally) -> Result<(), CliError> {
-    output.result(|| render_json(collection, results), || render_text(collection, results))
+pub(super) fn print_report(output: Output, collection: &str, results: &PassResults) -> Result<(), CliError> {
+    output.print_result(|| render_json(collection, results), || render_text(collection, results))
 }
 
-fn render_json(collection: &str, results: &Tally) -> Value {
+fn render_json(collection: &str, results: &PassResults) -> Value {
     let seconds = results.elapsed.as_secs_f64().max(MIN_ELAPSED_SECONDS);
-    let skipped_json = |(reason, files): (&SkipReason, &Examples)| {
+    let skipped_json = |(reason, files): (&SkipReason, &CountWithExample)| {
         json!({
             "reason": reason,
             "count": files.count,
@@ -41,7 +40,7 @@ fn render_json(collection: &str, results: &Tally) -> Value {
         .collect();
 
     let unreadable: Vec<_> = results
-        .unreadable
+        .unsupported_files
         .iter()
         .map(|file| json!({ "id": file.id, "format": file.format }))
         .collect();
@@ -57,19 +56,19 @@ fn render_json(collection: &str, results: &Tally) -> Value {
 
     json!({
         "collection": collection,
-        "images": results.total,
-        "created": results.created,
+        "images": results.total_count,
+        "created": results.created_count,
         "replaced": results.replaced.count,
         "dropped_fields": dropped_fields,
         "updated": results.updated.count,
-        "reencoded": results.reencoded,
-        "unchanged": results.unchanged,
+        "reencoded": results.reencoded_count,
+        "unchanged": results.unchanged_count,
         "expired": results.expired.count,
         "failed": failed,
         "unreadable": unreadable,
         "non_images": results.skipped.count(SkipReason::NotAnImage),
         "skipped": skipped,
-        "scaled_down": results.scaled.len(),
+        "scaled_down": results.downscaled_ids.len(),
         "videos": videos.count,
         "frames": frames,
         "archives": archives.count,
@@ -79,37 +78,37 @@ fn render_json(collection: &str, results: &Tally) -> Value {
         "missing": results.missing_images.ids,
         "kept": results.missing_images.kept_count(),
         "conflicts": results.conflicts,
-        "deleted": results.deleted.unwrap_or(0),
+        "deleted": results.deleted_count.unwrap_or(0),
         "old_frames": results.deleted_parts.len(),
         "invalid_values": results.invalid_values.count,
-        "unmatched": results.unmatched.count,
+        "unmatched": results.unmatched_names.count,
         "interrupted": results.interrupted,
         "bytes_sent": results.bytes_sent,
         "seconds": seconds,
-        "images_per_second": results.stored() as f64 / seconds,
+        "images_per_second": results.stored_count() as f64 / seconds,
         "megabytes_per_second": results.bytes_sent as f64 / 1e6 / seconds,
-        "error": results.fatal_error.as_ref().map(json::error),
+        "error": results.fatal_error.as_ref().map(json::error_object),
     })
 }
 
 /// Returns the container files of one kind, and the total number of their parts. For multi-page files, only the pages
 /// after the first count as parts, and files with a single page are left out.
-fn count_containers(results: &Tally, kind: ContainerKind) -> (Examples, u64) {
-    let mut files = Examples::default();
+fn count_containers(results: &PassResults, kind: ContainerKind) -> (CountWithExample, u64) {
+    let mut files = CountWithExample::default();
     let mut part_count = 0;
     for (id, container) in &results.containers {
-        let is_single_page = kind == ContainerKind::Pages && container.parts == 0;
+        let is_single_page = kind == ContainerKind::Pages && container.part_count == 0;
         if container.kind == kind && !is_single_page {
             files.add(id);
-            part_count += container.parts;
+            part_count += container.part_count;
         }
     }
     (files, part_count)
 }
 
 /// Counts `ids`, and keeps the first one as an example.
-fn count_with_example<'a>(mut ids: impl ExactSizeIterator<Item = &'a String>) -> Examples {
-    Examples {
+fn count_with_example<'a>(mut ids: impl ExactSizeIterator<Item = &'a String>) -> CountWithExample {
+    CountWithExample {
         count: ids.len() as u64,
         example: ids.next().cloned().unwrap_or_default(),
     }
@@ -122,7 +121,7 @@ struct Report {
 
 impl Report {
     /// Adds a line such as "{label} 3 images, such as a.jpg{hint}", unless `items` is empty. `noun` is in the singular.
-    fn add(&mut self, label: &str, items: &Examples, noun: &str, hint: &str) {
+    fn add(&mut self, label: &str, items: &CountWithExample, noun: &str, hint: &str) {
         if items.count > 0 {
             let description = items.describe(noun, &format!("{noun}s"));
             self.lines.push(format!("{label} {description}{hint}"));
@@ -130,25 +129,30 @@ impl Report {
     }
 
     /// Reports the files and attributes that could not be used.
-    fn add_skipped(&mut self, results: &Tally) {
-        let mut files_by_format: BTreeMap<&str, Examples> = BTreeMap::new();
-        for file in &results.unreadable {
+    fn add_skipped(&mut self, results: &PassResults) {
+        let mut files_by_format: BTreeMap<&str, CountWithExample> = BTreeMap::new();
+        for file in &results.unsupported_files {
             files_by_format.entry(file.format).or_default().add(&file.id);
         }
         for (format, files) in &files_by_format {
             self.add("unsupported format:", files, &format!("{format} image"), "");
         }
 
-        self.lines.extend(results.skipped.lines());
+        self.lines.extend(results.skipped.summary_lines());
         self.add("skipped:", &results.invalid_values, "attribute", "");
-        self.add("failed: attributes for", &results.unmatched, "ID", ": no such image");
+        self.add(
+            "failed: attributes for",
+            &results.unmatched_names,
+            "ID",
+            ": no such image",
+        );
     }
 
     /// Reports the images that were scaled down, replaced or updated.
-    fn add_changes(&mut self, results: &Tally) {
+    fn add_changes(&mut self, results: &PassResults) {
         self.add(
             "scaled down before sending:",
-            &count_with_example(results.scaled.iter()),
+            &count_with_example(results.downscaled_ids.iter()),
             "large image",
             "",
         );
@@ -165,17 +169,20 @@ impl Report {
     }
 
     /// Reports videos, archives and multi-page files.
-    fn add_containers(&mut self, results: &Tally) {
+    fn add_containers(&mut self, results: &PassResults) {
         let (videos, frames) = count_containers(results, ContainerKind::Video);
-        let label = format!("videos: {} of", count(frames, "frame", "frames"));
+        let label = format!("videos: {} of", format_count(frames, "frame", "frames"));
         self.add(&label, &videos, "video", "");
 
         let (archives, members) = count_containers(results, ContainerKind::Archive);
-        let label = format!("archives: {} in", count(members, "image", "images"));
+        let label = format!("archives: {} in", format_count(members, "image", "images"));
         self.add(&label, &archives, "archive", "");
 
         let (documents, extra_pages) = count_containers(results, ContainerKind::Pages);
-        let label = format!("pages: {} of", count(extra_pages + documents.count, "page", "pages"));
+        let label = format!(
+            "pages: {} of",
+            format_count(extra_pages + documents.count, "page", "pages")
+        );
         self.add(&label, &documents, "file", "");
 
         let label = "deleted, because their file no longer has them:";
@@ -185,7 +192,7 @@ impl Report {
     }
 
     /// Reports the files that were not uploaded because their images have expired or their IDs are in use.
-    fn add_not_stored(&mut self, collection: &str, results: &Tally) {
+    fn add_not_stored(&mut self, collection: &str, results: &PassResults) {
         let hint = " (use --include-expired, or --attributes with a later time, to restore them)";
         self.add(
             "expired or deleted, and not stored again:",
@@ -200,20 +207,24 @@ impl Report {
     }
 
     /// Reports the stored images whose files are missing.
-    fn add_missing(&mut self, collection: &str, results: &Tally) {
+    fn add_missing(&mut self, collection: &str, results: &PassResults) {
         for (reason, ids) in &results.missing_images.kept {
             let (explanation, hint) = explain_keep_reason(*reason);
             let label = format!("still in {collection}, because {explanation}:");
             self.add(&label, &count_with_example(ids.iter()), "image", hint);
         }
 
-        if let Some(deleted_count @ 1..) = results.deleted {
-            let images = count(deleted_count, "image", "images");
+        if let Some(deleted_count @ 1..) = results.deleted_count {
+            let images = format_count(deleted_count, "image", "images");
             self.lines
                 .push(format!("deleted, because their files are missing or skipped: {images}"));
         } else {
             let label = format!("missing from the folder or skipped, but still in {collection}:");
-            let hint = if results.deleted.is_some() { "" } else { PRUNE_HINT };
+            let hint = if results.deleted_count.is_some() {
+                ""
+            } else {
+                PRUNE_HINT
+            };
             self.add(
                 &label,
                 &count_with_example(results.missing_images.ids.iter()),
@@ -225,7 +236,7 @@ impl Report {
 }
 
 /// Renders the text report. The summary comes last, so that it stays visible in the terminal.
-fn render_text(collection: &str, results: &Tally) -> String {
+fn render_text(collection: &str, results: &PassResults) -> String {
     let mut report = Report {
         lines: describe_failures(&results.failures),
     };
@@ -266,19 +277,23 @@ fn explain_keep_reason(reason: KeepReason) -> (&'static str, &'static str) {
 
 /// Formats one line for each distinct failure reason, in order of first occurrence.
 fn describe_failures(failures: &[Failure]) -> Vec<String> {
-    let mut groups: Vec<(&str, Examples)> = Vec::new();
+    let mut groups: Vec<(&str, CountWithExample)> = Vec::new();
     let mut group_indexes = HashMap::new();
     for Failure { id, reason } in failures {
         let index = *group_indexes.entry(reason.as_str()).or_insert(groups.len());
         if index == groups.len() {
-            groups.push((reason, Examples::default()));
+            groups.push((reason, CountWithExample::default()));
         }
         groups[index].1.add(id);
     }
 
-    let line = |(reason, files): &(&str, Examples)| match files.count {
+    let line = |(reason, files): &(&str, CountWithExample)| match files.count {
         1 => format!("failed: {}: {reason}", files.example),
-        n => format!("failed: {} images, such as {}: {reason}", thousands(n), files.example),
+        n => format!(
+            "failed: {} images, such as {}: {reason}",
+            format_thousands(n),
+            files.example
+        ),
     };
     let mut lines: Vec<String> = groups.iter().take(MAX_FAILURE_REASONS).map(line).collect();
     let omitted_count: u64 = groups
@@ -292,50 +307,50 @@ fn describe_failures(failures: &[Failure]) -> Vec<String> {
     lines
 }
 
-fn summary(collection: &str, results: &Tally) -> String {
-    let present_count = results.stored() + results.unchanged;
-    let images = count(results.total, "image", "images");
-    let headline = match (present_count, results.total) {
+fn summary(collection: &str, results: &PassResults) -> String {
+    let present_count = results.stored_count() + results.unchanged_count;
+    let images = format_count(results.total_count, "image", "images");
+    let headline = match (present_count, results.total_count) {
         _ if results.interrupted => {
             format!(
                 "Interrupted: {} of {images} are known to be in {collection}",
-                thousands(present_count)
+                format_thousands(present_count)
             )
         }
         // The count is a lower bound, because earlier runs may have stored more.
         _ if results.fatal_error.is_some() => {
             format!(
                 "Stopped: {} of {images} are known to be in {collection}",
-                thousands(present_count)
+                format_thousands(present_count)
             )
         }
         (0, 0) if results.skipped.count(SkipReason::JustChanged) > 0 => {
             return format!("Nothing was added to {collection} yet.");
         }
-        (0, 0) if results.deleted > Some(0) => return format!("Nothing was added to {collection}."),
+        (0, 0) if results.deleted_count > Some(0) => return format!("Nothing was added to {collection}."),
         (0, 0) => return format!("There are no images to add to {collection}."),
         (1, 1) => format!("The image is in {collection}"),
         (0, 1) => format!("The image is not in {collection}"),
         (0, _) => format!("None of {images} is in {collection}"),
         (present_count, total) if present_count == total => format!("All {images} are in {collection}"),
-        _ => format!("{} of {images} are in {collection}", thousands(present_count)),
+        _ => format!("{} of {images} are in {collection}", format_thousands(present_count)),
     };
 
     let breakdown = [
-        (results.created, "new"),
+        (results.created_count, "new"),
         (results.replaced.count, "replaced"),
         (results.updated.count, "with new attributes"),
-        (results.reencoded, "with new embeddings"),
-        (results.unchanged, "unchanged"),
+        (results.reencoded_count, "with new embeddings"),
+        (results.unchanged_count, "unchanged"),
         (results.expired.count, "expired"),
         (results.conflicts.len() as u64, "in conflict"),
         (results.failures.len() as u64, "failed"),
-        (results.unreadable.len() as u64, "cannot be read"),
+        (results.unsupported_files.len() as u64, "cannot be read"),
     ];
     let breakdown: Vec<_> = breakdown
         .iter()
         .filter(|(n, _)| *n > 0)
-        .map(|(n, label)| format!("{} {label}", thousands(*n)))
+        .map(|(n, label)| format!("{} {label}", format_thousands(*n)))
         .collect();
     let breakdown = if breakdown.is_empty() {
         String::new()
@@ -343,7 +358,7 @@ fn summary(collection: &str, results: &Tally) -> String {
         format!(": {}", breakdown.join(", "))
     };
 
-    let throughput = match results.stored() {
+    let throughput = match results.stored_count() {
         0 => String::new(),
         stored => {
             let seconds = results.elapsed.as_secs_f64().max(MIN_ELAPSED_SECONDS);
@@ -362,7 +377,7 @@ fn summary(collection: &str, results: &Tally) -> String {
     };
     format!(
         "{headline}{breakdown}. It took {}{throughput}.{hint}",
-        duration(results.elapsed)
+        format_duration(results.elapsed)
     )
 }
 
@@ -372,10 +387,10 @@ mod tests {
 
     use super::*;
 
-    fn summarize(mut results: Tally, total: u64, interrupted: bool) -> String {
+    fn summarize(mut results: PassResults, total: u64, interrupted: bool) -> String {
         results.elapsed = Duration::from_secs(2);
         results.interrupted = interrupted;
-        results.total = total;
+        results.total_count = total;
         summary("photos", &results)
     }
 
@@ -399,9 +414,9 @@ mod tests {
     #[test]
     fn summary_starts_with_the_number_of_stored_images() {
         let results = |created, unchanged| {
-            let mut results = Tally::default();
-            results.created = created;
-            results.unchanged = unchanged;
+            let mut results = PassResults::default();
+            results.created_count = created;
+            results.unchanged_count = unchanged;
             results.bytes_sent = 4_000_000;
             results
         };

@@ -41,7 +41,7 @@ impl AttributeType {
         CellFormat::value_variants()
             .iter()
             .copied()
-            .filter(|format| format.kind() == self)
+            .filter(|format| format.value_type() == self)
             .collect()
     }
 }
@@ -74,8 +74,7 @@ pub(super) enum CellFormat {
 }
 
 impl CellFormat {
-    // RENAME: value_type
-    pub(super) fn kind(self) -> AttributeType {
+    pub(super) fn value_type(self) -> AttributeType {
         match self {
             Self::Integer => AttributeType::Integer,
             Self::Float | Self::DecimalComma | Self::ThousandsSeparated => AttributeType::Float,

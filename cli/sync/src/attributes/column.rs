@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 
-use super::table::{id_column, is_id_header};
+use super::table::{find_id_column, is_id_header};
 use super::text;
 
 /// The maximum number of column names in an error message.
@@ -30,9 +30,9 @@ fn parse_column(
     column_name: Option<&str>,
     default_names: &[&str],
 ) -> Result<HashMap<String, String>, String> {
-    let (separator, _, text) = text::separator(text, is_id_header);
-    let (headers, rows) = text::records(text, separator)?;
-    let id_column = id_column(&headers, &rows)?;
+    let (separator, _, text) = text::detect_separator(text, is_id_header);
+    let (headers, rows) = text::parse_records(text, separator)?;
+    let id_column = find_id_column(&headers, &rows)?;
     let names = column_name.map_or_else(|| default_names.to_vec(), |name| vec![name]);
     let position = |name: &&str| headers.iter().position(|header| header.eq_ignore_ascii_case(name));
     let column = names.iter().find_map(position).ok_or_else(|| {

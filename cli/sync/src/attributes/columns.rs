@@ -20,8 +20,7 @@ pub(super) struct ColumnParser {
 
 impl ColumnParser {
     /// Returns the format of a column that is read as strings, regardless of its cells.
-    // RENAME: forced_string
-    pub(super) fn text(reason: String) -> Self {
+    pub(super) fn forced_string(reason: String) -> Self {
         Self {
             format: CellFormat::String,
             unit: None,
@@ -54,7 +53,7 @@ pub(super) fn infer_format(cells: &[(u64, &str)], separator: u8) -> ColumnParser
     if let Some(reason) =
         explain_string_fallback(&numbers, format).or_else(|| explain_ambiguous_separator(&numbers, format, separator))
     {
-        return ColumnParser::text(reason);
+        return ColumnParser::forced_string(reason);
     }
 
     let reason = match format {
@@ -106,7 +105,7 @@ fn strip_units<'a>(cells: &[(u64, &'a str)], unit: Option<&str>) -> Vec<(u64, &'
 /// Describes any non-obvious choices in how numbers and times are parsed.
 fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>) -> Option<String> {
     let any_time = |predicate: fn(&DateTimeParts<'_>) -> bool| {
-        format.kind() == AttributeType::Timestamp
+        format.value_type() == AttributeType::Timestamp
             && cells
                 .iter()
                 .any(|(_, cell)| DateTimeParts::parse(cell).is_some_and(|time| predicate(&time)))
@@ -124,7 +123,7 @@ fn describe_format(cells: &[(u64, &str)], format: CellFormat, unit: Option<&str>
 
 /// Returns the reason if a column must be read as strings although its cells parse as numbers or times.
 fn explain_string_fallback(cells: &[(u64, &str)], format: CellFormat) -> Option<String> {
-    match format.kind() {
+    match format.value_type() {
         AttributeType::Integer | AttributeType::Float => cells
             .iter()
             .find_map(|(_, cell)| Some(format!("as {cell:?} {}", explain_identifier(cell)?))),
@@ -162,7 +161,7 @@ fn explain_ambiguous_separator(cells: &[(u64, &str)], format: CellFormat, separa
         .filter(|cell| cell.contains(['.', ',']))
         .collect();
     let (whole, rest) = split_if_ambiguous(cells_with_separator.first()?)?;
-    let is_ambiguous = format.kind() == AttributeType::Float
+    let is_ambiguous = format.value_type() == AttributeType::Float
         && separator != b','
         && cells_with_separator
             .iter()
@@ -255,7 +254,7 @@ fn explain_outlier(cells: &[(u64, &str)], formats: &[CellFormat]) -> Option<Stri
         return None;
     }
 
-    let type_name = match format.kind() {
+    let type_name = match format.value_type() {
         AttributeType::Timestamp => "times",
         AttributeType::Bool => "bools",
         AttributeType::Strings => "lists",

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::Attributes;
-use crate::sources::skipped::Examples;
+use crate::sources::skipped::CountWithExample;
 
 /// The number of invalid values of each attribute, with the first error message.
 #[derive(Debug, Default)]
-pub(super) struct InvalidValues(BTreeMap<String, Examples>);
+pub(super) struct InvalidValues(BTreeMap<String, CountWithExample>);
 
 impl InvalidValues {
     pub(super) fn add(&mut self, attribute: &str, reason: &str) {
@@ -24,8 +24,8 @@ impl InvalidValues {
 
     /// Combines the counts of all attributes. Fails if an attribute has no valid value in `rows`, which suggests that
     /// its declared type is wrong.
-    pub(super) fn summarize(self, rows: &[(String, Attributes)]) -> Result<Examples, String> {
-        let mut total = Examples::default();
+    pub(super) fn summarize(self, rows: &[(String, Attributes)]) -> Result<CountWithExample, String> {
+        let mut total = CountWithExample::default();
         for (attribute, examples) in self.0 {
             if !rows.iter().any(|(_, attributes)| attributes.contains_key(&attribute)) {
                 return Err(examples.example);

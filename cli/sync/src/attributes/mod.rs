@@ -18,7 +18,7 @@ use omma_client::proto::attribute_value::Kind;
 use omma_common::limits::MAX_ATTRIBUTES;
 
 use crate::sources::listing::SourceFile;
-use crate::sources::skipped::Examples;
+use crate::sources::skipped::CountWithExample;
 use cells::AttributeType;
 pub use column::read_column;
 
@@ -51,7 +51,7 @@ pub(crate) struct AttributeTable {
     /// A description of how the file was parsed, for the user.
     pub(crate) summary: Option<String>,
     /// Values that were skipped because they do not match their declared type.
-    pub(crate) invalid_values: Examples,
+    pub(crate) invalid_values: CountWithExample,
     /// The error message for the first invalid value of each attribute.
     first_errors: BTreeMap<String, String>,
 }
@@ -61,11 +61,9 @@ pub(crate) struct AttributeTable {
 pub(crate) struct MatchedRows {
     pub(crate) user_attributes: AttributesById,
     /// Names that match no file.
-    // RENAME: unmatched_names
-    pub(crate) unknown: Vec<String>,
+    pub(crate) unmatched_names: Vec<String>,
     /// Names that occur in several rows with different values.
-    // RENAME: conflicting_rows
-    pub(crate) repeated: Examples,
+    pub(crate) conflicting_rows: CountWithExample,
 }
 
 /// Reads an attribute file. Error messages include the file name and the line. Blocks.
@@ -115,8 +113,7 @@ impl AttributeTable {
     }
 
     /// Returns the first value of each attribute.
-    // RENAME: example_values
-    pub(crate) fn examples(&self) -> BTreeMap<&str, &AttributeValue> {
+    pub(crate) fn example_values(&self) -> BTreeMap<&str, &AttributeValue> {
         let mut examples = BTreeMap::new();
         for (name, value) in self.rows.iter().flat_map(|(_, attributes)| attributes) {
             examples.entry(name.as_str()).or_insert(value);
@@ -166,7 +163,7 @@ impl AttributeTable {
         let mut matched = MatchedRows::default();
         for (name, attributes) in self.rows {
             let Some(file) = find(&name) else {
-                matched.unknown.push(name);
+                matched.unmatched_names.push(name);
                 continue;
             };
             let merged = matched.user_attributes.entry(file.id.clone()).or_default();
@@ -174,12 +171,12 @@ impl AttributeTable {
                 .iter()
                 .any(|(attribute, value)| merged.get(attribute).is_some_and(|old| old != value))
             {
-                matched.repeated.add(&name);
+                matched.conflicting_rows.add(&name);
             }
             merged.extend(attributes);
         }
-        matched.unknown.sort_unstable();
-        matched.unknown.dedup();
+        matched.unmatched_names.sort_unstable();
+        matched.unmatched_names.dedup();
         matched
     }
 }
@@ -283,7 +280,10 @@ mod tests {
             matched.user_attributes,
             expected.map(|(id, n)| (id.to_owned(), attributes(n))).into()
         );
-        assert_eq!((matched.unknown, matched.repeated.count), (vec!["d.jpg".into()], 0));
+        assert_eq!(
+            (matched.unmatched_names, matched.conflicting_rows.count),
+            (vec!["d.jpg".into()], 0)
+        );
         // If two rows refer to the same file, the last one wins.
         let rows = [("a.jpg", 1), ("./a.jpg", 2)]
             .map(|(name, n)| (name.to_owned(), attributes(n)))
@@ -294,7 +294,10 @@ mod tests {
         }
         .match_files(&files);
         assert_eq!(
-            (&matched.user_attributes["p/a.jpg"], matched.repeated.example.as_str()),
+            (
+                &matched.user_attributes["p/a.jpg"],
+                matched.conflicting_rows.example.as_str()
+            ),
             (&attributes(2), "./a.jpg")
         );
     }
@@ -316,7 +319,7 @@ mod tests {
         let mut ids: Vec<_> = matched.user_attributes.into_keys().collect();
         ids.sort_unstable();
         assert_eq!(
-            (ids, matched.unknown),
+            (ids, matched.unmatched_names),
             (
                 vec!["A.JPG".into(), "b.png".into(), "sub/1163.jpg".into()],
                 vec!["b".into(), "c.JPG".into()]
@@ -344,7 +347,7 @@ mod tests {
             };
             let matched = table.match_files(&files);
             assert!(
-                matched.user_attributes.contains_key(file) && matched.unknown.is_empty(),
+                matched.user_attributes.contains_key(file) && matched.unmatched_names.is_empty(),
                 "{row:?}"
             );
         }

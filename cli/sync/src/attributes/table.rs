@@ -8,10 +8,10 @@ use csv::StringRecord;
 use super::cells::{AttributeType, is_placeholder};
 use super::columns::{ColumnParser, best_format_for_type, infer_format};
 use super::invalid_values::InvalidValues;
-use super::text::{records, separator};
+use super::text::{detect_separator, parse_records};
 use super::{AttributeTable, Attributes, StringColumns, push_row, split_name_and_type};
 use crate::kind::{FileKind, classify_name};
-use crate::sources::skipped::Examples;
+use crate::sources::skipped::CountWithExample;
 
 /// The case-insensitive names of the column that identifies the images.
 const ID_COLUMNS: [&str; 7] = ["id", "file", "filename", "file name", "file_name", "path", "sourcefile"];
@@ -26,15 +26,15 @@ struct Column {
 
 pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<AttributeTable, String> {
     let full_text = text;
-    let (separator, separator_name, text) = separator(text, is_id_header);
-    let (headers, mut rows) = records(text, separator)?;
+    let (separator, separator_name, text) = detect_separator(text, is_id_header);
+    let (headers, mut rows) = parse_records(text, separator)?;
     fix_line_numbers(full_text, full_text.len() - text.len(), &mut rows);
 
     // Spreadsheets also save rows that were emptied.
     rows.retain(|row| row.iter().any(|cell| !cell.is_empty()));
     let has_extra_cells = |row: &&StringRecord| row.iter().skip(headers.len()).any(|cell| !cell.is_empty());
     if let Some(row) = rows.iter().find(has_extra_cells) {
-        let line = line(row);
+        let line = line_number(row);
         let cells = row.len();
         let columns = headers.len();
         return Err(format!(
@@ -42,21 +42,21 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
         ));
     }
 
-    let id_column = id_column(&headers, &rows)?;
+    let id_column = find_id_column(&headers, &rows)?;
     let has_id = |row: &StringRecord| row.get(id_column).is_some_and(|id| !id.is_empty());
-    let mut rows_without_id = Examples::default();
+    let mut rows_without_id = CountWithExample::default();
     for row in rows.iter().filter(|row| !has_id(row)) {
-        rows_without_id.add(&format!("line {}", line(row)));
+        rows_without_id.add(&format!("line {}", line_number(row)));
     }
     // Skip rows without an ID, such as a row of totals.
     rows.retain(has_id);
 
     let (columns, unnamed_count) = infer_columns(&headers, &rows, id_column, separator, string_columns)?;
     let mut parsed_rows = Vec::new();
-    let mut placeholders = Examples::default();
+    let mut placeholders = CountWithExample::default();
     let mut invalid_values = InvalidValues::default();
     for row in &rows {
-        let line = line(row);
+        let line = line_number(row);
         let id = row.get(id_column).unwrap_or_default();
         let mut attributes = Attributes::new();
         for column in &columns {
@@ -77,7 +77,7 @@ pub(super) fn parse(text: &str, string_columns: &StringColumns) -> Result<Attrib
                     name,
                     &format!(
                         "line {line}, {name}: {cell:?} is not of type {:?}",
-                        column.parser.format.kind()
+                        column.parser.format.value_type()
                     ),
                 ),
             }
@@ -130,8 +130,7 @@ fn fix_line_numbers(text: &str, start: usize, rows: &mut [StringRecord]) {
     }
 }
 
-// RENAME: line_number
-fn line(row: &StringRecord) -> u64 {
+fn line_number(row: &StringRecord) -> u64 {
     row.position().map_or(0, csv::Position::line)
 }
 
@@ -149,8 +148,7 @@ fn is_missing_value(cell: &str, declared_type: Option<AttributeType>) -> bool {
 /// Normally its header is one of [`ID_COLUMNS`]. If there are several such columns, the one with the most file names
 /// (cells with a dot) wins. If there is none, for example because the headers are in another language, picks the first
 /// column in which at least half of the cells are image file names.
-// RENAME: find_id_column
-pub(super) fn id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result<usize, String> {
+pub(super) fn find_id_column(headers: &StringRecord, rows: &[StringRecord]) -> Result<usize, String> {
     let count_file_names = |index: usize| {
         rows.iter()
             .filter(|row| row.get(index).is_some_and(|cell| cell.contains('.')))
@@ -213,13 +211,13 @@ fn infer_columns(
             return Err(format!("two columns are called {name:?}"));
         }
 
-        let cells = rows.iter().filter_map(|row| Some((line(row), row.get(index)?)));
+        let cells = rows.iter().filter_map(|row| Some((line_number(row), row.get(index)?)));
         let cells: Vec<_> = cells
             .filter(|(_, cell)| !is_missing_value(cell, declared_type))
             .collect();
         let parser = match (declared_type, string_columns.get(&name)) {
             (Some(kind), _) => best_format_for_type(&cells, kind),
-            (None, Some(reason)) => ColumnParser::text(reason.clone()),
+            (None, Some(reason)) => ColumnParser::forced_string(reason.clone()),
             (None, None) => infer_format(&cells, separator),
         };
         let is_empty = cells.is_empty();
@@ -235,9 +233,14 @@ fn infer_columns(
 }
 
 /// Summarizes the type of each column, and the reason for it.
-fn summarize_types(separator_name: &str, columns: &[Column], unnamed_count: usize, placeholders: &Examples) -> String {
+fn summarize_types(
+    separator_name: &str,
+    columns: &[Column],
+    unnamed_count: usize,
+    placeholders: &CountWithExample,
+) -> String {
     let column = |column: &Column| {
-        let kind = column.parser.format.kind().name();
+        let kind = column.parser.format.value_type().name();
         match &column.parser.reason {
             _ if column.is_empty => format!("{} has no values", column.name),
             Some(reason) => format!("{} is {kind} ({reason})", column.name),

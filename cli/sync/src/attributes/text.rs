@@ -59,8 +59,7 @@ const SEPARATORS: [(u8, &str); 4] = [(b',', "commas"), (b';', "semicolons"), (b'
 
 /// Detects the column separator. Prefers one that yields a header accepted by `is_id_column`, and then the one that
 /// yields the most columns. Returns the separator, its name, and the text without any leading "sep=;" line.
-// RENAME: detect_separator
-pub(super) fn separator(text: &str, is_id_column: impl Fn(&str) -> bool) -> (u8, &'static str, &str) {
+pub(super) fn detect_separator(text: &str, is_id_column: impl Fn(&str) -> bool) -> (u8, &'static str, &str) {
     let declared = text.strip_prefix("sep=").and_then(|rest| {
         let separator = rest.bytes().next()?;
         let rest = rest.get(1..)?;
@@ -87,8 +86,7 @@ pub(super) fn separator(text: &str, is_id_column: impl Fn(&str) -> bool) -> (u8,
 }
 
 /// Parses the header and rows. Rows may be short, because spreadsheets omit trailing empty cells.
-// RENAME: parse_records
-pub(super) fn records(text: &str, separator: u8) -> Result<(StringRecord, Vec<StringRecord>), String> {
+pub(super) fn parse_records(text: &str, separator: u8) -> Result<(StringRecord, Vec<StringRecord>), String> {
     let mut reader = ReaderBuilder::new();
     let mut reader = reader
         .delimiter(separator)
@@ -144,11 +142,14 @@ mod tests {
 
     #[test]
     fn detects_the_separator_from_the_header() {
-        let detect = |text| separator(text, |name| name == "id").0 as char;
+        let detect = |text| detect_separator(text, |name| name == "id").0 as char;
         assert_eq!(
             ["id,a;b;c", "id;a,b,c", "a\tid", "id", "x;\"a,b,c\";id", "a;b"].map(detect),
             [',', ';', '\t', ',', ';', ';']
         );
-        assert_eq!(separator("sep=;\r\nid;a\n", |_| true), (b';', "semicolons", "id;a\n"));
+        assert_eq!(
+            detect_separator("sep=;\r\nid;a\n", |_| true),
+            (b';', "semicolons", "id;a\n")
+        );
     }
 }

@@ -52,15 +52,14 @@ impl FolderContent {
             has_excluded_files: listing.skipped.count(SkipReason::Excluded) > 0,
             ..Self::default()
         };
-        content.add(listing);
+        content.add_listing(listing);
         let recorded: HashSet<&str> = sync_state.indexed.keys().map(|id| source_file_id(id)).collect();
         content.remaining_files = recorded.into_iter().filter(|file| content.ids.contains(*file)).count();
         content
     }
 
     /// Adds another listing. A file only counts as missing if it is absent from all listings.
-    // RENAME: add_listing
-    pub(crate) fn add(&mut self, listing: &Listing) {
+    pub(crate) fn add_listing(&mut self, listing: &Listing) {
         for file in listing.files.iter().chain(&listing.containers) {
             self.ids.insert(file.id.clone());
             self.file_stats.push((file.id.clone(), file.stat));
@@ -133,7 +132,7 @@ impl FolderContent {
         let unstored = self
             .file_stats
             .iter()
-            .filter(|(id, stat)| sync_state.stat(id) != Some(*stat));
+            .filter(|(id, stat)| sync_state.recorded_stat(id) != Some(*stat));
         let keys: HashSet<_> = unstored.map(|(_, stat)| key(*stat)).collect();
         move |stat| keys.contains(&key(stat))
     }
@@ -186,7 +185,7 @@ mod tests {
             "disk2 is not inside the unreadable folder"
         );
         assert!(folder.is_missing("b.jpg") && folder.is_missing("b.mp4#t=2.0") && folder.is_absent("saved.jpg"));
-        folder.add(&listing(&["b.jpg"]));
+        folder.add_listing(&listing(&["b.jpg"]));
         assert!(!folder.is_missing("a.jpg") && !folder.is_missing("b.jpg"));
         assert!(content(&listing(&["a.jpg"])).is_missing("~0123456789abcdef/d.jpg"));
         // A run over a subfolder does not consider files outside it missing.

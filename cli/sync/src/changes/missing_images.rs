@@ -5,11 +5,11 @@
 use std::collections::{HashMap, HashSet};
 
 use clap::ValueEnum;
-use omma_cli_common::text::count;
+use omma_cli_common::text::format_count;
 use omma_client::attributes::boolean;
 use omma_client::proto::{AttributeUpdate, Image};
 use omma_client::{ClientError, ListOptions, Omma, ReadOptions};
-use omma_common::file_attributes::MISSING;
+use omma_common::file_attributes::MISSING_FLAG;
 use omma_common::limits::MAX_IDS;
 
 use super::folder_content::FolderContent;
@@ -151,7 +151,7 @@ async fn look_up(
             {
                 result.digests_with_attributes.insert(file.digest);
             }
-            if !image.file_attributes.contains_key(MISSING) {
+            if !image.file_attributes.contains_key(MISSING_FLAG) {
                 result.unflagged_ids.insert(image.id.clone());
             }
             result.etags.insert(image.id, image.etag);
@@ -162,8 +162,7 @@ async fn look_up(
 
 /// Sets the `missing` file attribute on the images that were not pruned. Duplicate detection then never chooses such an
 /// image as the copy to keep.
-// RENAME: flag_as_missing
-pub(crate) async fn mark(
+pub(crate) async fn flag_as_missing(
     omma: &Omma,
     collection: &str,
     sync_state: &mut SyncState,
@@ -185,7 +184,7 @@ pub(crate) async fn mark(
         let update = |id: &&String| AttributeUpdate {
             id: (*id).clone(),
             if_match: images.etags.get(*id).cloned().unwrap_or_default(),
-            file_attributes: [(MISSING.to_owned(), boolean(true))].into(),
+            file_attributes: [(MISSING_FLAG.to_owned(), boolean(true))].into(),
             ..AttributeUpdate::default()
         };
         omma.update_attributes(collection, ids.iter().map(update).collect())
@@ -252,7 +251,7 @@ pub(crate) async fn delete(
     let mut deleted = 0;
     for etags in etags.chunks(MAX_IDS) {
         let count = omma
-            .delete_unchanged(collection, etags.iter().cloned().collect())
+            .delete_if_unchanged(collection, etags.iter().cloned().collect())
             .await?;
         deleted += u64::from(count);
         // If another client changed one of the images, keep the batch in the sync state for the next run.
@@ -282,8 +281,8 @@ fn prune_rejection(prune: Prune, missing_images: &MissingImages, folder_content:
         ));
     }
     (prune == Prune::Few && lost_file_count > remaining_files).then(|| {
-        let lost_images = count(lost_file_count as u64, "image", "images");
-        let remaining = count(remaining_files as u64, "image", "images");
+        let lost_images = format_count(lost_file_count as u64, "image", "images");
+        let remaining = format_count(remaining_files as u64, "image", "images");
         format!(
             "nothing was deleted: {lost_images} of this folder would be deleted, and only {remaining} would remain. \
              {question} If not, use --prune=most"

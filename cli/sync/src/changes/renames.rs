@@ -24,8 +24,7 @@ const MAX_DESTINATIONS: usize = 8;
 #[derive(Debug, Default)]
 pub(crate) struct RenameDetector {
     /// The tracked IDs, by the digest of their previous content.
-    // RENAME: ids_by_old_digest
-    ids: HashMap<blake3::Hash, Vec<String>>,
+    ids_by_old_digest: HashMap<blake3::Hash, Vec<String>>,
     /// IDs whose content is now in another file. A file with such an ID is a different image, not an edited version.
     moved: HashSet<String>,
     /// For moves that were inferred from size and modification time alone, the possible destinations.
@@ -46,7 +45,7 @@ struct Observations {
 impl RenameDetector {
     /// Compares `files`, which are all image files and containers in the folder, with the `sync_state` of earlier runs.
     pub(crate) fn new(sync_state: &SyncState, folder_content: &FolderContent, files: &[SourceFile]) -> Self {
-        let is_new_or_changed = |file: &&SourceFile| sync_state.stat(&file.id) != Some(file.stat);
+        let is_new_or_changed = |file: &&SourceFile| sync_state.recorded_stat(&file.id) != Some(file.stat);
         let mut by_stat = HashMap::<_, Vec<&SourceFile>>::new();
         for file in files
             .iter()
@@ -62,7 +61,7 @@ impl RenameDetector {
         // Ignore backups that image editors leave next to a file, such as a.jpg_original or a.jpg~.
         let find_destinations = |id: &str| {
             let same_stat = sync_state
-                .stat(id)
+                .recorded_stat(id)
                 .and_then(|old| by_stat.get(&(old.bytes, old.mtime_nanos)));
             let others = same_stat
                 .into_iter()
@@ -74,7 +73,7 @@ impl RenameDetector {
 
         let changed = files
             .iter()
-            .filter(|file| sync_state.digest(file).is_none() && !sync_state.has_container(file));
+            .filter(|file| sync_state.digest_if_unchanged(file).is_none() && !sync_state.is_container_unchanged(file));
         let changed: HashMap<&str, FileStat> = changed.map(|file| (file.id.as_str(), file.stat)).collect();
 
         let mut detector = Self::default();
@@ -100,7 +99,11 @@ impl RenameDetector {
             }
             let is_gone = folder_content.is_absent(id) || (!folder_content.contains(id) && has_destination(file));
             if has_moved || is_gone || current.is_some() {
-                detector.ids.entry(indexed.digest).or_default().push(id.clone());
+                detector
+                    .ids_by_old_digest
+                    .entry(indexed.digest)
+                    .or_default()
+                    .push(id.clone());
             }
         }
         detector
@@ -122,7 +125,7 @@ impl RenameDetector {
         let digests: HashSet<_> = stored.iter().map(|(_, file)| file.digest).collect();
         digests
             .into_iter()
-            .filter_map(|digest| self.ids.get(&digest))
+            .filter_map(|digest| self.ids_by_old_digest.get(&digest))
             .flatten()
             .filter(|id| self.has_moved(id))
     }
@@ -141,10 +144,9 @@ impl RenameDetector {
     }
 
     /// Records the current digest of a file. `is_new` means that the file is new or its content has changed.
-    // RENAME: record_digest
-    pub(crate) fn observe(&self, id: &str, digest: &blake3::Hash, is_new: bool) {
+    pub(crate) fn record_digest(&self, id: &str, digest: &blake3::Hash, is_new: bool) {
         let mut observations = self.observations.lock();
-        if is_new && self.ids.contains_key(digest) {
+        if is_new && self.ids_by_old_digest.contains_key(digest) {
             observations.copies.entry(*digest).or_insert_with(|| id.to_owned());
         }
         if observations
@@ -157,21 +159,25 @@ impl RenameDetector {
     }
 
     /// Returns the most likely previous IDs of `file`.
-    // RENAME: find_previous_ids
-    pub(crate) fn find(&self, sync_state: &SyncState, digest: &blake3::Hash, file: &SourceFile) -> Vec<String> {
+    pub(crate) fn find_previous_ids(
+        &self,
+        sync_state: &SyncState,
+        digest: &blake3::Hash,
+        file: &SourceFile,
+    ) -> Vec<String> {
         let is_unchanged = sync_state.has_digest(&file.id, digest.as_bytes()) && !sync_state.is_renamed(&file.id);
         if is_unchanged {
             return Vec::new();
         }
 
-        let ids = self.ids.get(digest);
+        let ids = self.ids_by_old_digest.get(digest);
         let observations = self.observations.lock();
         let ids = ids
             .into_iter()
             .flatten()
             .filter(|old| !observations.maybe_unchanged.contains_key(*old));
         let copies = best_rename_sources(sync_state, file, ids, |old| {
-            (old, sync_state.stat(old).unwrap_or_default())
+            (old, sync_state.recorded_stat(old).unwrap_or_default())
         });
         copies.into_iter().cloned().collect()
     }
@@ -231,14 +237,14 @@ mod tests {
         let sync_state = sync_state(&[file("cats/a.jpg", 7), file("dog/a.jpg", 8)]);
         let digest = blake3::hash(b"1");
         let detector = RenameDetector::new(&sync_state, &FolderContent::default(), &[]);
-        let find = |id, mtime_nanos| detector.find(&sync_state, &digest, &file(id, mtime_nanos));
+        let find = |id, mtime_nanos| detector.find_previous_ids(&sync_state, &digest, &file(id, mtime_nanos));
         assert_eq!(find("archive/dog/a.jpg", 9), ["dog/a.jpg"]);
         assert_eq!(find("archive/dog/a.jpg", 7), ["cats/a.jpg"]);
         assert_eq!(find("dogs/a.jpg", 9).len(), 2);
         assert!(find("cats/a.jpg", 9).is_empty(), "it has not moved");
         assert!(
             detector
-                .find(&sync_state, &blake3::hash(b"2"), &file("b.png", 7))
+                .find_previous_ids(&sync_state, &blake3::hash(b"2"), &file("b.png", 7))
                 .is_empty()
         );
     }
@@ -272,13 +278,20 @@ mod tests {
         let [old, new] = [b"1", b"2"].map(|bytes| blake3::hash(bytes));
         let sync_state = sync_state(&[file("a.jpg", 7)]);
         let detector = RenameDetector::new(&sync_state, &FolderContent::default(), &[file("a.jpg", 8)]);
-        detector.observe("a.jpg", &old, false);
-        assert!(detector.find(&sync_state, &old, &file("copy.jpg", 7)).is_empty());
-        detector.observe("a.jpg", &new, true);
-        assert_eq!(detector.find(&sync_state, &old, &file("b.jpg", 7)), ["a.jpg"]);
+        detector.record_digest("a.jpg", &old, false);
+        assert!(
+            detector
+                .find_previous_ids(&sync_state, &old, &file("copy.jpg", 7))
+                .is_empty()
+        );
+        detector.record_digest("a.jpg", &new, true);
+        assert_eq!(
+            detector.find_previous_ids(&sync_state, &old, &file("b.jpg", 7)),
+            ["a.jpg"]
+        );
 
         assert!(!detector.has_copy("a.jpg", old.as_bytes()));
-        detector.observe("old/a.jpg", &old, true);
+        detector.record_digest("old/a.jpg", &old, true);
         assert!(detector.has_copy("a.jpg", old.as_bytes()) && !detector.has_copy("old/a.jpg", old.as_bytes()));
     }
 }

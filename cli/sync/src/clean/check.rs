@@ -16,7 +16,7 @@ use super::images::{ImagePair, unique_attributes};
 use super::libraries::UserFolders;
 use super::listing::ListingCache;
 use super::snapshot::FileSnapshot;
-use super::{Options, PlannedFile, SkipReason, Skipped, loss};
+use super::{Options, PlannedFile, SkipReason, SkippedFile, loss};
 use crate::error::SyncError;
 use crate::ids::{container_id, source_file_id};
 use crate::kind::is_archive;
@@ -77,7 +77,7 @@ impl Checker {
     pub(super) fn new(folders: IndexedFolders, pairs: &[ImagePair], options: &Options) -> Result<Self, SyncError> {
         let candidates: Vec<PathBuf> = pairs
             .iter()
-            .flat_map(|pair| folders.files(source_file_id(&pair.redundant.id)))
+            .flat_map(|pair| folders.paths_for_id(source_file_id(&pair.redundant.id)))
             .filter(|path| folders.is_selected(path))
             .collect();
 
@@ -110,7 +110,7 @@ impl Checker {
             return Err(SkipReason::PartOfFile);
         }
 
-        let paths = self.folders.files(source_file_id(&pair.redundant.id));
+        let paths = self.folders.paths_for_id(source_file_id(&pair.redundant.id));
         let (selected, unselected): (Vec<_>, Vec<_>) =
             paths.into_iter().partition(|path| self.folders.is_selected(path));
         if selected.is_empty() && !unselected.is_empty() {
@@ -125,8 +125,8 @@ impl Checker {
             return Err(SkipReason::PartOfFile);
         }
 
-        let is_duplicate = |path: &Path| self.folders.ids(path).any(|id| pair.group.contains(&id));
-        let checked_attachments = self.file_checker.clear(&file, &kept, &is_duplicate)?;
+        let is_duplicate = |path: &Path| self.folders.ids_for_path(path).any(|id| pair.group.contains(&id));
+        let checked_attachments = self.file_checker.check_movable(&file, &kept, &is_duplicate)?;
         if self.strictness == Strictness::Lossless {
             check_images(pair)?;
             loss::check_content(&mut self.renderer, &file, &kept)?;
@@ -142,7 +142,7 @@ impl Checker {
         let planned = PlannedFile {
             id: source_file_id(&image.id).to_owned(),
             path: file.path.clone(),
-            kept: kept.path.canonicalize()?,
+            kept_path: kept.path.canonicalize()?,
             sidecars: sidecars.iter().map(|sidecar| sidecar.path.clone()).collect(),
             bytes: file.stat.bytes + sidecars.iter().map(|sidecar| sidecar.stat.bytes).sum::<u64>(),
         };
@@ -167,7 +167,7 @@ impl Checker {
     }
 
     fn find_kept_file(&mut self, image: &Image, redundant: &FileSnapshot) -> Result<FileSnapshot, SkipReason> {
-        let paths = self.folders.files(source_file_id(&image.id));
+        let paths = self.folders.paths_for_id(source_file_id(&image.id));
         if paths.is_empty() {
             return Err(SkipReason::KeptFileNotFound);
         }
@@ -216,11 +216,11 @@ fn check_images(pair: &ImagePair) -> Result<(), SkipReason> {
 
 /// Removes each file from `approved` that is also the kept copy of another pair, or is listed twice. This can happen
 /// because one file can be indexed under several IDs.
-pub(super) fn remove_conflicts(approved: &mut Vec<ApprovedFile>) -> Vec<Skipped> {
-    let mut claimed_paths: HashSet<PathBuf> = approved.iter().map(|file| file.planned.kept.clone()).collect();
+pub(super) fn remove_conflicts(approved: &mut Vec<ApprovedFile>) -> Vec<SkippedFile> {
+    let mut claimed_paths: HashSet<PathBuf> = approved.iter().map(|file| file.planned.kept_path.clone()).collect();
     approved
         .extract_if(.., |file| !claimed_paths.insert(file.planned.path.clone()))
-        .map(|file| Skipped {
+        .map(|file| SkippedFile {
             id: file.planned.id,
             reason: SkipReason::SameFile,
         })

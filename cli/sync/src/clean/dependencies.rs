@@ -133,8 +133,7 @@ impl DependencyScan {
     }
 
     /// Returns a database that contains both the name of `image` and the name of its folder.
-    // RENAME: find_catalog
-    pub(super) fn catalog_of(&self, image: &Path) -> Option<&Path> {
+    pub(super) fn find_catalog(&self, image: &Path) -> Option<&Path> {
         let name = Term::Name(normalized_name(image));
         let folder = Term::for_folder_of(image);
         self.catalogs
@@ -280,8 +279,7 @@ struct Walk<'a> {
     /// For each search term, all ancestor folders of the images that match it.
     folders_by_term: HashMap<Term, HashSet<PathBuf>>,
     /// The dependents, before they are attributed to the nearest images.
-    // RENAME: unassigned_dependents
-    found: Vec<(Term, Dependent)>,
+    unassigned_dependents: Vec<(Term, Dependent)>,
     /// The folders that were listed, and the files outside them that were read.
     visited: HashSet<PathBuf>,
     entry_count: usize,
@@ -297,7 +295,7 @@ impl<'a> Walk<'a> {
             candidates: candidates.iter().map(PathBuf::as_path).collect(),
             candidate_ancestors: candidates.iter().flat_map(|path| path.ancestors().skip(1)).collect(),
             folders_by_term: terms.map(|term| (term, HashSet::new())).collect(),
-            found: Vec::new(),
+            unassigned_dependents: Vec::new(),
             visited: HashSet::new(),
             entry_count: 0,
             dependencies: DependencyScan::default(),
@@ -369,18 +367,18 @@ impl<'a> Walk<'a> {
                 if self.candidates.contains(path) {
                     self.dependencies.annotations.insert(path.to_owned());
                 }
-                self.add_companion(path, names::infixes(&name));
+                self.add_companion(path, names::word_substrings(&name));
             }
             EntryKind::Media => self.add_image(path, context),
             _ if has_owner => {}
-            _ if is_annotation => self.add_companion(path, names::infixes(&name)),
+            _ if is_annotation => self.add_companion(path, names::word_substrings(&name)),
             // A folder only counts as a companion if its name has an extension, like `@eaDir/beach.jpg/`. A folder
             // `beach` is just an album.
             EntryKind::Folder => {
-                let stems = names::prefixes(&name).filter(|stem| name[stem.len()..].starts_with('.'));
+                let stems = names::word_prefixes(&name).filter(|stem| name[stem.len()..].starts_with('.'));
                 self.add_companion(path, stems);
             }
-            EntryKind::Data | EntryKind::Special => self.add_companion(path, names::prefixes(&name)),
+            EntryKind::Data | EntryKind::Special => self.add_companion(path, names::word_prefixes(&name)),
         }
 
         if entry.kind == EntryKind::Data {
@@ -417,7 +415,8 @@ impl<'a> Walk<'a> {
         for stem in stems {
             let term = Term::Stem(stem.to_owned());
             if self.folders_by_term.contains_key(&term) {
-                self.found.push((term, Dependent::Companion(path.to_owned())));
+                self.unassigned_dependents
+                    .push((term, Dependent::Companion(path.to_owned())));
             }
         }
     }
@@ -463,7 +462,7 @@ impl<'a> Walk<'a> {
                 Term::Name(name) | Term::Path(name) => !(has_owner && name.contains(base_name)),
             };
             if is_reference {
-                self.found
+                self.unassigned_dependents
                     .push((term.clone(), Dependent::Document(document.to_owned())));
             }
         }
@@ -517,7 +516,7 @@ impl<'a> Walk<'a> {
     /// Assigns each dependent file to the nearest images that match its term.
     fn finish(self) -> DependencyScan {
         let mut dependencies = self.dependencies;
-        for (term, dependent) in self.found {
+        for (term, dependent) in self.unassigned_dependents {
             let (Dependent::Companion(path) | Dependent::Document(path)) = &dependent;
             let Some(folders) = self.folders_by_term.get(&term) else {
                 continue;

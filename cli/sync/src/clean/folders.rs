@@ -76,8 +76,7 @@ impl IndexedFolders {
     }
 
     /// Returns the existing files that may have this ID. Their parents are canonical, but a file may be a link.
-    // RENAME: paths_for_id
-    pub(crate) fn files(&self, id: &str) -> Vec<PathBuf> {
+    pub(crate) fn paths_for_id(&self, id: &str) -> Vec<PathBuf> {
         let mut paths: Vec<PathBuf> = self
             .roots
             .iter()
@@ -91,8 +90,7 @@ impl IndexedFolders {
     }
 
     /// Returns the IDs that an image file has: one for each indexed folder that contains it.
-    // RENAME: ids_for_path
-    pub(super) fn ids(&self, file: &Path) -> impl Iterator<Item = String> {
+    pub(super) fn ids_for_path(&self, file: &Path) -> impl Iterator<Item = String> {
         self.roots.iter().filter_map(move |root| {
             let relative = file.strip_prefix(&root.path).ok()?;
             Some(image_id(&root.prefix, relative))
@@ -144,7 +142,7 @@ impl Root {
             prefix: self.prefix.clone(),
             ..FileSelection::default()
         };
-        let files = list_folder(&self.path, &selection).all();
+        let files = list_folder(&self.path, &selection).all_files();
         files.into_iter().map(|file| (file.id, file.name)).collect()
     }
 }

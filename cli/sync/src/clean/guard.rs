@@ -70,15 +70,14 @@ impl FileSystemChecker {
     /// Checks that moving `image` loses no data and breaks no other file, provided that `kept` stays.
     ///
     /// `is_duplicate` identifies the files in the image's group of duplicates.
-    // RENAME: check_movable
-    pub(super) fn clear(
+    pub(super) fn check_movable(
         &mut self,
         image: &FileSnapshot,
         kept: &FileSnapshot,
         is_duplicate: &dyn Fn(&Path) -> bool,
     ) -> Result<CheckedAttachments, SkipReason> {
-        let library = self.libraries.evidence_for(&image.path)?;
-        let catalog = self.dependencies.catalog_of(&image.path).map(Path::to_owned);
+        let library = self.libraries.find_evidence(&image.path)?;
+        let catalog = self.dependencies.find_catalog(&image.path).map(Path::to_owned);
         if let Some(evidence) = library.or(catalog) {
             return Err(SkipReason::InLibrary { evidence });
         }

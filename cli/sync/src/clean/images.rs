@@ -10,7 +10,7 @@ use omma_common::limits::MAX_IDS;
 
 use super::journal::Run;
 use super::user_data::UserSuppliedData;
-use super::{Pair, SkipReason, Skipped};
+use super::{DuplicatePair, SkipReason, SkippedFile};
 use crate::error::SyncError;
 use crate::ids::{container_id, source_file_id};
 use crate::kind::may_have_pages;
@@ -37,8 +37,8 @@ pub(super) struct ImagePair {
 pub(super) async fn fetch_pairs(
     omma: &Omma,
     collection: &str,
-    pairs: &[Pair],
-) -> Result<(Vec<ImagePair>, Vec<Skipped>), SyncError> {
+    pairs: &[DuplicatePair],
+) -> Result<(Vec<ImagePair>, Vec<SkippedFile>), SyncError> {
     let ids: BTreeSet<&String> = pairs
         .iter()
         .flat_map(|pair| [&pair.redundant_id, &pair.kept_id])
@@ -74,7 +74,7 @@ pub(super) async fn fetch_pairs(
             continue;
         };
         if let Some(attribute) = find_extra_attribute_on_sibling(omma, collection, redundant).await? {
-            skipped.push(Skipped {
+            skipped.push(SkippedFile {
                 id: redundant.id.clone(),
                 reason: SkipReason::HasExtraData(vec![attribute]),
             });
@@ -163,7 +163,7 @@ pub(super) async fn delete_moved(omma: &Omma, collection: &str, run: &Run) -> Re
 
     for batch in etags.chunks(MAX_IDS) {
         let batch: BTreeMap<_, _> = batch.iter().cloned().collect();
-        omma.delete_unchanged(collection, batch).await?;
+        omma.delete_if_unchanged(collection, batch).await?;
     }
     Ok(())
 }

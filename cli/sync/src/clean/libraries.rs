@@ -162,11 +162,10 @@ impl LibraryDetector {
     /// Checks whether `file` is in a library. If so, returns the evidence: the path of the package, database or marker.
     ///
     /// All ancestors of the file count, including those above the indexed folder. `file` must have a canonical parent.
-    // RENAME: find_evidence
-    pub(super) fn evidence_for(&mut self, file: &Path) -> Result<Option<PathBuf>> {
+    pub(super) fn find_evidence(&mut self, file: &Path) -> Result<Option<PathBuf>> {
         for folder in file.ancestors().skip(1) {
             if !self.evidence_by_folder.contains_key(folder) {
-                let evidence = self.examine(folder)?;
+                let evidence = self.find_evidence_in_folder(folder)?;
                 self.evidence_by_folder.insert(folder.to_owned(), evidence);
             }
             if let Some(evidence) = &self.evidence_by_folder[folder] {
@@ -181,8 +180,7 @@ impl LibraryDetector {
         Ok(None)
     }
 
-    // RENAME: find_evidence_in_folder
-    fn examine(&self, folder: &Path) -> Result<Option<PathBuf>> {
+    fn find_evidence_in_folder(&self, folder: &Path) -> Result<Option<PathBuf>> {
         if is_package(folder) {
             return Ok(Some(folder.to_owned()));
         }

@@ -145,7 +145,7 @@ impl Listing {
             EntryKind::Media => kind::classify_name(image) == FileKind::Image && is_live_photo_video(&entry.path),
             // macOS moves an AppleDouble file along with its owner by itself.
             EntryKind::Data if cfg!(target_os = "macos") && is_apple_double(&entry.path) => false,
-            EntryKind::Data => has_same_stem || sidecars::candidates(image).contains(&entry.path),
+            EntryKind::Data => has_same_stem || sidecars::candidate_paths(image).contains(&entry.path),
             EntryKind::Folder | EntryKind::Special => false,
         };
         if describes_image && self.owners[index].len() == 1 {
@@ -187,7 +187,7 @@ fn find_owners(entries: &[Entry]) -> Vec<BTreeSet<usize>> {
             if entry.kind != EntryKind::Media {
                 continue;
             }
-            for candidate in sidecars::candidates(&entry.path) {
+            for candidate in sidecars::candidate_paths(&entry.path) {
                 if let Some(sidecar) = data_by_path.get(candidate.as_path()) {
                     owners[*sidecar].insert(index);
                 }
@@ -202,7 +202,7 @@ fn owners_by_prefix(index: usize, entry: &Entry, media_by_name: &HashMap<String,
     let name = unhidden_name(&entry.path);
     let stem = normalized_stem(&entry.path);
 
-    for prefix in names::prefixes(&name) {
+    for prefix in names::word_prefixes(&name) {
         let is_independent = match entry.kind {
             // `beach-2.jpg` is a separate photo, not an attachment of `beach.jpg`.
             EntryKind::Media => stem

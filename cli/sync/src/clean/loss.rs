@@ -4,14 +4,14 @@
 use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
-use omma_common::duplicates::{File, FileQuality, extras};
+use omma_common::duplicates::{FileAttributesView, FileQuality, find_extra_data};
 use omma_common::file_attributes::{Attributes, from_json};
 use omma_decode::Renderer;
 
 use super::SkipReason;
 use super::snapshot::FileSnapshot;
 use crate::kind::{self, FileKind};
-use crate::sources::prepare::Limits;
+use crate::sources::prepare::ImageSizeLimits;
 use crate::sources::{name_date, sidecars};
 
 /// Two dates that are at most this far apart may differ only by their time zones.
@@ -41,10 +41,14 @@ pub(super) fn check_content(
     let redundant_metadata = with_sidecars(redundant_embedded, &redundant.path);
     let kept_metadata = with_sidecars(kept_embedded, &kept.path.canonicalize()?);
 
-    let mut lost_data: Vec<String> = extras(File(&redundant_metadata), File(&kept_metadata), is_identical)
-        .into_iter()
-        .map(str::to_owned)
-        .collect();
+    let mut lost_data: Vec<String> = find_extra_data(
+        FileAttributesView(&redundant_metadata),
+        FileAttributesView(&kept_metadata),
+        is_identical,
+    )
+    .into_iter()
+    .map(str::to_owned)
+    .collect();
     let kept_date = capture_time_seconds(&kept_metadata)
         .into_iter()
         .chain(kept_name_date)
@@ -64,12 +68,12 @@ pub(super) fn check_content(
 }
 
 fn capture_time_seconds(metadata: &Attributes) -> Option<i64> {
-    File(metadata).taken().map(|time| time.seconds)
+    FileAttributesView(metadata).capture_time().map(|time| time.seconds)
 }
 
 fn date_in_name(path: &Path) -> Option<i64> {
     let name = path.file_name()?.to_string_lossy();
-    capture_time_seconds(&name_date::guess(&name))
+    capture_time_seconds(&name_date::infer_capture_time(&name))
 }
 
 /// Returns the metadata in an image file. The result is empty for a file that is not an image, such as a video.
@@ -83,7 +87,7 @@ fn read_embedded_metadata(renderer: &mut Renderer, file: &FileSnapshot) -> Resul
         &file.read_content()?,
         is_file_cached,
         first_page,
-        Limits::default().into(),
+        ImageSizeLimits::default().into(),
     );
     Ok(rendered.map(|image| from_json(&image.metadata)).unwrap_or_default())
 }
@@ -93,14 +97,14 @@ fn read_embedded_metadata(renderer: &mut Renderer, file: &FileSnapshot) -> Resul
 /// Sidecars normally override embedded metadata, but here the keywords of both are combined, because removing the file
 /// would also lose the overridden keywords.
 fn with_sidecars(embedded: Attributes, image: &Path) -> Attributes {
-    let paths: Vec<PathBuf> = sidecars::candidates(image)
+    let paths: Vec<PathBuf> = sidecars::candidate_paths(image)
         .into_iter()
         .filter(|path| path.is_file())
         .collect();
     let from_sidecars = sidecars::read(&paths);
     let keywords = [
-        File(&embedded).texts("keywords"),
-        File(&from_sidecars).texts("keywords"),
+        FileAttributesView(&embedded).string_list("keywords"),
+        FileAttributesView(&from_sidecars).string_list("keywords"),
     ]
     .concat();
 
@@ -126,11 +130,11 @@ fn compare_pixels(
     let metadata = comparison.metadata.each_ref().map(from_json);
     let no_id = "";
     let [redundant_quality, kept_quality] = metadata.each_ref().map(|metadata| FileQuality::new(no_id, metadata));
-    if redundant_quality.pixels > kept_quality.pixels {
+    if redundant_quality.pixel_count > kept_quality.pixel_count {
         return Err(SkipReason::HasExtraData(vec!["pixels".to_owned()]));
     }
 
-    if kept_quality.replaces(&redundant_quality) && !comparison.may_be_upscaled {
+    if kept_quality.makes_redundant(&redundant_quality) && !comparison.may_be_upscaled {
         Ok(metadata)
     } else {
         Err(SkipReason::MayBeOriginal)

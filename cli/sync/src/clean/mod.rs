@@ -49,15 +49,14 @@ pub use self::guard::Strictness;
 use self::images::ImagePair;
 use self::journal::{Entry, Journal, Run, RunState};
 use self::listing::ListingCache;
-pub use self::skipped::{SkipReason, Skipped};
+pub use self::skipped::{SkipReason, SkippedFile};
 pub use self::undo::{UndoOutcome, undo};
 use crate::error::{SyncError, run_blocking};
 use crate::ids::source_file_id;
 
 /// An image whose file is proposed for removal, and the image that replaces it.
 #[derive(Debug, Clone)]
-// RENAME: DuplicatePair
-pub struct Pair {
+pub struct DuplicatePair {
     /// The ID of the image whose file is proposed for removal.
     pub redundant_id: String,
     /// The ID of the image whose file stays.
@@ -91,8 +90,7 @@ pub struct PlannedFile {
     /// Its path before the move.
     pub path: PathBuf,
     /// The path of the copy that is kept.
-    // RENAME: kept_path
-    pub kept: PathBuf,
+    pub kept_path: PathBuf,
     /// The files that move with it.
     pub sidecars: Vec<PathBuf>,
     /// The size of the file and its sidecars.
@@ -105,7 +103,7 @@ pub struct Plan {
     destination: Option<PathBuf>,
     approved: Vec<ApprovedFile>,
     /// The files that did not pass the checks.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedFile>,
 }
 
 /// The result of [`Plan::execute`].
@@ -114,7 +112,7 @@ pub struct Outcome {
     /// The files that were moved.
     pub moved: Vec<PlannedFile>,
     /// The files that have changed since they were checked, or could not be moved.
-    pub skipped: Vec<Skipped>,
+    pub skipped: Vec<SkippedFile>,
 }
 
 impl Plan {
@@ -126,7 +124,7 @@ impl Plan {
     pub async fn new(
         omma: &Omma,
         collection: &Collection,
-        pairs: &[Pair],
+        pairs: &[DuplicatePair],
         options: Options,
         progress: ProgressBar,
     ) -> Result<Self, SyncError> {
@@ -159,7 +157,7 @@ impl Plan {
         }
 
         let is_selected = |image: &Image| {
-            let files = folders.files(source_file_id(&image.id));
+            let files = folders.paths_for_id(source_file_id(&image.id));
             files.iter().any(|path| folders.is_selected(path))
         };
         if !options.folders.is_empty() {
@@ -175,7 +173,7 @@ impl Plan {
             match checker.check(&pair) {
                 Ok(Some(approved)) => self.approved.push(approved),
                 Ok(None) => {}
-                Err(reason) => self.skipped.push(Skipped {
+                Err(reason) => self.skipped.push(SkippedFile {
                     id: pair.redundant.id,
                     reason,
                 }),
@@ -255,7 +253,7 @@ fn move_files(
                 entries.push(Entry::new(&file.image, moves));
                 files.push(file);
             }
-            Err(reason) => outcome.skipped.push(Skipped {
+            Err(reason) => outcome.skipped.push(SkippedFile {
                 id: file.planned.id,
                 reason,
             }),
@@ -274,7 +272,7 @@ fn move_files(
         }
         match result {
             Ok(()) => outcome.moved.push(file.planned),
-            Err(reason) => outcome.skipped.push(Skipped {
+            Err(reason) => outcome.skipped.push(SkippedFile {
                 id: file.planned.id,
                 reason,
             }),

@@ -123,19 +123,17 @@ pub(super) fn parent(path: &Path) -> &Path {
 }
 
 /// Returns the prefixes of `name` that end where a word ends, longest first: `a_1.xmp`, `a_1`, `a`.
-// RENAME: word_prefixes
-pub(super) fn prefixes(name: &str) -> impl Iterator<Item = &str> {
+pub(super) fn word_prefixes(name: &str) -> impl Iterator<Item = &str> {
     let ends = name.rmatch_indices(|c: char| !c.is_alphanumeric());
     let shorter = ends.map(move |(end, _)| &name[..end]);
     std::iter::once(name).chain(shorter).filter(|prefix| !prefix.is_empty())
 }
 
 /// Returns every part of `name` that begins and ends at a word boundary.
-// RENAME: word_substrings
-pub(super) fn infixes(name: &str) -> impl Iterator<Item = &str> {
+pub(super) fn word_substrings(name: &str) -> impl Iterator<Item = &str> {
     let separators = name.match_indices(|c: char| !c.is_alphanumeric());
     let suffixes = separators.map(move |(start, separator)| &name[start + separator.len()..]);
-    std::iter::once(name).chain(suffixes).flat_map(prefixes)
+    std::iter::once(name).chain(suffixes).flat_map(word_prefixes)
 }
 
 /// Splits a name into lowercase words at non-letters and at capitals in camel case.

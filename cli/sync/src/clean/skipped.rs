@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 /// A file that is not moved, although the server proposed it.
 #[derive(Debug, Clone)]
-// RENAME: SkippedFile
-pub struct Skipped {
+pub struct SkippedFile {
     /// The ID of the file's image.
     pub id: String,
     /// The first check that the file did not pass.

@@ -16,8 +16,8 @@ use super::moves::RevertOutcome;
 use crate::attributes::AttributesById;
 use crate::error::{SyncError, run_blocking};
 use crate::ids::{parse_frame_id, source_file_id};
-use crate::pass_results::Tally;
-use crate::send::{IfStored, store};
+use crate::pass_results::PassResults;
+use crate::send::{IfStored, store_files};
 use crate::sources::container::frame_attributes;
 use crate::sources::failure::Failure;
 use crate::sources::listing::{FileSelection, InputFiles, SourceFile, list_files};
@@ -33,8 +33,7 @@ const VIDEO_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 #[derive(Debug, Default)]
 pub struct UndoOutcome {
     /// The number of files that were moved back, including sidecars.
-    // RENAME: restored_count
-    pub restored: u64,
+    pub restored_count: u64,
     /// The paths in the trash or the destination folder at which a moved file was expected, but not found.
     pub missing: Vec<PathBuf>,
     /// The files that could not be moved back or stored.
@@ -125,7 +124,7 @@ impl Restoration {
         let mut is_complete = true;
         for file in &entry.moves {
             match file.revert() {
-                Ok(RevertOutcome::Restored) => self.outcome.restored += 1,
+                Ok(RevertOutcome::Restored) => self.outcome.restored_count += 1,
                 Ok(RevertOutcome::InPlace) => {}
                 Ok(RevertOutcome::Missing) => {
                     self.outcome.missing.push(file.destination().to_owned());
@@ -156,7 +155,7 @@ impl Restoration {
         } else {
             &mut self.inputs.files
         };
-        for listed in list_files(&[file.source().to_owned()], &FileSelection::default()).all() {
+        for listed in list_files(&[file.source().to_owned()], &FileSelection::default()).all_files() {
             queue.push(SourceFile {
                 id: source_file_id.clone(),
                 ..listed
@@ -181,11 +180,11 @@ async fn store_images(
     let ffmpeg = if inputs.containers.is_empty() {
         Ffmpeg::default()
     } else {
-        Ffmpeg::find(VIDEO_TIMEOUT).await.unwrap_or_default()
+        Ffmpeg::detect(VIDEO_TIMEOUT).await.unwrap_or_default()
     };
     let files = [inputs.files.as_slice(), inputs.containers.as_slice()].concat();
     progress.set_length(inputs.files.len() as u64);
-    let results = store(omma, collection, inputs, attributes, IfStored::Keep, ffmpeg, progress).await?;
+    let results = store_files(omma, collection, inputs, attributes, IfStored::Keep, ffmpeg, progress).await?;
 
     let collection = collection.clone();
     let stored = results.indexed;
@@ -224,12 +223,12 @@ fn record_as_indexed(
         }
 
         let mut sync_state = SyncState::open(collection, Some(&folder), &prefix);
-        sync_state.apply_results(&mut Tally {
+        sync_state.apply_results(&mut PassResults {
             indexed,
-            ..Tally::default()
+            ..PassResults::default()
         });
         let unknown_collection_digest = Vec::new();
-        sync_state.write(unknown_collection_digest)?;
+        sync_state.save(unknown_collection_digest)?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use omma_client::proto::Image;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{FILE, LAST_RESERVED};
+use omma_common::schema::built_in::{FILE_ATTRIBUTES, LAST_RESERVED_ID};
 use omma_common::schema::values::{self, Values};
 use omma_proto::internal::v1::RenameToken;
 use prost::Message;
@@ -25,10 +25,10 @@ impl UserSuppliedData {
     /// token is invalid.
     pub(super) fn from_rename_token(rename_token: &[u8]) -> Option<Self> {
         let values: Values = RenameToken::decode(rename_token).ok()?.values;
-        let non_builtin_fields = values.iter().filter(|(field, _)| **field > LAST_RESERVED);
+        let non_builtin_fields = values.iter().filter(|(field, _)| **field > LAST_RESERVED_ID);
 
         Some(Self {
-            file_attributes: values::attributes_value(&values, FILE).attributes,
+            file_attributes: values::decode_attributes(&values, FILE_ATTRIBUTES).attributes,
             digests: non_builtin_fields
                 .map(|(field, value)| (*field, blake3::hash(value)))
                 .collect(),

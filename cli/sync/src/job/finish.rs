@@ -12,16 +12,15 @@ use crate::changes::folder_content::FolderContent;
 use crate::changes::missing_images::{self, Prune};
 use crate::error::SyncError;
 use crate::ids::container_id;
-use crate::pass_results::Tally;
+use crate::pass_results::PassResults;
 use crate::send::SyncStateTrust;
 
 impl IndexJob<'_> {
     /// Handles images whose files are missing, and saves the sync state. `is_full_pass` means that the pass covered the
     /// whole source.
-    // RENAME: finish_pass
-    pub(super) async fn finish(
+    pub(super) async fn finish_pass(
         &mut self,
-        results: &mut Tally,
+        results: &mut PassResults,
         folder_content: &mut FolderContent,
         trust: SyncStateTrust,
         is_full_pass: bool,
@@ -34,7 +33,7 @@ impl IndexJob<'_> {
                 .containers
                 .values()
                 .all(|container| container.stat_when_decoded.is_none());
-        let counts_before = self.sync_state.counts();
+        let counts_before = self.sync_state.entry_counts();
         self.sync_state.apply_results(results);
 
         let interrupted = results.interrupted;
@@ -42,10 +41,10 @@ impl IndexJob<'_> {
         let can_prune = is_complete && self.source.has_complete_listing();
         let prune_result = tokio::select! {
             prune_result = self.handle_missing_files(folder_content, results), if can_prune => prune_result,
-            () = stop.clone().begun(), if interrupted || can_prune => Err(SyncError::Interrupted),
+            () = stop.clone().wait(), if interrupted || can_prune => Err(SyncError::Interrupted),
             else => Ok(()),
         };
-        if is_unchanged && self.sync_state.counts() == counts_before && results.deleted.unwrap_or(0) == 0 {
+        if is_unchanged && self.sync_state.entry_counts() == counts_before && results.deleted_count.unwrap_or(0) == 0 {
             return prune_result;
         }
 
@@ -54,7 +53,7 @@ impl IndexJob<'_> {
         self.sync_state
             .retain_replaced_images(|stat| is_pending_rename(stat) || folder_content.is_changing());
 
-        let was_current = self.sync_state.is_current(&self.collection.digest);
+        let was_current = self.sync_state.matches_collection_digest(&self.collection.digest);
         let was_looked_up = |id: &String| {
             let was_read = container_id(id).is_none_or(|file| results.containers.contains_key(file));
             folder_content.is_missing(id) || (folder_content.contains(id) && was_read)
@@ -62,12 +61,12 @@ impl IndexJob<'_> {
         let all_verified = is_full_pass && self.sync_state.indexed.keys().all(was_looked_up);
         let digest = match self.unchanged_digest().await {
             _ if !is_complete || prune_result.is_err() => None,
-            None => self.verify_and_get_digest(results.stored(), stop).await,
+            None => self.verify_and_get_digest(results.stored_count(), stop).await,
             Some(digest) if was_current || all_verified => Some(digest),
             Some(_) => None,
         };
 
-        if let Err(error) = self.sync_state.write(digest.unwrap_or_default()) {
+        if let Err(error) = self.sync_state.save(digest.unwrap_or_default()) {
             self.observer.note(&format!(
                 "cannot save the list of indexed files, so the next run will read them again: {error}"
             ));
@@ -94,7 +93,7 @@ impl IndexJob<'_> {
         let verification = verify_stored::all_stored(&self.omma, &self.collection.name, &self.sync_state);
         let all_stored = tokio::select! {
             all_stored = verification => all_stored.ok()?,
-            () = stop.clone().begun() => false,
+            () = stop.clone().wait() => false,
         };
         if all_stored {
             self.unchanged_digest().await
@@ -107,7 +106,7 @@ impl IndexJob<'_> {
     async fn handle_missing_files(
         &mut self,
         folder_content: &mut FolderContent,
-        results: &mut Tally,
+        results: &mut PassResults,
     ) -> Result<(), SyncError> {
         let has_missing_files = || self.sync_state.indexed.keys().any(|id| folder_content.is_missing(id));
         if self
@@ -116,25 +115,25 @@ impl IndexJob<'_> {
             .is_some_and(|prune| prune == Prune::All || has_missing_files())
         {
             // List again: the first listing may be hours old, and may have missed a file that was being moved.
-            folder_content.add(&self.list().await?);
+            folder_content.add_listing(&self.list_source().await?);
         }
 
         let omma = &self.omma;
         let name = &self.collection.name;
         let sync_state = &mut self.sync_state;
         results.missing_images = missing_images::find(omma, name, folder_content, sync_state).await?;
-        let is_empty = self.collection.image_count() + results.created == 0;
+        let is_empty = self.collection.image_count() + results.created_count == 0;
         if let Some(prune) = self.options.prune
             && !is_empty
         {
             let prefix = &self.selection.prefix;
             let missing = &mut results.missing_images;
-            results.deleted =
+            results.deleted_count =
                 Some(missing_images::delete(omma, name, prefix, folder_content, sync_state, missing, prune).await?);
         }
         // A folder without any images is probably an unmounted disk.
         if !folder_content.is_empty() {
-            missing_images::mark(omma, name, sync_state, &results.missing_images).await?;
+            missing_images::flag_as_missing(omma, name, sync_state, &results.missing_images).await?;
         }
         Ok(())
     }

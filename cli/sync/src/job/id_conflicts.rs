@@ -14,7 +14,7 @@ use crate::lookup::{MAX_LOOKUP_IMAGES, images_by_id, needs_first_upload};
 use crate::observer::Observer;
 use crate::sources::file_stat::inode_id;
 use crate::sources::listing::SourceFile;
-use crate::sources::prepare::Limits;
+use crate::sources::prepare::ImageSizeLimits;
 use crate::sources::reader::SourceReader;
 use crate::sources::source::Source;
 use crate::state::state_files::indexed_folders;
@@ -45,7 +45,7 @@ pub(crate) async fn find_conflict(
     }
 
     for (file, digest) in sample_evenly(&existing, MAX_COMPARED_FILES) {
-        if let Ok(Some((image, _))) = reader.read(file, Limits::default(), None).await
+        if let Ok(Some((image, _))) = reader.read(file, ImageSizeLimits::default(), None).await
             && image.digest.as_slice() != digest
         {
             return Ok(Some(file.id.clone()));
@@ -78,7 +78,7 @@ pub(crate) async fn warn_about_mirror(
     };
 
     if let Some((_, mirror)) = run_blocking("looking for earlier runs", find_mirror).await? {
-        let folder = source.folder().unwrap_or_default();
+        let folder = source.location().unwrap_or_default();
         observer.note(&format!(
             "another folder, {}, has files with the same IDs, so each pair of files is stored as one image. To find \
              them as duplicates, index this folder with \"--prefix {}/\"",

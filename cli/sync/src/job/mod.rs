@@ -19,7 +19,7 @@ use omma_client::proto::Collection;
 use omma_client::{Builder, Omma};
 use omma_common::ids::FieldId;
 use omma_common::shutdown::Shutdown;
-use selection::select;
+use selection::select_files;
 use table::{read_table, reconcile_attribute_types};
 
 use crate::attributes::{AttributeTable, AttributesById, StringColumns};
@@ -29,12 +29,12 @@ use crate::changes::renames::RenameDetector;
 use crate::error::{SyncError, run_blocking};
 use crate::observer::{Event, Observer};
 use crate::options::Options;
-use crate::pass_results::Tally;
-use crate::send::{IfStored, SyncStateTrust, UploadSettings, index};
+use crate::pass_results::PassResults;
+use crate::send::{IfStored, SyncStateTrust, UploadSettings, upload_files};
 use crate::sources::container::ContainerKind;
 use crate::sources::listing::{FileSelection, InputFiles, Listing, take_videos};
 use crate::sources::reader::SourceReader;
-use crate::sources::skipped::{Examples, SkipReason};
+use crate::sources::skipped::{CountWithExample, SkipReason};
 use crate::sources::source::Source;
 use crate::sources::videos::Ffmpeg;
 use crate::state::sync_state::SyncState;
@@ -88,8 +88,8 @@ impl<'a> IndexJob<'a> {
         };
         let omma = client.connect().await?;
         let collection = ensure_collection(&omma, &options.target.collection, &*observer).await?;
-        let reader = source.open().await?;
-        let selection = Arc::new(select(options, &collection, &source, &*observer).await?);
+        let reader = source.open_reader().await?;
+        let selection = Arc::new(select_files(options, &collection, &source, &*observer).await?);
         let listing = source.list(&reader, &selection).await?;
 
         // A pattern may still match inside an archive, which has not been opened yet.
@@ -117,7 +117,7 @@ impl<'a> IndexJob<'a> {
                 &collection,
                 attribute_table,
                 path,
-                &listing.all(),
+                &listing.all_files(),
                 options.replace_attributes,
                 &*observer,
             )
@@ -143,10 +143,10 @@ impl<'a> IndexJob<'a> {
             has_conflicts: false,
             started_at,
         };
-        job.sync_state.begin(&job.omma, &job.collection).await?;
+        job.sync_state.begin_pass(&job.omma, &job.collection).await?;
         job.check_id_conflicts(&listing).await?;
 
-        let is_current = job.sync_state.is_current(&job.collection.digest);
+        let is_current = job.sync_state.matches_collection_digest(&job.collection.digest);
         let trust = if options.check_all || options.reencode {
             SyncStateTrust::Untrusted
         } else if is_current && !options.include_expired && job.last_checked_field.is_none() {
@@ -219,7 +219,7 @@ impl<'a> IndexJob<'a> {
         let observer = self.observer.clone();
         let question = format!("{reason}. Replace them?");
         if !run_blocking("asking", move || observer.confirm(&question)).await? {
-            let folder = self.source.folder();
+            let folder = self.source.location();
             let folder_name = folder
                 .as_deref()
                 .and_then(Path::file_name)
@@ -237,8 +237,7 @@ impl<'a> IndexJob<'a> {
 
     /// Returns the result of the run, given the number of failures. ID conflicts are an error even with `--keep-going`,
     /// because the user must resolve them.
-    // RENAME: final_result
-    pub(crate) fn result(&self, failure_count: usize) -> Result<(), SyncError> {
+    pub(crate) fn final_result(&self, failure_count: usize) -> Result<(), SyncError> {
         if self.has_conflicts || (failure_count > 0 && !self.options.keep_going) {
             Err(SyncError::Incomplete(failure_count))
         } else {
@@ -246,33 +245,31 @@ impl<'a> IndexJob<'a> {
         }
     }
 
-    pub(crate) fn report(&self, results: &Tally) -> Result<(), SyncError> {
+    pub(crate) fn report(&self, results: &PassResults) -> Result<(), SyncError> {
         Ok(self.observer.event(Event::Indexed {
             collection: &self.collection.name,
             tally: results,
         })?)
     }
 
-    // RENAME: list_source
-    pub(crate) async fn list(&self) -> Result<Listing, SyncError> {
+    pub(crate) async fn list_source(&self) -> Result<Listing, SyncError> {
         self.source.list(&self.reader, &self.selection).await
     }
 
     /// Indexes `inputs`, a subset of `listing`, and then prunes or flags the images whose files are missing. Returns
     /// the results of the pass, and the outcome of pruning.
-    // RENAME: run_pass
-    pub(crate) async fn index(
+    pub(crate) async fn run_pass(
         &mut self,
         mut listing: Listing,
         mut inputs: InputFiles,
         trust: SyncStateTrust,
         stop: &Shutdown,
-    ) -> (Tally, Result<(), SyncError>) {
-        if let Err(error) = self.sync_state.begin(&self.omma, &self.collection).await {
+    ) -> (PassResults, Result<(), SyncError>) {
+        if let Err(error) = self.sync_state.begin_pass(&self.omma, &self.collection).await {
             return (
-                Tally {
+                PassResults {
                     fatal_error: Some(error),
-                    ..Tally::default()
+                    ..PassResults::default()
                 },
                 Ok(()),
             );
@@ -290,7 +287,7 @@ impl<'a> IndexJob<'a> {
             .iter()
             .any(|file| ContainerKind::from_file(file) == ContainerKind::Video);
         let ffmpeg = if has_videos {
-            Ffmpeg::find(self.options.video_timeout).await
+            Ffmpeg::detect(self.options.video_timeout).await
         } else {
             None
         };
@@ -311,7 +308,7 @@ impl<'a> IndexJob<'a> {
         let renames = RenameDetector::new(
             &self.sync_state,
             &folder_content,
-            &[listing.all(), listing.unclassified_files].concat(),
+            &[listing.all_files(), listing.unclassified_files].concat(),
         );
         let settings = UploadSettings {
             user_attributes: &user_attributes,
@@ -320,7 +317,7 @@ impl<'a> IndexJob<'a> {
             prune: self.options.prune.is_some(),
             replace_attributes: self.options.replace_attributes,
             reencode: self.options.reencode,
-            replace: self.may_replace,
+            may_replace_any: self.may_replace,
             if_stored: IfStored::Update,
             include_expired: self.options.include_expired,
             sync_state: &self.sync_state,
@@ -330,28 +327,28 @@ impl<'a> IndexJob<'a> {
             ffmpeg: ffmpeg.unwrap_or_default(),
         };
 
-        let listed_count = (inputs.files.len() + listing.failures.len() + listing.unreadable.len()) as u64;
+        let listed_count = (inputs.files.len() + listing.failures.len() + listing.unsupported_files.len()) as u64;
         let bar = self.observer.progress(inputs.files.len() as u64);
         let name = &self.collection.name;
-        let mut results = index(&self.omma, name, inputs, &settings, &bar, stop.clone().begun()).await;
+        let mut results = upload_files(&self.omma, name, inputs, &settings, &bar, stop.clone().wait()).await;
         bar.finish_and_clear();
 
         results.failures.splice(0..0, listing.failures);
-        results.unreadable.splice(0..0, listing.unreadable);
-        results.total =
+        results.unsupported_files.splice(0..0, listing.unsupported_files);
+        results.total_count =
             (listed_count + results.unlisted_count).saturating_sub(results.skipped.count(SkipReason::NotAnImage));
         for (reason, examples) in std::mem::replace(&mut results.skipped, listing.skipped).0 {
             results.skipped.0.entry(reason).or_default().add_all(examples);
         }
         // With --watch, only the first pass reports invalid values.
         results.invalid_values = std::mem::take(&mut self.attribute_table.invalid_values);
-        results.unmatched = unmatched;
+        results.unmatched_names = unmatched;
         self.has_conflicts |= !results.conflicts.is_empty();
-        results.deleted = self.options.prune.map(|_| 0);
+        results.deleted_count = self.options.prune.map(|_| 0);
 
         self.sync_state.mark_renamed(renames.completed_moves(&results.indexed));
         let prune_result = self
-            .finish(&mut results, &mut folder_content, trust, is_full_pass, stop)
+            .finish_pass(&mut results, &mut folder_content, trust, is_full_pass, stop)
             .await;
         results.elapsed = self.started_at.elapsed();
         (results, prune_result)
@@ -359,31 +356,31 @@ impl<'a> IndexJob<'a> {
 
     /// Matches the attribute file with the listing, and returns the attributes by ID. If no row matches, also returns
     /// the file names in the rows.
-    fn match_attributes(&mut self, listing: &Listing) -> (AttributesById, Examples) {
+    fn match_attributes(&mut self, listing: &Listing) -> (AttributesById, CountWithExample) {
         if self.attribute_table == AttributeTable::default() {
             return Default::default();
         }
 
-        let files = listing.all();
-        let mut unmatched = Examples::default();
+        let files = listing.all_files();
+        let mut unmatched = CountWithExample::default();
         let matched = self.attribute_table.clone().match_files(&files);
         // With --watch, only warn on the first pass.
         if !self.has_reported_unmatched {
             self.has_reported_unmatched = true;
             if matched.user_attributes.is_empty() && !files.is_empty() {
-                for name in &matched.unknown {
+                for name in &matched.unmatched_names {
                     unmatched.add(name);
                 }
             }
-            if let Some(example) = matched.unknown.first() {
-                let count = matched.unknown.len();
-                let total = matched.unknown.len() + matched.user_attributes.len();
+            if let Some(example) = matched.unmatched_names.first() {
+                let count = matched.unmatched_names.len();
+                let total = matched.unmatched_names.len() + matched.user_attributes.len();
                 self.observer.note(&format!(
                     "{count} of {total} IDs with attributes match no image in the folder, such as {example}"
                 ));
             }
-            if matched.repeated.count > 0 {
-                let rows = matched.repeated.describe("row", "rows");
+            if matched.conflicting_rows.count > 0 {
+                let rows = matched.conflicting_rows.describe("row", "rows");
                 self.observer.note(&format!(
                     "some images have several rows with different values, so the last row is used: {rows}"
                 ));
@@ -401,7 +398,7 @@ async fn open_sync_state(
 ) -> Result<SyncState, SyncError> {
     let collection = collection.clone();
     let prefix = selection.prefix.clone();
-    let folder = selection.base.clone().or_else(|| source.folder());
+    let folder = selection.base.clone().or_else(|| source.location());
     let open = move || SyncState::open(&collection, folder.as_deref(), &prefix);
     let mut sync_state = run_blocking("reading the list of indexed files", open).await?;
     sync_state.observer = Some(observer.clone());

@@ -19,8 +19,7 @@ use crate::state::state_files::{find_base_folder, previous_prefix, transfer_sync
 
 /// Determines which files to list, and how to derive their IDs. A subfolder of an indexed folder keeps its existing
 /// IDs. Without `--prefix`, the prefix of earlier runs is reused, so that images are not stored twice.
-// RENAME: select_files
-pub(super) async fn select(
+pub(super) async fn select_files(
     options: &Options,
     collection: &Collection,
     source: &Source,
@@ -100,7 +99,7 @@ async fn move_sync_states(
     source: &Source,
     observer: &dyn Observer,
 ) -> Result<(), SyncError> {
-    let Some(to) = source.folder().filter(|_| source.has_complete_listing()) else {
+    let Some(to) = source.location().filter(|_| source.has_complete_listing()) else {
         return Err(SyncError::Usage(
             "--moved-from needs a folder, a bucket or a file with URLs, not single files or a pipe".into(),
         ));

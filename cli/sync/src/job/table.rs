@@ -62,13 +62,13 @@ pub(super) async fn reconcile_attribute_types(
         );
         Some((attribute.to_owned(), reason))
     };
-    let mut string_columns: StringColumns = table.examples().into_iter().filter_map(string_override).collect();
+    let mut string_columns: StringColumns = table.example_values().into_iter().filter_map(string_override).collect();
     string_columns.remove(&collection.expiry_attribute);
     if !string_columns.is_empty() && !replace_attributes {
         table = read_table(path, string_columns).await?;
     }
 
-    for (attribute, value) in table.examples() {
+    for (attribute, value) in table.example_values() {
         let conflict = conflicts
             .get(attribute)
             .map(|(_, stored_value)| (stored_value, describe_type(stored_value), describe_type(value)));
@@ -99,7 +99,7 @@ async fn find_type_conflicts(
 ) -> Result<BTreeMap<String, (String, AttributeValue)>, ClientError> {
     let mut conflicts = BTreeMap::new();
     let mut user_attributes = None;
-    for (attribute, value) in table.examples() {
+    for (attribute, value) in table.example_values() {
         let differs = |stored_value: &AttributeValue| describe_type(stored_value) != describe_type(value);
         let mut options = ListOptions {
             filter: Some(filter::exists(attribute)),

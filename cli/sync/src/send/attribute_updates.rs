@@ -58,7 +58,7 @@ impl Uploader<'_> {
                 Some(result) => {
                     results
                         .unacknowledged
-                        .insert(hashed_file.file.id.clone(), hashed_file.indexed());
+                        .insert(hashed_file.file.id.clone(), hashed_file.to_state_entry());
                     results.record_result(hashed_file.file.id, result)?;
                     self.progress.inc(1);
                 }

@@ -35,8 +35,7 @@ struct OpenContainer {
     /// The reader, and the temporary copy of a remote file.
     container: Result<(Container, Option<TempPath>), String>,
     /// The IDs of the parts read so far.
-    // RENAME: part_ids
-    parts: HashSet<String>,
+    part_ids: HashSet<String>,
     /// Whether any part was unreadable.
     has_failures: bool,
     /// The attributes that all of the container's stored parts have in common. New parts inherit them.
@@ -48,7 +47,7 @@ impl OpenContainer {
         Self {
             file,
             container: Err(reason),
-            parts: HashSet::new(),
+            part_ids: HashSet::new(),
             has_failures: false,
             attributes: Attributes::new(),
         }
@@ -57,12 +56,14 @@ impl OpenContainer {
 
 impl Uploader<'_> {
     /// Streams the parts of each container in turn. `None` represents a part that is not sent.
-    // RENAME: stream_parts
-    pub(super) fn parts(&self, files: Vec<SourceFile>) -> impl Stream<Item = Result<Option<HashedFile>, ClientError>> {
+    pub(super) fn stream_parts(
+        &self,
+        files: Vec<SourceFile>,
+    ) -> impl Stream<Item = Result<Option<HashedFile>, ClientError>> {
         let mut recorded = if files.is_empty() {
             Default::default()
         } else {
-            self.settings.sync_state.parts()
+            self.settings.sync_state.parts_by_container()
         };
         let opened = stream::iter(files).then(move |file| {
             let parts = recorded.remove(&file.id).unwrap_or_default();
@@ -70,7 +71,7 @@ impl Uploader<'_> {
                 if self.can_skip(&file, &parts).await? {
                     Ok(None)
                 } else {
-                    self.open(file).await
+                    self.open_container(file).await
                 }
             }
         });
@@ -87,20 +88,20 @@ impl Uploader<'_> {
         let sync_state = self.settings.sync_state;
         let kind = ContainerKind::from_file(file);
         let count = parts.len() as u64;
-        let is_recorded = sync_state.has_container(file) && sync_state.part_count(&file.id) == Some(count);
+        let is_recorded = sync_state.is_container_unchanged(file) && sync_state.part_count(&file.id) == Some(count);
         if is_recorded && self.retry_ids.is_none() && self.are_parts_stored(file, parts).await? {
             let (expired, stored): (Vec<_>, Vec<_>) = parts.iter().partition(|(id, _)| sync_state.has_expired(id));
             let mut results = self.results.lock();
             for (id, _) in expired {
                 results.expired.add(id);
             }
-            results.unchanged += stored.len() as u64;
+            results.unchanged_count += stored.len() as u64;
             results.unlisted_count += count;
             results.containers.insert(
                 file.id.clone(),
                 ContainerOutcome {
                     kind,
-                    parts: count,
+                    part_count: count,
                     stat_when_decoded: None,
                 },
             );
@@ -130,7 +131,7 @@ impl Uploader<'_> {
                 file.id.clone(),
                 ContainerOutcome {
                     kind,
-                    parts: 0,
+                    part_count: 0,
                     stat_when_decoded: Some(file.stat),
                 },
             );
@@ -139,8 +140,7 @@ impl Uploader<'_> {
     }
 
     /// Opens a container. Returns `None` if its ID conflicts with a different container in the collection.
-    // RENAME: open_container
-    async fn open(&self, file: SourceFile) -> Result<Option<OpenContainer>, ClientError> {
+    async fn open_container(&self, file: SourceFile) -> Result<Option<OpenContainer>, ClientError> {
         if page_id(&file.id, MAX_PAGES).len() > MAX_ID_BYTES {
             return Ok(Some(OpenContainer::failed(
                 file,
@@ -148,7 +148,7 @@ impl Uploader<'_> {
             )));
         }
 
-        let local_copy = match self.settings.reader.copy(&file).await {
+        let local_copy = match self.settings.reader.download_if_remote(&file).await {
             Ok(local_copy) => local_copy,
             Err(reason) => return Ok(Some(OpenContainer::failed(file, reason))),
         };
@@ -193,7 +193,7 @@ impl Uploader<'_> {
         Ok(Some(OpenContainer {
             file,
             container: container.map(|open| (open, local_copy)),
-            parts: HashSet::new(),
+            part_ids: HashSet::new(),
             has_failures: false,
             attributes,
         }))
@@ -302,7 +302,7 @@ impl Uploader<'_> {
                     opened_container.file.id.clone(),
                     ContainerOutcome {
                         kind,
-                        parts: opened_container.parts.len() as u64,
+                        part_count: opened_container.part_ids.len() as u64,
                         stat_when_decoded,
                     },
                 );
@@ -340,7 +340,9 @@ impl Uploader<'_> {
 
         let mut obsolete = Vec::new();
         for image in self.stored_parts(&opened_container.file.id).await? {
-            if !opened_container.parts.contains(&image.id) && self.may_replace(&image.id, &image.content_digest).await {
+            if !opened_container.part_ids.contains(&image.id)
+                && self.may_replace(&image.id, &image.content_digest).await
+            {
                 obsolete.push(image);
             }
         }
@@ -357,7 +359,7 @@ impl Uploader<'_> {
         let sync_state = self.settings.sync_state;
         let images = obsolete.iter().cloned();
         let replaced: Vec<_> = images
-            .filter_map(|image| Some((sync_state.stat(&image.id)?, image)))
+            .filter_map(|image| Some((sync_state.recorded_stat(&image.id)?, image)))
             .collect();
         if !replaced.is_empty() {
             sync_state.journal.append(&[], replaced).await;
@@ -367,7 +369,7 @@ impl Uploader<'_> {
                 .iter()
                 .map(|image| (image.id.clone(), image.etag.clone()))
                 .collect();
-            self.omma.delete_unchanged(self.collection, etags).await?;
+            self.omma.delete_if_unchanged(self.collection, etags).await?;
             self.results
                 .lock()
                 .deleted_parts
@@ -393,7 +395,7 @@ impl Uploader<'_> {
         };
 
         // Also record unreadable parts, so that their stored images are not deleted.
-        let is_new_id = opened_container.parts.insert(id.clone());
+        let is_new_id = opened_container.part_ids.insert(id.clone());
         let part = part.and_then(|part| {
             if is_new_id {
                 Ok(part)
@@ -420,8 +422,8 @@ impl Uploader<'_> {
                     ..
                 }),
             ) => {
-                if image.scaled {
-                    self.results.lock().scaled.insert(id.clone());
+                if image.is_downscaled {
+                    self.results.lock().downscaled_ids.insert(id.clone());
                 }
                 if image.pages > Some(1) && self.retry_ids.is_none() {
                     self.results.lock().skipped.add(SkipReason::AdditionalPages, &id);
@@ -446,7 +448,7 @@ impl Uploader<'_> {
             }
             (Err(reason), _) if reason == NOT_AN_IMAGE_MESSAGE => {
                 self.results.lock().skipped.add(SkipReason::NotAnImage, &id);
-                opened_container.parts.remove(&id);
+                opened_container.part_ids.remove(&id);
                 None
             }
             (Err(reason), _) | (_, Err(reason)) => {
@@ -465,7 +467,7 @@ impl Uploader<'_> {
 
         let (Item::Part(Part { id, .. }) | Item::Failed(Failure { id, .. }) | Item::Skipped(_, id)) = &item;
         let member = id.get(container.id.len() + 1..);
-        match member.and_then(|member| self.settings.exclude.reason_within(Path::new(member))) {
+        match member.and_then(|member| self.settings.exclude.find_skipped_path(Path::new(member))) {
             Some((_, reason)) => Item::Skipped(reason, id.clone()),
             None => item,
         }

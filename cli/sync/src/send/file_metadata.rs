@@ -2,7 +2,7 @@
 
 use omma_client::attributes::{boolean, integer, string};
 use omma_client::proto::Image;
-use omma_common::file_attributes::{FROM_INDEXER, IDENTITY, LINK, MISSING, apply_gps_setting};
+use omma_common::file_attributes::{FILE_SYSTEM_ID, FROM_INDEXER, MISSING_FLAG, SYMLINK_FLAG, apply_gps_setting};
 
 use super::uploader::{HashedFile, Uploader};
 use crate::attributes::Attributes;
@@ -14,7 +14,7 @@ use crate::sources::{name_date, sidecars};
 /// the metadata to upload.
 pub(super) fn clear_stale_flags(hashed_file: &mut HashedFile, stored: Option<&Image>) {
     let Some(image) = stored else { return };
-    for flag in [MISSING, LINK] {
+    for flag in [MISSING_FLAG, SYMLINK_FLAG] {
         if image.file_attributes.contains_key(flag) {
             hashed_file
                 .file_metadata
@@ -55,7 +55,7 @@ impl Uploader<'_> {
         let name = path.and_then(|path| path.rsplit(separators).next());
         let mut file_metadata = sidecars::merge_all([
             hashed_file.file_metadata,
-            name_date::guess(name.unwrap_or_default()),
+            name_date::infer_capture_time(name.unwrap_or_default()),
             sidecar_metadata,
         ]);
 
@@ -63,10 +63,10 @@ impl Uploader<'_> {
             file_metadata.insert("folder".to_owned(), string(folder));
         }
         if !is_archive_member && let Some(inode_id) = file.inode_id {
-            file_metadata.insert(IDENTITY.to_owned(), integer(inode_id as i64));
+            file_metadata.insert(FILE_SYSTEM_ID.to_owned(), integer(inode_id as i64));
         }
         if file.is_link {
-            file_metadata.insert(LINK.to_owned(), boolean(true));
+            file_metadata.insert(SYMLINK_FLAG.to_owned(), boolean(true));
         }
 
         HashedFile {

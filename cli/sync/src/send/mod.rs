@@ -31,10 +31,10 @@ use crate::attributes::AttributesById;
 use crate::changes::renames::RenameDetector;
 use crate::ids::source_file_id;
 use crate::kind::may_have_pages;
-use crate::pass_results::Tally;
+use crate::pass_results::PassResults;
 use crate::sources::failure::Failure;
 use crate::sources::listing::{InputFiles, SourceFile};
-use crate::sources::prepare::Limits;
+use crate::sources::prepare::ImageSizeLimits;
 use crate::sources::reader::SourceReader;
 use crate::sources::skipped::ExcludePatterns;
 use crate::sources::videos::Ffmpeg;
@@ -64,8 +64,7 @@ pub(crate) struct UploadSettings<'a> {
     /// Encode images again even if they are already stored.
     pub(crate) reencode: bool,
     /// Replace images that may belong to another folder.
-    // RENAME: may_replace_any
-    pub(crate) replace: bool,
+    pub(crate) may_replace_any: bool,
     pub(crate) if_stored: IfStored,
     /// Upload expired images again.
     pub(crate) include_expired: bool,
@@ -98,15 +97,14 @@ pub(crate) enum SyncStateTrust {
 
 /// Uploads the new and changed files in `inputs`, until done or `stop` completes. Errors of individual files are
 /// collected in the results. An error that affects all files, such as a full disk, ends the pass.
-// RENAME: upload_files
-pub(crate) async fn index(
+pub(crate) async fn upload_files(
     omma: &Omma,
     collection: &str,
     inputs: InputFiles,
     settings: &UploadSettings<'_>,
     progress: &ProgressBar,
     stop: impl Future<Output = ()>,
-) -> Tally {
+) -> PassResults {
     let started = Instant::now();
     let omma = &omma.with_unlimited_retries(SERVER_TIMEOUT);
 
@@ -123,13 +121,13 @@ pub(crate) async fn index(
         files,
     };
 
-    let results = Mutex::new(Tally::default());
+    let results = Mutex::new(PassResults::default());
     let work = async {
         let first_pass = uploader::Uploader {
             omma,
             collection,
             settings,
-            limits: Limits::default(),
+            limits: ImageSizeLimits::default(),
             retry_ids: None,
             results: &results,
             progress,
@@ -140,7 +138,7 @@ pub(crate) async fn index(
             mut files,
             mut containers,
         } = inputs;
-        let mut limits = Limits::default();
+        let mut limits = ImageSizeLimits::default();
         // Retry images that exceeded the server's size limits, or that another client changed concurrently.
         let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
         for _ in 0..MAX_RETRY_PASSES {
@@ -149,11 +147,11 @@ pub(crate) async fn index(
             let new_limits = if errors.iter().all(is_write_conflict) {
                 limits
             } else {
-                Limits::from_errors(errors.iter())
+                ImageSizeLimits::from_errors(errors.iter())
             };
             if errors.iter().any(is_write_conflict) {
                 // Back off, so that concurrent writers do not conflict again.
-                tokio::time::sleep(backoff.next_wait()).await;
+                tokio::time::sleep(backoff.next_delay()).await;
             } else if new_limits == limits {
                 break;
             }
@@ -207,12 +205,12 @@ pub async fn store_image_files(
     files: Vec<SourceFile>,
     user_attributes: &AttributesById,
     progress: &ProgressBar,
-) -> Result<Tally, ClientError> {
+) -> Result<PassResults, ClientError> {
     let collection = Collection {
         name: collection.to_owned(),
         ..Collection::default()
     };
-    store(
+    store_files(
         omma,
         &collection,
         InputFiles {
@@ -228,8 +226,7 @@ pub async fn store_image_files(
 }
 
 /// Stores images and videos like [`store_image_files`]. With [`IfStored::Keep`], no image is replaced or deleted.
-// RENAME: store_files
-pub(crate) async fn store(
+pub(crate) async fn store_files(
     omma: &Omma,
     collection: &Collection,
     inputs: InputFiles,
@@ -237,7 +234,7 @@ pub(crate) async fn store(
     if_stored: IfStored,
     ffmpeg: Ffmpeg,
     progress: &ProgressBar,
-) -> Result<Tally, ClientError> {
+) -> Result<PassResults, ClientError> {
     let sync_state = SyncState::default();
     let settings = UploadSettings {
         user_attributes,
@@ -247,7 +244,7 @@ pub(crate) async fn store(
         replace_attributes: false,
         sync_state: &sync_state,
         reencode: false,
-        replace: if_stored == IfStored::Update,
+        may_replace_any: if_stored == IfStored::Update,
         if_stored,
         include_expired: false,
         trust: SyncStateTrust::Untrusted,
@@ -255,7 +252,7 @@ pub(crate) async fn store(
         renames: &RenameDetector::default(),
         ffmpeg,
     };
-    let mut results = index(
+    let mut results = upload_files(
         omma,
         &collection.name,
         inputs,

@@ -69,7 +69,7 @@ impl Uploader<'_> {
         }
 
         let candidates = self
-            .predecessors(hashed_file, previous_ids, stored)
+            .rename_sources(hashed_file, previous_ids, stored)
             .into_iter()
             .map(|image| image.rename_token);
         // Among equally likely copies, choose the one that carries the most data.
@@ -77,18 +77,17 @@ impl Uploader<'_> {
     }
 
     /// Returns the images that a file was most likely renamed from.
-    // RENAME: rename_sources
-    fn predecessors(
+    fn rename_sources(
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> Vec<Image> {
         let sync_state = self.settings.sync_state;
-        let replaced = sync_state.journal.replaced(&hashed_file.digest);
+        let replaced = sync_state.journal.replaced_images(&hashed_file.digest);
         let images = previous_ids
             .iter()
-            .filter_map(|id| sync_state.stat(id).zip(stored.get(id)));
+            .filter_map(|id| sync_state.recorded_stat(id).zip(stored.get(id)));
         let images = images.filter(|(_, image)| image.content_digest == hashed_file.digest.as_bytes());
         let candidates = replaced.iter().map(|(stat, image)| (*stat, image)).chain(images);
         let latest: BTreeMap<_, _> = candidates.map(|(stat, image)| (&image.id, (stat, image))).collect();
@@ -105,7 +104,7 @@ impl Uploader<'_> {
         previous_ids: &[String],
         stored: &HashMap<String, Image>,
     ) -> Result<Option<Attributes>, AmbiguousRename> {
-        let copies = self.predecessors(hashed_file, previous_ids, stored);
+        let copies = self.rename_sources(hashed_file, previous_ids, stored);
         // Copies without attributes cannot conflict with the others.
         let mut images = copies.iter().filter(|image| !image.attributes.is_empty());
         let Some(first) = images.next() else {

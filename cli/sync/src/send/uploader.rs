@@ -26,11 +26,11 @@ use crate::attributes::Attributes;
 use crate::ids::source_file_id;
 use crate::kind::may_have_pages;
 use crate::lookup::{MAX_CONCURRENT_LOOKUPS, MAX_LOOKUP_IMAGES, images_by_id, needs_first_upload};
-use crate::pass_results::Tally;
-use crate::sources::failure::{Failure, Unreadable};
+use crate::pass_results::PassResults;
+use crate::sources::failure::{Failure, UnsupportedFile};
 use crate::sources::file_stat::unix_nanos;
 use crate::sources::listing::{InputFiles, SourceFile};
-use crate::sources::prepare::{Limits, PreparedImage, ReadError};
+use crate::sources::prepare::{ImageSizeLimits, PreparedImage, ReadError};
 use crate::sources::reader::SourceReader;
 use crate::sources::skipped::SkipReason;
 use crate::state::indexed_file::IndexedFile;
@@ -50,10 +50,10 @@ pub(super) struct Uploader<'a> {
     pub(super) omma: &'a Omma,
     pub(super) collection: &'a str,
     pub(super) settings: &'a UploadSettings<'a>,
-    pub(super) limits: Limits,
+    pub(super) limits: ImageSizeLimits,
     /// In a retry pass, the IDs to send again. Other parts of the same containers are skipped.
     pub(super) retry_ids: Option<&'a HashSet<String>>,
-    pub(super) results: &'a Mutex<Tally>,
+    pub(super) results: &'a Mutex<PassResults>,
     pub(super) progress: &'a ProgressBar,
 }
 
@@ -91,8 +91,7 @@ impl HashedFile {
     }
 
     /// Returns the sync state entry for this file.
-    // RENAME: to_state_entry
-    pub(super) fn indexed(&self) -> IndexedFile {
+    pub(super) fn to_state_entry(&self) -> IndexedFile {
         IndexedFile::new(self.file.stat, self.digest).require_reread_if_recent(unix_nanos(SystemTime::now()))
     }
 }
@@ -116,7 +115,7 @@ impl Uploader<'_> {
         };
         // Flush all image files first, so that a slow video does not hold them up.
         if self.send_all(files.map(Ok), &sender).await? {
-            self.send_all(self.parts(inputs.containers), &sender).await?;
+            self.send_all(self.stream_parts(inputs.containers), &sender).await?;
         }
         Ok(())
     }
@@ -177,13 +176,13 @@ impl Uploader<'_> {
         let ids = batch.iter().map(|hashed_file| hashed_file.file.id.clone()).collect();
         for HashedFile { file, digest, .. } in &batch {
             let is_new = !self.settings.sync_state.has_digest(&file.id, digest.as_bytes());
-            self.settings.renames.observe(&file.id, digest, is_new);
+            self.settings.renames.record_digest(&file.id, digest, is_new);
         }
 
         let find_previous_ids = |hashed_file: &HashedFile| {
             self.settings
                 .renames
-                .find(self.settings.sync_state, &hashed_file.digest, &hashed_file.file)
+                .find_previous_ids(self.settings.sync_state, &hashed_file.digest, &hashed_file.file)
         };
         let previous_ids: Vec<_> = batch.iter().map(find_previous_ids).collect();
         let old_ids: Vec<String> = previous_ids
@@ -228,7 +227,9 @@ impl Uploader<'_> {
     /// Returns whether this run may replace or delete the stored image with this ID and digest.
     pub(super) async fn may_replace(&self, id: &str, digest: &[u8]) -> bool {
         let UploadSettings {
-            replace, sync_state, ..
+            may_replace_any: replace,
+            sync_state,
+            ..
         } = self.settings;
         *replace || (sync_state.has_digest(id, digest) && !sync_state.is_in_other_folder(id, digest).await)
     }
@@ -279,8 +280,7 @@ impl Uploader<'_> {
 
     /// Returns the attributes to send with a file. If it is not to be sent, records the reason in the results and
     /// returns `None`.
-    // RENAME: plan_upload
-    async fn plan(
+    async fn plan_upload(
         &self,
         hashed_file: &HashedFile,
         previous_ids: &[String],
@@ -295,7 +295,7 @@ impl Uploader<'_> {
                 id.clone(),
                 IndexedFile {
                     is_expired: true,
-                    ..hashed_file.indexed()
+                    ..hashed_file.to_state_entry()
                 },
             ));
             return Ok(None);
@@ -332,8 +332,8 @@ impl Uploader<'_> {
             results.to_reencode.insert(id.clone());
             return Ok(image.map(|image| image.attributes.clone()));
         } else {
-            results.indexed.push((id.clone(), hashed_file.indexed()));
-            results.unchanged += 1;
+            results.indexed.push((id.clone(), hashed_file.to_state_entry()));
+            results.unchanged_count += 1;
         }
         Ok(attributes)
     }
@@ -357,7 +357,7 @@ impl Uploader<'_> {
             let image = stored.get(&hashed_file.file.id);
             clear_stale_flags(&mut hashed_file, image);
             let id = &hashed_file.file.id;
-            let Some(attributes) = self.plan(&hashed_file, &previous_ids, &stored).await? else {
+            let Some(attributes) = self.plan_upload(&hashed_file, &previous_ids, &stored).await? else {
                 self.progress.inc(1);
                 continue;
             };
@@ -365,8 +365,8 @@ impl Uploader<'_> {
             let old = stored
                 .get(id)
                 .filter(|old| old.content_digest != hashed_file.digest.as_bytes());
-            replaced.extend(sync_state.stat(id).zip(old.cloned()));
-            journal_entries.push((id.clone(), hashed_file.indexed()));
+            replaced.extend(sync_state.recorded_stat(id).zip(old.cloned()));
+            journal_entries.push((id.clone(), hashed_file.to_state_entry()));
             // Make the write conditional, because another client may change the image after the lookup.
             let if_match = stored.get(id).map(|image| image.etag.clone()).unwrap_or_default();
             let if_absent = !stored.contains_key(id);
@@ -421,7 +421,7 @@ impl Uploader<'_> {
         self.results
             .lock()
             .unacknowledged
-            .insert(hashed_file.file.id.clone(), hashed_file.indexed());
+            .insert(hashed_file.file.id.clone(), hashed_file.to_state_entry());
 
         let content = hashed_file.bytes.unwrap_or_default();
         let bytes = content.len() as u64;
@@ -457,7 +457,7 @@ impl Uploader<'_> {
             trust,
             ..
         } = self.settings;
-        match (sync_state.digest(&file), trust) {
+        match (sync_state.digest_if_unchanged(&file), trust) {
             (_, SyncStateTrust::Untrusted) => self.read(file, None).await,
             (None, _) => {
                 let previous = sync_state
@@ -472,7 +472,7 @@ impl Uploader<'_> {
                 if sync_state.has_expired(&file.id) {
                     results.expired.add(&file.id)
                 } else {
-                    results.unchanged += 1
+                    results.unchanged_count += 1
                 }
                 self.progress.inc(1);
                 None
@@ -492,8 +492,8 @@ impl Uploader<'_> {
         let mut results = self.results.lock();
         match (result, previous) {
             (Ok(Some((image, stat))), _) => {
-                if image.scaled {
-                    results.scaled.insert(file.id.clone());
+                if image.is_downscaled {
+                    results.downscaled_ids.insert(file.id.clone());
                 }
                 file.stat = stat;
                 if may_have_pages(&file.name) {
@@ -511,10 +511,12 @@ impl Uploader<'_> {
             }
             // Unreachable: only a conditional request returns "not modified".
             (Ok(None), None) => {}
-            (Err(ReadError::Unsupported(format)), _) => results.unreadable.push(Unreadable { id: file.id, format }),
+            (Err(ReadError::Unsupported(format)), _) => {
+                results.unsupported_files.push(UnsupportedFile { id: file.id, format })
+            }
             (Err(ReadError::NotAnImage), _) => results.skipped.add(SkipReason::NotAnImage, &file.id),
             (Err(ReadError::Unavailable(reason)), _) => {
-                results.unavailable.push(file.id.clone());
+                results.transient_failure_ids.push(file.id.clone());
                 results.failures.push(Failure { id: file.id, reason });
             }
             (Err(ReadError::Failed(reason)), _) => results.failures.push(Failure { id: file.id, reason }),

@@ -12,7 +12,7 @@ use super::archive;
 use super::failure::Failure;
 use super::file_stat::hash_file;
 use super::listing::SourceFile;
-use super::prepare::{Limits, file_digest};
+use super::prepare::{ImageSizeLimits, file_digest_attribute};
 use super::skipped::SkipReason;
 use super::videos::{Ffmpeg, Video};
 use crate::attributes::Attributes;
@@ -80,8 +80,7 @@ pub(crate) struct Frames {
     /// The local path of the video, which may be a temporary copy.
     path: PathBuf,
     file_metadata: Attributes,
-    // RENAME: frame_count
-    count: i64,
+    frame_count: i64,
 }
 
 impl Frames {
@@ -90,7 +89,7 @@ impl Frames {
             return Ok(None);
         };
 
-        if self.count == 0 {
+        if self.frame_count == 0 {
             let path = self.path.clone();
             let file = &self.file;
             let digest = tokio::task::spawn_blocking(move || hash_file(&path))
@@ -101,14 +100,15 @@ impl Frames {
             self.file_metadata = from_json(&self.video.metadata());
             self.file_metadata
                 .extend([("format".to_owned(), format), ("bytes".to_owned(), bytes)]);
-            self.file_metadata
-                .extend([file_digest(digest.map_err(|error| format!("cannot be read: {error}"))?)]);
+            self.file_metadata.extend([file_digest_attribute(
+                digest.map_err(|error| format!("cannot be read: {error}"))?,
+            )]);
         }
 
-        self.count += 1;
+        self.frame_count += 1;
         let id = frame_id(&self.file.id, frame.second);
         let mut file_metadata = self.file_metadata.clone();
-        file_metadata.insert("page".to_owned(), integer(self.count));
+        file_metadata.insert("page".to_owned(), integer(self.frame_count));
         Ok(Some(Item::Part(Part {
             attributes: frame_attributes(&id),
             id,
@@ -131,7 +131,7 @@ impl Container {
                     file,
                     path,
                     file_metadata: Attributes::new(),
-                    count: 0,
+                    frame_count: 0,
                 })));
             }
             ContainerKind::Archive => archive::read,
@@ -177,14 +177,14 @@ pub(crate) fn frame_attributes(id: &str) -> Attributes {
 fn read_pages(file: &SourceFile, path: &Path, emit: ItemSink<'_>) -> Result<(), String> {
     let bytes = std::fs::read(path).map_err(|error| format!("cannot be read: {error}"))?;
     let mut renderer = Renderer::default();
-    let limits = Limits::default().into();
+    let limits = ImageSizeLimits::default().into();
     let (_, page_count) = renderer.inspect(&bytes, limits);
     let pages = page_count.ok_or("cannot be read any more")?;
     // `inspect` has already sent the file to the decoder process.
     let is_file_cached = true;
 
     let mut consecutive_failures = 0;
-    let digest = file_digest(blake3::hash(&bytes));
+    let digest = file_digest_attribute(blake3::hash(&bytes));
     for page in 1..pages.min(MAX_PAGES) {
         let id = page_id(&file.id, page + 1);
         let rendition = renderer.render(&bytes, is_file_cached, page, limits);

@@ -11,8 +11,7 @@ pub struct Failure {
 
 /// An image in a format that Omma cannot decode.
 #[derive(Debug, Clone, PartialEq, Eq)]
-// RENAME: UnsupportedFile
-pub struct Unreadable {
+pub struct UnsupportedFile {
     /// The ID that its image would have.
     pub id: String,
     /// The name of the format.

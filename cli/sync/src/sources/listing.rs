@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use omma_cli_common::causes::root_cause;
 use walkdir::{DirEntry, WalkDir};
 
-use super::failure::{Failure, Unreadable};
+use super::failure::{Failure, UnsupportedFile};
 use super::file_stat::{FileStat, inode_id};
 use super::skipped::{ExcludePatterns, SkipReason, SkippedFiles};
 use super::{live_photo, sidecars};
@@ -73,8 +73,7 @@ pub(crate) struct Listing {
     pub(crate) containers: Vec<SourceFile>,
     /// Files and folders that could not be read.
     pub(crate) failures: Vec<Failure>,
-    // RENAME: unsupported_files
-    pub(crate) unreadable: Vec<Unreadable>,
+    pub(crate) unsupported_files: Vec<UnsupportedFile>,
     pub(crate) skipped: SkippedFiles,
     /// The ID prefixes of unreadable folders and broken links. Files below them may or may not exist.
     pub(crate) unknown_prefixes: Vec<String>,
@@ -129,7 +128,7 @@ impl Listing {
         match kind {
             FileKind::Image => self.files.push(file),
             FileKind::Video | FileKind::Archive => self.containers.push(file),
-            FileKind::Unsupported(format) => self.unreadable.push(Unreadable { id: file.id, format }),
+            FileKind::Unsupported(format) => self.unsupported_files.push(UnsupportedFile { id: file.id, format }),
             FileKind::Other if kind::is_unsupported_archive(&file.name) => {
                 self.skipped
                     .add(SkipReason::UnsupportedArchive, &file.name.to_string_lossy());
@@ -140,7 +139,7 @@ impl Listing {
 
     fn find_sidecars(&mut self, exists: impl Fn(&Path) -> bool) {
         for file in self.files.iter_mut().chain(&mut self.containers) {
-            file.sidecars = sidecars::candidates(&file.path)
+            file.sidecars = sidecars::candidate_paths(&file.path)
                 .into_iter()
                 .filter(|path| exists(path))
                 .collect();
@@ -172,8 +171,7 @@ impl Listing {
     }
 
     /// Returns all image files and containers.
-    // RENAME: all_files
-    pub(crate) fn all(&self) -> Vec<SourceFile> {
+    pub(crate) fn all_files(&self) -> Vec<SourceFile> {
         self.files.iter().chain(&self.containers).cloned().collect()
     }
 
@@ -348,7 +346,7 @@ impl<'a> FolderWalk<'a> {
         let kind = entry.file_type();
         let is_folder = kind.is_dir() || (kind.is_symlink() && path.is_dir());
         if entry.depth() > 0
-            && let Some(reason) = self.selection.exclude.reason(relative, path, is_folder)
+            && let Some(reason) = self.selection.exclude.skip_reason(relative, path, is_folder)
         {
             self.listing.skipped.add(reason, &relative.to_string_lossy());
             // The user may have indexed it explicitly, so it must not count as missing.

@@ -1,6 +1,6 @@
 //! Infers the capture time from a file name. Chat images, screenshots and many videos have no other date.
 
-use omma_common::file_attributes::{GUESSED, SOURCE, TAKEN, from_json};
+use omma_common::file_attributes::{SOURCE_FILE_NAME, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
 use omma_decode::FileMetadata;
 
 use crate::attributes::Attributes;
@@ -12,8 +12,7 @@ const MAX_YEAR: u32 = 2039;
 
 /// Returns the capture time in a name such as `IMG-20190714-WA0007.jpg` or `Screenshot 2019-07-14 at 9.25.30 PM.png`.
 /// The result is empty if the name contains no date.
-// RENAME: infer_capture_time
-pub(crate) fn guess(name: &str) -> Attributes {
+pub(crate) fn infer_capture_time(name: &str) -> Attributes {
     // Digits that follow a hexadecimal digit are probably part of a hash.
     let may_start_date =
         |index: &usize| !name[..*index].ends_with(|c: char| c.is_ascii_digit() || ('a'..='f').contains(&c));
@@ -22,8 +21,12 @@ pub(crate) fn guess(name: &str) -> Attributes {
         .map(|(index, _)| index)
         .filter(may_start_date)
         .filter_map(|index| parse_year_first(&name[index..]).or_else(|| parse_day_first(&name[index..])));
-    let metadata = times
-        .map(|time| FileMetadata::from_iter([(TAKEN.to_owned(), time.into()), (SOURCE.to_owned(), GUESSED.into())]));
+    let metadata = times.map(|time| {
+        FileMetadata::from_iter([
+            (TAKEN_ATTRIBUTE.to_owned(), time.into()),
+            (TAKEN_SOURCE.to_owned(), SOURCE_FILE_NAME.into()),
+        ])
+    });
     metadata
         .map(|metadata| from_json(&metadata))
         .find(|attributes| !attributes.is_empty())
@@ -114,7 +117,7 @@ mod tests {
             ("été 2019.07.14.jpg", "00:00:00"),
         ] {
             assert_eq!(
-                serde_json::json!(guess(name)[TAKEN])["time"],
+                serde_json::json!(infer_capture_time(name)[TAKEN_ATTRIBUTE])["time"],
                 format!("2019-07-14T{expected}Z"),
                 "{name}"
             );
@@ -128,7 +131,7 @@ mod tests {
             "201907141.jpg",
             "2019-0714",
         ] {
-            assert_eq!(guess(name), Attributes::new(), "{name}");
+            assert_eq!(infer_capture_time(name), Attributes::new(), "{name}");
         }
     }
 }

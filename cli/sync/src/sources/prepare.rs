@@ -29,13 +29,12 @@ thread_local! {
 
 /// The server's limits on image size, as far as the client knows them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: ImageSizeLimits
-pub struct Limits {
+pub struct ImageSizeLimits {
     pub(crate) bytes: usize,
     pub(crate) pixels: u64,
 }
 
-impl Default for Limits {
+impl Default for ImageSizeLimits {
     fn default() -> Self {
         Self {
             bytes: DEFAULT_MAX_IMAGE_BYTES,
@@ -44,13 +43,13 @@ impl Default for Limits {
     }
 }
 
-impl From<Limits> for RenditionLimits {
-    fn from(Limits { bytes, pixels }: Limits) -> Self {
+impl From<ImageSizeLimits> for RenditionLimits {
+    fn from(ImageSizeLimits { bytes, pixels }: ImageSizeLimits) -> Self {
         Self { bytes, pixels }
     }
 }
 
-impl Limits {
+impl ImageSizeLimits {
     /// Derives the limits from the errors with which the server rejected images. If an error names no size limit,
     /// decoding took too much time or memory, and the pixel limit is lowered to a safe value.
     pub fn from_errors<'a>(rejections: impl Iterator<Item = &'a ClientError>) -> Self {
@@ -72,8 +71,7 @@ impl Limits {
 pub(crate) struct PreparedImage {
     pub(crate) bytes: Bytes,
     pub(crate) digest: blake3::Hash,
-    // RENAME: is_downscaled
-    pub(crate) scaled: bool,
+    pub(crate) is_downscaled: bool,
     /// The metadata of the original file, if `bytes` is a downscaled copy.
     pub(crate) file_metadata: Attributes,
     /// The number of pages in the file, or `None` if its header is unreadable. This image is the first page.
@@ -95,7 +93,7 @@ pub(crate) enum ReadError {
 static LARGE_IMAGE_LOCK: ReentrantMutex<()> = ReentrantMutex::new(());
 
 /// Reads a file, and fails if it has changed since it was listed with `expected_stat`. Blocks.
-pub(crate) fn read(path: &Path, expected_stat: FileStat, limits: &Limits) -> Result<PreparedImage, ReadError> {
+pub(crate) fn read(path: &Path, expected_stat: FileStat, limits: &ImageSizeLimits) -> Result<PreparedImage, ReadError> {
     let read_error = |e: std::io::Error| match e.kind() {
         ErrorKind::PermissionDenied | ErrorKind::NotFound => ReadError::Unavailable(format!("cannot be read: {e}")),
         _ => ReadError::Failed(format!("cannot be read: {e}")),
@@ -127,7 +125,7 @@ pub(crate) fn read(path: &Path, expected_stat: FileStat, limits: &Limits) -> Res
 }
 
 /// Prepares an image file for upload. Blocks.
-pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<PreparedImage, ReadError> {
+pub(crate) fn from_bytes(bytes: Bytes, limits: &ImageSizeLimits) -> Result<PreparedImage, ReadError> {
     if bytes.is_empty() {
         return Err(ReadError::Failed("is empty".into()));
     }
@@ -144,7 +142,7 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<PreparedImage,
         return Ok(PreparedImage {
             digest: blake3::hash(&bytes),
             bytes,
-            scaled: false,
+            is_downscaled: false,
             file_metadata: Attributes::new(),
             pages,
         });
@@ -160,24 +158,23 @@ pub(crate) fn from_bytes(bytes: Bytes, limits: &Limits) -> Result<PreparedImage,
     })?;
     let digest = blake3::hash(&downscaled.jpeg);
     let mut file_metadata = from_json(&downscaled.metadata);
-    file_metadata.extend([file_digest(blake3::hash(&bytes))]);
+    file_metadata.extend([file_digest_attribute(blake3::hash(&bytes))]);
     Ok(PreparedImage {
         digest,
         bytes: downscaled.jpeg.into(),
-        scaled: true,
+        is_downscaled: true,
         file_metadata,
         pages,
     })
 }
 
 /// Returns the attribute that identifies the original file of a downscaled copy or a part.
-// RENAME: file_digest_attribute
-pub(super) fn file_digest(digest: blake3::Hash) -> (String, AttributeValue) {
+pub(super) fn file_digest_attribute(digest: blake3::Hash) -> (String, AttributeValue) {
     (FILE_DIGEST.to_owned(), string(digest.to_hex().as_str()))
 }
 
 /// Downscales an image if it exceeds `limits`, and otherwise returns it unchanged. Blocks.
-pub fn scale_to_fit(bytes: Bytes, limits: &Limits) -> Bytes {
+pub fn scale_to_fit(bytes: Bytes, limits: &ImageSizeLimits) -> Bytes {
     // On failure, send the original: the server gives the more precise error.
     from_bytes(bytes.clone(), limits).map_or(bytes, |image| image.bytes)
 }
@@ -189,7 +186,7 @@ mod tests {
 
     use super::*;
 
-    fn read(path: &Path, limits: &Limits) -> Result<PreparedImage, ReadError> {
+    fn read(path: &Path, limits: &ImageSizeLimits) -> Result<PreparedImage, ReadError> {
         super::read(path, FileStat::from(&path.metadata().unwrap()), limits)
     }
 
@@ -200,16 +197,16 @@ mod tests {
         RgbImage::from_fn(400, 300, |x, _| Rgb([if x < 200 { 250 } else { 5 }, 100, 30]))
             .save(&path)
             .unwrap();
-        let limits = Limits {
+        let limits = ImageSizeLimits {
             bytes: 1 << 20,
             pixels: 400 * 300,
         };
         let original = read(&path, &limits).unwrap();
-        assert!(!original.scaled && original.bytes == std::fs::read(&path).unwrap());
+        assert!(!original.is_downscaled && original.bytes == std::fs::read(&path).unwrap());
 
         let downscaled = read(
             &path,
-            &Limits {
+            &ImageSizeLimits {
                 pixels: 30_000,
                 ..limits
             },
@@ -218,10 +215,10 @@ mod tests {
         let decoded = image::load_from_memory_with_format(&downscaled.bytes, ImageFormat::Jpeg)
             .unwrap()
             .into_rgb8();
-        assert_eq!((decoded.dimensions(), downscaled.scaled), ((200, 150), true));
+        assert_eq!((decoded.dimensions(), downscaled.is_downscaled), ((200, 150), true));
         assert_eq!(downscaled.file_metadata["width"], omma_client::attributes::integer(400));
         assert!(decoded.get_pixel(20, 20)[0] > 230 && decoded.get_pixel(180, 100)[0] < 25);
-        let compressed = read(&path, &Limits { bytes: 920, ..limits }).unwrap();
+        let compressed = read(&path, &ImageSizeLimits { bytes: 920, ..limits }).unwrap();
         assert!(compressed.bytes.len() <= 920, "{}", compressed.bytes.len());
 
         std::fs::write(&path, b"8BPS\0\x01").unwrap();
@@ -229,8 +226,11 @@ mod tests {
         std::fs::write(&path, b"").unwrap();
         assert_eq!(read(&path, &limits).unwrap_err(), ReadError::Failed("is empty".into()));
         std::fs::write(&path, b"plain text").unwrap();
-        assert!(!read(&path, &limits).unwrap().scaled, "the server says what is wrong");
-        let error = read(&path, &Limits { bytes: 5, ..limits }).unwrap_err();
+        assert!(
+            !read(&path, &limits).unwrap().is_downscaled,
+            "the server says what is wrong"
+        );
+        let error = read(&path, &ImageSizeLimits { bytes: 5, ..limits }).unwrap_err();
         assert!(
             matches!(&error, ReadError::Failed(reason) if reason.contains("cannot be made smaller")),
             "{error:?}"
@@ -248,14 +248,14 @@ mod tests {
         };
         let rejections = [error("max-image-pixels", 70_000), error("max-image-bytes", 1000)];
         assert_eq!(
-            Limits::from_errors(rejections.iter()),
-            Limits {
+            ImageSizeLimits::from_errors(rejections.iter()),
+            ImageSizeLimits {
                 bytes: 1000,
                 pixels: 70_000
             }
         );
         assert_eq!(
-            Limits::from_errors([error("max-decode-seconds", 10)].iter()).pixels,
+            ImageSizeLimits::from_errors([error("max-decode-seconds", 10)].iter()).pixels,
             FALLBACK_MAX_PIXELS
         );
     }

@@ -11,7 +11,7 @@ use tokio::io::AsyncWriteExt;
 
 use super::file_stat::FileStat;
 use super::listing::SourceFile;
-use super::prepare::{self, Limits, PreparedImage, ReadError};
+use super::prepare::{self, ImageSizeLimits, PreparedImage, ReadError};
 use super::web::WebClient;
 use crate::kind::{FileKind, classify_bytes};
 
@@ -29,7 +29,7 @@ impl SourceReader {
     pub(crate) async fn read(
         &self,
         file: &SourceFile,
-        limits: Limits,
+        limits: ImageSizeLimits,
         previous_stat: Option<FileStat>,
     ) -> Result<Option<(PreparedImage, FileStat)>, ReadError> {
         let (bytes, stat) = match self {
@@ -45,7 +45,7 @@ impl SourceReader {
                 // Remove the path from the message, so that the summary can group identical failures.
                 let path = file.path.display().to_string();
                 let read_error = |error: StoreError| ReadError::Failed(error.to_string().replace(&path, "it"));
-                let result = store.read_first(&file.name.to_string_lossy(), file.stat.bytes).await;
+                let result = store.read_exact(&file.name.to_string_lossy(), file.stat.bytes).await;
                 let bytes = result.map_err(read_error)?;
                 if file.name.extension().is_none() && classify_bytes(&bytes) == FileKind::Other {
                     return Err(ReadError::NotAnImage);
@@ -67,8 +67,7 @@ impl SourceReader {
 
     /// Downloads a container from a bucket to a temporary file, because many formats require seeking. Returns `None` if
     /// the file is already local.
-    // RENAME: download_if_remote
-    pub(crate) async fn copy(&self, container: &SourceFile) -> Result<Option<TempPath>, String> {
+    pub(crate) async fn download_if_remote(&self, container: &SourceFile) -> Result<Option<TempPath>, String> {
         let Self::Bucket(store) = self else { return Ok(None) };
         let write_error = |e: std::io::Error| format!("cannot be copied to {}: {e}", std::env::temp_dir().display());
         let (file, path) = NamedTempFile::with_prefix("omma-video-")
@@ -77,7 +76,7 @@ impl SourceReader {
         let mut file = tokio::fs::File::from_std(file);
 
         let name = container.name.to_string_lossy();
-        let mut chunks = pin!(store.chunks(&name, container.stat.bytes));
+        let mut chunks = pin!(store.read_chunks(&name, container.stat.bytes));
         while let Some(chunk) = chunks.try_next().await.map_err(|error| error.to_string())? {
             file.write_all(&chunk).await.map_err(write_error)?;
         }

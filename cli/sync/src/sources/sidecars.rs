@@ -4,9 +4,9 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use omma_client::attributes::strings;
-use omma_common::duplicates::File;
-use omma_common::file_attributes::{self, SIDECAR_NOTES, SOURCE, TAKEN, UTC, from_json};
-use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp};
+use omma_common::duplicates::FileAttributesView;
+use omma_common::file_attributes::{self, SIDECAR_DIGESTS, SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE, from_json};
+use omma_decode::{DIGESTS_ATTRIBUTE, FileMetadata, MetadataDigests, location_metadata, read_xmp_sidecar};
 use serde_json::Value;
 
 use crate::attributes::Attributes;
@@ -43,8 +43,7 @@ pub(super) fn has_sidecar_extension(name: &Path) -> bool {
 }
 
 /// Returns the possible sidecar paths of an image, in ascending order of precedence.
-// RENAME: candidate_paths
-pub(crate) fn candidates(image: &Path) -> Vec<PathBuf> {
+pub(crate) fn candidate_paths(image: &Path) -> Vec<PathBuf> {
     let name = image.file_name().unwrap_or_default().to_string_lossy();
     let (stem, extension) = name.split_at(name.rfind('.').unwrap_or(name.len()));
     // The sidecar of "a(1).jpg" is "a.jpg(1).json". An edited image shares the sidecar of its original.
@@ -109,10 +108,14 @@ pub(crate) fn read(paths: &[PathBuf]) -> Attributes {
 pub(crate) fn merge_all(sources: impl IntoIterator<Item = Attributes>) -> Attributes {
     let mut merged = Attributes::new();
     for source in sources {
-        let metadata_digests = [File(&merged).texts(SIDECAR_NOTES), File(&source).texts(SIDECAR_NOTES)].concat();
+        let metadata_digests = [
+            FileAttributesView(&merged).string_list(SIDECAR_DIGESTS),
+            FileAttributesView(&source).string_list(SIDECAR_DIGESTS),
+        ]
+        .concat();
         file_attributes::merge(&mut merged, source);
         if !metadata_digests.is_empty() {
-            merged.insert(SIDECAR_NOTES.to_owned(), strings(metadata_digests));
+            merged.insert(SIDECAR_DIGESTS.to_owned(), strings(metadata_digests));
         }
     }
     merged
@@ -121,7 +124,7 @@ pub(crate) fn merge_all(sources: impl IntoIterator<Item = Attributes>) -> Attrib
 /// Parses a sidecar. Returns `None` if the file is not one.
 pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
     let mut metadata = match extension(name).as_str() {
-        "xmp" => read_xmp(bytes),
+        "xmp" => read_xmp_sidecar(bytes),
         "json" => parse_takeout(&serde_json::from_slice(bytes).ok()?)?,
         _ => return None,
     };
@@ -129,7 +132,7 @@ pub(super) fn parse(name: &Path, bytes: &[u8]) -> Option<Attributes> {
     // The "software" entry names the program that wrote the sidecar. It must not be mistaken for an image editor.
     metadata.remove("software");
     if let Some(metadata_digests) = metadata.remove(DIGESTS_ATTRIBUTE) {
-        metadata.insert(SIDECAR_NOTES.to_owned(), metadata_digests);
+        metadata.insert(SIDECAR_DIGESTS.to_owned(), metadata_digests);
     }
     Some(from_json(&metadata))
 }
@@ -146,8 +149,8 @@ fn parse_takeout(json: &Value) -> Option<FileMetadata> {
         .filter(|text| !text.is_empty());
 
     let metadata = [
-        (TAKEN, seconds.into()),
-        (SOURCE, UTC.into()),
+        (TAKEN_ATTRIBUTE, seconds.into()),
+        (TAKEN_SOURCE, SOURCE_UTC.into()),
         ("caption", caption.into()),
     ];
     let mut metadata = FileMetadata::from_iter(metadata.map(|(name, value): (&str, Value)| (name.to_owned(), value)));
@@ -193,11 +196,11 @@ mod tests {
         ] {
             let folder = Path::new("x");
             assert!(
-                candidates(&folder.join(image)).contains(&folder.join(sidecar)),
+                candidate_paths(&folder.join(image)).contains(&folder.join(sidecar)),
                 "{image}"
             );
         }
-        assert!(!candidates(Path::new("a(1).jpg")).contains(&"a.jpg.json".into()));
+        assert!(!candidate_paths(Path::new("a(1).jpg")).contains(&"a.jpg.json".into()));
     }
 
     #[test]

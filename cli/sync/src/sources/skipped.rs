@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use glob::{MatchOptions, Pattern};
-use omma_cli_common::text::thousands;
+use omma_cli_common::text::format_thousands;
 use serde::Serialize;
 
 /// Folders of NAS, sync and system software, which contain thumbnails, copies or deleted images.
@@ -110,15 +110,14 @@ impl SkipReason {
 
 /// A count of items, with the first one as an example.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-// RENAME: CountWithExample
-pub struct Examples {
+pub struct CountWithExample {
     /// The number of items.
     pub count: u64,
     /// The first item; empty if there is none.
     pub example: String,
 }
 
-impl Examples {
+impl CountWithExample {
     /// Counts an item.
     pub fn add(&mut self, example: &str) {
         if self.count == 0 {
@@ -138,14 +137,14 @@ impl Examples {
     pub fn describe(&self, singular: &str, plural: &str) -> String {
         match self.count {
             1 => format!("1 {singular}: {}", self.example),
-            n => format!("{} {plural}, such as {}", thousands(n), self.example),
+            n => format!("{} {plural}, such as {}", format_thousands(n), self.example),
         }
     }
 }
 
 /// The skipped files and folders, by reason.
 #[derive(Debug, Default)]
-pub struct SkippedFiles(pub BTreeMap<SkipReason, Examples>);
+pub struct SkippedFiles(pub BTreeMap<SkipReason, CountWithExample>);
 
 impl SkippedFiles {
     pub(crate) fn add(&mut self, reason: SkipReason, example: &str) {
@@ -158,8 +157,7 @@ impl SkippedFiles {
     }
 
     /// Returns one summary line for each reason.
-    // RENAME: summary_lines
-    pub fn lines(&self) -> impl Iterator<Item = String> {
+    pub fn summary_lines(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(|(reason, examples)| {
             let (singular, plural) = reason.descriptions();
             format!("skipped: {}", examples.describe(singular, plural))
@@ -215,19 +213,17 @@ impl ExcludePatterns {
 
     /// Checks whether a file in a bucket or archive is skipped, either itself or because of a parent folder. Returns
     /// the path of the skipped file or folder, and the reason.
-    // RENAME: find_skipped_path
-    pub(crate) fn reason_within<'a>(&self, name: &'a Path) -> Option<(&'a Path, SkipReason)> {
+    pub(crate) fn find_skipped_path<'a>(&self, name: &'a Path) -> Option<(&'a Path, SkipReason)> {
         let mut parents = name.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
         let is_folder = true;
-        let skipped_parent = parents.find_map(|folder| Some((folder, self.reason(folder, folder, is_folder)?)));
+        let skipped_parent = parents.find_map(|folder| Some((folder, self.skip_reason(folder, folder, is_folder)?)));
         let is_folder = false;
-        skipped_parent.or_else(|| Some((name, self.reason(name, name, is_folder)?)))
+        skipped_parent.or_else(|| Some((name, self.skip_reason(name, name, is_folder)?)))
     }
 
     /// Returns the reason if a directory entry is skipped. `relative` is its path within the indexed folder, and `path`
     /// is its absolute path.
-    // RENAME: skip_reason
-    pub(crate) fn reason(&self, relative: &Path, path: &Path, is_folder: bool) -> Option<SkipReason> {
+    pub(crate) fn skip_reason(&self, relative: &Path, path: &Path, is_folder: bool) -> Option<SkipReason> {
         let name = relative.file_name().unwrap_or_default().to_string_lossy();
         let command_line_path = || self.folder.join(relative).to_string_lossy().into_owned();
         let relative = relative.to_string_lossy();
@@ -317,7 +313,7 @@ mod tests {
             ("typed", true, Some(SkipReason::Excluded)),
         ] {
             assert_eq!(
-                exclude.reason(Path::new(relative), &root.join(relative), is_folder),
+                exclude.skip_reason(Path::new(relative), &root.join(relative), is_folder),
                 reason,
                 "{relative}"
             );
@@ -336,7 +332,7 @@ mod tests {
         ] {
             skipped.add(reason, example);
         }
-        let lines: Vec<_> = skipped.lines().collect();
+        let lines: Vec<_> = skipped.summary_lines().collect();
         let service = "skipped: 1 folder of a NAS, sync or system program: @eaDir";
         assert_eq!(lines, ["skipped: 2 files that are not images, such as a.txt", service]);
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use omma_cli_common::http_client::without_password;
-use omma_cli_common::store::{BackupLocation, ObjectInfo, Purpose, Store, custom_endpoint, is_bucket};
+use omma_cli_common::store::{AccessMode, ObjectInfo, Store, StoreLocation, custom_endpoint, is_bucket};
 
 use super::failure::Failure;
 use super::file_stat::FileStat;
@@ -23,7 +23,7 @@ use crate::kind::{self, FileKind};
 pub(crate) enum Source {
     Folder(PathBuf),
     Files(Vec<PathBuf>),
-    Bucket(BackupLocation),
+    Bucket(StoreLocation),
     /// The URLs, and the canonical path of the file that lists them.
     Urls(Vec<String>, Option<PathBuf>),
 }
@@ -54,7 +54,7 @@ impl Source {
                 .canonicalize()
                 .map(Self::Folder)
                 .map_err(SyncError::read_error(folder)),
-            [url] if is_bucket(url) => BackupLocation::parse(url).map(Self::Bucket).map_err(SyncError::Usage),
+            [url] if is_bucket(url) => StoreLocation::parse(url).map(Self::Bucket).map_err(SyncError::Usage),
             _ if !urls.is_empty() && urls.len() == paths.len() => Ok(Self::Urls(deduplicate(urls), None)),
             paths => match paths.iter().find(|path| !path.is_file()) {
                 None => Ok(Self::Files(paths.to_vec())),
@@ -80,19 +80,17 @@ impl Source {
     }
 
     /// Creates the client for reading from this source.
-    // RENAME: open_reader
-    pub(crate) async fn open(&self) -> Result<SourceReader, SyncError> {
+    pub(crate) async fn open_reader(&self) -> Result<SourceReader, SyncError> {
         Ok(match self {
             Self::Folder(_) | Self::Files(_) => SourceReader::Disk,
-            Self::Bucket(url) => SourceReader::Bucket(Box::new(Store::open(url.clone(), Purpose::Indexing).await?)),
+            Self::Bucket(url) => SourceReader::Bucket(Box::new(Store::open(url.clone(), AccessMode::Indexing).await?)),
             Self::Urls(..) => SourceReader::Web(Box::new(WebClient::new()?)),
         })
     }
 
     /// Returns the location that identifies the source's sync state: a canonical path or the URL of a bucket. Returns
     /// `None` for individual files from different folders.
-    // RENAME: location
-    pub(crate) fn folder(&self) -> Option<PathBuf> {
+    pub(crate) fn location(&self) -> Option<PathBuf> {
         let canonicalize = |folder: &Path| folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
         match self {
             Self::Folder(folder) => Some(canonicalize(folder)),
@@ -115,7 +113,7 @@ impl Source {
     /// Returns the canonical path of the deepest folder that contains all files, or `None` for a remote source.
     pub(crate) fn common_folder(&self) -> Option<PathBuf> {
         match self {
-            Self::Folder(_) => self.folder(),
+            Self::Folder(_) => self.location(),
             Self::Files(files) => files
                 .iter()
                 .map(|file| canonical_parent(file))
@@ -194,9 +192,9 @@ fn add_object(listing: &mut Listing, selection: &FileSelection, bucket: &str, ob
     let name = Path::new(&object.name);
     let stat = FileStat {
         bytes: object.bytes,
-        mtime_nanos: object.modified,
+        mtime_nanos: object.mtime_nanos,
     };
-    if let Some((path, reason)) = selection.exclude.reason_within(name) {
+    if let Some((path, reason)) = selection.exclude.find_skipped_path(name) {
         return listing.skipped.add(reason, &path.to_string_lossy());
     }
 
@@ -274,7 +272,7 @@ mod tests {
         );
         let files = parse_source(&[a.clone(), b.clone()]).unwrap();
         assert_eq!(
-            (&files, files.folder()),
+            (&files, files.location()),
             (&Source::Files(vec![a.clone(), b]), root.canonicalize().ok())
         );
         std::fs::create_dir(root.join("sub")).unwrap();
@@ -282,7 +280,7 @@ mod tests {
         std::fs::write(&other, "x").unwrap();
         let from_two_folders = parse_source(&[a.clone(), other]).unwrap();
         assert_eq!(
-            (from_two_folders.folder(), from_two_folders.common_folder()),
+            (from_two_folders.location(), from_two_folders.common_folder()),
             (None, root.canonicalize().ok()),
             "the files are in different folders"
         );
@@ -294,7 +292,7 @@ mod tests {
     #[test]
     fn parses_buckets_and_urls() {
         let bucket = parse_source(&["s3://photos/2024/".into()]).unwrap();
-        assert!(bucket.folder().unwrap().ends_with("photos/2024"));
+        assert!(bucket.location().unwrap().ends_with("photos/2024"));
         assert!(matches!(parse_source(&["s3://x".into()]), Err(SyncError::Usage(_))));
         assert!(parse_source(&["gs://photos".into()]).is_err_and(|e| e.to_string().contains("only s3://")));
         let urls = ["https://a/b.jpg", "http://a/c.jpg", "https://a/b.jpg"];
@@ -333,7 +331,7 @@ mod tests {
                 &ObjectInfo {
                     name: name.into(),
                     bytes,
-                    modified: 1,
+                    mtime_nanos: 1,
                 },
             );
         }
@@ -345,7 +343,7 @@ mod tests {
         assert_eq!(files, [("p/a/b.jpg", "s3://abc/a/b.jpg"), ("p/0123", "s3://abc/0123")]);
         let counts = [SkipReason::Excluded, SkipReason::NotAnImage].map(|reason| listing.skipped.count(reason));
         assert_eq!(
-            (counts, listing.containers.len(), listing.unreadable.len()),
+            (counts, listing.containers.len(), listing.unsupported_files.len()),
             ([1, 1], 1, 1)
         );
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::{Bytes, BytesMut};
 use omma_cli_common::causes::root_cause;
 use omma_cli_common::http_client::{HttpClient, RequestError, Settings};
-use omma_common::tls::Plaintext;
+use omma_common::tls::PlaintextPolicy;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Response, StatusCode};
 use tokio::task::JoinSet;
@@ -59,7 +59,7 @@ impl WebClient {
     pub(crate) fn new() -> Result<Self, SyncError> {
         // Allow plaintext, since the user chose the URL's scheme.
         let client = HttpClient::new(Settings {
-            plaintext: Plaintext::Anywhere,
+            plaintext: PlaintextPolicy::Anywhere,
             ..Settings::default()
         });
         client
@@ -148,7 +148,7 @@ impl WebClient {
                 };
                 Err(error(format!(
                     "the server returned {status}{}",
-                    self.http.route(response.url())
+                    self.http.describe_proxy(response.url())
                 )))
             }
         }

@@ -48,7 +48,7 @@ impl Journal {
             ..Self::default()
         };
         for image in text.lines().filter_map(parse_replaced) {
-            journal.remember(image);
+            journal.insert_replaced(image);
         }
         journal
     }
@@ -58,7 +58,7 @@ impl Journal {
         // The leading line break terminates any incomplete line from a killed run.
         let text = format!("\n{}", serialize(uploads, replaced.iter()));
         for image in replaced {
-            self.remember(image);
+            self.insert_replaced(image);
         }
 
         let Some(file) = self.file.clone() else { return };
@@ -73,8 +73,7 @@ impl Journal {
         let _ = tokio::task::spawn_blocking(append).await;
     }
 
-    // RENAME: insert_replaced
-    fn remember(&self, replaced: ReplacedImage) {
+    fn insert_replaced(&self, replaced: ReplacedImage) {
         self.replaced
             .lock()
             .entry(replaced.1.content_digest.clone())
@@ -83,8 +82,7 @@ impl Journal {
     }
 
     /// Returns the replaced images with this content digest, oldest first.
-    // RENAME: replaced_images
-    pub(crate) fn replaced(&self, digest: &blake3::Hash) -> Vec<ReplacedImage> {
+    pub(crate) fn replaced_images(&self, digest: &blake3::Hash) -> Vec<ReplacedImage> {
         self.replaced.lock().get(digest.as_slice()).cloned().unwrap_or_default()
     }
 
@@ -164,8 +162,11 @@ mod tests {
 
         let mut journal = Journal::open(Some(&state_path));
         assert_eq!(journal.unacknowledged, uploads);
-        assert_eq!(journal.replaced(&old), [image("a b.jpg", 1), image("copy.jpg", 2)]);
-        assert_eq!(journal.replaced(&new), []);
+        assert_eq!(
+            journal.replaced_images(&old),
+            [image("a b.jpg", 1), image("copy.jpg", 2)]
+        );
+        assert_eq!(journal.replaced_images(&new), []);
         journal.unacknowledged.clear();
         journal.retain_replaced_images(|_| false);
         assert_eq!(journal.serialize(), "");

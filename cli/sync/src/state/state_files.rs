@@ -148,8 +148,8 @@ pub(crate) fn images_of_other_folders(
 /// if there is no such folder, or the source has its own sync state. Blocks.
 pub(crate) fn find_base_folder(collection: &Collection, source: &Source, prefix: &str) -> Option<PathBuf> {
     let folder = source.common_folder()?;
-    let base = SyncState::nearest(collection, &folder, prefix)?;
-    if source.folder().as_ref() == Some(&base) {
+    let base = SyncState::nearest_indexed_ancestor(collection, &folder, prefix)?;
+    if source.location().as_ref() == Some(&base) {
         return None;
     }
 
@@ -168,7 +168,7 @@ pub(crate) fn previous_prefix(collection: &Collection, source: &Source, prefix: 
     // URLs from the command line have no folder that links them to earlier runs.
     let folder = source
         .common_folder()
-        .or_else(|| source.folder().filter(|_| source.has_complete_listing()))?;
+        .or_else(|| source.location().filter(|_| source.has_complete_listing()))?;
     let state_path = state_file_path(collection, &folder, prefix).filter(|state_path| !state_path.exists())?;
 
     let to_candidate = |other_path: PathBuf| {

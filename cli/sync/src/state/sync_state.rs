@@ -26,7 +26,7 @@ use super::state_files::{images_of_other_folders, lock_state_folder, read_stat, 
 use crate::ids::{container_id, source_file_id};
 use crate::lookup::{MAX_LOOKUP_IMAGES, images_by_id};
 use crate::observer::Observer;
-use crate::pass_results::Tally;
+use crate::pass_results::PassResults;
 use crate::sources::file_stat::{FileStat, unix_nanos};
 use crate::sources::listing::SourceFile;
 
@@ -63,8 +63,7 @@ pub(crate) struct SyncState {
     /// concurrent runs.
     state_file_stat: Option<FileStat>,
     /// The IDs in `indexed` that have unsaved changes.
-    // RENAME: dirty_ids
-    changed: HashSet<String>,
+    dirty_ids: HashSet<String>,
     pub(crate) journal: Journal,
     /// The IDs and digests in other folders' sync states, loaded on first use. `None` if one of these sync states is
     /// damaged.
@@ -97,10 +96,10 @@ impl SyncState {
         let state_file_stat = read_stat(file).filter(|stat| Some(*stat) != self.state_file_stat)?;
         let mut saved = parse(&std::fs::read_to_string(file).ok()?)?;
 
-        saved.indexed.retain(|id, _| !self.changed.contains(id));
+        saved.indexed.retain(|id, _| !self.dirty_ids.contains(id));
         saved
             .indexed
-            .extend(self.indexed.extract_if(|id, _| self.changed.contains(id)));
+            .extend(self.indexed.extract_if(|id, _| self.dirty_ids.contains(id)));
         saved.containers.extend(self.containers.drain());
         self.indexed = saved.indexed;
         self.containers = saved.containers;
@@ -109,10 +108,9 @@ impl SyncState {
     }
 
     /// Adds or replaces files.
-    // RENAME: insert_entries
-    fn set(&mut self, files: impl IntoIterator<Item = (String, IndexedFile)>) {
+    fn insert_entries(&mut self, files: impl IntoIterator<Item = (String, IndexedFile)>) {
         for (id, file) in files {
-            self.changed.insert(id.clone());
+            self.dirty_ids.insert(id.clone());
             self.indexed.insert(id, file);
         }
     }
@@ -121,13 +119,12 @@ impl SyncState {
     fn update(&mut self, id: &str, change: impl FnOnce(&mut IndexedFile)) {
         if let Some(file) = self.indexed.get_mut(id) {
             change(file);
-            self.changed.insert(id.to_owned());
+            self.dirty_ids.insert(id.to_owned());
         }
     }
 
     /// Prepares the sync state for a pass. Looks up which unacknowledged uploads of an interrupted run were stored.
-    // RENAME: begin_pass
-    pub(crate) async fn begin(&mut self, omma: &Omma, collection: &Collection) -> Result<(), ClientError> {
+    pub(crate) async fn begin_pass(&mut self, omma: &Omma, collection: &Collection) -> Result<(), ClientError> {
         self.expiry_attribute.clone_from(&collection.expiry_attribute);
         self.other_folders = OnceCell::new();
         if self.reload().is_some() {
@@ -146,7 +143,7 @@ impl SyncState {
                     .get(id)
                     .is_some_and(|image| image.content_digest == file.digest.as_bytes())
             };
-            self.set(uploads.iter().filter(is_stored).cloned());
+            self.insert_entries(uploads.iter().filter(is_stored).cloned());
             self.collection_digest.clear();
         }
         self.journal.unacknowledged.clear();
@@ -154,16 +151,14 @@ impl SyncState {
     }
 
     /// Returns `folder` or its nearest ancestor that has a sync state.
-    // RENAME: nearest_indexed_ancestor
-    pub(crate) fn nearest(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
+    pub(crate) fn nearest_indexed_ancestor(collection: &Collection, folder: &Path, prefix: &str) -> Option<PathBuf> {
         let has_sync_state =
             |folder: &&Path| state_file_path(collection, folder, prefix).is_some_and(|file| file.exists());
         folder.ancestors().find(has_sync_state).map(Path::to_owned)
     }
 
     /// Returns whether the collection is unchanged since the last run, given its current digest.
-    // RENAME: matches_collection_digest
-    pub(crate) fn is_current(&self, current_digest: &[u8]) -> bool {
+    pub(crate) fn matches_collection_digest(&self, current_digest: &[u8]) -> bool {
         !current_digest.is_empty() && self.collection_digest == current_digest
     }
 
@@ -200,8 +195,7 @@ impl SyncState {
     }
 
     /// Returns the IDs and digests of the parts of all completely indexed containers.
-    // RENAME: parts_by_container
-    pub(crate) fn parts(&self) -> PartsByContainer {
+    pub(crate) fn parts_by_container(&self) -> PartsByContainer {
         let mut parts = PartsByContainer::new();
         for (id, indexed) in &self.indexed {
             if let Some(container) = container_id(id)
@@ -232,8 +226,7 @@ impl SyncState {
     }
 
     /// Returns whether a container is recorded and unchanged.
-    // RENAME: is_container_unchanged
-    pub(crate) fn has_container(&self, container: &SourceFile) -> bool {
+    pub(crate) fn is_container_unchanged(&self, container: &SourceFile) -> bool {
         container.stat.mtime_nanos != 0
             && self
                 .containers
@@ -242,8 +235,7 @@ impl SyncState {
     }
 
     /// Returns the size and modification time that a file had when it was indexed.
-    // RENAME: recorded_stat
-    pub(crate) fn stat(&self, id: &str) -> Option<FileStat> {
+    pub(crate) fn recorded_stat(&self, id: &str) -> Option<FileStat> {
         self.indexed
             .get(id)
             .map(|file| file.stat)
@@ -251,8 +243,7 @@ impl SyncState {
     }
 
     /// Returns the recorded digest of a file, if the file is unchanged.
-    // RENAME: digest_if_unchanged
-    pub(crate) fn digest(&self, file: &SourceFile) -> Option<blake3::Hash> {
+    pub(crate) fn digest_if_unchanged(&self, file: &SourceFile) -> Option<blake3::Hash> {
         let indexed = self.indexed.get(&file.id)?;
         (indexed.stat == file.stat && indexed.stat.mtime_nanos != 0 && indexed.is_reliable()).then_some(indexed.digest)
     }
@@ -283,8 +274,7 @@ impl SyncState {
 
     /// Returns the numbers of all files, renamed files, and files that must be read again. A pass that stores nothing
     /// compares these counts to decide whether the sync state must be saved.
-    // RENAME: entry_counts
-    pub(crate) fn counts(&self) -> [usize; 3] {
+    pub(crate) fn entry_counts(&self) -> [usize; 3] {
         let count = |predicate: fn(&&IndexedFile) -> bool| self.indexed.values().filter(predicate).count();
         [
             self.indexed.len(),
@@ -299,10 +289,10 @@ impl SyncState {
     }
 
     /// Moves the results of a pass into the sync state.
-    pub(crate) fn apply_results(&mut self, results: &mut Tally) {
+    pub(crate) fn apply_results(&mut self, results: &mut PassResults) {
         self.forget(results.deleted_parts.iter().chain(&results.conflicts));
         let now = unix_nanos(SystemTime::now());
-        self.set(
+        self.insert_entries(
             results
                 .indexed
                 .drain(..)
@@ -317,7 +307,7 @@ impl SyncState {
         let decoded_containers = results
             .containers
             .iter()
-            .filter_map(|(id, container)| Some((id.clone(), (container.stat_when_decoded?, container.parts))));
+            .filter_map(|(id, container)| Some((id.clone(), (container.stat_when_decoded?, container.part_count))));
         self.containers.extend(decoded_containers);
 
         for failure in &results.failures {
@@ -329,7 +319,7 @@ impl SyncState {
     /// Merges the sync state of the folder's previous path into this one, and deletes the old sync state. Blocks.
     pub(crate) fn merge(&mut self, mut old_state: Self) -> std::io::Result<()> {
         old_state.indexed.retain(|id, _| !self.indexed.contains_key(id));
-        self.set(old_state.indexed);
+        self.insert_entries(old_state.indexed);
         old_state.containers.extend(self.containers.drain());
         self.containers = old_state.containers;
         self.journal
@@ -337,7 +327,7 @@ impl SyncState {
             .append(&mut old_state.journal.unacknowledged);
 
         let unknown_collection_digest = Vec::new();
-        self.write(unknown_collection_digest)?;
+        self.save(unknown_collection_digest)?;
 
         for file in old_state.file.iter().chain(&old_state.journal.file) {
             write_atomically(file, "")?;
@@ -365,7 +355,7 @@ impl SyncState {
     pub(crate) fn forget<'a>(&mut self, ids: impl IntoIterator<Item = &'a String>) {
         for id in ids {
             self.indexed.remove(id);
-            self.changed.insert(id.clone());
+            self.dirty_ids.insert(id.clone());
             // A container that lacks one of its parts is no longer completely indexed.
             self.containers.remove(source_file_id(id));
         }
@@ -373,8 +363,7 @@ impl SyncState {
 
     /// Saves the sync state. `collection_digest` must be empty unless the collection is known to contain all recorded
     /// images. Blocks.
-    // RENAME: save
-    pub(crate) fn write(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
+    pub(crate) fn save(&mut self, collection_digest: Vec<u8>) -> std::io::Result<()> {
         self.collection_digest = collection_digest;
         let Some(file) = self.file.clone() else { return Ok(()) };
         let Some(journal) = self.journal.file.clone() else {
@@ -387,7 +376,7 @@ impl SyncState {
         }
         write_atomically(&file, &self.serialize())?;
         self.state_file_stat = read_stat(&file);
-        self.changed = HashSet::new();
+        self.dirty_ids = HashSet::new();
         write_atomically(&journal, &self.journal.serialize())
     }
 

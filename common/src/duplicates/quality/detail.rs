@@ -1,6 +1,6 @@
 //! Estimates from the power spectra of two copies whether the smaller one was downscaled, or the larger one upscaled.
 
-use super::File;
+use super::FileAttributesView;
 
 /// The smallest ratio of the widths at which a copy can count as downscaled. Below it, the spectra of downscaled and upscaled
 /// copies overlap.
@@ -25,9 +25,9 @@ pub(super) struct Detail {
 }
 
 impl Detail {
-    pub(super) fn from_file(file: File<'_>) -> Self {
+    pub(super) fn from_file(file: FileAttributesView<'_>) -> Self {
         let spectrum = file
-            .text("evidence.spectrum")
+            .string("evidence.spectrum")
             .and_then(|hex| u128::from_str_radix(hex, 16).ok());
 
         Self {

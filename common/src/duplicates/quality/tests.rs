@@ -33,13 +33,13 @@ fn encoding(pixel_hash: i64) -> impl Strategy<Value = FileQuality> {
 proptest! {
     #[test]
     fn no_encoding_replaces_another_one_of_the_same_size(first in encoding(1), second in encoding(2)) {
-        prop_assert!(!first.replaces(&second));
+        prop_assert!(!first.makes_redundant(&second));
     }
 
     #[test]
     fn no_file_replaces_a_larger_one(small in encoding(1), mut large in encoding(1), extra_pixels in 1..1_000_000_u64) {
-        large.pixels += extra_pixels;
-        prop_assert!(!small.replaces(&large));
+        large.pixel_count += extra_pixels;
+        prop_assert!(!small.makes_redundant(&large));
     }
 }
 
@@ -61,7 +61,7 @@ fn a_copy_is_replaced_only_if_it_has_the_same_pixels_or_is_clearly_downscaled() 
         (json!({ "width": 50, "height": 50, "evidence.native": 1 }), false),
         (json!({ "width": null }), false),
     ] {
-        assert_eq!(original.replaces(&file(copy.clone())), is_replaced, "{copy}");
+        assert_eq!(original.makes_redundant(&file(copy.clone())), is_replaced, "{copy}");
     }
 }
 
@@ -70,7 +70,7 @@ fn without_spectra_only_the_size_recorded_by_the_camera_counts() {
     for (large_is_native, small_is_native, is_replaced) in [(1, 0, true), (1, 1, false), (0, 1, false), (0, 0, false)] {
         let large = file(json!({ "evidence.spectrum": null, "evidence.native": large_is_native }));
         let small = file(json!({ "width": 50, "height": 50, "evidence.native": small_is_native }));
-        assert_eq!(large.replaces(&small), is_replaced);
+        assert_eq!(large.makes_redundant(&small), is_replaced);
     }
 }
 

@@ -7,16 +7,16 @@ use proptest::prelude::*;
 
 use super::collection;
 use crate::ids::FieldId;
-use crate::schema::built_in::LAST_RESERVED;
-use crate::schema::inheritance::{Predecessor, Successor, Transition, is_inherited, successor};
+use crate::schema::built_in::LAST_RESERVED_ID;
+use crate::schema::inheritance::{ImageAfterWrite, ImageBeforeWrite, Transition, image_after_write, is_inherited};
 use crate::schema::values::Values;
-use crate::schema::{header, stored};
+use crate::schema::{group_request_header, stored};
 
 /// The field `model` of [`collection`].
-const MODEL: FieldId = LAST_RESERVED + 1;
+const MODEL: FieldId = LAST_RESERVED_ID + 1;
 
 fn schema() -> StoredSchema {
-    stored::from_header(&header(&collection(), 30))
+    stored::from_header(&group_request_header(&collection(), 30))
 }
 
 /// Generates field values from a few `choices`, so that two images often have some in common.
@@ -41,15 +41,15 @@ fn stored_values() -> impl Strategy<Value = Values> {
     })
 }
 
-fn apply(digest: &'static str, old: &Values, write: &UpsertRecord) -> Successor {
+fn apply(digest: &'static str, old: &Values, write: &UpsertRecord) -> ImageAfterWrite {
     let record = StoredRecord {
         id: "a".into(),
         content_digest: digest.into(),
         create_micros: 7,
     };
-    successor(
+    image_after_write(
         &schema(),
-        Some(Predecessor {
+        Some(ImageBeforeWrite {
             record: &record,
             values: old,
         }),
@@ -90,23 +90,23 @@ proptest! {
     ) {
         old.insert(MODEL, "old".into());
         new.insert(MODEL, "new".into());
-        let Successor { values, is_same_document, effect } = apply(old_digest, &old, &write(mode, new_digest, new.clone()));
+        let ImageAfterWrite { values, is_same_document, effect } = apply(old_digest, &old, &write(mode, new_digest, new.clone()));
         prop_assert_eq!(is_same_document, transition == Transition::SameContent);
         prop_assert!(effect == WriteEffect::Updated || (effect == WriteEffect::Unchanged && is_same_document));
         for (id, field) in schema().fields {
             let written = new.get(&id).filter(|value| !value.is_empty());
             let input = values.get(&field.input_id);
             let expected = match field.origin() {
-                Origin::Input if input.is_none() => None,
-                Origin::Input if input == old.get(&field.input_id) => old.get(&id).or(written),
-                Origin::Input => written,
+                Origin::InputField if input.is_none() => None,
+                Origin::InputField if input == old.get(&field.input_id) => old.get(&id).or(written),
+                Origin::InputField => written,
                 _ if effect == WriteEffect::Unchanged => old.get(&id).or(written),
                 _ if new.contains_key(&id) => written,
                 origin => old.get(&id).filter(|_| is_inherited(origin, transition)),
             };
             prop_assert_eq!(values.get(&id), expected, "field {}", id);
             // Every change to a supplied value or an annotation must be reported.
-            let is_reported = matches!(field.origin(), Origin::Caller | Origin::Annotation);
+            let is_reported = matches!(field.origin(), Origin::Client | Origin::Annotation);
             let is_changed = new.contains_key(&id) && written != old.get(&id);
             prop_assert!(!(is_reported && is_changed) || effect == WriteEffect::Updated, "field {}", id);
         }
@@ -142,8 +142,8 @@ fn only_an_update_needs_an_image() {
         (MODEL + 1, Bytes::new()),
         (99, "of no field".into()),
     ]);
-    let created = |mode| successor(&schema(), None, &write(mode, "p", values.clone()));
-    let expected = Successor {
+    let created = |mode| image_after_write(&schema(), None, &write(mode, "p", values.clone()));
+    let expected = ImageAfterWrite {
         values: [(MODEL, "a".into())].into(),
         is_same_document: false,
         effect: WriteEffect::Created,
@@ -156,7 +156,7 @@ fn only_an_update_needs_an_image() {
 
 #[test]
 fn annotations_follow_the_content_and_computed_values_do_not() {
-    let origins = [Origin::Caller, Origin::Annotation, Origin::Content];
+    let origins = [Origin::Client, Origin::Annotation, Origin::Content];
     for (transition, expected) in [
         (Transition::SameContent, [true, true, true]),
         (Transition::Reencoded, [true, true, false]),

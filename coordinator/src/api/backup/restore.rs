@@ -18,7 +18,7 @@ use crate::api::rpc::request_id::{WriteId, request_identity};
 use crate::api::subscriptions::manage;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::router::moves::{ANY_EPOCH, by_group, retry_if_moved};
+use crate::router::moves::{ANY_EPOCH, partition_by_group, retry_if_moved};
 use crate::validate;
 
 /// The maximum number of images in one `RestoreImages` request.
@@ -32,7 +32,7 @@ pub(crate) async fn collection(
 ) -> Result<pb::RestoreCollectionResponse, ApiError> {
     let identity = request_identity(&context, &request, &request.request_id)?;
     let name = request.collection;
-    validate::collection_name("collection", &name)?;
+    validate::resource_name("collection", &name)?;
     let pb::BackupMetadata {
         collection,
         subscriptions,
@@ -44,7 +44,7 @@ pub(crate) async fn collection(
         "subscriptions",
         MAX_SUBSCRIPTIONS,
     )?;
-    let backup = collection.ok_or_else(|| ApiError::field("metadata.collection", "must be set"))?;
+    let backup = collection.ok_or_else(|| ApiError::invalid_field("metadata.collection", "must be set"))?;
     check_backup_collection(&backup)?;
 
     // A caller with limited access restores into its own tenant, regardless of who created the backup.
@@ -60,7 +60,7 @@ pub(crate) async fn collection(
         ..backup
     };
     let definition = Collection {
-        entry: Box::pin(define::collection(&context, "metadata.collection.", backup)).await?,
+        entry: Box::pin(define::resolve_collection(&context, "metadata.collection.", backup)).await?,
         ..Default::default()
     };
     definition.default_field("metadata.collection.default_field")?;
@@ -84,7 +84,7 @@ pub(crate) async fn collection(
         manage::validate_restored_entry(&path, &subscription.definition, &collection_copy)
     };
     let subscriptions = context
-        .compute(move || {
+        .run_blocking(move || {
             subscriptions
                 .iter()
                 .enumerate()
@@ -106,7 +106,7 @@ pub(crate) async fn collection(
     if let Some(current) = map.collection_by_uid(collection.uid)
         && let Some(newest) = map.subscriptions(collection.uid).last()
     {
-        manage::announce(&context, current, newest.id).await?;
+        manage::notify_shard_groups(&context, current, newest.id).await?;
     }
     Ok(pb::RestoreCollectionResponse {
         collection: Some(collection),
@@ -123,7 +123,7 @@ fn check_backup_collection(backup: &pb::Collection) -> Result<(), ApiError> {
         ("embedding_field", &backup.embedding_field),
     ];
     for (property, name) in names.into_iter().filter(|(_, name)| !name.is_empty()) {
-        validate::collection_name(&field_path(property), name)?;
+        validate::resource_name(&field_path(property), name)?;
     }
     if let Some(space) = &backup.vector_space {
         validate::vector_space(&field_path("vector_space"), space)?;
@@ -137,7 +137,7 @@ fn check_backup_collection(backup: &pb::Collection) -> Result<(), ApiError> {
         omma_common::limits::MAX_FIELDS,
     )?;
     for name in backup.recalls.keys() {
-        validate::collection_name(&field_path("recalls"), name)?;
+        validate::resource_name(&field_path("recalls"), name)?;
     }
     validate::bytes_at_most(
         &field_path("digest"),
@@ -151,16 +151,16 @@ fn restore_error(rejection: MetadataRejection, map: &ClusterMap, definition: &Co
     let name = &definition.entry.name;
     match (rejection, map.collections.get(name)) {
         (MetadataRejection::CollectionExists, Some(existing_collection)) => {
-            let differences = schema::differences(&existing_collection.entry, &definition.entry).join("; ");
+            let differences = schema::incompatible_settings(&existing_collection.entry, &definition.entry).join("; ");
             let message = format!(
                 "collection {name:?} exists, but {differences}: restore under another name, or delete it first"
             );
-            ApiError::new(Reason::CollectionExists, message).with("collection", name)
+            ApiError::new(Reason::CollectionExists, message).with_metadata("collection", name)
         }
         (MetadataRejection::SubscriptionExists, _) => {
             let problem = "has a different subscription with the same name as one in the backup";
             let message = format!("collection {name:?} {problem}: delete that, or restore under another name");
-            ApiError::new(Reason::SubscriptionExists, message).with("collection", name)
+            ApiError::new(Reason::SubscriptionExists, message).with_metadata("collection", name)
         }
         // This error does not mention a subscription, so the name is left empty.
         (MetadataRejection::TooManySubscriptions, _) => manage::subscription_error(rejection, definition, ""),
@@ -174,7 +174,7 @@ pub(crate) async fn images(
     request: Arc<pb::RestoreImagesRequest>,
 ) -> Result<pb::RestoreImagesResponse, ApiError> {
     let write_id = &WriteId::new(&context, &request.collection, &request.request_id)?;
-    validate::count("images", request.images.len(), "restored images", MAX_IMAGES)?;
+    validate::list_length("images", request.images.len(), "restored images", MAX_IMAGES)?;
 
     let limits = context.coordinator.limits;
     let validate_images = {
@@ -190,7 +190,7 @@ pub(crate) async fn images(
                 .collect::<Result<Vec<_>, _>>()
         }
     };
-    let records = context.compute(validate_images).await??;
+    let records = context.run_blocking(validate_images).await??;
 
     let cluster = context.cluster();
     let deadline = context.deadline;
@@ -198,11 +198,11 @@ pub(crate) async fn images(
     let records = &records;
     let ignore_tenant_limits = context.caller.is_cluster_admin();
     let send = |map: Arc<ClusterMap>| async move {
-        let writes = by_group(&map, records.clone(), |record| &record.id)
+        let writes = partition_by_group(&map, records.clone(), |record| &record.id)
             .into_iter()
             .map(|(group, records)| {
                 let request = node::ImportRecordsRequest {
-                    header: Some(write_id.header(collection, group)),
+                    header: Some(write_id.request_header(collection, group)),
                     records,
                     request_id: write_id.request_id.clone(),
                     ignore_tenant_limits,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, METADATA_GROUP, NodeId};
-use omma_common::slot::SLOTS;
+use omma_common::slot::SLOT_COUNT;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 use prost::Message;
@@ -44,7 +44,7 @@ impl SnapshotToken {
                 collection_uid: next_number()?,
             })
         };
-        parse().ok_or_else(|| ApiError::field("backup_token", "is not the token of a snapshot"))
+        parse().ok_or_else(|| ApiError::invalid_field("backup_token", "is not the token of a snapshot"))
     }
 }
 
@@ -55,7 +55,13 @@ pub(crate) async fn begin(
     request: Arc<pb::BeginBackupRequest>,
 ) -> Result<pb::BeginBackupResponse, ApiError> {
     let group_ids = &request.group_ids;
-    validate::at_most("group_ids", ["has", "entries"], group_ids.len(), "slots", SLOTS.into())?;
+    validate::at_most(
+        "group_ids",
+        ["has", "entries"],
+        group_ids.len(),
+        "slots",
+        SLOT_COUNT.into(),
+    )?;
 
     // Retry if a field is added or dropped in the meantime. The request's deadline bounds the loop.
     loop {
@@ -76,7 +82,7 @@ async fn try_begin(
     let not_found = || unknown_collection(&cached_collection.entry.name);
     let map_before = map_without_moves(context).await?;
     if let Some(unknown_id) = group_ids.iter().find(|id| !map_before.groups.contains_key(id)) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "group_ids",
             format!("names group {unknown_id}, which does not exist"),
         ));
@@ -95,7 +101,7 @@ async fn try_begin(
         .await?
         .metadata
         .unwrap_or_default();
-    context.reserve(&metadata)?;
+    context.reserve_memory_for(&metadata)?;
     drop(permit);
     let map = ClusterMap::from_metadata(metadata).map_err(|problem| ApiError::new(Reason::Internal, problem))?;
     let collection = map.collection_by_uid(uid).ok_or_else(not_found)?;
@@ -115,7 +121,7 @@ async fn try_begin(
     if !map_after
         .collection_by_uid(uid)
         .ok_or_else(not_found)?
-        .has_same_fields(&collection.header(METADATA_GROUP))
+        .has_same_fields(&collection.request_header(METADATA_GROUP))
     {
         return Err(ApiError::new(
             Reason::FieldNotFound,
@@ -163,7 +169,7 @@ async fn begin_group_backup(
     group: GroupId,
 ) -> Result<pb::GroupBackup, ApiError> {
     let request = node::BeginGroupBackupRequest {
-        header: Some(collection.header(group)),
+        header: Some(collection.request_header(group)),
     };
     let node::BeginGroupBackupResponse {
         node_id,
@@ -187,8 +193,7 @@ async fn begin_group_backup(
 }
 
 /// Returns the scope of a `ReadBackup` request: the collection of its snapshot, even if an alias has been switched.
-// RENAME: scope_of_read_request
-pub(crate) fn read_scope(request: &pb::ReadBackupRequest) -> Scope<'_> {
+pub(crate) fn scope_of_read_request(request: &pb::ReadBackupRequest) -> Scope<'_> {
     Scope::new(
         &request.collection,
         SnapshotToken::decode(&request.backup_token).map_or(0, |token| token.collection_uid),
@@ -200,8 +205,8 @@ pub(crate) async fn read(
     collection: Arc<Collection>,
     request: Arc<pb::ReadBackupRequest>,
 ) -> Result<pb::ReadBackupResponse, ApiError> {
-    validate::token("backup_token", &request.backup_token)?;
-    validate::token("page_token", &request.page_token)?;
+    validate::token_length("backup_token", &request.backup_token)?;
+    validate::token_length("page_token", &request.page_token)?;
     let SnapshotToken {
         node, group, backup_id, ..
     } = SnapshotToken::decode(&request.backup_token)?;
@@ -209,7 +214,7 @@ pub(crate) async fn read(
         "" => 0,
         token => token
             .parse()
-            .map_err(|_| ApiError::field("page_token", "is not from an earlier page of this snapshot"))?,
+            .map_err(|_| ApiError::invalid_field("page_token", "is not from an earlier page of this snapshot"))?,
     };
 
     let map = context.cluster().map().await?;
@@ -220,7 +225,7 @@ pub(crate) async fn read(
         )
     };
     let client = context.cluster().nodes.get(map.address(node).ok_or_else(not_found)?)?;
-    let header = Some(collection.header(group));
+    let header = Some(collection.request_header(group));
     let request = node::ReadGroupBackupRequest {
         header,
         backup_id,

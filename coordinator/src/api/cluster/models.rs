@@ -11,9 +11,9 @@ use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{self as node, MetadataRejection};
 use omma_proto::v1 as pb;
 
-use crate::api::rpc::model_files::{addresses, call};
+use crate::api::rpc::model_files::{node_addresses, send_to_node};
 use crate::api::rpc::propose::{propose, refresh_map};
-use crate::api::rpc::rejections::other_rejection;
+use crate::api::rpc::rejections::generic_rejection_error;
 use crate::api::rpc::request_id::request_identity;
 use crate::context::Context;
 use crate::error::{NodeRequestError, RetryAction};
@@ -33,16 +33,16 @@ pub(crate) async fn upload(
     context: Context,
     part: pb::UploadModelFileRequest,
 ) -> Result<pb::UploadModelFileResponse, ApiError> {
-    model_files::check_part(&part)?;
+    model_files::check_upload_chunk(&part)?;
     let map = context.cluster().map().await?;
     let request = node::StoreModelFileRequest {
-        part: Some(part),
+        chunk: Some(part),
         client: None,
     };
 
     let mut last_error = ApiError::new(Reason::NodeUnreachable, "the cluster has no shard nodes");
-    for address in addresses(&map) {
-        match call(&context, address, request.clone()).await {
+    for address in node_addresses(&map) {
+        match send_to_node(&context, address, request.clone()).await {
             Ok(response) => {
                 return Ok(pb::UploadModelFileResponse {
                     received_bytes: response.received_bytes,
@@ -58,7 +58,7 @@ pub(crate) async fn upload(
 /// Tells the nodes to load a model, and reports their progress. Clients repeat the request until it returns the model.
 pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Result<pb::LoadModelResponse, ApiError> {
     let pb::LoadModelRequest { model: name, mut files } = request;
-    validate::collection_name("model", &name)?;
+    validate::resource_name("model", &name)?;
     model_files::check_files(&files)?;
     files.sort_by(|a, b| a.path.cmp(&b.path));
 
@@ -68,7 +68,7 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
         files,
         vector_space: None,
     };
-    let addresses = addresses(&map);
+    let addresses = node_addresses(&map);
     if let Some(registered_model) = find_registered(&map.models, &model)? {
         let count = addresses.len() as u32;
         return Ok(pb::LoadModelResponse {
@@ -81,7 +81,12 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
     let request = node::PrepareModelRequest {
         model: Some(model.clone()),
     };
-    let responses = join_all(addresses.iter().map(|address| call(&context, address, request.clone()))).await;
+    let responses = join_all(
+        addresses
+            .iter()
+            .map(|address| send_to_node(&context, address, request.clone())),
+    )
+    .await;
     let (mut progress, space) = summarize_progress(responses)?;
     if space.is_none() {
         return Ok(progress);
@@ -99,7 +104,7 @@ pub(crate) async fn load(context: Context, request: pb::LoadModelRequest) -> Res
         // A concurrent request has just registered a conflicting model. The client's next request reports which one.
         Err(MetadataRejection::ModelExists) => {}
         Err(MetadataRejection::TooManyModels) => return Err(too_many_models()),
-        Err(rejection) => return Err(other_rejection(rejection)),
+        Err(rejection) => return Err(generic_rejection_error(rejection)),
     }
     refresh_map(&context).await;
     Ok(progress)
@@ -111,7 +116,7 @@ pub(crate) async fn delete(
 ) -> Result<pb::DeleteModelResponse, ApiError> {
     let identity = request_identity(&context, &request, &request.request_id)?;
     let name = request.model;
-    validate::collection_name("model", &name)?;
+    validate::resource_name("model", &name)?;
     let command = Command::DeleteModel(node::DeleteModel { name: name.clone() });
     let (reason, message) = match propose(&context, Some(&identity), command).await? {
         Ok(_) => {
@@ -123,9 +128,9 @@ pub(crate) async fn delete(
             Reason::ModelInUse,
             format!("a collection uses the model {name:?}, or the shard nodes were started with it"),
         ),
-        Err(rejection) => return Err(other_rejection(rejection)),
+        Err(rejection) => return Err(generic_rejection_error(rejection)),
     };
-    Err(ApiError::new(reason, message).with("model", name))
+    Err(ApiError::new(reason, message).with_metadata("model", name))
 }
 
 /// Deletes the models of dropped `fields`, unless they are still in use. Models belong to the whole cluster, so this
@@ -149,7 +154,8 @@ fn is_rejection(failure: &NodeRequestError) -> bool {
 /// Returns the registered model that equals `candidate`, or `None` if it may be new. Models are compared by vector
 /// space, or by their files if `candidate` has not been loaded yet. Fails on a name conflict.
 fn find_registered(models: &[pb::Model], candidate: &pb::Model) -> Result<Option<pb::Model>, ApiError> {
-    let conflict = |message: String, name: &str| Err(ApiError::new(Reason::ModelExists, message).with("model", name));
+    let conflict =
+        |message: String, name: &str| Err(ApiError::new(Reason::ModelExists, message).with_metadata("model", name));
     let is_same = |model: &&pb::Model| match &candidate.vector_space {
         Some(_) => model.vector_space == candidate.vector_space,
         None => model.files == candidate.files && (!candidate.files.is_empty() || model.name == candidate.name),

@@ -93,7 +93,7 @@ fn slot_move_progress(
         let moves = states(group)
             .filter_map(|replica| replica.slot_move.as_ref())
             .filter(|state| state.move_id == active_move.move_id);
-        moves.max_by_key(|state| state.step_index.max(state.copied))
+        moves.max_by_key(|state| state.step_index.max(state.copied_count))
     };
     let source = latest_state(active_move.from_group_id);
     let target = latest_state(active_move.to_group_id);
@@ -109,7 +109,7 @@ fn slot_move_progress(
         .get(&active_move.from_group_id)
         .map_or(0, |group| slot_count(&group.slots));
     let slots = slot_count(&active_move.slots);
-    let copied = target.map_or(0, |state| state.copied);
+    let copied = target.map_or(0, |state| state.copied_count);
     let estimated_total =
         source_image_count.unwrap_or(0) * u64::from(slots) / u64::from(source_slots.max(slots).max(1));
 
@@ -270,7 +270,7 @@ mod tests {
             let stored_move = StoredSlotMove {
                 move_id: 4,
                 state: state.into(),
-                copied,
+                copied_count: copied,
                 ..Default::default()
             };
             node_status.replicas[0].group_id = group_id;

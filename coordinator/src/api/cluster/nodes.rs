@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::{GroupId, NodeId};
-use omma_common::slot::SLOTS;
+use omma_common::slot::SLOT_COUNT;
 use omma_proto::internal::v1::metadata_command::Command;
 use omma_proto::internal::v1::{
     MetadataRejection, RemoveNode, RequestIdentity, SetGroups, SetMovesPaused, SetNodeState,
@@ -14,7 +14,7 @@ use omma_proto::v1::{self as pb, NodeState};
 
 use super::{moves, status};
 use crate::api::rpc::propose::{propose, refresh_map};
-use crate::api::rpc::rejections::other_rejection;
+use crate::api::rpc::rejections::generic_rejection_error;
 use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::ClusterMap;
 use crate::context::Context;
@@ -26,12 +26,12 @@ const MAX_NODE_NAME_BYTES: usize = 260;
 /// Checks the length of a node ID or address, which later error messages include.
 fn check_node(node: &str) -> Result<(), ApiError> {
     match node.len() {
-        0 => Err(ApiError::field("node", "must be a node's ID or address")),
+        0 => Err(ApiError::invalid_field("node", "must be a node's ID or address")),
         length if length > MAX_NODE_NAME_BYTES => {
             let problem = format!("has {length} bytes; at most {MAX_NODE_NAME_BYTES} are allowed");
-            Err(ApiError::field("node", problem)
+            Err(ApiError::invalid_field("node", problem)
                 .with_limit("node name bytes", MAX_NODE_NAME_BYTES)
-                .with("actual", length))
+                .with_metadata("actual", length))
         }
         _ => Ok(()),
     }
@@ -56,7 +56,7 @@ async fn change_node(
     refresh_map(context).await;
 
     // For a retry, return the node ID that the first attempt used.
-    Ok(match outcome.first_command {
+    Ok(match outcome.original_command {
         Some(Command::SetNodeState(SetNodeState { node_id, .. }) | Command::RemoveNode(RemoveNode { node_id })) => {
             node_id
         }
@@ -66,7 +66,7 @@ async fn change_node(
 
 fn unknown_node(node: &str) -> ApiError {
     let message = format!("there is no shard node {node:?}; GetClusterStatus lists IDs and addresses");
-    ApiError::new(Reason::NodeNotFound, message).with("node", node)
+    ApiError::new(Reason::NodeNotFound, message).with_metadata("node", node)
 }
 
 fn node_error(rejection: MetadataRejection, map: &ClusterMap, node_id: NodeId, node: &str) -> ApiError {
@@ -81,16 +81,16 @@ fn node_error(rejection: MetadataRejection, map: &ClusterMap, node_id: NodeId, n
                  {remaining}: add a node first"
             );
             ApiError::new(Reason::TooFewNodes, message)
-                .with("needed", needed)
-                .with("left", remaining)
+                .with_metadata("needed", needed)
+                .with_metadata("left", remaining)
         }
         MetadataRejection::NodeInUse => {
             let message = format!("node {node} is in use: drain it first, and wait until it is drained");
             ApiError::new(Reason::NodeInUse, message)
         }
-        other => other_rejection(other),
+        other => generic_rejection_error(other),
     };
-    error.with("node_id", node_id)
+    error.with_metadata("node_id", node_id)
 }
 
 fn set_state_command(node_id: NodeId, state: NodeState) -> Command {
@@ -134,13 +134,12 @@ pub(crate) async fn remove(
 async fn change_setting(context: &Context, identity: RequestIdentity, command: Command) -> Result<(), ApiError> {
     propose(context, Some(&identity), command)
         .await?
-        .map_err(other_rejection)?;
+        .map_err(generic_rejection_error)?;
     refresh_map(context).await;
     Ok(())
 }
 
-// RENAME: pause_moves
-pub(crate) async fn pause(
+pub(crate) async fn pause_moves(
     context: Context,
     request: pb::PauseMovesRequest,
 ) -> Result<pb::PauseMovesResponse, ApiError> {
@@ -154,8 +153,7 @@ pub(crate) async fn pause(
     Ok(pb::PauseMovesResponse {})
 }
 
-// RENAME: resume_moves
-pub(crate) async fn resume(
+pub(crate) async fn resume_moves(
     context: Context,
     request: pb::ResumeMovesRequest,
 ) -> Result<pb::ResumeMovesResponse, ApiError> {
@@ -174,8 +172,11 @@ pub(crate) async fn set_group_count(
     request: pb::SetGroupCountRequest,
 ) -> Result<pb::SetGroupCountResponse, ApiError> {
     let groups = request.group_count;
-    if !(1..=u32::from(SLOTS)).contains(&groups) {
-        return Err(ApiError::field("group_count", format!("must be 1 to {SLOTS}")).with_limit("slots", SLOTS));
+    if !(1..=u32::from(SLOT_COUNT)).contains(&groups) {
+        return Err(
+            ApiError::invalid_field("group_count", format!("must be 1 to {SLOT_COUNT}"))
+                .with_limit("slots", SLOT_COUNT),
+        );
     }
     let identity = request_identity(&context, &request, &request.request_id)?;
     change_setting(&context, identity, Command::SetGroups(SetGroups { groups })).await?;
@@ -186,13 +187,13 @@ pub(crate) async fn list_moves(
     context: Context,
     request: pb::ListMovesRequest,
 ) -> Result<pb::ListMovesResponse, ApiError> {
-    let size = pages::size(request.page_size)?;
+    let size = pages::validate_page_size(request.page_size)?;
     let token = pages::decode_token(&request.page_token)?;
     let after: Option<GroupId> = match std::str::from_utf8(&token).map(str::parse) {
         _ if token.is_empty() => None,
         Ok(Ok(group)) => Some(group),
         _ => {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 "page_token",
                 "is not from an earlier page of this list",
             ));

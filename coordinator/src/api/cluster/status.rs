@@ -158,7 +158,7 @@ pub(crate) fn with_statistics(
         });
         let (is_leader, .., node) = candidates.max().ok_or_else(|| {
             let message = format!("no replica of shard group {group} reported its image count");
-            ApiError::new(Reason::GroupUnavailable, message).with("group_id", group)
+            ApiError::new(Reason::GroupUnavailable, message).with_metadata("group_id", group)
         })?;
         let mut counts = responses
             .get(node)

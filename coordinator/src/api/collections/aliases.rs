@@ -28,13 +28,13 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
         collection,
         request_id: _,
     } = request;
-    validate::collection_name("alias", &name)?;
-    validate::collection_name("collection", &collection)?;
+    validate::resource_name("alias", &name)?;
+    validate::resource_name("collection", &collection)?;
 
     loop {
         let previous_collection = resolve_and_authorize(&context, &name).await?;
         if context.cluster().map().await?.aliases.contains_key(&collection) {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 "collection",
                 "is an alias; give the collection's own name",
             ));
@@ -48,7 +48,7 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
         match propose(&context, Some(&identity), command).await? {
             Ok(applied_command) => {
                 refresh_map(&context).await;
-                let previous_collection = match applied_command.first_command {
+                let previous_collection = match applied_command.original_command {
                     Some(Command::SetAlias(first)) => first.previous_collection,
                     _ => previous_collection,
                 };
@@ -67,7 +67,7 @@ pub(crate) async fn set(context: Context, request: pb::SetAliasRequest) -> Resul
 
 pub(crate) async fn get(context: Context, request: pb::GetAliasRequest) -> Result<pb::GetAliasResponse, ApiError> {
     let name = request.alias;
-    validate::collection_name("alias", &name)?;
+    validate::resource_name("alias", &name)?;
 
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.aliases.get(&name).cloned();
@@ -101,7 +101,7 @@ pub(crate) async fn delete(
 ) -> Result<pb::DeleteAliasResponse, ApiError> {
     let identity = request_identity(&context, &request, &request.request_id)?;
     let name = request.alias;
-    validate::collection_name("alias", &name)?;
+    validate::resource_name("alias", &name)?;
 
     loop {
         let collection = resolve_and_authorize(&context, &name).await?;
@@ -123,5 +123,5 @@ pub(crate) async fn delete(
 }
 
 fn not_found(name: String) -> ApiError {
-    ApiError::new(Reason::AliasNotFound, format!("there is no alias {name:?}")).with("alias", name)
+    ApiError::new(Reason::AliasNotFound, format!("there is no alias {name:?}")).with_metadata("alias", name)
 }

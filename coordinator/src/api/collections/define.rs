@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use omma_common::error::{ApiError, Reason};
 use omma_common::limits::MAX_FIELDS;
-use omma_common::models::whole_space;
+use omma_common::models::uncropped_space;
 use omma_common::schema::{Schema, source};
 use omma_proto::internal::v1::FieldSource;
 use omma_proto::v1 as pb;
@@ -22,8 +22,7 @@ pub(crate) struct FieldResolver {
 
 impl FieldResolver {
     /// Reads the state from the metadata leader. The list of sources is only fetched if one of the `fields` needs it.
-    // RENAME: fetch
-    pub(crate) async fn read(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
+    pub(crate) async fn fetch(context: &Context, fields: &[pb::Field]) -> Result<Self, ApiError> {
         let map = context.cluster().fresh_map(context.deadline).await?;
         let mut sources = Vec::new();
         if fields
@@ -67,7 +66,7 @@ fn uses_ocr_model(map: &ClusterMap, field: &pb::Field) -> bool {
 
 /// Checks that the caller may assign a collection to `tenant`. The collection then counts against that tenant's quotas.
 pub(super) fn check_tenant(context: &Context, path: &str, tenant: &str) -> Result<(), ApiError> {
-    validate::collection_name(path, tenant)?;
+    validate::resource_name(path, tenant)?;
     if !context.caller.has_all_collections() {
         return Err(ApiError::new(
             Reason::PermissionDenied,
@@ -79,8 +78,7 @@ pub(super) fn check_tenant(context: &Context, path: &str, tenant: &str) -> Resul
 
 /// Validates and completes a new collection. If it has no vector field, one is added for its `vector_space`, or else
 /// for the cluster's default model. `path` is the prefix for field paths in errors.
-// RENAME: resolve_collection
-pub(crate) async fn collection(
+pub(crate) async fn resolve_collection(
     context: &Context,
     path: &str,
     mut definition: pb::Collection,
@@ -98,21 +96,22 @@ pub(crate) async fn collection(
         MAX_FIELDS,
     )?;
 
-    match context.caller.tenant_for(&definition.name) {
+    match context.caller.default_tenant_for(&definition.name) {
         default_tenant if definition.tenant.is_empty() || definition.tenant == default_tenant => {
             definition.tenant = default_tenant.to_owned()
         }
         _ => check_tenant(context, &format!("{path}tenant"), &definition.tenant)?,
     }
 
-    let resolver = FieldResolver::read(context, &definition.fields).await?;
+    let resolver = FieldResolver::fetch(context, &definition.fields).await?;
     let mut requested_fields: Vec<_> = std::mem::take(&mut definition.fields)
         .into_iter()
         .enumerate()
         .map(|(index, field)| (format!("{path}fields[{index}]."), field))
         .collect();
     let is_vector = |field: &pb::Field| {
-        ["", source::MODEL, source::SUPPLIED].contains(&field.source.as_str()) && !uses_ocr_model(&resolver.map, field)
+        ["", source::MODEL, source::CLIENT_SUPPLIED].contains(&field.source.as_str())
+            && !uses_ocr_model(&resolver.map, field)
     };
     if !requested_fields.iter().any(|(_, field)| is_vector(field)) {
         let no_model = || {
@@ -124,7 +123,7 @@ pub(crate) async fn collection(
         let space = definition
             .vector_space
             .take()
-            .or_else(|| resolver.map.encoder_space.as_ref().map(whole_space))
+            .or_else(|| resolver.map.encoder_space.as_ref().map(uncropped_space))
             .ok_or_else(no_model)?;
         let field = pb::Field {
             vector_space: Some(space),
@@ -139,7 +138,7 @@ pub(crate) async fn collection(
             .user_fields()
             .any(|earlier| earlier.name == field.name || earlier.computes_same_values_as(&field))
         {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 path.trim_end_matches('.'),
                 "has the same name or model as an earlier field",
             ));

@@ -33,7 +33,7 @@ pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute
     }
     if collection.schema().field_by_attribute(attribute).is_some() {
         let problem = "is the name of a field that Omma computes: choose another";
-        return Err(ApiError::field("expiry_attribute", problem));
+        return Err(ApiError::invalid_field("expiry_attribute", problem));
     }
 
     let reader = GroupReader {
@@ -52,5 +52,5 @@ pub(super) async fn check_new_attribute(context: &Context, name: &str, attribute
          first set it to a time or remove it in the images that match the filter \
          exists(`{attribute}`) and not `{attribute}` >= 0001-01-01"
     );
-    Err(ApiError::field("expiry_attribute", problem))
+    Err(ApiError::invalid_field("expiry_attribute", problem))
 }

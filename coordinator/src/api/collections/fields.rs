@@ -16,7 +16,7 @@ use crate::api::cluster::models;
 use crate::api::rpc::propose::change_collection;
 use crate::api::rpc::rejections::collection_error;
 use crate::api::rpc::request_id::request_identity;
-use crate::api::subscriptions::manage::announce;
+use crate::api::subscriptions::manage::notify_shard_groups;
 use crate::cluster_map::cache::unknown_collection;
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
@@ -27,26 +27,27 @@ use crate::validate::{self, filter};
 
 pub(crate) async fn add(context: Context, request: pb::AddFieldRequest) -> Result<pb::AddFieldResponse, ApiError> {
     let identity = request_identity(&context, &request, &request.request_id)?;
-    add_once(&context, &identity, request).await
+    add_with_identity(&context, &identity, request).await
 }
 
 /// Adds a field. A retry with the same request `identity` has no further effect.
-// RENAME: add_with_identity
-pub(super) async fn add_once(
+pub(super) async fn add_with_identity(
     context: &Context,
     identity: &node::RequestIdentity,
     request: pb::AddFieldRequest,
 ) -> Result<pb::AddFieldResponse, ApiError> {
     let name = request.collection;
-    validate::collection_name("collection", &name)?;
-    let field = request.field.ok_or_else(|| ApiError::field("field", "must be set"))?;
+    validate::resource_name("collection", &name)?;
+    let field = request
+        .field
+        .ok_or_else(|| ApiError::invalid_field("field", "must be set"))?;
 
-    let resolver = FieldResolver::read(context, std::slice::from_ref(&field)).await?;
+    let resolver = FieldResolver::fetch(context, std::slice::from_ref(&field)).await?;
     let collection = resolver
         .map
         .collection(&name)
         .ok_or_else(|| unknown_collection(&name))?;
-    let field = Box::pin(weights::complete(context, collection, field)).await?;
+    let field = Box::pin(weights::compute_if_missing(context, collection, field)).await?;
     let field = resolver.resolve("field.", field, &collection.entry)?;
     Box::pin(check_attributes(context, collection, &field)).await?;
 
@@ -75,7 +76,7 @@ async fn check_attributes(context: &Context, collection: &Collection, field: &pb
     };
     let count_matching = async |filter| Ok::<_, ApiError>(count_images(reader, Some(&filter)).await?.image_count);
     if !field.label_attribute().is_empty() && count_matching(exists(field.label_attribute())).await? == 0 {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "field.mislabeled.label_attribute",
             format!("is {:?}, which no image has", field.label_attribute()),
         ));
@@ -83,7 +84,7 @@ async fn check_attributes(context: &Context, collection: &Collection, field: &pb
 
     match count_matching(any_of(names.into_iter().map(exists))).await? {
         0 => Ok(()),
-        images => Err(ApiError::field(
+        images => Err(ApiError::invalid_field(
             "field.name",
             format!("is already an attribute of {images} images: choose another name"),
         )),
@@ -97,8 +98,8 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
         field,
         request_id: _,
     } = request;
-    validate::collection_name("collection", &name)?;
-    validate::collection_name("field", &field)?;
+    validate::resource_name("collection", &name)?;
+    validate::resource_name("field", &field)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map.collection(&name);
     let existing = collection.and_then(|collection| collection.schema().field_by_name(&field));
@@ -108,7 +109,7 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
         return Err(collection_error(node::MetadataRejection::FieldNeeded, &name));
     }
 
-    let dropped_field = existing.map(|field| field.settings().clone());
+    let dropped_field = existing.map(|field| field.definition().clone());
     let command = node::DropField {
         collection: name.clone(),
         field,
@@ -120,9 +121,9 @@ pub(crate) async fn drop(context: Context, request: pb::DropFieldRequest) -> Res
     // Notify the shard groups of the new schema. Until they know it, filters and etags still include the dropped field.
     // Errors are ignored, because an unreachable group later catches up from the metadata.
     if let Some(collection) = context.cluster().map().await?.collection_by_uid(outcome.collection.uid) {
-        let notify_context = context.with_deadline(context.deadline.within(context.deadline.remaining() / 2));
+        let notify_context = context.with_deadline(context.deadline.capped_at(context.deadline.remaining() / 2));
         let no_subscription_id = 0;
-        let _ = announce(&notify_context, collection, no_subscription_id).await;
+        let _ = notify_shard_groups(&notify_context, collection, no_subscription_id).await;
     }
     Ok(pb::DropFieldResponse {
         collection: Some(outcome.collection),
@@ -149,5 +150,7 @@ async fn is_used_by_subscription_filter(
         let is_field_attribute = |attribute: &str| names.iter().any(|name| name == attribute);
         decode(encoded).is_some_and(|filter| filter::find_attribute(&filter, is_field_attribute).is_some())
     };
-    context.compute(move || encoded_filters.iter().any(uses_field)).await
+    context
+        .run_blocking(move || encoded_filters.iter().any(uses_field))
+        .await
 }

@@ -26,18 +26,18 @@ pub(crate) async fn learn(
     request: pb::LearnProjectionRequest,
 ) -> Result<pb::LearnProjectionResponse, ApiError> {
     let identity = request_identity(&context, &request, &request.request_id)?;
-    validate::collection_name("collection", &request.collection)?;
+    validate::resource_name("collection", &request.collection)?;
     for (field, name) in [("name", &request.name), ("input", &request.input)]
         .into_iter()
         .filter(|(_, name)| !name.is_empty())
     {
-        validate::collection_name(field, name)?;
+        validate::resource_name(field, name)?;
     }
     labels::validate_request(&request)?;
 
     let map = context.cluster().fresh_map(context.deadline).await?;
     if map.aliases.contains_key(&request.collection) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "collection",
             "is an alias; learning needs the collection's own name",
         ));
@@ -98,7 +98,7 @@ pub(crate) async fn learn(
             field,
             request_id: String::new(),
         };
-        let add_response = Box::pin(fields::add_once(&context, &identity, add_request)).await?;
+        let add_response = Box::pin(fields::add_with_identity(&context, &identity, add_request)).await?;
 
         // If this is a retry, the response shows the collection after the first attempt, which may have chosen another
         // name. In that case, the field that the first attempt added is the last one.
@@ -120,19 +120,22 @@ pub(crate) async fn learn(
 
 fn resolve_input_field<'a>(collection: &'a Collection, name: &str) -> Result<FieldView<'a>, ApiError> {
     let input = if name.is_empty() {
-        collection.default_field("input")?.base()
+        collection.default_field("input")?.base_field()
     } else {
         collection.vector_field("input", name)?
     };
 
     if let Some(base) = input.computed_from() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "input",
             format!("is itself a projection: learn from {:?}", base.name),
         ));
     }
     if !input.is_ready() {
-        return Err(ApiError::field("input", "is still being backfilled: wait for its job"));
+        return Err(ApiError::invalid_field(
+            "input",
+            "is still being backfilled: wait for its job",
+        ));
     }
     validate::at_most(
         "input",

@@ -43,9 +43,12 @@ pub(crate) async fn create(
         target_recall,
         request_id: _,
     } = request;
-    validate::collection_name("collection", &name)?;
+    validate::resource_name("collection", &name)?;
     if vector_space.is_some() && !fields.is_empty() {
-        return Err(ApiError::field("vector_space", "cannot be combined with fields"));
+        return Err(ApiError::invalid_field(
+            "vector_space",
+            "cannot be combined with fields",
+        ));
     }
 
     for field in &mut fields {
@@ -68,7 +71,7 @@ pub(crate) async fn create(
         ..Default::default()
     };
     let path_prefix = "";
-    let collection = Some(Box::pin(define::collection(&context, path_prefix, definition)).await?);
+    let collection = Some(Box::pin(define::resolve_collection(&context, path_prefix, definition)).await?);
 
     let command = Command::CreateCollection(node::CreateCollection { collection });
     let outcome = propose(&context, Some(&identity), command).await?;
@@ -85,7 +88,7 @@ pub(crate) async fn get(
     context: Context,
     request: pb::GetCollectionRequest,
 ) -> Result<pb::GetCollectionResponse, ApiError> {
-    validate::collection_name("collection", &request.collection)?;
+    validate::resource_name("collection", &request.collection)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
     let collection = map
         .collection(&request.collection)
@@ -107,7 +110,7 @@ pub(crate) async fn list(
     context: Context,
     request: pb::ListCollectionsRequest,
 ) -> Result<pb::ListCollectionsResponse, ApiError> {
-    let size = pages::size(request.page_size)?;
+    let size = pages::validate_page_size(request.page_size)?;
     let after = pages::decode_token(&request.page_token)?;
     let map = context.cluster().fresh_map(context.deadline).await?;
 
@@ -137,7 +140,7 @@ pub(crate) async fn update(
     context: Context,
     request: pb::UpdateCollectionRequest,
 ) -> Result<pb::UpdateCollectionResponse, ApiError> {
-    validate::collection_name("collection", &request.collection)?;
+    validate::resource_name("collection", &request.collection)?;
     validate::image_url("image_url", request.image_url.as_deref().unwrap_or_default())?;
     validate::expiry_attribute(
         "expiry_attribute",
@@ -147,7 +150,7 @@ pub(crate) async fn update(
         define::check_tenant(&context, "tenant", tenant)?;
     }
     if let Some(name) = &request.default_field {
-        validate::collection_name("default_field", name)?;
+        validate::resource_name("default_field", name)?;
     }
 
     let identity = request_identity(&context, &request, &request.request_id)?;
@@ -192,7 +195,7 @@ pub(crate) async fn delete(
 ) -> Result<pb::DeleteCollectionResponse, ApiError> {
     let identity = request_identity(&context, &request, &request.request_id)?;
     let name = request.collection;
-    validate::collection_name("collection", &name)?;
+    validate::resource_name("collection", &name)?;
 
     let cluster_id = context.cluster().map().await?.cluster_id.clone();
     let mark = Command::MarkCollectionDeleting(node::MarkCollectionDeleting {
@@ -219,7 +222,7 @@ pub(crate) async fn delete(
 
     drop_in_all_groups(&context, &collection).await?;
     // A short timeout suffices: the next poll updates the cache anyway, and the groups already reject requests.
-    refresh_map(&context.with_deadline(context.deadline.within(Duration::from_secs(1)))).await;
+    refresh_map(&context.with_deadline(context.deadline.capped_at(Duration::from_secs(1)))).await;
     Ok(pb::DeleteCollectionResponse {})
 }
 
@@ -238,8 +241,8 @@ async fn has_alias_error(context: &Context, name: &str) -> ApiError {
         "collection {name:?} has the alias {alias:?}: switch the alias to another collection, or delete it first"
     );
     ApiError::new(Reason::CollectionInUse, message)
-        .with("collection", name)
-        .with("alias", alias)
+        .with_metadata("collection", name)
+        .with_metadata("alias", alias)
 }
 
 /// Drops the collection in all shard groups, and then removes it from the metadata. This includes groups that are added
@@ -258,7 +261,7 @@ async fn drop_in_all_groups(context: &Context, collection: &Collection) -> Resul
             .collect();
         try_join_all(new_groups.iter().map(|&group| async move {
             let request = node::DropCollectionRequest {
-                header: Some(collection.header(group)),
+                header: Some(collection.request_header(group)),
             };
             match send_to_leader(cluster, group, deadline, request).await {
                 // An earlier attempt has already dropped it.

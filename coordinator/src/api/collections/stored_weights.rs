@@ -18,7 +18,7 @@ pub(crate) async fn get(
     collection: Arc<Collection>,
     request: Arc<pb::GetFieldWeightsRequest>,
 ) -> Result<pb::GetFieldWeightsResponse, ApiError> {
-    validate::collection_name("field", &request.field)?;
+    validate::resource_name("field", &request.field)?;
     let field = collection.field("field", &request.field)?;
     let weights = read(&context, field).await?;
     Ok(pb::GetFieldWeightsResponse { weights: Some(weights) })
@@ -27,7 +27,7 @@ pub(crate) async fn get(
 /// Returns the weights of `field`, including their data.
 pub(super) async fn read(context: &Context, field: FieldView<'_>) -> Result<pb::Weights, ApiError> {
     let Some(weights) = field.weights().cloned() else {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "field",
             "has no weights: only projections, tags and maps do",
         ));

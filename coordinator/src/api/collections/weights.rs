@@ -18,8 +18,7 @@ use crate::scatter::freshness::Freshness;
 use crate::{search, validate};
 
 /// Fills in the weights of a tags or map field. Other fields are returned unchanged.
-// RENAME: compute_if_missing
-pub(super) async fn complete(
+pub(super) async fn compute_if_missing(
     context: &Context,
     collection: &Collection,
     mut field: pb::Field,
@@ -28,7 +27,7 @@ pub(super) async fn complete(
     if has_weights || ![source::TAGS, source::MAP].contains(&field.source.as_str()) {
         return Ok(field);
     }
-    let input = validate::weights_input("field.", &field, collection.schema())?;
+    let input = validate::check_tags_or_map_settings("field.", &field, collection.schema())?;
 
     // If the field already exists, reuse its weights. Recomputed weights would differ slightly, and repeating the
     // request would then fail with a conflict.
@@ -82,7 +81,7 @@ fn matches_existing(requested: &pb::Field, existing: &pb::Field) -> bool {
 /// here, followed by one row with the embedding of each name.
 async fn embed_tags(reader: GroupReader<'_>, input: FieldView<'_>, names: &[String]) -> Result<pb::Weights, ApiError> {
     if names.is_empty() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "field.tags.names",
             "must name the tags, such as dog, cat and bird",
         ));
@@ -95,7 +94,7 @@ async fn embed_tags(reader: GroupReader<'_>, input: FieldView<'_>, names: &[Stri
                 "has {name:?}, which the model of {} does not know: choose another word or model",
                 input.name
             );
-            return Err(ApiError::field("field.tags.names", problem));
+            return Err(ApiError::invalid_field("field.tags.names", problem));
         };
         matrix.extend(embedding);
     }
@@ -105,8 +104,8 @@ async fn embed_tags(reader: GroupReader<'_>, input: FieldView<'_>, names: &[Stri
 /// Returns the lowest score at which a tag or cluster name is assigned. It is below the match threshold of a search,
 /// because the name must also outscore all other candidates.
 fn default_min_score(reader: GroupReader<'_>, input: FieldView) -> f32 {
-    let text_scale = reader.context.cluster().calibration(input).texts;
-    text_scale.map_or(-1.0, |scale| scale.unrelated.midpoint(scale.match_threshold))
+    let text_scale = reader.context.cluster().calibration(input).text_queries;
+    text_scale.map_or(-1.0, |scale| scale.unrelated_score.midpoint(scale.match_threshold))
 }
 
 /// Embeds each name like a text query on `input`. The result is `None` for a name with a word that is outside the
@@ -121,7 +120,11 @@ async fn embed_names(
             "is {:?}, whose model has no text encoder: choose a field with one, such as siglip2",
             input.name
         );
-        return Err(ApiError::bad_field(Reason::VectorSpaceMismatch, "field.input", problem));
+        return Err(ApiError::invalid_field_with_reason(
+            Reason::VectorSpaceMismatch,
+            "field.input",
+            problem,
+        ));
     }
 
     let inputs = names.iter().map(|name| pb::EmbedInput {
@@ -151,6 +154,6 @@ fn supports_text(reader: GroupReader<'_>, input: FieldView) -> bool {
         && reader
             .context
             .cluster()
-            .traits(input)
+            .model_traits(input)
             .is_none_or(|traits| traits.supports_text)
 }

@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use omma_common::error::ApiError;
 use omma_common::ids::{GroupId, METADATA_GROUP};
 use omma_common::limits::{MAX_IDS, MAX_SEPARATIONS};
-use omma_common::schema::built_in::{DUPLICATES, FILE};
+use omma_common::schema::built_in::{DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::session::Session;
 use omma_proto::internal::v1::{ChangeDuplicatesRequest, DuplicateChange, GroupImage};
 use omma_proto::v1::{self as pb, Decision};
@@ -18,8 +18,8 @@ use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::reads::get;
-use crate::router::moves::{ANY_EPOCH, by_group, retry_if_moved};
-use crate::router::{GroupReader, outcome_unknown};
+use crate::router::moves::{ANY_EPOCH, partition_by_group, retry_if_moved};
+use crate::router::{GroupReader, to_outcome_unknown};
 use crate::scatter::freshness::Freshness;
 use crate::validate;
 
@@ -55,18 +55,18 @@ pub(crate) async fn decide(
             },
         );
     }
-    for group in member::read_groups(reader, &affected_groups, &[FILE])
+    for group in member::read_groups(reader, &affected_groups, &[FILE_ATTRIBUTES])
         .await?
         .into_values()
     {
         let no_kept_copy = |id| {
-            ApiError::field(
+            ApiError::invalid_field(
                 "hide",
                 format!("leaves no visible copy of {id:?}: keep one of its group"),
             )
         };
         let assign = move |members: &[Member]| kept_copies::assign(members, &mut all_changes).map(|()| all_changes);
-        all_changes = member::with_members(context, group, assign)
+        all_changes = member::with_decoded_members(context, group, assign)
             .await?
             .map_err(no_kept_copy)?;
     }
@@ -102,26 +102,27 @@ async fn store(
         context, collection, ..
     } = reader;
     let send = |map: Arc<ClusterMap>| async move {
-        let writes =
-            by_group(&map, changes.to_vec(), |change| &change.id)
-                .into_iter()
-                .map(|(group, changes)| async move {
-                    let header = Some(write_id.header(collection, group));
-                    let request_id = write_id.request_id.clone();
-                    let request = ChangeDuplicatesRequest {
-                        header,
-                        changes,
-                        request_id,
-                    };
-                    let response = send_to_leader(context.cluster(), group, context.deadline, request).await?;
-                    Ok::<_, ApiError>((group, response.applied_index))
-                });
+        let writes = partition_by_group(&map, changes.to_vec(), |change| &change.id)
+            .into_iter()
+            .map(|(group, changes)| async move {
+                let header = Some(write_id.request_header(collection, group));
+                let request_id = write_id.request_id.clone();
+                let request = ChangeDuplicatesRequest {
+                    header,
+                    changes,
+                    request_id,
+                };
+                let response = send_to_leader(context.cluster(), group, context.deadline, request).await?;
+                Ok::<_, ApiError>((group, response.applied_index))
+            });
         let mut log_indexes = try_join_all(writes).await?;
         log_indexes.push((METADATA_GROUP, map.epoch));
         Ok(log_indexes)
     };
     // If one group fails, others may still have applied their changes.
-    retry_if_moved(context, ANY_EPOCH, send).await.map_err(outcome_unknown)
+    retry_if_moved(context, ANY_EPOCH, send)
+        .await
+        .map_err(to_outcome_unknown)
 }
 
 fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiError> {
@@ -172,7 +173,7 @@ fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiEr
         for id in ids {
             validate::image_id(field, id)?;
             if changes.insert(id.clone(), (field, change.clone())).is_some() {
-                return Err(ApiError::field(
+                return Err(ApiError::invalid_field(
                     field,
                     format!("has {id:?}, which the request names twice"),
                 ));
@@ -181,10 +182,13 @@ fn parse_changes(request: &pb::DecideDuplicatesRequest) -> Result<Changes, ApiEr
     }
 
     if request.not_duplicates.iter().any(|set| set.ids.len() < 2) {
-        return Err(ApiError::field("not_duplicates", "needs at least two IDs in each list"));
+        return Err(ApiError::invalid_field(
+            "not_duplicates",
+            "needs at least two IDs in each list",
+        ));
     }
     if changes.is_empty() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "keep",
             "is empty, and so are hide, unhide, not_duplicates and reset",
         ));
@@ -213,14 +217,14 @@ fn check_changes(changes: &Changes, images: Vec<GroupImage>) -> Result<BTreeSet<
     for (id, (field, change)) in changes {
         let image = members.get(id).ok_or_else(|| get::not_found(id))?;
         if change.decision() != Decision::Unspecified && image.group_id().is_none() {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 *field,
                 format!("has {id:?}, which is in no group of duplicates"),
             ));
         }
         if !change.separation.is_empty() && image.state.separations.len() >= MAX_SEPARATIONS {
             let problem = format!("has {id:?}, which is in too many such lists: reset it, and name all in one list");
-            return Err(ApiError::field(*field, problem).with_limit("separations", MAX_SEPARATIONS));
+            return Err(ApiError::invalid_field(*field, problem).with_limit("separations", MAX_SEPARATIONS));
         }
         if change.decision() == Decision::Hidden
             && let Some(group_id) = image.group_id()

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use omma_common::duplicates::relation::is_copy;
-use omma_common::duplicates::state::{HIDDEN, KIND, KINDS, kind_name};
+use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, KIND_ATTRIBUTE, MEMBER_KINDS_ATTRIBUTE, kind_name};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, equals, exists, greater_than, is_in, not};
 use omma_common::limits::MAX_PAGE_BYTES;
-use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE};
+use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_proto::attributes::{integer, string};
 use omma_proto::v1::{self as pb, DuplicateKind};
 use prost::Message;
@@ -40,8 +40,8 @@ pub(crate) async fn list(
     collection: Arc<Collection>,
     request: Arc<pb::ListDuplicatesRequest>,
 ) -> Result<pb::ListDuplicatesResponse, ApiError> {
-    let requested_kind =
-        DuplicateKind::try_from(request.kind).map_err(|_| ApiError::field("kind", "is not a valid duplicate kind"))?;
+    let requested_kind = DuplicateKind::try_from(request.kind)
+        .map_err(|_| ApiError::invalid_field("kind", "is not a valid duplicate kind"))?;
     let is_requested = |kind| {
         if requested_kind == DuplicateKind::Unspecified {
             is_copy(kind)
@@ -50,7 +50,7 @@ pub(crate) async fn list(
         }
     };
     if !ALL_KINDS.into_iter().any(is_requested) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "kind",
             "never occurs in a group: a raw file and its developed image are not duplicates",
         ));
@@ -60,7 +60,7 @@ pub(crate) async fn list(
     let list_request = pb::ListImagesRequest {
         collection: request.collection.clone(),
         filter: Some(is_in(
-            KINDS,
+            MEMBER_KINDS_ATTRIBUTE,
             ALL_KINDS
                 .into_iter()
                 .filter(|kind| is_requested(*kind))
@@ -84,7 +84,7 @@ pub(crate) async fn list(
         freshness: &Freshness::linearizable(),
     };
     let ids = representatives.iter().filter_map(Member::group_id).cloned().collect();
-    let members = member::read_groups(reader, &ids, &[ATTRIBUTES, FILE]).await?;
+    let members = member::read_groups(reader, &ids, &[ATTRIBUTES, FILE_ATTRIBUTES]).await?;
 
     let should_list = |group: &pb::DuplicateGroup| {
         group
@@ -108,7 +108,7 @@ pub(crate) async fn list(
         let build = move |members: &[Member]| build_group(members, &expiry_attribute);
         // Check the group again, because members may have left it since the detection job ran. Also, a representative
         // that is being renamed exists under two IDs. Comparing the IDs ensures that its group is only listed once.
-        if let Some(group) = member::with_members(&context, images.clone(), build).await?
+        if let Some(group) = member::with_decoded_members(&context, images.clone(), build).await?
             && group.group_id == representative.id
             && should_list(&group)
         {
@@ -135,15 +135,21 @@ pub(crate) async fn list(
 }
 
 async fn count_by_kind(reader: GroupReader<'_>) -> Result<Vec<pb::DuplicateKindCount>, ApiError> {
-    let attributes = [KIND.to_owned()];
+    let attributes = [KIND_ATTRIBUTE.to_owned()];
     // An identical video or document counts once, not once for each frame or page.
     let later_pages = all_of([
         greater_than("page", integer(1)),
-        equals(KIND, string(kind_name(DuplicateKind::Identical))),
+        equals(KIND_ATTRIBUTE, string(kind_name(DuplicateKind::Identical))),
     ]);
     let filter_for = |attribute| all_of([exists(attribute), not(later_pages.clone())]);
-    let all_counts = count(reader, Some(&filter_for(KIND)), &attributes, ALL_KINDS.len()).await?;
-    let hidden_counts = count(reader, Some(&filter_for(HIDDEN)), &attributes, ALL_KINDS.len()).await?;
+    let all_counts = count(reader, Some(&filter_for(KIND_ATTRIBUTE)), &attributes, ALL_KINDS.len()).await?;
+    let hidden_counts = count(
+        reader,
+        Some(&filter_for(HIDDEN_ATTRIBUTE)),
+        &attributes,
+        ALL_KINDS.len(),
+    )
+    .await?;
 
     let count_for = |response: &pb::CountImagesResponse, kind| {
         let mut values = response.attributes.iter().flat_map(|counts| &counts.values);

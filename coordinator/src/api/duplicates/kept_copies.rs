@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use omma_common::duplicates::state;
-use omma_common::file_attributes::MISSING;
+use omma_common::file_attributes::MISSING_FLAG;
 use omma_proto::internal::v1::DuplicateChange;
 use omma_proto::v1::Decision;
 
@@ -45,8 +45,8 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
     for member in &updated_group {
         // An orphan needs a kept copy if it has just been hidden and has none yet (0), or if its kept copy has just
         // been hidden. If its kept copy has left the group instead, the image simply becomes visible again.
-        let needs_kept_copy =
-            member.is_orphan(&updated_group) && (member.state.kept_copy == 0 || is_hidden(member.state.kept_copy));
+        let needs_kept_copy = member.is_orphan(&updated_group)
+            && (member.state.kept_copy_key == 0 || is_hidden(member.state.kept_copy_key));
         if !needs_kept_copy {
             continue;
         }
@@ -60,7 +60,7 @@ pub(super) fn assign(group: &[Member], changes: &mut BTreeMap<String, DuplicateC
         let change = changes
             .entry(member.id.clone())
             .or_insert_with(|| new_change(&member.id, Decision::Hidden));
-        change.kept_copy = kept_copy;
+        change.kept_copy_key = kept_copy;
     }
     Ok(())
 }
@@ -79,7 +79,7 @@ fn rank(candidate: &Member, hidden_image: &Member) -> impl Ord + use<> {
         .and_then(|membership| membership.relation.as_ref())
         .map(|relation| relation.kind);
     (
-        candidate.file_attributes.contains_key(MISSING),
+        candidate.file_attributes.contains_key(MISSING_FLAG),
         candidate.content_key() != hidden_image.content_key(),
         candidate.state.decision() != Decision::Kept,
         kind,
@@ -118,7 +118,7 @@ mod tests {
                 state: DuplicateState {
                     membership,
                     decision,
-                    kept_copy,
+                    kept_copy_key: kept_copy,
                     ..Default::default()
                 },
                 ..Default::default()
@@ -137,7 +137,7 @@ mod tests {
         let mut changes = decisions.iter().map(change).collect();
         assign(&group, &mut changes)?;
         let new_kept_copy = |member: Member| {
-            state::apply_change(member.state, &changes.remove(&member.id).unwrap_or_default()).kept_copy
+            state::apply_change(member.state, &changes.remove(&member.id).unwrap_or_default()).kept_copy_key
         };
         Ok(group.into_iter().map(new_kept_copy).collect())
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use omma_common::error::ApiError;
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{FILE, THUMBNAIL};
+use omma_common::schema::built_in::{FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
 use omma_proto::internal::v1::{GroupImage, MatchImagesRequest};
 use omma_proto::v1 as pb;
@@ -35,7 +35,7 @@ pub(crate) async fn search_duplicates(
     let match_request = match (content.is_empty(), id.is_empty()) {
         (false, true) => {
             validate::image_file("image", &content, &context.coordinator.limits)?;
-            validate::encodable("image", collection.schema().user_fields())?;
+            validate::check_has_model("image", collection.schema().user_fields())?;
             MatchImagesRequest {
                 content,
                 ..Default::default()
@@ -56,7 +56,7 @@ pub(crate) async fn search_duplicates(
             }
         }
         _ => {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 "image",
                 "or image_id must be set, and only one of them",
             ));
@@ -78,7 +78,7 @@ pub(crate) async fn compare_collections(
     collection: Arc<Collection>,
     request: Arc<pb::CompareCollectionsRequest>,
 ) -> Result<pb::CompareCollectionsResponse, ApiError> {
-    validate::collection_name("reference", &request.reference)?;
+    validate::resource_name("reference", &request.reference)?;
     let (reference_uid, page_token) = decode_token(&request)?;
     let scope = Scope::new(&request.reference, reference_uid);
     context.authorize(&scope)?;
@@ -134,7 +134,7 @@ fn encode_token(request: &pb::CompareCollectionsRequest, reference: &Collection,
 
 /// Returns the reference's UID and the list token from a page token. For the first page, they are 0 and empty.
 fn decode_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String), ApiError> {
-    validate::token("page_token", &request.page_token)?;
+    validate::token_length("page_token", &request.page_token)?;
     if request.page_token.is_empty() {
         return Ok((0, String::new()));
     }
@@ -147,7 +147,7 @@ fn decode_token(request: &pb::CompareCollectionsRequest) -> Result<(u64, String)
             .split_once('.')?;
         Some((u64::from_str_radix(uid, 16).ok()?, list_token.to_owned()))
     };
-    parse().ok_or_else(|| ApiError::field("page_token", "is not from an earlier page with the same reference"))
+    parse().ok_or_else(|| ApiError::invalid_field("page_token", "is not from an earlier page with the same reference"))
 }
 
 /// Returns the fields that are needed to compare an image with others.
@@ -156,17 +156,17 @@ fn compared_fields(schema: Schema) -> Vec<FieldId> {
         .user_fields()
         .filter(|field| field.is_vector())
         .map(|field| field.id);
-    [THUMBNAIL, FILE].into_iter().chain(vectors).collect()
+    [THUMBNAIL, FILE_ATTRIBUTES].into_iter().chain(vectors).collect()
 }
 
 /// Converts an image from the `source` schema to the field IDs of the `target` schema, matching fields by vector space.
 fn remap_fields(target: Schema, mut image: GroupImage, source: Schema) -> GroupImage {
     let values = std::mem::take(&mut image.values);
-    for target_field in target.all() {
+    for target_field in target.all_fields() {
         let is_compatible = |field: &FieldView| {
             field.is_vector() && target_field.is_vector() && field.vector_space == target_field.vector_space
         };
-        let source_id = if [THUMBNAIL, FILE].contains(&target_field.id) {
+        let source_id = if [THUMBNAIL, FILE_ATTRIBUTES].contains(&target_field.id) {
             Some(target_field.id)
         } else {
             // Prefer the field with the same name, because several fields may share a vector space.
@@ -192,9 +192,9 @@ async fn match_images(
     match_request: MatchImagesRequest,
 ) -> Result<Vec<pb::DuplicatesOfImage>, ApiError> {
     let send = |map: Arc<ClusterMap>| {
-        let group = map.group_of(&uuid::Uuid::new_v4().to_string());
+        let group = map.group_for_image(&uuid::Uuid::new_v4().to_string());
         let request = MatchImagesRequest {
-            header: Some(collection.header(group)),
+            header: Some(collection.request_header(group)),
             client: context.client.0,
             ..match_request.clone()
         };

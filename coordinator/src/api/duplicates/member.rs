@@ -5,14 +5,14 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use omma_common::duplicates::File;
-use omma_common::duplicates::state::{self, GROUP, MAX_UNEDITED_COPIES};
+use omma_common::duplicates::FileAttributesView;
+use omma_common::duplicates::state::{self, GROUP_ATTRIBUTE, MAX_UNEDITED_COPIES};
 use omma_common::error::ApiError;
 use omma_common::file_attributes::Attributes;
 use omma_common::filter::is_in;
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_DUPLICATE_GROUP_SIZE, MAX_SEPARATIONS};
-use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE};
+use omma_common::schema::built_in::{ATTRIBUTES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::schema::values;
 use omma_proto::attributes::string;
 use omma_proto::internal::v1::{DuplicateState, GroupImage};
@@ -28,8 +28,7 @@ use crate::router::GroupReader;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Member {
     pub(super) id: String,
-    // RENAME: content_digest
-    pub(super) digest: Bytes,
+    pub(super) content_digest: Bytes,
     pub(super) state: DuplicateState,
     /// The user's attributes. They are only compared for equality and may be large, so each value is replaced by its
     /// digest. Timestamps are the exception, because expiry times must be ordered.
@@ -46,8 +45,8 @@ impl Member {
             values,
             ..
         } = image;
-        let file_attributes = values::attributes_value(&values, FILE).attributes;
-        let mut attributes = values::attributes_value(&values, ATTRIBUTES).attributes;
+        let file_attributes = values::decode_attributes(&values, FILE_ATTRIBUTES).attributes;
+        let mut attributes = values::decode_attributes(&values, ATTRIBUTES).attributes;
         for value in attributes.values_mut() {
             if !matches!(value.kind, Some(Kind::TimestampValue(_))) {
                 *value = string(&blake3::hash(&value.encode_to_vec()).to_hex()[..32]);
@@ -63,7 +62,7 @@ impl Member {
 
         Self {
             id,
-            digest: content_digest,
+            content_digest,
             state,
             attributes,
             file_attributes,
@@ -90,7 +89,7 @@ impl Member {
         self.state.decision() == Decision::Hidden
             && group
                 .iter()
-                .all(|other| other.visible_content_key() != Some(self.state.kept_copy))
+                .all(|other| other.visible_content_key() != Some(self.state.kept_copy_key))
     }
 }
 
@@ -108,9 +107,14 @@ pub(super) async fn read_groups(
             .memory
             .reserve(images.iter().map(Message::encoded_len).sum())?;
         for image in images {
-            let attributes = values::attributes_value(&image.values, DUPLICATES).attributes;
+            let attributes = values::decode_attributes(&image.values, DUPLICATES).attributes;
             let group = groups
-                .entry(File(&attributes).text(GROUP).unwrap_or_default().to_owned())
+                .entry(
+                    FileAttributesView(&attributes)
+                        .string(GROUP_ATTRIBUTE)
+                        .unwrap_or_default()
+                        .to_owned(),
+                )
                 .or_default();
             // Allow twice the maximum group size. While a folder is being renamed, each image exists under two IDs.
             if group.len() < 2 * MAX_DUPLICATE_GROUP_SIZE {
@@ -123,7 +127,7 @@ pub(super) async fn read_groups(
     if !ids.is_empty() {
         list::scan(
             reader,
-            is_in(GROUP, ids.iter().map(string)),
+            is_in(GROUP_ATTRIBUTE, ids.iter().map(string)),
             [&[DUPLICATES], fields].concat(),
             visit,
         )
@@ -133,13 +137,12 @@ pub(super) async fn read_groups(
 }
 
 /// Decodes the members of one group and runs `work` on them, on a blocking thread because groups can be large.
-// RENAME: with_decoded_members
-pub(super) async fn with_members<T: Send + 'static>(
+pub(super) async fn with_decoded_members<T: Send + 'static>(
     context: &Context,
     group: Vec<GroupImage>,
     work: impl FnOnce(&[Member]) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
     context
-        .compute(move || work(&group.into_iter().map(Member::from_image).collect::<Vec<_>>()))
+        .run_blocking(move || work(&group.into_iter().map(Member::from_image).collect::<Vec<_>>()))
         .await
 }

@@ -26,7 +26,7 @@ use super::rpc::rejections::collection_error;
 use crate::api::rpc::request_id::request_identity;
 use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::router::outcome_unknown;
+use crate::router::to_outcome_unknown;
 
 pub(crate) async fn find(
     context: Context,
@@ -44,7 +44,7 @@ pub(crate) async fn find(
         .map_err(|rejection| collection_error(rejection, &request.collection))?
         .job_id;
     Ok(pb::FindDuplicatesResponse {
-        job: Some(jobs::read(&context, job_id).await.map_err(outcome_unknown)?),
+        job: Some(jobs::read(&context, job_id).await.map_err(to_outcome_unknown)?),
     })
 }
 
@@ -53,6 +53,6 @@ fn page_size(requested_size: i32, default_size: i32, max_size: i32) -> Result<i3
     match requested_size {
         0 => Ok(default_size),
         1.. => Ok(requested_size.min(max_size)),
-        _ => Err(ApiError::field("page_size", "must not be negative")),
+        _ => Err(ApiError::invalid_field("page_size", "must not be negative")),
     }
 }

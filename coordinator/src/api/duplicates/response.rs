@@ -5,22 +5,31 @@
 
 use std::collections::HashMap;
 
-use omma_common::duplicates::File;
-use omma_common::file_attributes::MISSING;
+use omma_common::duplicates::FileAttributesView;
+use omma_common::file_attributes::MISSING_FLAG;
 use omma_proto::v1::{Decision, DuplicateGroup, DuplicateImage, DuplicateKind, KeepReason, Relation, Verdict};
 
 use super::member::Member;
-use super::verdicts::{Candidate, verdicts};
+use super::verdicts::{Candidate, assign_verdicts};
 
 /// The file metadata that helps a user choose which copy to keep.
 const REPORTED_FILE_ATTRIBUTES: [&str; 10] = [
-    "bytes", "camera", "folder", "format", "height", MISSING, "page", "pages", "taken", "width",
+    "bytes",
+    "camera",
+    "folder",
+    "format",
+    "height",
+    MISSING_FLAG,
+    "page",
+    "pages",
+    "taken",
+    "width",
 ];
 
 /// Builds the group from its members. Returns `None` if the representative is missing, or is the only member.
 pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<DuplicateGroup> {
     let candidates = Candidate::from_members(members, expiry_attribute);
-    let ranked_images = verdicts(&candidates);
+    let ranked_images = assign_verdicts(&candidates);
 
     // The ID of the best visible image with each content key.
     let mut kept_copy_ids = HashMap::new();
@@ -66,7 +75,7 @@ pub(super) fn build_group(members: &[Member], expiry_attribute: &str) -> Option<
         image.keep = image.verdict() != Verdict::Redundant && *decision != Decision::Hidden;
         if *decision == Decision::Hidden {
             image.kept_copy_id = kept_copy_ids
-                .get(&member.state.kept_copy)
+                .get(&member.state.kept_copy_key)
                 .map(|id| (*id).clone())
                 .unwrap_or_default();
         }
@@ -113,6 +122,6 @@ pub(super) fn is_implied_by_first_page(group: &DuplicateGroup) -> bool {
     group
         .images
         .iter()
-        .all(|image| File(&image.file_attributes).is_later_page() && is_identical(image))
+        .all(|image| FileAttributesView(&image.file_attributes).is_later_page() && is_identical(image))
         && group.images.iter().any(|image| image.verdict() == Verdict::Redundant)
 }

@@ -15,8 +15,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use omma_common::duplicates::relation::is_unedited_copy;
-use omma_common::duplicates::{File, FileQuality, description_count};
-use omma_common::file_attributes::{IDENTITY, LINK, MISSING};
+use omma_common::duplicates::{FileAttributesView, FileQuality, metadata_item_count};
+use omma_common::file_attributes::{FILE_SYSTEM_ID, MISSING_FLAG, SYMLINK_FLAG};
 use omma_proto::internal::v1::Membership;
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::{Decision, DuplicateImage, DuplicateKind, KeepReason, Relation, ReviewReason, Verdict};
@@ -57,7 +57,9 @@ impl<'a> Candidate<'a> {
                 continue;
             };
             let decision = match member.state.decision() {
-                Decision::Hidden if !visible_content_keys.contains(&member.state.kept_copy) => Decision::Unspecified,
+                Decision::Hidden if !visible_content_keys.contains(&member.state.kept_copy_key) => {
+                    Decision::Unspecified
+                }
                 decision => decision,
             };
             candidates.push(Self {
@@ -73,13 +75,12 @@ impl<'a> Candidate<'a> {
         candidates
     }
 
-    fn file(&self) -> File<'a> {
-        File(&self.member.file_attributes)
+    fn file(&self) -> FileAttributesView<'a> {
+        FileAttributesView(&self.member.file_attributes)
     }
 
     /// Returns the key that all images with the same bytes share.
-    // RENAME: content_key
-    fn content_id(&self) -> i64 {
+    fn content_key(&self) -> i64 {
         self.membership.content_key
     }
 
@@ -100,7 +101,7 @@ impl<'a> Candidate<'a> {
 
     /// Whether the image is visible and its file exists, so that it can make others redundant.
     fn is_available(&self) -> bool {
-        self.decision != Decision::Hidden && !self.file().flag(MISSING)
+        self.decision != Decision::Hidden && !self.file().flag(MISSING_FLAG)
     }
 
     /// Returns a sort key that is lowest for the best image to keep. `is_inferior` means that another copy is clearly
@@ -115,7 +116,7 @@ impl<'a> Candidate<'a> {
             !self.is_available(),
             self.decision != Decision::Kept,
             is_inferior,
-            self.file().flag(LINK),
+            self.file().flag(SYMLINK_FLAG),
             is_in_container,
         ];
         // Unaltered copies rank equally, so the one with the most metadata is kept even if it is not the
@@ -126,10 +127,10 @@ impl<'a> Candidate<'a> {
             kind
         };
         let merits = (
-            self.quality.pixels,
+            self.quality.pixel_count,
             self.shares_file,
             self.expiry_seconds(),
-            description_count(self.file()) + self.member.attributes.len(),
+            metadata_item_count(self.file()) + self.member.attributes.len(),
             self.quality.jpeg_quality,
         );
         let naming = (
@@ -144,11 +145,15 @@ impl<'a> Candidate<'a> {
 
 /// Returns a key that is equal for images that refer to the same page of the same file on disk.
 fn file_key(member: &Member) -> Option<impl Eq + std::hash::Hash> {
-    let file = File(&member.file_attributes);
-    if file.flag(MISSING) {
+    let file = FileAttributesView(&member.file_attributes);
+    if file.flag(MISSING_FLAG) {
         return None;
     }
-    Some((file.integer(IDENTITY)?, file.integer("page"), &member.digest))
+    Some((
+        file.integer(FILE_SYSTEM_ID)?,
+        file.integer("page"),
+        &member.content_digest,
+    ))
 }
 
 /// Maps each content key to the keys of images that were verified to differ from it only in size and compression.
@@ -160,10 +165,10 @@ impl UnalteredCopies {
 
         let mut copies = HashMap::<i64, BTreeSet<i64>>::new();
         for candidate in group {
-            let content_key = candidate.content_id();
+            let content_key = candidate.content_key();
             let mut others = candidate.membership.unedited_copies.clone();
             if candidate.membership.relation.as_ref().is_some_and(is_unedited_copy) {
-                others.extend(representative.map(Candidate::content_id));
+                others.extend(representative.map(Candidate::content_key));
             }
 
             for other in others.into_iter().filter(|other| *other != content_key) {
@@ -192,14 +197,14 @@ struct RankedCandidate<'g, 'a> {
 fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<RankedCandidate<'g, 'a>> {
     let mut best_quality = HashMap::<i64, FileQuality>::new();
     for candidate in group.iter().filter(|candidate| candidate.is_available()) {
-        let best = best_quality.entry(candidate.content_id()).or_insert(candidate.quality);
+        let best = best_quality.entry(candidate.content_key()).or_insert(candidate.quality);
         *best = candidate.quality.max(*best);
     }
 
     let mut sorted_candidates = Vec::new();
     for candidate in group {
         let mut others = copies
-            .get(candidate.content_id())
+            .get(candidate.content_key())
             .filter_map(|other| best_quality.get(other));
         let is_inferior = others.any(|other| other.advantage_over(&candidate.quality).is_some());
         sorted_candidates.push((candidate, is_inferior));
@@ -218,8 +223,7 @@ fn rank<'g, 'a>(group: &'g [Candidate<'a>], copies: &UnalteredCopies) -> Vec<Ran
 }
 
 /// Returns the candidates from the best to the worst, each with a [`DuplicateImage`] that has its ID and its verdict.
-// RENAME: assign_verdicts
-pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate<'a>, DuplicateImage)> {
+pub(super) fn assign_verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate<'a>, DuplicateImage)> {
     let copies = UnalteredCopies::new(group);
     let mut kept_by_content = HashMap::<i64, Vec<RankedCandidate<'g, 'a>>>::new();
     let mut best_kept = None;
@@ -236,10 +240,10 @@ pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate
         };
         // An inferior image can only make its byte-identical copies redundant, unless the user chose to keep it.
         let unaltered_copies = copies
-            .get(candidate.content_id())
+            .get(candidate.content_key())
             .flat_map(|content_key| kept_with_content(*content_key))
             .filter(|kept| !kept.is_inferior || kept.candidate.decision == Decision::Kept);
-        let mut replacements: Vec<RankedCandidate<'g, 'a>> = kept_with_content(candidate.content_id())
+        let mut replacements: Vec<RankedCandidate<'g, 'a>> = kept_with_content(candidate.content_key())
             .chain(unaltered_copies)
             .copied()
             .collect();
@@ -250,7 +254,7 @@ pub(super) fn verdicts<'g, 'a>(group: &'g [Candidate<'a>]) -> Vec<(&'g Candidate
         image.id = candidate.member.id.clone();
 
         if image.verdict() != Verdict::Redundant && candidate.is_available() {
-            kept_by_content.entry(candidate.content_id()).or_default().push(entry);
+            kept_by_content.entry(candidate.content_key()).or_default().push(entry);
             if best_kept.is_none() && !candidate.has_extra_content() {
                 best_kept = Some(candidate);
             }
@@ -291,7 +295,7 @@ fn verdict(
     match best_kept {
         Some(kept) => DuplicateImage {
             reason: reason_to_prefer_representative(candidate).into(),
-            ..pair::review(kept, ReviewReason::Edited)
+            ..pair::review_verdict(kept, ReviewReason::Edited)
         },
         None => DuplicateImage {
             verdict: Verdict::Review.into(),

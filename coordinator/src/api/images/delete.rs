@@ -14,8 +14,8 @@ use crate::access::may_have_taken_effect;
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
-use crate::router::moves::{ANY_EPOCH, Round, by_group, follow_moves};
-use crate::router::{outcome_unknown, slots_moved};
+use crate::router::moves::{ANY_EPOCH, Round, follow_moves, partition_by_group};
+use crate::router::{is_slots_moved_error, to_outcome_unknown};
 use crate::validate;
 
 pub(crate) async fn delete_images(
@@ -36,10 +36,10 @@ pub(crate) async fn delete_images(
     let write_id = &write_id;
     let send = |map: Arc<ClusterMap>, pending| {
         join_all(
-            by_group(&map, pending, String::as_str)
+            partition_by_group(&map, pending, String::as_str)
                 .into_iter()
                 .map(|(group, ids)| async move {
-                    let header = Some(write_id.header(collection, group));
+                    let header = Some(write_id.request_header(collection, group));
                     let request_id = write_id.request_id.clone();
                     let if_match = ids
                         .iter()
@@ -87,8 +87,8 @@ pub(crate) async fn delete_images(
                     }
                     session.require(group, response.applied_index);
                 }
-                Err(error) if should_retry && slots_moved(&error) => pending.extend(ids),
-                Err(error) if maybe_applied && !is_ambiguous(&error) => return Break(Err(outcome_unknown(error))),
+                Err(error) if should_retry && is_slots_moved_error(&error) => pending.extend(ids),
+                Err(error) if maybe_applied && !is_ambiguous(&error) => return Break(Err(to_outcome_unknown(error))),
                 Err(error) => return Break(Err(error)),
             }
         }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use futures::future::OptionFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
-use omma_common::error::{ApiError, Reason, metadata_of, reason_of};
+use omma_common::error::{ApiError, Reason, error_metadata, reason_of};
 use omma_common::fair::QuotaGuard;
 use omma_common::limits::MAX_MESSAGE_BYTES;
 use omma_common::log_limit::{LogLimit, LogPermit};
@@ -30,7 +30,7 @@ use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
 use self::destination::Destination;
-use self::image::{WriteOutput, build_response, missing_collection, unknown_outcome_reason, write_image};
+use self::image::{WriteOutput, build_response, missing_collection_error, unknown_outcome_reason, write_image};
 use crate::access::{AuditEvent, CANCELLED, RejectionCost, RequestTimeout, Role};
 use crate::api::Api;
 use crate::api::rpc::RpcResult;
@@ -58,13 +58,11 @@ struct Ingest {
     inbound: Streaming<pb::IngestImagesRequest>,
     /// Set once no more messages are read, because the client has finished or failed, or the server is shutting down.
     /// An error is only sent after the responses for all accepted images.
-    // RENAME: end_result
-    end: Option<Result<(), ApiError>>,
+    end_result: Option<Result<(), ApiError>>,
     /// The current collection; empty before the first message.
     destination: Arc<Destination>,
     /// The name of the current collection in the audit log.
-    // RENAME: collection_name
-    collection: Arc<str>,
+    collection_name: Arc<str>,
     /// The collections for which a successful write has been logged. Only existing collections are added, which bounds
     /// the set.
     audited_collections: BTreeSet<Arc<str>>,
@@ -117,9 +115,9 @@ pub(crate) fn open(api: &Api, request: Request<Streaming<pb::IngestImagesRequest
         connection: request.extensions().get().cloned(),
         headers: request.metadata().clone().into_headers(),
         inbound: request.into_inner(),
-        end: None,
+        end_result: None,
         destination: Arc::default(),
-        collection: "".into(),
+        collection_name: "".into(),
         audited_collections: BTreeSet::new(),
         unknown_outcomes: BTreeMap::new(),
         writes: JoinSet::new(),
@@ -184,7 +182,7 @@ impl Ingest {
             format!("a response of the stream was not read for {idle_timeout:?}"),
             idle_timeout,
         );
-        self.end = Some(Err(error.clone()));
+        self.end_result = Some(Err(error.clone()));
         Err(error)
     }
 
@@ -208,12 +206,12 @@ impl Ingest {
     /// of the stream.
     async fn next_response(&mut self, idle_timeout: Duration) -> Result<Option<pb::IngestImagesResponse>, ApiError> {
         loop {
-            if let Some(end) = self.end.as_ref().filter(|_| self.writes.is_empty()) {
+            if let Some(end) = self.end_result.as_ref().filter(|_| self.writes.is_empty()) {
                 return end.clone().map(|()| None);
             }
 
             let pause = self.paused_until.saturating_duration_since(Instant::now());
-            let is_open = self.end.is_none();
+            let is_open = self.end_result.is_none();
             let should_read = is_open && pause.is_zero() && self.has_capacity();
             let idle = tokio::time::sleep(idle_timeout.saturating_sub(self.last_activity.elapsed()));
             tokio::select! {
@@ -223,16 +221,16 @@ impl Ingest {
                     self.last_activity = Instant::now();
                     return Ok(Some(self.finish_write(task_result)));
                 }
-                () = self.context.coordinator.shutdown.clone().begun(), if is_open => {
-                    self.end = Some(Err(ApiError::new(Reason::ShuttingDown, "this coordinator is shutting down")));
+                () = self.context.coordinator.shutdown.clone().wait(), if is_open => {
+                    self.end_result = Some(Err(ApiError::new(Reason::ShuttingDown, "this coordinator is shutting down")));
                 }
-                Some(()) = OptionFuture::from(self.connection.as_ref().map(ConnectInfo::retired)), if is_open => {
+                Some(()) = OptionFuture::from(self.connection.as_ref().map(ConnectInfo::wait_until_draining)), if is_open => {
                     let message = "this connection has reached its maximum age: continue on a new one";
-                    self.end = Some(Err(ApiError::new(Reason::ShuttingDown, message)));
+                    self.end_result = Some(Err(ApiError::new(Reason::ShuttingDown, message)));
                 }
                 message = self.inbound.message(), if should_read => {
                     self.last_activity = Instant::now();
-                    self.end = match message {
+                    self.end_result = match message {
                         Ok(Some(message)) => self.start_write(message).err().map(Err),
                         Ok(None) => Some(Ok(())),
                         Err(status) => Some(Err(read_error(&status))),
@@ -241,7 +239,7 @@ impl Ingest {
                 () = tokio::time::sleep(pause), if is_open && !pause.is_zero() => self.last_activity = Instant::now(),
                 () = idle, if should_read && self.writes.is_empty() => {
                     let message = format!("the stream sent nothing for {idle_timeout:?}");
-                    self.end = Some(Err(idle_error(message, idle_timeout)));
+                    self.end_result = Some(Err(idle_error(message, idle_timeout)));
                 }
             }
         }
@@ -251,25 +249,25 @@ impl Ingest {
     fn start_write(&mut self, mut message: pb::IngestImagesRequest) -> Result<(), ApiError> {
         image::detach_content(&mut message);
         self.recheck_credentials()?;
-        if message.collection.is_empty() && self.collection.is_empty() {
-            return Err(ApiError::field(
+        if message.collection.is_empty() && self.collection_name.is_empty() {
+            return Err(ApiError::invalid_field(
                 "collection",
                 "must be set in the stream's first message",
             ));
         }
-        if let Some(destination) = self.destination.changed_by(&message) {
+        if let Some(destination) = self.destination.new_if_changed(&message) {
             // Set these before the checks, so that the audit log names the collection that was denied.
-            self.collection = self.context.audited_name(destination.scope()).into();
+            self.collection_name = self.context.audited_name(destination.scope()).into();
             self.destination = Arc::new(destination);
             self.context.authorize(&self.destination.scope())?;
-            validate::collection_name("collection", &self.destination.name)?;
+            validate::resource_name("collection", &self.destination.name)?;
         }
 
         let context = self.context.with_deadline(self.timeout.message_deadline());
         let bytes = image::memory_bytes(&message);
         let pending = PendingImage {
             sequence: message.sequence,
-            collection: self.collection.clone(),
+            collection: self.collection_name.clone(),
             id: message.image.as_ref().map(|image| image.id.clone()).unwrap_or_default(),
             bytes,
             started: Some(Instant::now()),
@@ -278,7 +276,7 @@ impl Ingest {
                 .coordinator
                 .limiters
                 .memory
-                .take(context.client.0, bytes + WRITE_OVERHEAD_BYTES),
+                .try_reserve(context.client.0, bytes + WRITE_OVERHEAD_BYTES),
         };
 
         // Each image has its own trace, because a stream may have millions.
@@ -324,7 +322,7 @@ impl Ingest {
     fn recheck_credentials(&mut self) -> Result<(), ApiError> {
         let access = &self.context.coordinator.access;
         if !access.requires_credentials()
-            || self.collection.is_empty()
+            || self.collection_name.is_empty()
             || self.credentials_checked_at.elapsed() < CREDENTIAL_CHECK_INTERVAL
         {
             return Ok(());
@@ -367,7 +365,11 @@ impl Ingest {
             self.newest_writes.remove(&id);
         }
 
-        let response = build_response(sequence, id, write_result.map_err(|error| self.timeout.explain(error)));
+        let response = build_response(
+            sequence,
+            id,
+            write_result.map_err(|error| self.timeout.add_limit_to_error(error)),
+        );
         let error = response.result.as_ref().and_then(|result| result.error.as_ref());
         let wait = self
             .context
@@ -384,10 +386,10 @@ impl Ingest {
             self.unknown_outcomes.insert(collection, reason.name());
         }
         // The stream cannot continue without its collection.
-        if let Some(error) = error.and_then(|error| missing_collection(error, &self.destination.name))
-            && self.end.as_ref().is_none_or(|end| end.is_ok())
+        if let Some(error) = error.and_then(|error| missing_collection_error(error, &self.destination.name))
+            && self.end_result.as_ref().is_none_or(|end| end.is_ok())
         {
-            self.end = Some(Err(error));
+            self.end_result = Some(Err(error));
         }
         response
     }
@@ -417,14 +419,14 @@ impl Drop for Ingest {
         }
 
         // Log the error that ended the stream, even if the client disconnected before receiving it.
-        let outcome = match &self.end {
+        let outcome = match &self.end_result {
             Some(Err(error)) => error.reason.name(),
             _ => "OK",
         };
-        let is_logged =
-            self.audited_collections.contains(&self.collection) || unknown_outcomes.contains_key(&self.collection);
+        let is_logged = self.audited_collections.contains(&self.collection_name)
+            || unknown_outcomes.contains_key(&self.collection_name);
         if outcome != "OK" || !is_logged {
-            self.audit(&self.collection, outcome);
+            self.audit(&self.collection_name, outcome);
         }
     }
 }
@@ -447,8 +449,8 @@ fn read_error(status: &Status) -> ApiError {
         format!("the stream could not be read any further: {}", status.message()),
     );
     for key in ["limit_name", "limit"] {
-        if let Some(value) = metadata_of(status, key) {
-            error = error.with(key, value);
+        if let Some(value) = error_metadata(status, key) {
+            error = error.with_metadata(key, value);
         }
     }
     error

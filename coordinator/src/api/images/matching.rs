@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use omma_common::duplicates::hidden::negates_hidden;
-use omma_common::duplicates::state::{HIDDEN, is_job_result};
+use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_job_result};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, exists};
 use omma_common::retry::Backoff;
@@ -24,7 +24,7 @@ use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::reads::count::{count_images, missing_counts};
 use crate::reads::unknown_attributes;
-use crate::router::{GroupReader, outcome_unknown};
+use crate::router::{GroupReader, to_outcome_unknown};
 use crate::scatter::freshness::Freshness;
 use crate::validate::{filter, mistyped, updates};
 
@@ -36,7 +36,8 @@ pub(crate) async fn delete_matching_images(
     collection: Arc<Collection>,
     request: Arc<pb::DeleteMatchingImagesRequest>,
 ) -> Result<pb::DeleteMatchingImagesResponse, ApiError> {
-    let missing_filter = || ApiError::field("filter", "must be set: to delete all images, delete the collection");
+    let missing_filter =
+        || ApiError::invalid_field("filter", "must be set: to delete all images, delete the collection");
     let job_filter = &filter::validate_for_write("filter", request.filter.as_ref())?.ok_or_else(missing_filter)?;
     reject_unsafe_filter(collection.schema(), job_filter)?;
     let identity = request_identity(&context, &*request, &request.request_id)?;
@@ -63,7 +64,9 @@ pub(crate) async fn delete_matching_images(
         .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
     // The job continues after an error here, so the error must not claim that nothing has happened.
-    let job = wait_briefly(&context, outcome.job_id).await.map_err(outcome_unknown)?;
+    let job = wait_briefly(&context, outcome.job_id)
+        .await
+        .map_err(to_outcome_unknown)?;
     let unmatched_filter = Some(job_filter).filter(|_| job.state() == JobState::Done && job.done_count == 0);
     let unknown_attributes = unknown_attributes::find_unknown(reader, unmatched_filter.as_slice()).await;
     Ok(pb::DeleteMatchingImagesResponse {
@@ -82,7 +85,7 @@ pub(crate) async fn update_matching_images(
     let job_filter = filter::validate_for_write("filter", request.filter.as_ref())?;
     let limits = &context.coordinator.limits;
     if job_filter.is_some() == request.all_images {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "filter",
             "or all_images must be set, but only one of them",
         ));
@@ -122,7 +125,9 @@ pub(crate) async fn update_matching_images(
         .await?
         .map_err(|rejection| collection_error(rejection, &request.collection))?;
 
-    let job = wait_briefly(&context, outcome.job_id).await.map_err(outcome_unknown)?;
+    let job = wait_briefly(&context, outcome.job_id)
+        .await
+        .map_err(to_outcome_unknown)?;
     let unmatched_filter = job_filter
         .as_ref()
         .filter(|_| job.state() == JobState::Done && job.done_count == 0);
@@ -136,7 +141,9 @@ pub(crate) async fn update_matching_images(
 }
 
 async fn wait_briefly(context: &Context, job_id: u64) -> Result<pb::Job, ApiError> {
-    let deadline = context.deadline.within(MAX_WAIT.min(context.deadline.remaining() / 2));
+    let deadline = context
+        .deadline
+        .capped_at(MAX_WAIT.min(context.deadline.remaining() / 2));
     let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(100));
     loop {
         let job = jobs::read(context, job_id).await?;
@@ -153,16 +160,16 @@ fn reject_unsafe_filter(schema: Schema, job_filter: &pb::Filter) -> Result<(), A
     // the duplicate visible, so a job on the visible images would change its own set of matches.
     if negates_hidden(job_filter) {
         let problem = format!(
-            "has {HIDDEN} inside a negation, and the job itself could change which images are hidden: \
+            "has {HIDDEN_ATTRIBUTE} inside a negation, and the job itself could change which images are hidden: \
              leave the condition out, or list the images and use their IDs"
         );
-        return Err(ApiError::field("filter", problem));
+        return Err(ApiError::invalid_field("filter", problem));
     }
     if let Some(name) = filter::find_attribute(job_filter, is_job_result) {
         let problem = format!(
-            "has {name}, which matches even the last image of a group: hide the copies, and filter by `{HIDDEN} = true`"
+            "has {name}, which matches even the last image of a group: hide the copies, and filter by `{HIDDEN_ATTRIBUTE} = true`"
         );
-        return Err(ApiError::field("filter", problem));
+        return Err(ApiError::invalid_field("filter", problem));
     }
 
     // A negated condition matches images that lack the value. For a computed field, that is true of any image whose
@@ -173,7 +180,7 @@ fn reject_unsafe_filter(schema: Schema, job_filter: &pb::Filter) -> Result<(), A
         let problem = format!(
             "negates a condition on the field {name}, so it matches images that lack a value: add `and exists({name})`"
         );
-        return Err(ApiError::field("filter", problem));
+        return Err(ApiError::invalid_field("filter", problem));
     }
     Ok(())
 }
@@ -202,7 +209,7 @@ async fn check_negated_conditions(
     if negates_ids && !is_set_by_job("id") && count(&exists("id")).await? > 0 {
         let problem = "negates a condition on image IDs, but some images have an attribute named id: \
                        write `id` in backticks for the attribute, or set allow_unknown_attributes";
-        return Err(ApiError::field("filter", problem));
+        return Err(ApiError::invalid_field("filter", problem));
     }
 
     for (attribute, type_mismatch) in mistyped::negated_type_checks(job_filter) {
@@ -211,7 +218,7 @@ async fn check_negated_conditions(
                 "negates a condition on {attribute:?}, so it matches all images whose value has another type: \
                  add or remove the quotes, or list a value of each type"
             );
-            return Err(ApiError::field("filter", problem).with("attribute", attribute));
+            return Err(ApiError::invalid_field("filter", problem).with_metadata("attribute", attribute));
         }
     }
 
@@ -223,7 +230,7 @@ async fn check_negated_conditions(
             "negates a condition on {attribute:?}, which no image has, so it matches all images: correct the \
              name, or leave the condition out"
         );
-        return Err(ApiError::field("filter", problem).with("attribute", attribute));
+        return Err(ApiError::invalid_field("filter", problem).with_metadata("attribute", attribute));
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use omma_proto::v1 as pb;
 
 use crate::cluster_map::Collection;
 use crate::context::Context;
-use crate::reads::count::count_by;
+use crate::reads::count::count_by_period;
 use crate::reads::list::{self, Page};
 use crate::reads::{get, pages, unknown_attributes};
 use crate::router::GroupReader;
@@ -66,9 +66,9 @@ pub(crate) async fn batch_get_images(
     };
     let includes_blobs = selection.embeddings || selection.thumbnail || selection.rename_token;
     let batch_size = if includes_blobs {
-        get::LARGE_IMAGE_BATCH_SIZE
+        get::BATCH_SIZE_WITH_BLOBS
     } else {
-        get::SMALL_IMAGE_BATCH_SIZE
+        get::BATCH_SIZE_WITHOUT_BLOBS
     };
     let field_ids = selection.field_ids(collection.schema());
 
@@ -105,7 +105,7 @@ fn decode_image(
     selection: ImageSelection,
     image: GroupImage,
 ) -> Result<(usize, pb::Image), ApiError> {
-    let overhead = pages::reserve_overhead(context, &image.values)?;
+    let overhead = pages::reserve_decoding_overhead(context, &image.values)?;
     Ok((overhead, selection.build_image(&collection.entry, image)))
 }
 
@@ -163,7 +163,7 @@ pub(crate) async fn count_images(
         max_values if max_values <= MAX_VALUES => max_values,
         max_values => {
             let problem = format!("is {max_values}; 1 to {MAX_VALUES} are allowed");
-            return Err(ApiError::field("max_values", problem).with_limit("counted values", MAX_VALUES));
+            return Err(ApiError::invalid_field("max_values", problem).with_limit("counted values", MAX_VALUES));
         }
     };
 
@@ -172,15 +172,16 @@ pub(crate) async fn count_images(
         collection: &collection,
         freshness: &freshness,
     };
-    let period = pb::Period::try_from(request.period)
-        .map_err(|unknown| ApiError::field("period", format!("is {}, which this server does not know", unknown.0)))?;
-    let mut counts = count_by(reader, filter.as_ref(), &request.attributes, period, max_values).await?;
+    let period = pb::Period::try_from(request.period).map_err(|unknown| {
+        ApiError::invalid_field("period", format!("is {}, which this server does not know", unknown.0))
+    })?;
+    let mut counts = count_by_period(reader, filter.as_ref(), &request.attributes, period, max_values).await?;
     for attribute in &mut counts.attributes {
         attribute.truncated |= pages::truncate_to_fit(&mut attribute.values, MAX_PAGE_BYTES / attribute_count);
     }
 
     let unmatched_filter = filter.as_ref().filter(|_| counts.image_count == 0);
-    let hints = unknown_attributes::hints(reader, unmatched_filter.as_slice()).await;
+    let hints = unknown_attributes::find_hints(reader, unmatched_filter.as_slice()).await;
     Ok(pb::CountImagesResponse {
         unknown_attributes: hints.unknown,
         mistyped_attributes: hints.mistyped,

@@ -6,7 +6,7 @@ use omma_common::error::ApiError;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1 as pb;
 
-use super::upsert::{ImageWrite, scatter};
+use super::upsert::{ImageWrite, scatter_writes};
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::Collection;
 use crate::context::Context;
@@ -36,7 +36,7 @@ pub(crate) async fn update_attributes(
     let pb::UpsertImagesResponse {
         mut results,
         session_token,
-    } = scatter(&context, &collection, &valid_updates, &write_id, build_request).await?;
+    } = scatter_writes(&context, &collection, &valid_updates, &write_id, build_request).await?;
 
     for (i, result) in results.iter_mut().enumerate() {
         result.error = result

@@ -22,7 +22,7 @@ use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
 use crate::error::with_field_path;
 use crate::router::moves::{ANY_EPOCH, Round, follow_moves};
-use crate::router::{outcome_unknown, slots_moved};
+use crate::router::{is_slots_moved_error, to_outcome_unknown};
 use crate::validate;
 
 /// The maximum number of images in one batch.
@@ -70,7 +70,7 @@ pub(crate) async fn write_images(
     if images.iter().any(|image| image.find_duplicates) {
         context.caller.check_role(Role::Read)?;
     }
-    scatter(context, collection, images, write_id, |images| {
+    scatter_writes(context, collection, images, write_id, |images| {
         node::UpsertImagesRequest {
             images,
             ..Default::default()
@@ -91,8 +91,7 @@ impl ImageWrite for NewImage {
 }
 
 /// Sends each write to its shard group. `build_request` creates the request for one batch, without its header.
-// RENAME: scatter_writes
-pub(super) async fn scatter<W: ImageWrite>(
+pub(super) async fn scatter_writes<W: ImageWrite>(
     context: &Context,
     collection: &Collection,
     images: &[W],
@@ -110,13 +109,13 @@ pub(super) async fn scatter<W: ImageWrite>(
                 .map(|position| images[*position].clone())
                 .collect();
             let request = node::UpsertImagesRequest {
-                header: Some(write_id.header(collection, batch.group)),
+                header: Some(write_id.request_header(collection, batch.group)),
                 request_fingerprints: batch
                     .positions
                     .iter()
-                    .filter_map(|position| write_id.intents.get(*position).cloned())
+                    .filter_map(|position| write_id.image_digests.get(*position).cloned())
                     .collect(),
-                request_id: part_id(&write_id.request_id, batch.part),
+                request_id: request_id_for_part(&write_id.request_id, batch.part),
                 client: context.client.0,
                 ..build_request(writes)
             };
@@ -137,11 +136,11 @@ pub(super) async fn scatter<W: ImageWrite>(
         let mut pending = Vec::new();
         for (batch, result) in results {
             match result {
-                Err(error) if should_retry && slots_moved(&error) => {
+                Err(error) if should_retry && is_slots_moved_error(&error) => {
                     maybe_applied |= error.reason == Reason::OutcomeUnknown;
                     pending.extend(batch.positions);
                 }
-                Err(error) if maybe_applied => outcomes.push((batch, Err(outcome_unknown(error)))),
+                Err(error) if maybe_applied => outcomes.push((batch, Err(to_outcome_unknown(error)))),
                 result => outcomes.push((batch, result)),
             }
         }
@@ -154,7 +153,7 @@ pub(super) async fn scatter<W: ImageWrite>(
         }
     })
     .await?;
-    merge_upsert(images, outcomes, epoch)
+    merge_batch_results(images, outcomes, epoch)
 }
 
 /// The images that are sent to one shard group together, as positions in the client's request.
@@ -189,7 +188,7 @@ fn split_into_batches(map: &ClusterMap, images: &[impl ImageWrite], pending: &[u
 
         if pending.next_if(|next| **next == position).is_some() {
             batches
-                .entry((part, map.group_of(image.id())))
+                .entry((part, map.group_for_image(image.id())))
                 .or_default()
                 .push(position);
         }
@@ -203,8 +202,7 @@ fn split_into_batches(map: &ClusterMap, images: &[impl ImageWrite], pending: &[u
 
 /// Derives the request ID of one part of a write. Each part is a separate command, so it needs a distinct ID that is
 /// the same in every retry.
-// RENAME: request_id_for_part
-fn part_id(request_id: &str, part: usize) -> String {
+fn request_id_for_part(request_id: &str, part: usize) -> String {
     if part == 0 {
         return request_id.to_owned();
     }
@@ -216,8 +214,7 @@ fn part_id(request_id: &str, part: usize) -> String {
 }
 
 /// Merges the results of all batches into request order. `epoch` is the epoch of the last cluster map that was used.
-// RENAME: merge_batch_results
-fn merge_upsert(
+fn merge_batch_results(
     images: &[impl ImageWrite],
     responses: Vec<(GroupBatch, Result<node::UpsertImagesResponse, ApiError>)>,
     epoch: u64,

@@ -75,7 +75,7 @@ fn context() -> Result<Context, ApiError> {
     let client = ClientId(0);
     let limiters = &COORDINATOR.limiters;
     let memory = RequestMemory::new(limiters, client);
-    let permit = Arc::new(limiters.requests.guard(client.0));
+    let permit = Arc::new(limiters.requests.empty_reservation(client.0));
     let mut request = Request::new(());
     request.extensions_mut().insert(AdmittedRequest {
         caller: Arc::new(Caller::unrestricted()),
@@ -99,7 +99,7 @@ fn collection() -> Arc<Collection> {
         state: pb::FieldState::Ready.into(),
         ..Default::default()
     };
-    let fields = vec![field(16, "m", source::MODEL), field(17, "own", source::SUPPLIED)];
+    let fields = vec![field(16, "m", source::MODEL), field(17, "own", source::CLIENT_SUPPLIED)];
     let entry = pb::Collection {
         name: "c".into(),
         fields,

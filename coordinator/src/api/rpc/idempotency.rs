@@ -92,7 +92,7 @@ async fn save_response(context: &Context, identity: &RequestIdentity, response: 
     let context = &context.with_deadline(
         context
             .deadline
-            .within(SAVE_TIMEOUT.min(context.deadline.remaining() / 2)),
+            .capped_at(SAVE_TIMEOUT.min(context.deadline.remaining() / 2)),
     );
     let saved_response = SavedResponse {
         request: Some(identity.clone()),

@@ -20,15 +20,13 @@ use crate::node_client::NodeRequest;
 const NODE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Returns the sorted, distinct addresses of the shard nodes. A replaced node shares its address with its successor.
-// RENAME: node_addresses
-pub(crate) fn addresses(map: &ClusterMap) -> Vec<&str> {
+pub(crate) fn node_addresses(map: &ClusterMap) -> Vec<&str> {
     let distinct_addresses: BTreeSet<&str> = map.nodes.values().map(|node| node.address.as_str()).collect();
     distinct_addresses.into_iter().collect()
 }
 
 /// Sends `request` once to the node at `address`, with a timeout of [`NODE_TIMEOUT`].
-// RENAME: send_to_node
-pub(crate) async fn call<R: NodeRequest>(
+pub(crate) async fn send_to_node<R: NodeRequest>(
     context: &Context,
     address: &str,
     request: R,
@@ -37,7 +35,7 @@ pub(crate) async fn call<R: NodeRequest>(
         .cluster()
         .nodes
         .get(address)?
-        .send(context.deadline.within(NODE_TIMEOUT), request)
+        .send(context.deadline.capped_at(NODE_TIMEOUT), request)
         .await
 }
 
@@ -63,10 +61,9 @@ pub(super) fn take_weights(command: &mut Command) -> Vec<pb::Weights> {
 }
 
 /// Uploads weights to all shard nodes. Fails unless a majority of them store the weights.
-// RENAME: upload_weights
-pub(super) async fn store(context: &Context, weights: &pb::Weights) -> Result<(), ApiError> {
+pub(super) async fn upload_weights(context: &Context, weights: &pb::Weights) -> Result<(), ApiError> {
     let map = context.cluster().map().await?;
-    let addresses = addresses(&map);
+    let addresses = node_addresses(&map);
     let uploads: Vec<_> = addresses
         .iter()
         .map(|address| upload_to_node(context, address, weights))
@@ -88,10 +85,12 @@ async fn upload_to_node(context: &Context, address: &str, weights: &pb::Weights)
             data: chunk.to_vec(),
         };
         let request = node::StoreModelFileRequest {
-            part: Some(part),
+            chunk: Some(part),
             client: Some(context.client.0),
         };
-        let response = call(context, address, request).await.map_err(|failure| failure.error)?;
+        let response = send_to_node(context, address, request)
+            .await
+            .map_err(|failure| failure.error)?;
         if response.received_bytes == weights.size_bytes {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use omma_proto::internal::v1::{self as node, MetadataCommand, MetadataRejection,
 use omma_proto::v1 as pb;
 
 use super::model_files;
-use super::rejections::{collection_error, other_rejection};
+use super::rejections::{collection_error, generic_rejection_error};
 use crate::cluster_map::send_to_leader;
 use crate::context::Context;
 
@@ -18,8 +18,7 @@ pub(crate) struct AppliedCommand {
     /// The collection that the command changed, if any.
     pub(crate) collection: pb::Collection,
     /// The command of the earlier attempt, if this was a retry.
-    // RENAME: original_command
-    pub(crate) first_command: Option<Command>,
+    pub(crate) original_command: Option<Command>,
     /// The ID of the job that the command started or found running, or 0.
     pub(crate) job_id: u64,
 }
@@ -55,13 +54,13 @@ pub(crate) async fn propose(
         .await;
     match send(context, identity, command.clone(), Mode::DryRun).await? {
         Ok(AppliedCommand {
-            first_command: None, ..
+            original_command: None, ..
         }) => {}
         rejection_or_replay => return Ok(rejection_or_replay),
     }
 
     for weights in &all_weights {
-        Box::pin(model_files::store(context, weights)).await?;
+        Box::pin(model_files::upload_weights(context, weights)).await?;
     }
     send(context, identity, command, Mode::Apply).await
 }
@@ -99,10 +98,10 @@ async fn send(
         Some(Outcome::Done(collection)) => Ok(Ok(AppliedCommand {
             collection,
             job_id,
-            first_command: first_command.and_then(|first| first.command),
+            original_command: first_command.and_then(|first| first.command),
         })),
         Some(Outcome::Rejection(rejection)) => match MetadataRejection::try_from(rejection).unwrap_or_default() {
-            MetadataRejection::RequestIdReused => Err(ApiError::field(
+            MetadataRejection::RequestIdReused => Err(ApiError::invalid_field(
                 "request_id",
                 "was used for another request: give each request a new one",
             )),
@@ -123,10 +122,10 @@ pub(crate) async fn remember_request(
     record: RememberRequest,
 ) -> Result<Option<RememberRequest>, ApiError> {
     let outcome = propose(context, Some(identity), Command::RememberRequest(record)).await?;
-    match outcome.map(|applied_command| applied_command.first_command) {
+    match outcome.map(|applied_command| applied_command.original_command) {
         Ok(Some(Command::RememberRequest(first))) => Ok(Some(first)),
         Ok(_) => Ok(None),
-        Err(rejection) => Err(other_rejection(rejection)),
+        Err(rejection) => Err(generic_rejection_error(rejection)),
     }
 }
 

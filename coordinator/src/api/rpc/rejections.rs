@@ -17,7 +17,7 @@ pub(crate) fn collection_error(rejection: MetadataRejection, collection: &str) -
         ),
         MetadataRejection::IsAlias => {
             let problem = "is an alias; this request needs the collection's own name";
-            return ApiError::field("collection", problem).with("collection", collection);
+            return ApiError::invalid_field("collection", problem).with_metadata("collection", collection);
         }
         MetadataRejection::Invalid => (
             Reason::InvalidArgument,
@@ -25,7 +25,7 @@ pub(crate) fn collection_error(rejection: MetadataRejection, collection: &str) -
         ),
         other => return field_error(other, collection),
     };
-    ApiError::new(reason, message).with("collection", collection)
+    ApiError::new(reason, message).with_metadata("collection", collection)
 }
 
 /// Returns the error for a rejected change to the fields of `collection`.
@@ -65,16 +65,15 @@ fn field_error(rejection: MetadataRejection, collection: &str) -> ApiError {
             let problem = format!(
                 "exceeds the limit: a collection has at most {MAX_FIELDS}, and {MAX_VECTOR_FIELDS} with embeddings"
             );
-            return ApiError::field("field", problem).with_limit("fields", MAX_FIELDS);
+            return ApiError::invalid_field("field", problem).with_limit("fields", MAX_FIELDS);
         }
-        other => return other_rejection(other),
+        other => return generic_rejection_error(other),
     };
-    ApiError::new(reason, format!("collection {collection:?} {problem}")).with("collection", collection)
+    ApiError::new(reason, format!("collection {collection:?} {problem}")).with_metadata("collection", collection)
 }
 
 /// Returns the error for a rejection that the handler has no specific message for.
-// RENAME: generic_rejection_error
-pub(crate) fn other_rejection(rejection: MetadataRejection) -> ApiError {
+pub(crate) fn generic_rejection_error(rejection: MetadataRejection) -> ApiError {
     if rejection == MetadataRejection::NoCluster {
         return ApiError::new(Reason::ClusterForming, "the cluster is not formed yet");
     }
@@ -89,7 +88,7 @@ pub(crate) fn creation_error(rejection: MetadataRejection, name: &str) -> ApiErr
             Reason::CollectionExists,
             format!("{name:?} is an alias of a collection"),
         )
-        .with("collection", name),
+        .with_metadata("collection", name),
         other => collection_error(other, name),
     }
 }

@@ -32,8 +32,7 @@ pub(crate) struct WriteId {
     /// collection's UID would not work, because an alias may point to another collection by the time of a retry.
     scope: u64,
     /// A digest of each image as the client sent it, independent of the schema. Only set for upserts with a request ID.
-    // RENAME: image_digests
-    pub(crate) intents: Vec<Bytes>,
+    pub(crate) image_digests: Vec<Bytes>,
 }
 
 impl WriteId {
@@ -46,7 +45,7 @@ impl WriteId {
         Ok(Self {
             request_id: request_id_or_new(request_id),
             scope,
-            intents: Vec::new(),
+            image_digests: Vec::new(),
         })
     }
 
@@ -71,21 +70,20 @@ impl WriteId {
         } else {
             let images = images.to_vec();
             context
-                .compute(move || images.iter().map(image_digest).collect())
+                .run_blocking(move || images.iter().map(image_digest).collect())
                 .await?
         };
         Ok(Self {
-            intents: image_digests,
+            image_digests,
             ..write_id
         })
     }
 
     /// Returns the header for this write's request to `group`.
-    // RENAME: request_header
-    pub(crate) fn header(&self, collection: &Collection, group: GroupId) -> GroupRequestHeader {
+    pub(crate) fn request_header(&self, collection: &Collection, group: GroupId) -> GroupRequestHeader {
         GroupRequestHeader {
             request_scope: self.scope,
-            ..collection.header(group)
+            ..collection.request_header(group)
         }
     }
 }

@@ -22,14 +22,14 @@ use super::Api;
 #[cfg(any(test, fuzzing))]
 use super::fuzz_support;
 use super::idempotency::{self, IdempotentRequest};
-use super::unary::{self, Rpc, ScopeFn};
+use super::unary::{self, RpcInfo, ScopeFn};
 use crate::access::Role;
 use crate::cluster_map::Collection;
 use crate::context::Context;
 use crate::http::{Endpoint, Route};
 
 pub(crate) type ServeFn =
-    dyn Fn(Api, Rpc, Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> + Send + Sync;
+    dyn Fn(Api, RpcInfo, Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> + Send + Sync;
 
 /// A request or response message of the public API.
 pub(crate) trait ApiMessage: Message + Name + Default + JsonSchema + 'static {}
@@ -48,8 +48,7 @@ pub(crate) struct RpcEntry {
     pub(crate) path: &'static str,
     /// The caller needs any one of these roles. Error messages mention the first role.
     pub(crate) roles: Vec<Role>,
-    // RENAME: info
-    pub(crate) rpc: Rpc,
+    pub(crate) info: RpcInfo,
     serve: Box<ServeFn>,
     #[cfg(any(test, fuzzing))]
     pub(crate) fuzz: fuzz_support::Handler,
@@ -63,7 +62,7 @@ impl RpcEntry {
 
     /// Serves a gRPC request.
     pub(crate) fn serve(&self, api: Api, request: Request<Body>) -> BoxFuture<'static, Response<tonic::body::Body>> {
-        (self.serve)(api, self.rpc, request)
+        (self.serve)(api, self.info, request)
     }
 }
 
@@ -71,8 +70,7 @@ impl RpcEntry {
 pub(crate) struct RpcEntryBuilder<'a, Req, Res> {
     table: &'a mut RpcTable,
     /// The gRPC path and the documentation of the RPC.
-    // RENAME: path_and_docs
-    rpc: (&'static str, &'static str),
+    path_and_docs: (&'static str, &'static str),
     messages: PhantomData<(Req, Res)>,
 }
 
@@ -116,8 +114,7 @@ impl RpcTable {
     }
 
     /// Adds a unary RPC whose handler receives the resolved collection. See [`unary::in_collection`].
-    // RENAME: unary_in_collection
-    pub(crate) fn in_collection<Req: ApiMessage, Res: ApiMessage, Fut>(
+    pub(crate) fn unary_in_collection<Req: ApiMessage, Res: ApiMessage, Fut>(
         &mut self,
         role: Role,
         handler: fn(Context, Arc<Collection>, Arc<Req>) -> Fut,
@@ -194,21 +191,21 @@ impl RpcTable {
         let path: &str = path.leak();
         let comment: &str = comment.leak();
 
-        let rpc = Rpc {
+        let rpc = RpcInfo {
             name: Req::NAME.trim_end_matches("Request"),
             is_read: role == Role::Read,
         };
         self.entries.push(RpcEntry {
             path,
             roles: vec![role],
-            rpc,
+            info: rpc,
             serve,
             #[cfg(any(test, fuzzing))]
             fuzz,
         });
         RpcEntryBuilder {
             table: self,
-            rpc: (path, comment),
+            path_and_docs: (path, comment),
             messages: PhantomData,
         }
     }
@@ -219,7 +216,7 @@ impl<Req: ApiMessage, Res: ApiMessage> RpcEntryBuilder<'_, Req, Res> {
     /// scheduler treat it as a read.
     pub(crate) fn treat_as_read(self) -> Self {
         if let Some(entry) = self.table.entries.last_mut() {
-            entry.rpc.is_read = true;
+            entry.info.is_read = true;
         }
         self
     }
@@ -234,10 +231,10 @@ impl<Req: ApiMessage, Res: ApiMessage> RpcEntryBuilder<'_, Req, Res> {
 
     /// Adds a REST route with a custom endpoint.
     pub(crate) fn route(self, method: Method, path: &'static str, endpoint: Endpoint) -> Self {
-        let is_read = self.table.entries.last().is_some_and(|entry| entry.rpc.is_read);
+        let is_read = self.table.entries.last().is_some_and(|entry| entry.info.is_read);
         self.table
             .routes
-            .push(Route::new::<Req>(method, path, self.rpc, is_read, endpoint));
+            .push(Route::new::<Req>(method, path, self.path_and_docs, is_read, endpoint));
         self
     }
 
@@ -261,7 +258,7 @@ where
     Fut: Future<Output = Result<Res, ApiError>> + Send + 'static,
 {
     Box::new(move |api, rpc, request| {
-        let mut grpc = grpc(&api);
+        let mut grpc = grpc_server(&api);
         let service = service_fn(move |request| -> BoxFuture<'static, _> {
             Box::pin(unary::serve(api.clone(), rpc, request, scope, handler))
         });
@@ -270,8 +267,7 @@ where
 }
 
 /// Returns a gRPC server codec that enforces the message limits.
-// RENAME: grpc_server
-pub(crate) fn grpc<Req: ApiMessage, Res: ApiMessage>(api: &Api) -> Grpc<CheckedCodec<Res, Req>> {
+pub(crate) fn grpc_server<Req: ApiMessage, Res: ApiMessage>(api: &Api) -> Grpc<CheckedCodec<Res, Req>> {
     let grpc = Grpc::new(CheckedCodec::default()).max_encoding_message_size(MAX_MESSAGE_BYTES);
     grpc.max_decoding_message_size(api.0.limits.max_message_bytes)
 }

@@ -24,8 +24,7 @@ pub(crate) type ScopeFn<Req> = fn(&Req) -> Scope<'_>;
 
 /// The properties of an RPC that logging and scheduling need.
 #[derive(Debug, Clone, Copy)]
-// RENAME: RpcInfo
-pub(crate) struct Rpc {
+pub(crate) struct RpcInfo {
     pub(crate) name: &'static str,
     pub(crate) is_read: bool,
 }
@@ -34,7 +33,7 @@ pub(crate) struct Rpc {
 /// outcome.
 pub(crate) async fn serve<Req: Message, Res: Message, Fut>(
     api: Api,
-    Rpc { name: rpc, is_read }: Rpc,
+    RpcInfo { name: rpc, is_read }: RpcInfo,
     request: Request<Req>,
     scope: ScopeFn<Req>,
     handler: impl FnOnce(Context, Req) -> Fut,
@@ -51,7 +50,7 @@ where
     let bytes = message.encoded_len();
 
     let collection = context.audited_name(scope);
-    rpc_span::note_collection(&collection);
+    rpc_span::record_collection_name(&collection);
     let mut event = AuditEvent {
         caller_name: context.caller.name.as_deref(),
         address,
@@ -72,7 +71,7 @@ where
     };
     let response = response
         .and_then(|response| check_size(response, is_read.then_some(&context.memory)))
-        .map_err(|error| timeout.explain(error));
+        .map_err(|error| timeout.add_limit_to_error(error));
 
     log_outcome(rpc, started.elapsed(), response.as_ref().err());
     event.outcome = response.as_ref().err().map_or("OK", |error| error.reason.name());
@@ -98,7 +97,7 @@ where
 {
     let message = Arc::new(message);
     let scope = scope(&message);
-    validate::collection_name("collection", scope.collection())?;
+    validate::resource_name("collection", scope.collection_name())?;
     validate::batch_size(&*message, &context.coordinator.limits)?;
 
     let mut collection = context.collection(scope).await?;

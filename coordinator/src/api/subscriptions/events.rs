@@ -25,8 +25,8 @@ use super::manage;
 use crate::access::{Role, Scope, WorkKind};
 use crate::api::Api;
 use crate::api::rpc::RpcResult;
-use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc};
-use crate::api::rpc::unary::{self, Rpc, ScopeFn};
+use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc_server};
+use crate::api::rpc::unary::{self, RpcInfo, ScopeFn};
 use crate::cluster_map::{ClusterMap, Collection};
 use crate::context::Context;
 use crate::metrics::EVENTS_DELIVERED;
@@ -44,13 +44,13 @@ pub(crate) async fn list(
     collection: Arc<Collection>,
     request: Arc<pb::ListEventsRequest>,
 ) -> Result<pb::ListEventsResponse, ApiError> {
-    validate::collection_name("subscription", &request.subscription)?;
+    validate::resource_name("subscription", &request.subscription)?;
     let client_cursor = page::decode_cursor(&request.cursor)?;
     let wait = request.wait.map_or(Some(Duration::ZERO), |wait| {
         Duration::try_from(wait).ok().filter(|wait| *wait <= MAX_WAIT)
     });
-    let wait =
-        wait.ok_or_else(|| ApiError::field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
+    let wait = wait
+        .ok_or_else(|| ApiError::invalid_field("wait", format!("must be from 0 to {} seconds", MAX_WAIT.as_secs())))?;
     // Leave a quarter of the remaining time for building the response.
     let wait_deadline = Deadline::after(wait.min(context.deadline.remaining() * 3 / 4));
     let start = match client_cursor {
@@ -66,7 +66,7 @@ pub(crate) async fn list(
         subscription_id,
         ..
     } = start_cursor(&map, &collection, &request.subscription, &start)?;
-    let mut notifications = context.coordinator.events.watch(SubscriptionKey {
+    let mut notifications = context.coordinator.event_poll.watch(SubscriptionKey {
         collection_uid,
         subscription_id,
     });
@@ -83,16 +83,16 @@ pub(crate) async fn list(
             page = next_page => page?,
             () = tokio::time::sleep_until(wait_deadline.instant()) => break,
             // Return early, so that long polls do not delay the shutdown.
-            () = context.coordinator.shutdown.clone().begun() => break,
+            () = context.coordinator.shutdown.clone().wait() => break,
         };
     }
 
-    let scale = manage::find(&map, &collection, &request.subscription)?.scale;
+    let scale = manage::find_subscription(&map, &collection, &request.subscription)?.scale;
     for event in &mut response.events {
         event.relevance = scale.map(|scale| search::relevance(scale, event.score));
     }
     if request.include_attributes {
-        attributes::add(&context, &collection, &mut response).await?;
+        attributes::add_to_events(&context, &collection, &mut response).await?;
     }
     EVENTS_DELIVERED.add(response.events.len() as u64);
     Ok(response)
@@ -106,10 +106,10 @@ async fn read_page(
     map: &ClusterMap,
     start: page::Start,
 ) -> Result<(pb::ListEventsResponse, EventCursor), ApiError> {
-    let count = pages::size(request.page_size)?;
+    let count = pages::validate_page_size(request.page_size)?;
     let after = start_cursor(map, collection, &request.subscription, &start)?;
     let build_request = |group| ListGroupEventsRequest {
-        header: Some(collection.header(group)),
+        header: Some(collection.request_header(group)),
         after: Some(after.clone()),
         count: count as u32,
         client: context.client.0,
@@ -117,7 +117,7 @@ async fn read_page(
 
     let responses = manage::send_to_all_groups(context, build_request).await?;
     for (_, response) in &responses {
-        context.reserve(response)?;
+        context.reserve_memory_for(response)?;
     }
     Ok(page::merge(&start, after, responses, count))
 }
@@ -129,7 +129,7 @@ fn start_cursor(
     name: &str,
     start: &page::Start,
 ) -> Result<EventCursor, ApiError> {
-    let entry = manage::find(map, collection, name)?;
+    let entry = manage::find_subscription(map, collection, name)?;
     match start {
         page::Start::After(client_cursor)
             if (client_cursor.collection_uid, client_cursor.subscription_id) == (entry.collection_uid, entry.id) =>
@@ -139,7 +139,11 @@ fn start_cursor(
         page::Start::After(_) => {
             let problem =
                 format!("belongs to another subscription than {name:?}, or to an earlier one with that name: omit it");
-            Err(ApiError::bad_field(Reason::SubscriptionNotFound, "cursor", problem))
+            Err(ApiError::invalid_field_with_reason(
+                Reason::SubscriptionNotFound,
+                "cursor",
+                problem,
+            ))
         }
         _ => Ok(EventCursor {
             collection_uid: entry.collection_uid,
@@ -152,7 +156,7 @@ fn start_cursor(
 /// Serves a `FollowEvents` stream. Its first page is authorized and logged like a unary request.
 async fn follow(
     api: Api,
-    rpc: Rpc,
+    rpc: RpcInfo,
     request: Request<pb::FollowEventsRequest>,
 ) -> RpcResult<BoxStream<'static, Result<pb::FollowEventsResponse, Status>>> {
     let context = Context::new(&api.0, &request)?;
@@ -177,7 +181,7 @@ async fn follow(
         subscription_id,
         ..
     } = page::decode_cursor(&first_page.cursor)?.unwrap_or_default();
-    let mut notifications = context.coordinator.events.watch(SubscriptionKey {
+    let mut notifications = context.coordinator.event_poll.watch(SubscriptionKey {
         collection_uid,
         subscription_id,
     });
@@ -227,7 +231,7 @@ impl EventStream {
         loop {
             let is_notified = tokio::select! {
                 biased;
-                () = self.context.coordinator.shutdown.clone().begun() => {
+                () = self.context.coordinator.shutdown.clone().wait() => {
                     let message = "this coordinator is shutting down: reconnect with the last cursor";
                     return Err(ApiError::new(Reason::ShuttingDown, message));
                 }
@@ -286,7 +290,7 @@ pub(crate) fn add_stream(
     role: Role,
 ) -> RpcEntryBuilder<'_, pb::FollowEventsRequest, pb::FollowEventsResponse> {
     let serve: Box<ServeFn> = Box::new(|api, rpc, request| {
-        let mut grpc = grpc(&api);
+        let mut grpc = grpc_server(&api);
         let service =
             service_fn(move |request| -> BoxFuture<'static, _> { Box::pin(follow(api.clone(), rpc, request)) });
         Box::pin(async move { grpc.server_streaming(service, request).await })

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::future::try_join_all;
-use omma_common::duplicates::state::{HIDDEN, is_job_result};
+use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, is_job_result};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{all_of, decode};
 use omma_common::ids::GroupId;
@@ -57,7 +57,7 @@ pub(crate) async fn create(
     let outcome = propose(&context, Some(&identity), Command::CreateSubscription(entry)).await?;
     let original_command = outcome
         .map_err(|rejection| subscription_error(rejection, &collection, &request.subscription))?
-        .first_command;
+        .original_command;
     if let Some(Command::CreateSubscription(SubscriptionEntry {
         subscription: Some(original),
         ..
@@ -76,8 +76,8 @@ pub(crate) async fn create(
     // Notify the shard groups, unless the subscription has already been deleted again. Groups that are added later read
     // it from the metadata.
     let map = context.cluster().fresh_map(context.deadline).await?;
-    if let Ok(SubscriptionEntry { id, .. }) = find(&map, &collection, &request.subscription) {
-        announce(&context, &collection, *id).await?;
+    if let Ok(SubscriptionEntry { id, .. }) = find_subscription(&map, &collection, &request.subscription) {
+        notify_shard_groups(&context, &collection, *id).await?;
     }
     Ok(pb::CreateSubscriptionResponse {
         subscription: Some(subscription),
@@ -90,12 +90,12 @@ async fn build_entry(
     collection: &Collection,
     request: &pb::CreateSubscriptionRequest,
 ) -> Result<SubscriptionEntry, ApiError> {
-    validate::collection_name("subscription", &request.subscription)?;
+    validate::resource_name("subscription", &request.subscription)?;
     let seconds = request.retention.map_or(DEFAULT_RETENTION_SECONDS, |retention| {
         retention.seconds.saturating_add(i64::from(retention.nanos > 0))
     });
     if !RETENTION_SECONDS.contains(&seconds) {
-        return Err(ApiError::field("retention", "must be from 1 second to 90 days"));
+        return Err(ApiError::invalid_field("retention", "must be from 1 second to 90 days"));
     }
     let bytes = request.filter.as_ref().map_or(0, Message::encoded_len);
     validate::bytes_at_most("filter", bytes, "subscription filter bytes", MAX_FILTER_BYTES)?;
@@ -116,13 +116,13 @@ async fn build_entry(
     )?;
     let is_computed_later = |name: &str| {
         let field = collection.schema().field_by_attribute(name);
-        name == HIDDEN || is_job_result(name) || field.is_some_and(|field| field.is_background())
+        name == HIDDEN_ATTRIBUTE || is_job_result(name) || field.is_some_and(|field| field.is_background())
     };
     if let Some(name) = client_filter
         .as_ref()
         .and_then(|filter| filter::find_attribute(filter, is_computed_later))
     {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "filter",
             format!("has {name}, which is computed after an image is stored: leave it out"),
         ));
@@ -135,7 +135,7 @@ async fn build_entry(
             ..Default::default()
         },
         None => {
-            return Err(ApiError::field(
+            return Err(ApiError::invalid_field(
                 "image",
                 "or text, image_id, embedding or filter must be given",
             ));
@@ -170,14 +170,14 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
     if let Some(word) = plan.unknown_words.first() {
         let advice = "subscriptions only use semantic search, so match names and text with a filter such as \
                       keywords has words '…'";
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "text",
             format!("has a word that the model does not know: {word:.40?}; {advice}"),
         ));
     }
 
     let only_colors = || {
-        ApiError::field(
+        ApiError::invalid_field(
             "text",
             "contains nothing but colors: also describe an object or a scene",
         )
@@ -189,11 +189,11 @@ async fn build_similarity_entry(reader: GroupReader<'_>, query: &pb::Query) -> R
             "is {:?}, which is computed after an image is stored: choose another field",
             field.name
         );
-        return Err(ApiError::field("field", problem));
+        return Err(ApiError::invalid_field("field", problem));
     }
 
     let threshold = Threshold::new(query.min_score, query.min_relevance, plan.scale);
-    let min_score = threshold.map_or(0.0, Threshold::lowest_score).clamp(-1.0, 1.0);
+    let min_score = threshold.map_or(0.0, Threshold::min_unverified_score).clamp(-1.0, 1.0);
     // In a search, colors in the text only boost matching images. In a subscription, they become part of the filter.
     let filter = plan
         .query
@@ -251,7 +251,7 @@ fn to_query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiErr
     let mut targets = targets.into_iter().flatten();
     let target = targets.next();
     if targets.next().is_some() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "image",
             "or text, image_id or embedding must be given, but only one of them",
         ));
@@ -264,7 +264,7 @@ fn to_query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiErr
         ("min_relevance", min_relevance.is_some()),
     ];
     if let Some((name, _)) = options.into_iter().find(|(_, is_set)| *is_set && target.is_none()) {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             name,
             "needs an image, text, image_id or embedding to compare with",
         ));
@@ -292,7 +292,7 @@ fn to_query(request: &pb::CreateSubscriptionRequest) -> Result<pb::Query, ApiErr
 /// Rewrites a planner error, so that it refers to the fields of the subscription request instead of the query.
 fn translate_query_error(mut error: ApiError) -> ApiError {
     if error.reason == Reason::NotCalibrated {
-        return ApiError::bad_field(
+        return ApiError::invalid_field_with_reason(
             error.reason,
             "min_score",
             "must be given instead of a relevance: the field is not calibrated for such a query",
@@ -339,7 +339,7 @@ pub(crate) async fn list(
             next_page_token: token.unwrap_or_default(),
         }
     };
-    context.compute(build_page).await
+    context.run_blocking(build_page).await
 }
 
 pub(crate) async fn delete(
@@ -348,7 +348,7 @@ pub(crate) async fn delete(
     request: Arc<pb::DeleteSubscriptionRequest>,
 ) -> Result<pb::DeleteSubscriptionResponse, ApiError> {
     let identity = request_identity(&context, &*request, &request.request_id)?;
-    validate::collection_name("subscription", &request.subscription)?;
+    validate::resource_name("subscription", &request.subscription)?;
 
     let delete = node::DeleteSubscription {
         collection_uid: collection.entry.uid,
@@ -360,8 +360,7 @@ pub(crate) async fn delete(
     Ok(pb::DeleteSubscriptionResponse {})
 }
 
-// RENAME: find_subscription
-pub(crate) fn find<'a>(
+pub(crate) fn find_subscription<'a>(
     map: &'a ClusterMap,
     collection: &Collection,
     name: &str,
@@ -397,7 +396,7 @@ pub(crate) fn subscription_error(rejection: MetadataRejection, collection: &Coll
         }
         other => return collection_error(other, collection),
     };
-    ApiError::new(reason, format!("collection {collection:?} {problem}")).with("subscription", name)
+    ApiError::new(reason, format!("collection {collection:?} {problem}")).with_metadata("subscription", name)
 }
 
 /// Sends a request to the leader of every shard group. This includes groups that no longer own any images after
@@ -418,10 +417,13 @@ pub(crate) async fn send_to_all_groups<R: NodeRequest>(
 
 /// Notifies all groups of the current schema and of all subscriptions up to `subscription_id`. Every later upsert is
 /// matched against them.
-// RENAME: notify_shard_groups
-pub(crate) async fn announce(context: &Context, collection: &Collection, subscription_id: u64) -> Result<(), ApiError> {
+pub(crate) async fn notify_shard_groups(
+    context: &Context,
+    collection: &Collection,
+    subscription_id: u64,
+) -> Result<(), ApiError> {
     let request = |group| node::AnnounceSchemaRequest {
-        header: Some(collection.header(group)),
+        header: Some(collection.request_header(group)),
         subscription_id,
     };
     send_to_all_groups(context, request).await.map(drop)
@@ -434,7 +436,7 @@ pub(crate) fn validate_restored_entry(
     collection: &Collection,
 ) -> Result<SubscriptionEntry, ApiError> {
     validate::bytes_at_most(path, definition.len(), "subscription bytes", MAX_DEFINITION_BYTES)?;
-    let invalid_definition = || ApiError::field(path, "is not a valid subscription of this collection");
+    let invalid_definition = || ApiError::invalid_field(path, "is not a valid subscription of this collection");
     let mut entry = SubscriptionEntry::decode(definition).map_err(|_| invalid_definition())?;
     let subscription = entry.subscription.as_mut().ok_or_else(invalid_definition)?;
     if let Some(filter) = subscription.filter.take() {
@@ -450,7 +452,7 @@ pub(crate) fn validate_restored_entry(
     let client_filter = decode(&entry.original_filter);
     let parsed_filter = decode(&entry.filter);
     filter::validate(path, client_filter.as_ref())?;
-    validate::collection_name(path, &subscription.name)?;
+    validate::resource_name(path, &subscription.name)?;
     let mut embedding = vector::from_bytes(&entry.embedding).map_err(|_| invalid_definition())?;
     // Only a subscription that consists of nothing but a filter has no embedding.
     if !embedding.is_empty() || !subscription.field.is_empty() || parsed_filter.is_none() {
@@ -467,7 +469,7 @@ pub(crate) fn validate_restored_entry(
             .all(|score| score.is_finite())
         && entry
             .scale
-            .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.match_threshold - scale.unrelated)))
+            .is_none_or(|scale| (f32::EPSILON..f32::MAX).contains(&(scale.match_threshold - scale.unrelated_score)))
         && parsed_filter.is_none() == entry.filter.is_empty()
         && filter::validate(path, parsed_filter.as_ref())? == parsed_filter;
     if is_valid { Ok(entry) } else { Err(invalid_definition()) }

@@ -14,7 +14,7 @@ fn images() -> impl Strategy<Value = Vec<GroupHit>> {
     let hit = |(i, (score, tags)): (usize, (f32, Vec<String>))| GroupHit {
         id: i.to_string(),
         score,
-        collapsed_by: plan::value_fingerprints(Some(&strings(tags))),
+        collapse_fingerprints: plan::value_fingerprints(Some(&strings(tags))),
         ..Default::default()
     };
     prop::collection::vec(image, 0..80)
@@ -31,9 +31,9 @@ fn top_hits(mut hits: Vec<GroupHit>, query: &GroupQuery, admit: fn(&mut Collapse
             .as_ref()
             .map_or(usize::MAX, |collapse| collapse.max_hits as usize),
     )
-    .after(query.previous_pages.as_ref());
+    .with_previous_pages(query.previous_pages.as_ref());
     hits.into_iter()
-        .filter(|hit| admit(&mut collapser, &hit.collapsed_by))
+        .filter(|hit| admit(&mut collapser, &hit.collapse_fingerprints))
         .take(query.limit as usize)
         .collect()
 }
@@ -56,9 +56,9 @@ proptest! {
             let round_query = merge.next_query();
             let response = |group| {
                 let images = all_images.iter().skip(group).step_by(groups).cloned().collect();
-                GroupHits { hits: top_hits(images, &round_query, Collapser::try_admit_partial), extra_hits: Vec::new() }
+                GroupHits { hits: top_hits(images, &round_query, Collapser::try_admit_in_shard), extra_hits: Vec::new() }
             };
-            merge.add((0..groups).map(response).collect());
+            merge.add_round((0..groups).map(response).collect());
             rounds += 1;
         }
         let max_rounds = if max_hits.is_some() { limit } else { 1 };

@@ -2,7 +2,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use omma_common::file_attributes::TAKEN;
+use omma_common::file_attributes::TAKEN_ATTRIBUTE;
 use omma_proto::attributes::parse_timestamp;
 
 const MONTHS: [&str; 12] = [
@@ -20,8 +20,7 @@ const MONTHS: [&str; 12] = [
     "december",
 ];
 /// Prepositions that can precede a date without changing its meaning.
-// RENAME: NEUTRAL_PREPOSITIONS
-pub(super) const RANGE_PREPOSITIONS: [&str; 6] = ["in", "on", "of", "from", "during", "between"];
+pub(super) const NEUTRAL_PREPOSITIONS: [&str; 6] = ["in", "on", "of", "from", "during", "between"];
 /// Only numbers in this range are treated as years.
 const YEAR_RANGE: RangeInclusive<u32> = 1900..=2099;
 
@@ -69,14 +68,14 @@ impl Period {
         }
 
         let (filter, has_preposition) = match word_before(&word_range) {
-            "before" => (format!("{TAKEN} < {first_day}"), true),
-            "until" => (format!("{TAKEN} <= {last_day}"), true),
-            "since" => (format!("{TAKEN} >= {first_day}"), true),
-            "after" => (format!("{TAKEN} > {last_day}"), true),
+            "before" => (format!("{TAKEN_ATTRIBUTE} < {first_day}"), true),
+            "until" => (format!("{TAKEN_ATTRIBUTE} <= {last_day}"), true),
+            "since" => (format!("{TAKEN_ATTRIBUTE} >= {first_day}"), true),
+            "after" => (format!("{TAKEN_ATTRIBUTE} > {last_day}"), true),
             "not" | "except" | "without" => return None,
             word => (
-                format!("{TAKEN} >= {first_day} and {TAKEN} <= {last_day}"),
-                RANGE_PREPOSITIONS.contains(&word),
+                format!("{TAKEN_ATTRIBUTE} >= {first_day} and {TAKEN} <= {last_day}"),
+                NEUTRAL_PREPOSITIONS.contains(&word),
             ),
         };
         if has_preposition {

@@ -42,7 +42,7 @@ impl Stage for Diversify {
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
         let field = reader.collection.vector_field("fields", &self.field)?;
-        let ids = ranking.ids(self.depth(self.k));
+        let ids = ranking.top_ids(self.depth(self.k));
         let mut embeddings_by_id = get::embeddings(reader, field, &ids).await?;
         // A hit may lack the field, or have been deleted. A zero vector makes it dissimilar to all others.
         let embeddings: Vec<_> = ids
@@ -55,7 +55,7 @@ impl Stage for Diversify {
             .collect();
         // A geometrically verified hit contains the query image, so it counts as a perfect match.
         let effective_score = |hit: &GroupHit| {
-            if ranking.verified.contains(&hit.id) {
+            if ranking.verified_ids.contains(&hit.id) {
                 1.0
             } else {
                 hit.score
@@ -67,7 +67,7 @@ impl Stage for Diversify {
         let diversity = self.diversity;
         let selection = reader
             .context
-            .compute(move || omma_learn::select_by_mmr(&scores, &embeddings, k, diversity))
+            .run_blocking(move || omma_learn::select_by_mmr(&scores, &embeddings, k, diversity))
             .await?;
         ranking.hits = selection
             .into_iter()

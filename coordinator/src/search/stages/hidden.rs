@@ -15,8 +15,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use omma_common::duplicates::hidden::{Orphans, mentions_hidden};
-use omma_common::duplicates::state::{self, CONTENT_KEY, KEPT_COPY};
+use omma_common::duplicates::hidden::{OrphanedKeys, mentions_hidden};
+use omma_common::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
 use omma_common::error::ApiError;
 use omma_common::filter::{all_of, any_of, is_in};
 use omma_common::ids::FieldId;
@@ -70,7 +70,9 @@ impl Stage for DropHidden {
             .collect();
         if !needs_more_hits(&is_hidden, depth, ranking.reached_limit, is_grouped) {
             ranking.hits.retain(|hit| !kept_copy_keys.contains_key(&hit.id));
-            ranking.reserves.retain(|hit| !kept_copy_keys.contains_key(&hit.id));
+            ranking
+                .extra_candidates
+                .retain(|hit| !kept_copy_keys.contains_key(&hit.id));
             return Ok(StageOutcome::Done);
         }
 
@@ -79,7 +81,7 @@ impl Stage for DropHidden {
             let keys: BTreeSet<i64> = kept_copy_keys.into_values().collect();
             Retrieval {
                 limit: depth + EXTRA_HITS_PER_DROPPED * dropped_count + MIN_EXTRA_HITS,
-                excluded: Some(has_key(KEPT_COPY, &keys)),
+                excluded: Some(has_key(KEPT_COPY_ATTRIBUTE, &keys)),
             }
         } else {
             let orphans = find_orphans(context, None).await?;
@@ -97,10 +99,10 @@ impl Stage for DropHidden {
 /// kept copy.
 fn take_kept_copy_keys(ranking: &mut Ranking) -> HashMap<String, i64> {
     let mut kept_copy_keys = HashMap::new();
-    for hit in ranking.hits.iter_mut().chain(&mut ranking.reserves) {
+    for hit in ranking.hits.iter_mut().chain(&mut ranking.extra_candidates) {
         let duplicate_state = state::read(&hit.values);
         if duplicate_state.decision() == Decision::Hidden {
-            kept_copy_keys.insert(hit.id.clone(), duplicate_state.kept_copy);
+            kept_copy_keys.insert(hit.id.clone(), duplicate_state.kept_copy_key);
         }
         hit.values.remove(&DUPLICATES);
     }
@@ -109,11 +111,14 @@ fn take_kept_copy_keys(ranking: &mut Ranking) -> HashMap<String, i64> {
 
 /// Finds the content keys whose kept copy this search cannot return. Checks only `keys` if they are given, and the
 /// whole collection otherwise.
-async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>>) -> Result<Orphans, ApiError> {
+async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>>) -> Result<OrphanedKeys, ApiError> {
     let plan = context.plan;
     let mut conditions: Vec<Filter> = plan.query.filter.iter().cloned().collect();
     if let Some(keys) = &keys {
-        conditions.push(any_of([has_key(KEPT_COPY, keys), has_key(CONTENT_KEY, keys)]));
+        conditions.push(any_of([
+            has_key(KEPT_COPY_ATTRIBUTE, keys),
+            has_key(CONTENT_KEY_ATTRIBUTE, keys),
+        ]));
     }
     let request = GetKeptCopiesRequest {
         filter: (!conditions.is_empty()).then(|| all_of(conditions)),
@@ -125,7 +130,7 @@ async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>
         return context
             .reader
             .context
-            .compute(move || Orphans::from_responses(&responses))
+            .run_blocking(move || OrphanedKeys::from_responses(&responses))
             .await;
     };
     // Record that the hits refer to these keys. The responses may omit a reference if the hit's shard group has failed
@@ -136,7 +141,7 @@ async fn find_orphans(context: &mut StageContext<'_>, keys: Option<BTreeSet<i64>
             kept: Vec::new(),
         }],
     });
-    Ok(Orphans::from_responses(&responses))
+    Ok(OrphanedKeys::from_responses(&responses))
 }
 
 fn has_key(attribute: &str, keys: &BTreeSet<i64>) -> Filter {

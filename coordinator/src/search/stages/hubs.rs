@@ -13,20 +13,19 @@ pub(in crate::search) struct DemoteHubs {
 
 impl DemoteHubs {
     /// The number of top hits that are compared with each other.
-    // RENAME: NEIGHBORHOOD_SIZE
-    pub(in crate::search) const NEIGHBORHOOD: usize = 40;
+    pub(in crate::search) const NEIGHBORHOOD_SIZE: usize = 40;
 }
 
 #[tonic::async_trait]
 impl Stage for DemoteHubs {
     fn depth(&self, output_count: usize) -> usize {
-        output_count.max(Self::NEIGHBORHOOD)
+        output_count.max(Self::NEIGHBORHOOD_SIZE)
     }
 
     async fn run(&self, context: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
         let reader = context.reader;
         let field = reader.collection.vector_field("field", &self.field)?;
-        let ids = ranking.ids(Self::NEIGHBORHOOD);
+        let ids = ranking.top_ids(Self::NEIGHBORHOOD_SIZE);
         let embeddings_by_id = get::embeddings(reader, field, &ids).await?;
 
         // Hits without an embedding have been deleted since the retrieval.
@@ -35,7 +34,7 @@ impl Stage for DemoteHubs {
             .drain(..ids.len())
             .filter(|hit| embeddings_by_id.contains_key(&hit.id))
             .collect();
-        let reranked_hits = reader.context.compute(move || {
+        let reranked_hits = reader.context.run_blocking(move || {
             let (scores, embeddings): (Vec<_>, Vec<_>) = top_hits
                 .iter()
                 .map(|hit| (hit.score, &embeddings_by_id[&hit.id][..]))

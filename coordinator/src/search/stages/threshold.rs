@@ -30,8 +30,7 @@ impl Threshold {
     }
 
     /// Returns the minimum score of a hit that has not been verified geometrically.
-    // RENAME: min_unverified_score
-    pub(crate) fn lowest_score(self) -> f32 {
+    pub(crate) fn min_unverified_score(self) -> f32 {
         self.min_unverified_score
     }
 }
@@ -39,11 +38,7 @@ impl Threshold {
 #[tonic::async_trait]
 impl Stage for Threshold {
     async fn run(&self, _: &mut StageContext<'_>, ranking: &mut Ranking) -> Result<StageOutcome, ApiError> {
-        let Ranking {
-            hits,
-            verified: verified_ids,
-            ..
-        } = ranking;
+        let Ranking { hits, verified_ids, .. } = ranking;
         hits.retain(|hit| {
             let min_score = if verified_ids.contains(&hit.id) {
                 self.min_score

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use omma_common::error::ApiError;
 use omma_common::plan::{by_rank, fusion};
 use omma_common::schema::built_in::THUMBNAIL;
-use omma_common::topk::rank;
+use omma_common::topk::compare_by_rank;
 use omma_proto::internal::v1::{GroupHit, GroupQuery, LocateImageRequest, Signal, SignalInput};
 use omma_proto::v1 as pb;
 
@@ -41,12 +41,10 @@ pub(in crate::search) struct Verify {
     /// The whole-image and region scores by which candidates are selected. `None` if no field has regions.
     signal: Option<Signal>,
     /// Whether the query is a crop of an image.
-    // RENAME: is_crop
-    has_box: bool,
+    is_crop: bool,
     /// Whether extra candidates may become hits. This is disabled in a grouped search, where a promoted candidate could
     /// exceed the maximum number of hits per value.
-    // RENAME: can_promote_candidates
-    can_promote_reserves: bool,
+    can_promote_candidates: bool,
 }
 
 impl Verify {
@@ -66,7 +64,7 @@ impl Verify {
         let (_, first_image) = images().next()?;
 
         let signal = images().filter(|_| with_regions).find_map(|(encoding, image)| {
-            let base = encoding.field.base();
+            let base = encoding.field.base_field();
             let regions_field = base.regions_field()?;
             let whole_image_retriever = add_knn(query, base, &image.embedding);
             let region_retriever = add_knn(query, regions_field, &image.embedding);
@@ -78,7 +76,7 @@ impl Verify {
             let baseline = encoding
                 .scale
                 .filter(|_| base.id == encoding.field.id)
-                .map_or(0.0, |scale| scale.unrelated);
+                .map_or(0.0, |scale| scale.unrelated_score);
             Some(Signal {
                 weight: 1.0,
                 baseline,
@@ -92,15 +90,15 @@ impl Verify {
         Some(Self {
             thumbnail: first_image.thumbnail.clone(),
             signal,
-            has_box: is_crop,
-            can_promote_reserves: query.collapse.is_none(),
+            is_crop,
+            can_promote_candidates: query.collapse.is_none(),
         })
     }
 
     /// Returns the IDs of the images to verify.
     fn candidates(&self, ranking: &Ranking) -> Vec<String> {
         let hits = &ranking.hits;
-        let all_hits = || hits.iter().chain(&ranking.reserves);
+        let all_hits = || hits.iter().chain(&ranking.extra_candidates);
         let mut region_matches = Vec::new();
         if let Some(signal @ Signal { inputs, .. }) = &self.signal {
             let score = |hit: &GroupHit, input: &SignalInput| hit.scores.get(&input.retriever).copied();
@@ -113,10 +111,10 @@ impl Verify {
             // For a crop, the top score stays at the minimum, so that every region is within the margin.
             let top_score = all_hits()
                 .filter_map(fused_score)
-                .filter(|score| *score < SELF_MATCH_SCORE && !self.has_box)
+                .filter(|score| *score < SELF_MATCH_SCORE && !self.is_crop)
                 .fold(f32::MIN, f32::max);
 
-            let eligible_count = if self.can_promote_reserves {
+            let eligible_count = if self.can_promote_candidates {
                 usize::MAX
             } else {
                 hits.len()
@@ -126,12 +124,14 @@ impl Verify {
                 .filter_map(|hit| Some((score(hit, inputs.last()?)?, hit)))
                 .filter(|(region_score, _)| *region_score > top_score - REGION_SCORE_MARGIN)
                 .collect();
-            region_matches.sort_by(|(score_a, hit_a), (score_b, hit_b)| rank(*score_a, &hit_a.id, *score_b, &hit_b.id));
+            region_matches.sort_by(|(score_a, hit_a), (score_b, hit_b)| {
+                compare_by_rank(*score_a, &hit_a.id, *score_b, &hit_b.id)
+            });
         }
 
         // For a crop, the top hits are verified too. A few of them come before the region matches, and more are added
         // afterwards, up to `MAX_CANDIDATES`.
-        let top_hits = if self.has_box { &hits[..] } else { &[] };
+        let top_hits = if self.is_crop { &hits[..] } else { &[] };
         let mut seen_ids = HashSet::new();
         let region_matches = region_matches
             .into_iter()
@@ -160,7 +160,7 @@ impl Verify {
             .filter_map(|mut image| Some((image.id, image.values.remove(&THUMBNAIL)?)))
             .unzip();
         let request = LocateImageRequest {
-            part: self.thumbnail.clone(),
+            query_thumbnail: self.thumbnail.clone(),
             thumbnails,
             client: reader.context.client.0,
         };
@@ -192,13 +192,13 @@ impl Stage for Verify {
 
         let Ranking {
             hits,
-            reserves: extra_candidates,
-            verified: verified_ids,
+            extra_candidates,
+            verified_ids,
             rerank_time,
             ..
         } = ranking;
         hits.extend(
-            extra_candidates.extract_if(.., |hit| self.can_promote_reserves && locations.contains_key(&hit.id)),
+            extra_candidates.extract_if(.., |hit| self.can_promote_candidates && locations.contains_key(&hit.id)),
         );
         for hit in hits.iter_mut() {
             if let Some(location) = locations.get(&hit.id) {
@@ -231,7 +231,7 @@ mod tests {
         let hits = vec![hit("query", 1.0, 0.1), hit("a", 0.7, 0.5), hit("b", 0.6, 0.69)];
         let ranking = Ranking {
             hits,
-            reserves: vec![hit("x", 0.1, 0.75)],
+            extra_candidates: vec![hit("x", 0.1, 0.75)],
             ..Ranking::default()
         };
         let signal = || {
@@ -244,8 +244,8 @@ mod tests {
         let candidate_ids = |signal, is_crop, can_promote_candidates| {
             Verify {
                 signal,
-                has_box: is_crop,
-                can_promote_reserves: can_promote_candidates,
+                is_crop,
+                can_promote_candidates,
                 ..Verify::default()
             }
             .candidates(&ranking)

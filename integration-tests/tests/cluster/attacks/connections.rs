@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use omma_common::error::{Reason, metadata_of, reason_of};
+use omma_common::error::{Reason, error_metadata, reason_of};
 use omma_integration_tests::client::{Client, by_vector, image_with_content, vector_image};
 use omma_integration_tests::cluster::Cluster;
 use omma_proto::v1::attribute_value::Kind;
@@ -113,7 +113,7 @@ pub(crate) async fn full_streams(client: &Client) -> Result<String> {
             Ok(response) => ensure!(response.is_some(), "a stream ended without an error"),
             Err(status) => {
                 ensure!(
-                    metadata_of(&status, "limit_name").as_deref() == Some("request-memory-mib"),
+                    error_metadata(&status, "limit_name").as_deref() == Some("request-memory-mib"),
                     "{status:?}"
                 );
                 rejected += 1;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use http_body::Frame;
 use http_body_util::StreamBody;
-use omma_common::error::{Reason, metadata_of, reason_of};
+use omma_common::error::{Reason, error_metadata, reason_of};
 use omma_integration_tests::client::{Client, channel, image_with_content, vector_image};
 use omma_integration_tests::cluster::Cluster;
 use omma_proto::v1::cluster_service_client::ClusterServiceClient;
@@ -105,7 +105,7 @@ pub(crate) async fn concurrent_upserts(client: &Client) -> Result<String> {
             // The bytes are not an image, so the result is an error.
             Ok(response) => succeeded += response.results.len(),
             Err(status) => {
-                let limit = metadata_of(&status, "limit_name");
+                let limit = error_metadata(&status, "limit_name");
                 // The coordinator admits more bytes per client than a node's encoder does, so either may reject the
                 // request.
                 ensure!(
@@ -153,7 +153,7 @@ pub(crate) async fn empty_fields(client: &Client) -> Result<String> {
         });
         let mut too_large = 0;
         for status in futures::future::try_join_all(requests).await? {
-            match (reason_of(&status), metadata_of(&status, "limit_name").as_deref()) {
+            match (reason_of(&status), error_metadata(&status, "limit_name").as_deref()) {
                 (Some(Reason::MessageTooLarge), Some("message fields")) => too_large += 1,
                 // The messages of one client share its memory.
                 (Some(Reason::Overloaded), Some("request-memory-mib")) => {}

@@ -85,7 +85,7 @@ pub(crate) async fn wrong_name(cluster: &Cluster) -> Result<String> {
     secrets.issue_for("other", Some(PeerRole::Shard), "shard-9.example", SystemTime::now())?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?.to_string();
-    let security = Security::Peers(secrets.peer("other").watch()?);
+    let security = Security::MutualTls(secrets.peer("other").watch()?);
     let limits = ConnectionLimits {
         max_connections: 4096,
         handshake_seconds: 10,

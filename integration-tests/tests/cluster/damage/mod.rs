@@ -9,8 +9,8 @@ use prost::Message;
 /// Changes the digests of all collections of a group, as if the replica had applied different entries. The node must be
 /// stopped.
 pub(crate) fn change_digests(state: &Store, group: u32) -> Result<()> {
-    let table = offline::table(state, group)?;
-    let entries: Vec<_> = table.prefix(b"c").collect::<Result<_, _>>()?;
+    let table = offline::open_table(state, group)?;
+    let entries: Vec<_> = table.scan_prefix(b"c").collect::<Result<_, _>>()?;
     let mut batch = Batch::default();
     for (key, value) in entries {
         let (body, _) = value.split_last_chunk::<4>().context("too short")?;

@@ -98,7 +98,7 @@ async fn any_cluster_finds_the_same_groups() -> Result<()> {
 
     let has_moved = async |_: &Cluster, status: GetClusterStatusResponse| {
         ensure!(
-            status.groups.iter().any(|group| group.group_id == 4) && omma.slot_moves().await?.is_empty(),
+            status.groups.iter().any(|group| group.group_id == 4) && omma.list_slot_moves().await?.is_empty(),
             "slots still move"
         );
         Ok(())

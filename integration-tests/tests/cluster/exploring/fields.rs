@@ -239,7 +239,7 @@ async fn check_field_names_are_reserved(omma: &Omma, seed: u64) -> Result<()> {
     };
     ensure!(is_rejected().await && subscribe("mislabeled.score > 0.9").await.is_err());
     ensure!(
-        omma.delete_matching("shop", filter::parse("not mislabeled.score < 0.9")?, |_| {})
+        omma.delete_matching_and_wait("shop", filter::parse("not mislabeled.score < 0.9")?, |_| {})
             .await
             .is_err()
     );

@@ -8,7 +8,7 @@ use omma_client::{
     ListOptions, Omma, SearchOptions, attribute_update, attributes, embedding_update, filter, image_from_embedding,
     query,
 };
-use omma_common::duplicates::state::HIDDEN;
+use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
 use omma_proto::v1::{DecideDuplicatesRequest, Field, Filter, Query, RecommendRequest, VectorSpace};
 use rand::RngExt;
@@ -134,7 +134,12 @@ async fn check_searches(omma: &Omma, model: &Model, query: Query, visible: &BTre
 }
 
 async fn check_other_reads(omma: &Omma, condition: Option<Filter>, visible: &BTreeSet<String>) -> Result<()> {
-    let not_hidden = filter::all_of(condition.iter().cloned().chain([filter::not(filter::exists(HIDDEN))]));
+    let not_hidden = filter::all_of(
+        condition
+            .iter()
+            .cloned()
+            .chain([filter::not(filter::exists(HIDDEN_ATTRIBUTE))]),
+    );
     let options = ListOptions {
         filter: Some(not_hidden.clone()),
         page_size: 1000,
@@ -215,7 +220,7 @@ async fn a_kept_copy_without_its_file_or_the_compared_embedding_hides_nothing() 
     ensure!(!finds_copy(query::image_id("2.jpg", 100)).await?);
 
     // The same rule applies if a filter excludes hidden images.
-    let not_hidden = filter::not(filter::exists(HIDDEN));
+    let not_hidden = filter::not(filter::exists(HIDDEN_ATTRIBUTE));
     ensure!(!finds_copy(query::with_filter(query::image_id("2.jpg", 100), not_hidden.clone())).await?);
     ensure!(finds_copy(query::with_filter(query::text("copy", 100), not_hidden.clone())).await?);
 

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use omma_client::{Omma, filter, image_from_embedding, query};
-use omma_common::duplicates::state::{HIDDEN, KIND};
+use omma_common::duplicates::state::{HIDDEN_ATTRIBUTE, KIND_ATTRIBUTE};
 use omma_integration_tests::admin;
 use omma_integration_tests::cluster::Cluster;
 use omma_integration_tests::vectors::{generator, seed, unit_vector};
@@ -119,7 +119,9 @@ async fn the_last_image_of_a_group_is_never_treated_as_a_hidden_copy() -> Result
     })
     .await?;
     omma.delete_images(COLLECTION, vec!["0".into()]).await?;
-    let counts = omma.count_images(COLLECTION, None, vec![HIDDEN.into()], 0).await?;
+    let counts = omma
+        .count_images(COLLECTION, None, vec![HIDDEN_ATTRIBUTE.into()], 0)
+        .await?;
     ensure!(
         counts.attributes[0]
             .values
@@ -134,27 +136,30 @@ async fn the_last_image_of_a_group_is_never_treated_as_a_hidden_copy() -> Result
         subscription: "shown".into(),
         image_id: "1".into(),
         min_score: Some(0.9),
-        filter: Some(filter::not(filter::exists(HIDDEN))),
+        filter: Some(filter::not(filter::exists(HIDDEN_ATTRIBUTE))),
         ..Default::default()
     };
     ensure!(
         omma.create_subscription(request)
             .await
-            .is_err_and(|error| error.to_string().contains(HIDDEN))
+            .is_err_and(|error| error.to_string().contains(HIDDEN_ATTRIBUTE))
     );
 
-    let result = omma.delete_matching(COLLECTION, filter::exists(KIND), |_| {}).await;
+    let result = omma
+        .delete_matching_and_wait(COLLECTION, filter::exists(KIND_ATTRIBUTE), |_| {})
+        .await;
     ensure!(
-        result.is_err_and(|error| error.to_string().contains(HIDDEN)),
+        result.is_err_and(|error| error.to_string().contains(HIDDEN_ATTRIBUTE)),
         "it would delete 0-copy"
     );
 
-    let not_hidden = filter::not(filter::exists(HIDDEN));
+    let not_hidden = filter::not(filter::exists(HIDDEN_ATTRIBUTE));
     for negating in [not_hidden.clone(), filter::not(not_hidden)] {
         let rejected = omma.start_deletion(COLLECTION, negating).await;
         ensure!(rejected.is_err_and(|error| error.to_string().contains("inside a negation")));
     }
-    omma.delete_matching(COLLECTION, filter::exists(HIDDEN), |_| {}).await?;
+    omma.delete_matching_and_wait(COLLECTION, filter::exists(HIDDEN_ATTRIBUTE), |_| {})
+        .await?;
     let remaining_ids = found_ids(&omma, COLLECTION, query::embedding(vec![1.0; 64], 100)).await?;
     ensure!(
         remaining_ids.len() == PAIRS && remaining_ids.contains("0-copy"),

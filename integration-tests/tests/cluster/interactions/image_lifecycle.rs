@@ -10,7 +10,7 @@ use omma_client::{
     CollectionOptions, ListOptions, Omma, ReadOptions, attribute_update, embedding_update, filter, image_from_content,
     query, with_embedding,
 };
-use omma_common::duplicates::state::HIDDEN;
+use omma_common::duplicates::state::HIDDEN_ATTRIBUTE;
 use omma_integration_tests::images::{draw, png, scene};
 use omma_integration_tests::vectors::{generator, seed};
 use omma_proto::v1::{AttributeUpdate, CreateSubscriptionRequest, DecideDuplicatesRequest, Embedding, Field, NewImage};
@@ -268,7 +268,7 @@ impl Model {
             "a search finds {searchable_ids:?}, and not {visible_ids:?}"
         );
         let options = ListOptions {
-            filter: Some(filter::exists(HIDDEN)),
+            filter: Some(filter::exists(HIDDEN_ATTRIBUTE)),
             ..ListOptions::default()
         };
         let listed: Vec<_> = self
@@ -380,7 +380,7 @@ async fn decisions_follow_the_files_that_index_finds_renamed() -> Result<()> {
     }
 
     let hidden = || {
-        let listed = home.json(&format!("list --where {HIDDEN}=true"))?;
+        let listed = home.json(&format!("list --where {HIDDEN_ATTRIBUTE}=true"))?;
         anyhow::Ok(
             listed["images"]
                 .as_array()

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use omma_common::duplicates::relation::inverse;
+use omma_common::duplicates::relation::invert_transform;
 use omma_decode::{DecodeRequest, catch_panic};
 use omma_proto::v1::{BoundingBox, Difference, DuplicateKind, Relation};
 use omma_sandbox::Worker;
@@ -11,7 +11,7 @@ use omma_verify::{Kind, Thumbnail, Verification, compare, locate};
 use quick_cache::unsync::Cache;
 use serde::{Deserialize, Serialize};
 
-use super::{Candidate, Comparison, NotCompared};
+use super::{Candidate, Comparison, ComparisonFailed};
 
 /// An upper bound on the number of pixels of a thumbnail that Omma creates.
 const MAX_PIXELS: u64 = 512 * 1024;
@@ -33,8 +33,7 @@ pub(super) enum Mode {
 pub(super) struct Request {
     mode: Mode,
     /// The file size of the thumbnail that the candidates are compared with.
-    // RENAME: thumbnail_len
-    bytes: usize,
+    thumbnail_len: usize,
     /// For each candidate, its file size and whether it is the first image of its pair.
     candidates: Vec<(usize, bool)>,
 }
@@ -53,7 +52,7 @@ impl Request {
         (
             Self {
                 mode,
-                bytes: thumbnail.len(),
+                thumbnail_len: thumbnail.len(),
                 candidates,
             },
             files.concat(),
@@ -130,7 +129,7 @@ impl Reply {
 
     /// Converts the reply to a comparison, or returns `None` if it is invalid.
     pub(super) fn validate(mut self) -> Option<Comparison> {
-        let inverse_transform = inverse(self.transform)?;
+        let inverse_transform = invert_transform(self.transform)?;
         let is_part = self.kind == DuplicateKind::PartOf;
         self.differences.sort_unstable();
         self.differences.dedup();
@@ -176,7 +175,7 @@ fn bounds([a, b, c, d, e, f]: [f32; 6]) -> BoundingBox {
 }
 
 /// A decoded thumbnail. `Ok(None)` means that it has no detail to compare.
-type DecodeResult = Result<Option<Arc<Thumbnail>>, NotCompared>;
+type DecodeResult = Result<Option<Arc<Thumbnail>>, ComparisonFailed>;
 
 /// Caches recently decoded thumbnails by hash, because the duplicates of an image are all candidates for each other.
 pub(super) struct CompareWorker(Cache<blake3::Hash, DecodeResult>);
@@ -186,7 +185,7 @@ omma_sandbox::register!(CompareWorker);
 impl Worker for CompareWorker {
     const NAME: &'static str = "omma-comparer";
     type Request = Request;
-    type Response = Vec<Result<Option<Reply>, NotCompared>>;
+    type Response = Vec<Result<Option<Reply>, ComparisonFailed>>;
 
     fn start() -> Self {
         crate::os::keep_free_memory();
@@ -195,8 +194,8 @@ impl Worker for CompareWorker {
 
     fn run(&mut self, request: Request, mut file: &[u8], _: &mut dyn FnMut(u64)) -> (Self::Response, Vec<u8>) {
         let mut decode_next =
-            |bytes: usize| self.decode_cached(file.split_off(..bytes).ok_or(NotCompared)?, request.mode);
-        let reference = decode_next(request.bytes);
+            |bytes: usize| self.decode_cached(file.split_off(..bytes).ok_or(ComparisonFailed)?, request.mode);
+        let reference = decode_next(request.thumbnail_len);
         let replies = request.candidates.into_iter().map(|(bytes, is_first)| {
             let (Some(reference), Some(other)) = (&reference.clone()?, decode_next(bytes)?) else {
                 return Ok(None);
@@ -206,7 +205,7 @@ impl Worker for CompareWorker {
                 Mode::Compare => compare(reference, &other).map(Reply::from),
                 Mode::Locate => locate(reference, &other).map(Reply::from_location),
             })
-            .ok_or(NotCompared)
+            .ok_or(ComparisonFailed)
         });
         (replies.collect(), Vec::new())
     }
@@ -233,11 +232,11 @@ fn decode_thumbnail(thumbnail: &[u8]) -> DecodeResult {
         max_pixels: MAX_PIXELS,
         min_short_side: u32::MAX,
         page: 0,
-        reserve: &mut |_| Ok(()),
+        reserve_memory: &mut |_| Ok(()),
     };
-    let pixels = decode.run(thumbnail).map_err(|_| NotCompared)?.pixels;
+    let pixels = decode.run(thumbnail).map_err(|_| ComparisonFailed)?.pixels;
     catch_panic(|| Thumbnail::from_rgb(pixels.width(), pixels.height(), pixels.as_raw()).map(Arc::new))
-        .ok_or(NotCompared)
+        .ok_or(ComparisonFailed)
 }
 
 #[cfg(test)]
@@ -256,7 +255,7 @@ mod tests {
         };
         let rotated = [0.0, 0.5, -0.25, 0.0, 0.75, 0.125];
         let expected = [0.5, 0.125, 0.25, 0.5];
-        for (is_whole, transform) in [(false, rotated), (true, inverse(rotated).unwrap())] {
+        for (is_whole, transform) in [(false, rotated), (true, invert_transform(rotated).unwrap())] {
             let bounds = reply(DuplicateKind::PartOf, is_whole, transform)
                 .validate()
                 .unwrap()

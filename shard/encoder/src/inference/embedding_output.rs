@@ -22,8 +22,7 @@ pub(crate) enum Pooling {
 
 /// The graph output that holds the embedding, and its pooling.
 #[derive(Debug, Clone, PartialEq, Eq)]
-// RENAME: EmbeddingOutput
-pub(crate) struct Readout {
+pub(crate) struct EmbeddingOutput {
     /// Name of the output.
     pub name: String,
     /// How the output is reduced to one vector per image.
@@ -32,8 +31,7 @@ pub(crate) struct Readout {
 
 /// The output names of image encoders, in order of preference: the projection of CLIP-like models, the pooled state,
 /// and the names that various exporters use for these two.
-// RENAME: IMAGE_OUTPUT_NAMES
-pub(crate) const IMAGE_NAMES: [&str; 8] = [
+pub(crate) const IMAGE_OUTPUT_NAMES: [&str; 8] = [
     "image_embeds",
     "pooler_output",
     "image_embedding",
@@ -44,8 +42,7 @@ pub(crate) const IMAGE_NAMES: [&str; 8] = [
     "embeddings",
 ];
 /// The output names of text encoders, in order of preference.
-// RENAME: TEXT_OUTPUT_NAMES
-pub(crate) const TEXT_NAMES: [&str; 7] = [
+pub(crate) const TEXT_OUTPUT_NAMES: [&str; 7] = [
     "text_embeds",
     "pooler_output",
     "l2norm_text_embeddings",
@@ -55,7 +52,7 @@ pub(crate) const TEXT_NAMES: [&str; 7] = [
     "embeddings",
 ];
 
-impl Readout {
+impl EmbeddingOutput {
     /// Chooses the output that holds the embedding. Tries `names` in order, then the first output with two dimensions,
     /// and finally `last_hidden_state`.
     pub(crate) fn choose(names: &[&str], outputs: &[Output]) -> Option<Self> {
@@ -82,14 +79,17 @@ impl Readout {
     }
 
     /// Returns a description that is part of the vector space ID, so its format must never change.
-    // RENAME: canonical_string
-    pub(crate) fn canonical(&self) -> String {
+    pub(crate) fn canonical_string(&self) -> String {
         format!("{}:{:?}", self.name, self.pooling)
     }
 
     /// Returns one vector per image, or an error if the shape is unexpected. `values` is a row-major tensor of `shape`.
-    // RENAME: extract_embeddings
-    pub(crate) fn read(&self, shape: &[i64], values: &[f32], batch: usize) -> Result<Vec<Vec<f32>>, String> {
+    pub(crate) fn extract_embeddings(
+        &self,
+        shape: &[i64],
+        values: &[f32],
+        batch: usize,
+    ) -> Result<Vec<Vec<f32>>, String> {
         let shape_error = || format!("output {} has shape {shape:?} for a batch of {batch}", self.name);
         let dims: Option<Vec<usize>> = shape
             .iter()
@@ -126,7 +126,7 @@ mod tests {
             .iter()
             .map(|&(n, rank)| Output { name: n.into(), rank })
             .collect();
-        Readout::choose(&IMAGE_NAMES, &outputs)
+        EmbeddingOutput::choose(&IMAGE_OUTPUT_NAMES, &outputs)
             .map(|embedding_output| (embedding_output.name, embedding_output.pooling))
     }
 
@@ -160,11 +160,11 @@ mod tests {
     fn shapes_are_read_or_rejected() {
         let values: Vec<f32> = (0..12u8).map(f32::from).collect();
         let read = |pooling, shape: &[i64], batch| {
-            Readout {
+            EmbeddingOutput {
                 name: "o".into(),
                 pooling,
             }
-            .read(shape, &values, batch)
+            .extract_embeddings(shape, &values, batch)
             .ok()
         };
         assert_eq!(read(Pooling::None, &[3, 4], 3).unwrap()[1], [4.0, 5.0, 6.0, 7.0]);

@@ -21,15 +21,13 @@ const MIN_SIMILARITY: f32 = 0.99;
 
 /// The result of a successful GPU self-test.
 #[derive(Debug, Clone, Copy, PartialEq)]
-// RENAME: GpuSelfTest
-pub struct GpuTest {
+pub struct GpuSelfTest {
     /// The precision in use. `None` for an ONNX export, whose precision is fixed.
     pub precision: Option<Precision>,
     /// The lowest cosine similarity between the GPU's embeddings and the CPU's 32-bit embeddings.
     pub min_similarity: f32,
     /// The largest batch size that fits in GPU memory.
-    // RENAME: max_batch_size
-    pub batch: usize,
+    pub max_batch_size: usize,
 }
 
 /// A model that may run on a GPU.
@@ -44,8 +42,7 @@ pub(crate) struct GpuCandidate<'a> {
 }
 
 /// Returns the precisions to try on a GPU. 32 bits are the fallback, because some models overflow 16 bits.
-// RENAME: candidate_precisions
-pub(crate) fn precisions(
+pub(crate) fn candidate_precisions(
     is_transformer: bool,
     requested: Option<Precision>,
 ) -> Result<Vec<Option<Precision>>, BoxError> {
@@ -59,7 +56,7 @@ pub(crate) fn precisions(
 
 impl GpuCandidate<'_> {
     /// Opens a session on `gpu` with the first precision that passes the self-test. Blocks.
-    pub(crate) fn open_on(&self, gpu: Device) -> Result<(Box<dyn Infer>, GpuTest), BoxError> {
+    pub(crate) fn open_on(&self, gpu: Device) -> Result<(Box<dyn Infer>, GpuSelfTest), BoxError> {
         let mut expected = Vec::new();
         let mut failure = BoxError::from("there is no precision to try");
         for precision in self.precisions.iter().copied() {
@@ -76,10 +73,10 @@ impl GpuCandidate<'_> {
                     }
                     return Ok((
                         session,
-                        GpuTest {
+                        GpuSelfTest {
                             precision,
                             min_similarity,
-                            batch: max_batch_size,
+                            max_batch_size,
                         },
                     ));
                 }

@@ -8,7 +8,7 @@ use ort::value::TensorRef;
 
 use super::device::Device;
 use super::runtime::Runtime;
-use super::session::{ExecutionOptions, floats, options};
+use super::session::{ExecutionOptions, extract_floats, session_builder};
 use crate::error::{BoxError, read_error, unusable_model};
 
 /// Loads auxiliary models. Created by [`crate::Encoder::graph_loader`].
@@ -30,7 +30,7 @@ impl GraphLoader {
         let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let graph = std::fs::read(file).map_err(read_error(file))?;
         let open = || -> ort::Result<Session> {
-            let builder = options(
+            let builder = session_builder(
                 &self.0,
                 ExecutionOptions {
                     device: Device::Cpu,
@@ -72,7 +72,7 @@ impl Graph {
                 .session
                 .run(ort::inputs![TensorRef::from_array_view((shape, input))?])?;
             let output = outputs.values().next().ok_or("it has no output")?;
-            let (shape, values) = floats(&output)?;
+            let (shape, values) = extract_floats(&output)?;
             Ok(read(shape, &values))
         };
         run().map_err(|error| unusable_model(&self.name, error))

@@ -109,7 +109,7 @@ fn search_path() -> Vec<PathBuf> {
         locations.push(folder.to_owned());
         locations.extend(folder.parent().map(|parent| parent.join("lib")));
     }
-    locations.extend(cache::onnxruntime());
+    locations.extend(cache::onnxruntime_path());
     let multiarch = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
     let system = [
         "/opt/onnxruntime/lib",

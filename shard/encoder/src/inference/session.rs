@@ -14,7 +14,7 @@ use ort::session::{Session, SessionInputValue};
 use ort::value::{DynValue, Outlet, Shape, Tensor, TensorElementType, TensorRef};
 
 use super::device::Device;
-use super::embedding_output::{IMAGE_NAMES, Output, Readout};
+use super::embedding_output::{EmbeddingOutput, IMAGE_OUTPUT_NAMES, Output};
 use super::gpu;
 use super::runtime::Runtime;
 use crate::error::{BoxError, no_encoder, unusable_model};
@@ -30,7 +30,7 @@ pub(crate) struct ImageSession {
     /// Inputs of a text encoder in the same graph.
     pub text_inputs: Vec<TextInput>,
     /// The output in use, and how it is read.
-    pub embedding_output: Readout,
+    pub embedding_output: EmbeddingOutput,
     projection: Option<Arc<Projection>>,
     /// Channels, height, width of one image.
     pub shape: [usize; 3],
@@ -39,8 +39,7 @@ pub(crate) struct ImageSession {
 pub(crate) struct ImageInput {
     name: String,
     /// Whether the input takes 16-bit floats.
-    // RENAME: is_f16
-    half: bool,
+    is_f16: bool,
     /// Whether the graph was exported for a batch of exactly one.
     pub has_fixed_batch: bool,
 }
@@ -54,15 +53,15 @@ pub(crate) struct TextInput {
 
 impl ImageSession {
     pub(crate) fn open(runtime: &Runtime, model: &Model, execution: ExecutionOptions) -> Result<Self, ApiError> {
-        let session = build(runtime, &model.name, &model.graph, execution)?;
+        let session = open_session(runtime, &model.name, &model.graph, execution)?;
         Self::new(session, model).map_err(|error| unusable_model(&model.name, error))
     }
 
     fn new(session: Session, model: &Model) -> Result<Self, BoxError> {
-        let (width, height) = model.preprocessing.output().ok_or("its input size is not fixed")?;
+        let (width, height) = model.preprocessing.output_size().ok_or("its input size is not fixed")?;
         let (input, text_inputs) = inputs(session.inputs(), [height, width])?;
         let outputs = float_outputs(&session);
-        let embedding_output = Readout::choose(&IMAGE_NAMES, &outputs)
+        let embedding_output = EmbeddingOutput::choose(&IMAGE_OUTPUT_NAMES, &outputs)
             .ok_or_else(|| format!("no output is an embedding; its float outputs are {outputs:?}"))?;
         let shape = [3, height as usize, width as usize];
         let projection = model.projection.clone();
@@ -77,8 +76,7 @@ impl ImageSession {
     }
 
     /// Tests the model with a blank and a striped image. Returns the embedding dimension.
-    // RENAME: self_test
-    pub(crate) fn probe(&mut self) -> Result<u32, BoxError> {
+    pub(crate) fn self_test(&mut self) -> Result<u32, BoxError> {
         let image = vec![0.0; self.shape.iter().product()];
         let embedding = self.run(&image, 1)?.pop().unwrap_or_default();
         if !embedding.iter().all(|number| number.is_finite()) {
@@ -112,7 +110,7 @@ impl Infer for ImageSession {
         let [channels, height, width] = self.shape;
         let shape = [batch, channels, height, width];
         let f16_images: Vec<f16>;
-        let image: SessionInputValue<'_> = if self.input.half {
+        let image: SessionInputValue<'_> = if self.input.is_f16 {
             f16_images = Vec::from_f32_slice(images);
             TensorRef::from_array_view((shape, f16_images.as_slice()))?.into()
         } else {
@@ -120,16 +118,16 @@ impl Infer for ImageSession {
         };
         let mut inputs = vec![(self.input.name.as_str(), image)];
         for TextInput { name, kind, length } in &self.text_inputs {
-            inputs.push((name, integers(*kind, &vec![1; *length])?));
+            inputs.push((name, integer_tensor(*kind, &vec![1; *length])?));
         }
 
         let outputs = self.session.run(inputs)?;
-        let (shape, values) = floats(
+        let (shape, values) = extract_floats(
             outputs
                 .get(&self.embedding_output.name)
                 .ok_or("the output is missing")?,
         )?;
-        let vectors = self.embedding_output.read(shape, &values, batch)?;
+        let vectors = self.embedding_output.extract_embeddings(shape, &values, batch)?;
         Ok(match &self.projection {
             Some(projection) => vectors.iter().map(|vector| projection.apply(vector)).collect(),
             None => vectors,
@@ -182,21 +180,20 @@ pub(crate) struct ExecutionOptions {
 }
 
 /// Opens a session of `graph`. `model` is its name, for messages.
-// RENAME: open_session
-pub(crate) fn build(
+pub(crate) fn open_session(
     runtime: &Runtime,
     model: &str,
     graph: &OnnxGraph,
     execution: ExecutionOptions,
 ) -> Result<Session, ApiError> {
     let open = || -> Result<Session, BoxError> {
-        let mut builder = options(runtime, execution)?;
+        let mut builder = session_builder(runtime, execution)?;
         Ok(match graph {
             OnnxGraph::Bytes(bytes) => builder.commit_from_memory(bytes)?,
             OnnxGraph::File(path) => builder.commit_from_file(path)?,
-            OnnxGraph::Built(transformer, modality) => commit_built(
+            OnnxGraph::Safetensors(transformer, modality) => commit_built(
                 builder,
-                transformer.graph(*modality, execution.precision.unwrap_or(Precision::Int8))?,
+                transformer.build_graph(*modality, execution.precision.unwrap_or(Precision::Int8))?,
             )?,
         })
     };
@@ -206,8 +203,7 @@ pub(crate) fn build(
     })
 }
 
-// RENAME: session_builder
-pub(super) fn options(runtime: &Runtime, execution: ExecutionOptions) -> ort::Result<SessionBuilder> {
+pub(super) fn session_builder(runtime: &Runtime, execution: ExecutionOptions) -> ort::Result<SessionBuilder> {
     // No spinning: several sessions run in parallel, and decoding needs cores too.
     let mut builder = Session::builder(&runtime.environment)?
         .with_intra_threads(execution.threads)?
@@ -289,7 +285,7 @@ fn image_input(input: &Outlet, [height, width]: [u32; 2]) -> Result<ImageInput, 
     }
     Ok(ImageInput {
         name: name.to_owned(),
-        half: is_f16,
+        is_f16,
         has_fixed_batch: shape[0] == 1,
     })
 }
@@ -307,8 +303,7 @@ pub(crate) fn is_integer(outlet: &Outlet) -> bool {
 }
 
 /// Creates a `[1, n]` integer tensor with the element type `kind`.
-// RENAME: integer_tensor
-pub(crate) fn integers(kind: TensorElementType, row: &[i64]) -> Result<SessionInputValue<'static>, BoxError> {
+pub(crate) fn integer_tensor(kind: TensorElementType, row: &[i64]) -> Result<SessionInputValue<'static>, BoxError> {
     let shape = [1, row.len()];
     if kind == TensorElementType::Int32 {
         let row = row.iter().map(|&n| i32::try_from(n)).collect::<Result<Vec<i32>, _>>()?;
@@ -333,8 +328,7 @@ pub(crate) fn float_outputs(session: &Session) -> Vec<Output> {
 }
 
 /// Returns the shape and the values of a tensor of 32-bit or 16-bit floats.
-// RENAME: extract_floats
-pub(crate) fn floats(value: &DynValue) -> Result<(&Shape, Cow<'_, [f32]>), BoxError> {
+pub(crate) fn extract_floats(value: &DynValue) -> Result<(&Shape, Cow<'_, [f32]>), BoxError> {
     if let Ok((shape, values)) = value.try_extract_tensor::<f32>() {
         return Ok((shape, Cow::Borrowed(values)));
     }

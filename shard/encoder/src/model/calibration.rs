@@ -144,7 +144,7 @@ fn model_type(folder: &Path) -> Option<String> {
 }
 
 fn logit_parameters(model: &Model) -> Option<(f32, f32)> {
-    let OnnxGraph::Built(transformer, _) = &model.graph else {
+    let OnnxGraph::Safetensors(transformer, _) = &model.graph else {
         return None;
     };
     transformer.scalar("logit_scale").zip(transformer.scalar("logit_bias"))

@@ -37,8 +37,7 @@ struct UformImage {
 }
 
 /// Parses an open_clip configuration. The error message is meant to follow the file name.
-// RENAME: parse_open_clip
-pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
+pub(crate) fn parse_open_clip(json: &str) -> Result<Preprocessing, String> {
     let file: OpenClip =
         serde_json::from_str(json).map_err(|error| format!("is not a valid configuration of open_clip: {error}"))?;
     let (height, width) = match file.size {
@@ -74,8 +73,7 @@ pub(crate) fn open_clip(json: &str) -> Result<Preprocessing, String> {
 }
 
 /// Parses a UForm configuration. Returns `None` if `json` belongs to another kind of model.
-// RENAME: parse_uform
-pub(crate) fn uform(json: &str) -> Option<Result<Preprocessing, String>> {
+pub(crate) fn parse_uform(json: &str) -> Option<Result<Preprocessing, String>> {
     let Uform { image_encoder: image } = serde_json::from_str(json).ok()?;
     Some(validate(Preprocessing {
         resize: Some(Resize::ShortestEdge(image.image_size)),
@@ -95,7 +93,7 @@ mod tests {
 
     #[test]
     fn parses_open_clip_configs() {
-        let parse = |keys: &str| open_clip(&format!("{{{keys}, {MEANS}}}"));
+        let parse = |keys: &str| parse_open_clip(&format!("{{{keys}, {MEANS}}}"));
         let clip = parse(r#""size": [224, 224], "mode": "RGB", "interpolation": "bicubic", "fill_color": 0"#).unwrap();
         assert_eq!(
             (clip.resize, clip.crop),
@@ -132,12 +130,12 @@ mod tests {
     fn parses_uform_configs() {
         let json = r#"{"image_encoder": {"dim": 384, "image_size": 224, "normalization_means": [0.4, 0.5, 0.6],
             "normalization_deviations": [0.1, 0.2, 0.3]}, "text_encoder": {}}"#;
-        let parsed = uform(json).unwrap().unwrap();
+        let parsed = parse_uform(json).unwrap().unwrap();
         assert_eq!(
             (parsed.resize, parsed.crop),
             (Some(Resize::ShortestEdge(224)), Some((224, 224)))
         );
         assert_eq!((parsed.mean, parsed.std), ([0.4, 0.5, 0.6], [0.1, 0.2, 0.3]));
-        assert_eq!(uform(r#"{"model_type": "clip"}"#), None);
+        assert_eq!(parse_uform(r#"{"model_type": "clip"}"#), None);
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use omma_common::error::ApiError;
 
-use super::layout::{self, TextFiles};
+use super::layout::{self, TextEncoderFiles};
 use super::{integrity, weights};
 use crate::error::unusable_model;
 use crate::transformer::weight_files;
@@ -43,23 +43,23 @@ pub(super) fn verify_digests(folder: &Path) -> Result<(), ApiError> {
 }
 
 fn list_files(folder: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
-    let mut files = match layout::graph(folder) {
-        Ok(graph) => weights::files(&graph)?,
+    let mut files = match layout::find_image_graph(folder) {
+        Ok(graph) => weights::list_files(&graph)?,
         Err(missing_graph_error) => {
             let files = weight_files(folder).map_err(|error| unusable_model(&folder.display().to_string(), error))?;
             files.ok_or(missing_graph_error)?
         }
     };
-    layout::preprocessing(folder)?;
+    layout::read_preprocessing(folder)?;
 
     let mut folders = vec![folder.to_owned()];
-    if let Some(text) = TextFiles::find(folder) {
-        files.extend(weights::files(&text.graph)?);
+    if let Some(text) = TextEncoderFiles::find(folder) {
+        files.extend(weights::list_files(&text.graph)?);
         folders.extend(text.folders);
     }
     // If one graph contains both the image and the text encoder, the tokenizer may be in that graph's folder.
     folders.extend(
-        layout::graph(folder)
+        layout::find_image_graph(folder)
             .ok()
             .and_then(|graph| Some(graph.parent()?.to_owned())),
     );

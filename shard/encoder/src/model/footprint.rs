@@ -4,8 +4,8 @@ use std::path::Path;
 
 use omma_common::error::ApiError;
 
-use super::layout::{self, TextFiles};
-use super::{BUILT_IN, ModelSource, weights};
+use super::layout::{self, TextEncoderFiles};
+use super::{BUILT_IN_GRAPH, ModelSource, weights};
 use crate::error::unusable_model;
 use crate::loaded::allocate_cores;
 use crate::transformer::{Precision, Transformer};
@@ -35,23 +35,24 @@ impl Footprint {
     pub(crate) fn estimate(source: &ModelSource, config: &EncoderConfig) -> Result<Self, ApiError> {
         let ModelSource::Directory(folder) = source else {
             return Ok(Self {
-                image_encoder_bytes: BUILT_IN.len() as u64,
+                image_encoder_bytes: BUILT_IN_GRAPH.len() as u64,
                 ..Self::default()
             });
         };
 
         let size = |path: &Path| path.metadata().map_or(0, |file| file.len());
-        let missing_graph_error = match layout::graph(folder) {
+        let missing_graph_error = match layout::find_image_graph(folder) {
             Ok(graph) => {
-                let text_files = TextFiles::find(folder).unwrap_or_else(|| TextFiles::for_graph(folder, graph.clone()));
+                let text_files = TextEncoderFiles::find(folder)
+                    .unwrap_or_else(|| TextEncoderFiles::for_graph(folder, graph.clone()));
                 let tokenizer_bytes = text_files.tokenizer.as_deref().map_or(0, size);
                 let text_encoder_bytes = if tokenizer_bytes > 0 {
-                    weights::size(&text_files.graph)?
+                    weights::total_bytes(&text_files.graph)?
                 } else {
                     0
                 };
                 return Ok(Self {
-                    image_encoder_bytes: weights::size(&graph)?,
+                    image_encoder_bytes: weights::total_bytes(&graph)?,
                     text_encoder_bytes,
                     tokenizer_bytes,
                     ..Self::default()
@@ -95,8 +96,7 @@ impl Footprint {
 
     /// Returns the peak memory in bytes: the sessions for requests, jobs and text, plus another copy of the weights
     /// during loading. See [`EncoderConfig::workers`] for `workers`.
-    // RENAME: peak_bytes
-    pub(crate) fn peak(self, cores: usize, workers: usize) -> u64 {
+    pub(crate) fn peak_bytes(self, cores: usize, workers: usize) -> u64 {
         let (sessions_per_pipeline, _) = allocate_cores(cores, workers, self.is_transformer);
         // Requests and background jobs have separate pipelines.
         let sessions = 2 * sessions_per_pipeline as u64;

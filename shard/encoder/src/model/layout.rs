@@ -46,8 +46,7 @@ const TOKENIZER: &str = "tokenizer.json";
 
 /// The files of a text encoder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-// RENAME: TextEncoderFiles
-pub(crate) struct TextFiles {
+pub(crate) struct TextEncoderFiles {
     /// The file with the graph or the weights.
     pub graph: PathBuf,
     /// The file `tokenizer.json`, if there is one.
@@ -56,7 +55,7 @@ pub(crate) struct TextFiles {
     pub folders: Vec<PathBuf>,
 }
 
-impl TextFiles {
+impl TextEncoderFiles {
     /// Finds the text encoder in `directory`, if there is one.
     pub(crate) fn find(directory: &Path) -> Option<Self> {
         Some(Self::for_graph(
@@ -94,8 +93,7 @@ impl TextFiles {
 }
 
 /// Returns the path of the image encoder in `directory`.
-// RENAME: find_image_graph
-pub(crate) fn graph(directory: &Path) -> Result<PathBuf, ApiError> {
+pub(crate) fn find_image_graph(directory: &Path) -> Result<PathBuf, ApiError> {
     first_existing(directory, &IMAGE_GRAPH_PATHS).ok_or_else(|| missing_file_error(directory, "model.onnx"))
 }
 
@@ -119,13 +117,12 @@ fn missing_file_error(directory: &Path, file: &str) -> ApiError {
 ///
 /// # Errors
 /// Fails if there is no configuration file, or it is not supported.
-// RENAME: read_preprocessing
-pub(crate) fn preprocessing(directory: &Path) -> Result<Preprocessing, ApiError> {
+pub(crate) fn read_preprocessing(directory: &Path) -> Result<Preprocessing, ApiError> {
     type Parse = fn(&str) -> Option<Result<Preprocessing, String>>;
     let layouts: [(&str, Parse); 3] = [
         (CONFIG, |json| Some(preprocessor_config::parse(json))),
-        (OPEN_CLIP_CONFIG, |json| Some(exporter_configs::open_clip(json))),
-        (MODEL_CONFIG, exporter_configs::uform),
+        (OPEN_CLIP_CONFIG, |json| Some(exporter_configs::parse_open_clip(json))),
+        (MODEL_CONFIG, exporter_configs::parse_uform),
     ];
     for (name, parse) in layouts {
         let path = directory.join(name);
@@ -150,7 +147,7 @@ mod tests {
             std::fs::create_dir_all(resolve(path).parent().unwrap()).unwrap();
             std::fs::write(resolve(path), "").unwrap();
         };
-        let find = || TextFiles::find(folder.path());
+        let find = || TextEncoderFiles::find(folder.path());
         assert_eq!(find(), None);
         create("text/onnx/model.onnx");
         create("tokenizer.json");

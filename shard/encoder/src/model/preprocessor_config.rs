@@ -50,7 +50,7 @@ pub(crate) fn parse(json: &str) -> Result<Preprocessing, String> {
     let file: ConfigFile =
         serde_json::from_str(json).map_err(|error| format!("is not a valid preprocessor_config.json: {error}"))?;
     if file.resample.is_none() && file.interpolation.is_some() {
-        return exporter_configs::open_clip(json);
+        return exporter_configs::parse_open_clip(json);
     }
     for (key, is_enabled) in [
         ("do_pad", file.do_pad),
@@ -98,7 +98,7 @@ pub(crate) fn validate(preprocessing: Preprocessing) -> Result<Preprocessing, St
     if !factor.is_finite() || mean.iter().chain(&std).any(|x| !x.is_finite()) || std.contains(&0.0) {
         return Err("has invalid numbers for rescaling or normalization".into());
     }
-    match preprocessing.output() {
+    match preprocessing.output_size() {
         None => Err("does not scale all images to one size: it needs a center crop, or a height and a width".into()),
         Some((width, height)) => {
             check_side(width, "size")?;

@@ -37,8 +37,7 @@ pub(crate) fn digest(graph: &Path) -> Result<blake3::Hash, ApiError> {
 }
 
 /// Returns all files that [`digest`] reads, including the graph.
-// RENAME: list_files
-pub(crate) fn files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
+pub(crate) fn list_files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
     let referenced = referenced_files(graph, &fs::read(graph).map_err(read_error(graph))?)?;
     Ok(referenced
         .into_iter()
@@ -49,12 +48,11 @@ pub(crate) fn files(graph: &Path) -> Result<BTreeSet<PathBuf>, ApiError> {
 
 /// Returns the total size of a graph and its external weights. A large graph is not parsed, so only its conventionally
 /// named weight files count.
-// RENAME: total_bytes
-pub(crate) fn size(graph: &Path) -> Result<u64, ApiError> {
+pub(crate) fn total_bytes(graph: &Path) -> Result<u64, ApiError> {
     const MAX_READ_BYTES: u64 = 64 << 20;
     let size = |path: &Path| path.metadata().map(|file| file.len()).map_err(read_error(path));
     let mut paths = if size(graph)? <= MAX_READ_BYTES {
-        files(graph)?
+        list_files(graph)?
     } else {
         conventional_files(graph)?
     };

@@ -99,8 +99,7 @@ impl Budget {
 
     /// Blocks until `size` is available, and reserves it. `size` is capped at the size of the general pool. Returns
     /// `None` if `deadline` passes first.
-    // RENAME: acquire
-    pub(crate) fn take(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<BudgetPermit<'_>> {
+    pub(crate) fn acquire(&self, tenant: u64, size: u64, deadline: Deadline) -> Option<BudgetPermit<'_>> {
         let claim = Claim {
             tenant,
             size: size.min(self.pools[GENERAL_POOL]),
@@ -116,7 +115,7 @@ impl Budget {
                 // Advance the virtual clock only for claims that are served in fair order. A claim in the small pool
                 // may have overtaken others, and advancing the clock would erase its tenant's recorded usage.
                 if pool == GENERAL_POOL || claims.waiting.len() == 1 {
-                    claims.usage.start(tenant);
+                    claims.usage.advance_to(tenant);
                 }
                 break Some(BudgetPermit {
                     budget: self,
@@ -180,32 +179,34 @@ mod tests {
         let budget = Budget::new(63);
         let soon = || Deadline::after(Duration::from_millis(10));
         let later = Deadline::after(Duration::from_secs(20));
-        let first = budget.take(1, 34, later).unwrap();
-        assert!(budget.take(1, 34, soon()).is_none());
-        let second = budget.take(2, 22, soon()).unwrap();
+        let first = budget.acquire(1, 34, later).unwrap();
+        assert!(budget.acquire(1, 34, soon()).is_none());
+        let second = budget.acquire(2, 22, soon()).unwrap();
         std::thread::scope(|scope| {
-            let waiting = scope.spawn(|| budget.take(1, 50, later).is_some());
+            let waiting = scope.spawn(|| budget.acquire(1, 50, later).is_some());
             drop(first);
             drop(second);
             assert!(waiting.join().unwrap());
         });
         // A claim that exceeds the total gets the whole general pool.
-        let oversized = budget.take(1, 1000, soon()).unwrap();
-        assert!(budget.take(1, 2, soon()).is_none());
+        let oversized = budget.acquire(1, 1000, soon()).unwrap();
+        assert!(budget.acquire(1, 2, soon()).is_none());
         drop(oversized);
-        assert!(budget.take(1, 56, soon()).is_some());
+        assert!(budget.acquire(1, 56, soon()).is_some());
     }
 
     #[test]
     fn small_images_do_not_wait_for_a_large_one() {
         let budget = Budget::new(1600);
         let soon = || Deadline::after(Duration::from_millis(10));
-        let large = budget.take(1, 9999, soon()).unwrap();
-        let small: Vec<_> = (0..4).map(|tenant| budget.take(tenant, 50, soon()).unwrap()).collect();
-        assert!(budget.take(1, 50, soon()).is_none() && budget.take(1, 51, soon()).is_none());
+        let large = budget.acquire(1, 9999, soon()).unwrap();
+        let small: Vec<_> = (0..4)
+            .map(|tenant| budget.acquire(tenant, 50, soon()).unwrap())
+            .collect();
+        assert!(budget.acquire(1, 50, soon()).is_none() && budget.acquire(1, 51, soon()).is_none());
         drop(large);
         assert!(
-            budget.take(1, 1400, soon()).is_some(),
+            budget.acquire(1, 1400, soon()).is_some(),
             "small claims must not use the general pool"
         );
         drop(small);
@@ -215,10 +216,10 @@ mod tests {
     fn a_tenant_leaves_memory_free_in_both_pools() {
         let budget = Budget::new(1600);
         let now = Deadline::after(Duration::ZERO);
-        let flood: Vec<_> = std::iter::from_fn(|| budget.take(1, 50, now)).collect();
+        let flood: Vec<_> = std::iter::from_fn(|| budget.acquire(1, 50, now)).collect();
         assert_eq!(flood.len(), 3 + 21);
         assert!(
-            [budget.take(2, 350, now), budget.take(2, 50, now)]
+            [budget.acquire(2, 350, now), budget.acquire(2, 50, now)]
                 .iter()
                 .all(Option::is_some)
         );
@@ -231,10 +232,16 @@ mod tests {
             let order = Mutex::new(Vec::new());
             let budget = &budget;
             let served = &order;
-            let whole_budget = budget.take(1, 800, later);
+            let whole_budget = budget.acquire(1, 800, later);
             std::thread::scope(|scope| {
                 for (earlier, tenant) in [1, 1, 2].into_iter().enumerate() {
-                    scope.spawn(move || drop(budget.take(tenant, 800, later).inspect(|_| served.lock().push(tenant))));
+                    scope.spawn(move || {
+                        drop(
+                            budget
+                                .acquire(tenant, 800, later)
+                                .inspect(|_| served.lock().push(tenant)),
+                        )
+                    });
                     while budget.claims.lock().waiting.len() == earlier {
                         std::thread::yield_now();
                     }
@@ -249,21 +256,21 @@ mod tests {
     fn a_large_image_only_waits_for_earlier_ones() {
         let budget = Budget::new(800);
         let later = Deadline::after(Duration::from_secs(20));
-        let before: Vec<_> = (0..2).map(|n| budget.take(n + 2, 300, later).unwrap()).collect();
+        let before: Vec<_> = (0..2).map(|n| budget.acquire(n + 2, 300, later).unwrap()).collect();
         let wait_for_claims = |n| {
             while budget.claims.lock().waiting.len() < n {
                 std::thread::yield_now()
             }
         };
         std::thread::scope(|scope| {
-            let large = scope.spawn(|| budget.take(1, 600, later).map(drop));
+            let large = scope.spawn(|| budget.acquire(1, 600, later).map(drop));
             wait_for_claims(1);
             // 100 bytes are free now.
-            let next = scope.spawn(|| budget.take(1, 90, later).map(drop));
+            let next = scope.spawn(|| budget.acquire(1, 90, later).map(drop));
             wait_for_claims(2);
             let soon = Deadline::after(Duration::from_millis(20));
             assert!(
-                budget.take(1, 90, soon).is_none(),
+                budget.acquire(1, 90, soon).is_none(),
                 "it would have room, but others came first"
             );
             assert!(!large.is_finished() && !next.is_finished());

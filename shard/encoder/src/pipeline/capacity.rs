@@ -45,18 +45,17 @@ impl QueueCapacity {
     }
 
     /// Reserves `size`, or fails with `OVERLOADED`.
-    // RENAME: try_reserve
-    pub(crate) fn take(self: &Arc<Self>, flow: Flow, size: usize) -> Result<Reservation, ApiError> {
+    pub(crate) fn try_reserve(self: &Arc<Self>, flow: Flow, size: usize) -> Result<Reservation, ApiError> {
         let Self { total, unit, flag, .. } = &**self;
         let mut held = self.held.lock();
         let free = total - held.values().sum::<usize>();
-        let usage = held.get(&flow.client).copied().unwrap_or(0);
-        let max_usage = if flow.urgent { free } else { free / 2 };
+        let usage = held.get(&flow.tenant).copied().unwrap_or(0);
+        let max_usage = if flow.is_urgent { free } else { free / 2 };
         if size <= free && usage <= max_usage {
-            held.insert(flow.client, usage + size);
+            held.insert(flow.tenant, usage + size);
             return Ok(Reservation {
                 capacity: Arc::clone(self),
-                tenant: flow.client,
+                tenant: flow.tenant,
                 size,
             });
         }
@@ -86,22 +85,11 @@ mod tests {
     fn writes_leave_room_for_queries_and_both_for_other_tenants() {
         let capacity = QueueCapacity::new(120, "bytes", None);
         let fill = |tenant, is_urgent| {
-            std::iter::from_fn(|| {
-                capacity
-                    .take(
-                        Flow {
-                            client: tenant,
-                            urgent: is_urgent,
-                        },
-                        2,
-                    )
-                    .ok()
-            })
-            .collect::<Vec<_>>()
+            std::iter::from_fn(|| capacity.try_reserve(Flow { tenant, is_urgent }, 2).ok()).collect::<Vec<_>>()
         };
         let reservations = [fill(1, false), fill(1, true), fill(2, true), fill(3, false)];
         assert_eq!(reservations.each_ref().map(Vec::len), [21, 10, 15, 5]);
-        assert!(capacity.take(Flow::COMMON, 19).is_err() && capacity.take(Flow::COMMON, 18).is_ok());
+        assert!(capacity.try_reserve(Flow::DEFAULT, 19).is_err() && capacity.try_reserve(Flow::DEFAULT, 18).is_ok());
         drop(reservations);
         assert!(capacity.held.lock().is_empty());
     }

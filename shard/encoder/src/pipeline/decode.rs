@@ -19,7 +19,7 @@ use super::task::{DecodeTask, InferenceTask, RequestContext, TenantPermit};
 use super::{EncodedImage, Workload, job_share};
 use crate::error::spawn_error;
 use crate::metrics::DECODE_SECONDS;
-use crate::prepare::decoder::{Decoder, Input, Request};
+use crate::prepare::decoder::{Decoder, ModelInput, Request};
 use crate::{EncoderConfig, os};
 
 /// State that the threads of a pipeline share.
@@ -53,7 +53,7 @@ impl PipelineState {
         {
             let start = Instant::now();
             self.decode(&mut decoder, task, start);
-            self.decode_queue.done(lane, start.elapsed());
+            self.decode_queue.finish(lane, start.elapsed());
         }
     }
 
@@ -74,12 +74,12 @@ impl PipelineState {
             return context.respond(Err(error));
         }
 
-        context.trace.interval("decode queue", queued_at, start, &[]);
+        context.trace.record_child("decode queue", queued_at, start, &[]);
         let result = self.prepare(decoder, &content, &context);
         let end = Instant::now();
         let queue_time = start - queued_at;
         let decode_time = end - start;
-        context.trace.interval("decode", start, end, &[]);
+        context.trace.record_child("decode", start, end, &[]);
         for model in &context.models {
             model.wait_estimate.record_decode(context.lane.flow, decode_time);
         }
@@ -96,8 +96,8 @@ impl PipelineState {
                     .then(|| TenantPermit::hold(self, context.lane));
                 let embeddings = vec![Embeddings::default(); context.models.len()];
                 let encoded = EncodedImage {
-                    decode: decode_time,
-                    queue: queue_time,
+                    decode_time,
+                    queue_time,
                     embeddings,
                     ..encoded
                 };
@@ -123,7 +123,7 @@ impl PipelineState {
         decoder: &mut Decoder,
         file: &[u8],
         context: &RequestContext,
-    ) -> Result<(VecDeque<Input>, EncodedImage), ApiError> {
+    ) -> Result<(VecDeque<ModelInput>, EncodedImage), ApiError> {
         let models = context
             .models
             .iter()
@@ -137,15 +137,15 @@ impl PipelineState {
             options,
         };
 
-        let tenant = context.lane.flow.client;
+        let tenant = context.lane.flow.tenant;
         let mut memory_permit = None;
         let _core_permit = (self.workload == Workload::Jobs)
-            .then(|| job_share::take_cores(tenant, 1, context.deadline))
+            .then(|| job_share::acquire_cores(tenant, 1, context.deadline))
             .transpose()?;
         decoder.prepare(&request, file, context.deadline, &mut |bytes| {
             // Release the previous reservation first, or this thread could wait for memory that it holds itself.
             drop(memory_permit.take());
-            let permit = self.budget.take(tenant, bytes, context.deadline)?;
+            let permit = self.budget.acquire(tenant, bytes, context.deadline)?;
             Some(memory_permit.insert(permit).size)
         })
     }

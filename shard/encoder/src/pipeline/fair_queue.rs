@@ -12,25 +12,22 @@ use std::time::{Duration, Instant};
 use omma_common::deadline::Deadline;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use self::state::{ACTIVE_TIME, State};
+use self::state::{ACTIVITY_WINDOW, State};
 
 /// The unit of fair queuing: either the queries or the writes of one tenant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Flow {
     /// Any number that identifies the tenant.
-    // RENAME: tenant
-    pub client: u64,
+    pub tenant: u64,
     /// Whether the flow consists of latency-sensitive queries rather than writes.
-    // RENAME: is_urgent
-    pub urgent: bool,
+    pub is_urgent: bool,
 }
 
 impl Flow {
     /// The flow for callers that do not distinguish tenants.
-    // RENAME: DEFAULT
-    pub const COMMON: Self = Self {
-        client: 0,
-        urgent: false,
+    pub const DEFAULT: Self = Self {
+        tenant: 0,
+        is_urgent: false,
     };
 }
 
@@ -40,13 +37,12 @@ impl Flow {
 pub(crate) struct Lane {
     pub(crate) flow: Flow,
     /// Any number that identifies the models.
-    // RENAME: model_set_id
-    pub(crate) models: u64,
+    pub(crate) model_set_id: u64,
 }
 
 impl From<Flow> for Lane {
     fn from(flow: Flow) -> Self {
-        Self { flow, models: 0 }
+        Self { flow, model_set_id: 0 }
     }
 }
 
@@ -89,7 +85,7 @@ impl<T> FairQueue<T> {
         while let Some((lane, entry)) = self.pop(1, Duration::ZERO).and_then(|mut batch| batch.pop()) {
             let start = Instant::now();
             work(lane.flow, entry);
-            self.done(lane, start.elapsed());
+            self.finish(lane, start.elapsed());
         }
     }
 
@@ -126,7 +122,7 @@ impl<T> FairQueue<T> {
                 Some(first) => break first,
                 None if state.lanes.is_empty() => self.changed.wait(&mut state),
                 // A tenant's limit rises when the others are no longer active.
-                None => drop(self.changed.wait_for(&mut state, ACTIVE_TIME)),
+                None => drop(self.changed.wait_for(&mut state, ACTIVITY_WINDOW)),
             }
         };
 
@@ -172,9 +168,8 @@ impl<T> FairQueue<T> {
     }
 
     /// Marks an entry of `lane` as finished, and charges `elapsed` to its tenant.
-    // RENAME: finish
-    pub(crate) fn done(&self, lane: Lane, elapsed: Duration) {
-        self.state.lock().done(lane, elapsed, Instant::now());
+    pub(crate) fn finish(&self, lane: Lane, elapsed: Duration) {
+        self.state.lock().finish(lane, elapsed, Instant::now());
         // The entry's tenant may have been at its concurrency limit, and can now start another entry.
         self.changed.notify_one();
     }
@@ -182,7 +177,7 @@ impl<T> FairQueue<T> {
     /// Counts an entry of `lane` toward its tenant's limit until [`FairQueue::release`], although the entry occupies
     /// none of this queue's threads. An example is a decoded image that has moved on to inference.
     pub(crate) fn hold(&self, lane: Lane) {
-        self.state.lock().held.push(lane);
+        self.state.lock().running_elsewhere.push(lane);
     }
 
     pub(crate) fn release(&self, lane: Lane) {
@@ -191,14 +186,12 @@ impl<T> FairQueue<T> {
     }
 
     /// Returns how many entries of `lane` would be served before a new entry with `deadline`.
-    // RENAME: entries_ahead
-    pub(crate) fn ahead(&self, lane: Lane, deadline: Deadline) -> usize {
-        self.state.lock().ahead(lane, deadline)
+    pub(crate) fn entries_ahead(&self, lane: Lane, deadline: Deadline) -> usize {
+        self.state.lock().entries_ahead(lane, deadline)
     }
 
     /// Sums `cost` over all lanes. `cost` receives a lane's first entry and the lane's length.
-    // RENAME: sum_over_lanes
-    pub(crate) fn sum<S: std::iter::Sum>(&self, cost: impl Fn(&T, usize) -> S) -> S {
+    pub(crate) fn sum_over_lanes<S: std::iter::Sum>(&self, cost: impl Fn(&T, usize) -> S) -> S {
         self.state
             .lock()
             .lanes

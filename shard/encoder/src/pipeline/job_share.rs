@@ -16,12 +16,15 @@ use crate::error::deadline_exceeded;
 pub(crate) const NICENESS: i32 = 3;
 
 /// The cores for background jobs, shared by all decoding, inference and thumbnail comparison in this process.
-static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::single_pool(crate::cores() as u64));
+static CORES: LazyLock<Budget> = LazyLock::new(|| Budget::single_pool(crate::core_count() as u64));
 
 /// Blocks until a job of `tenant` may use `threads` cores.
-// RENAME: acquire_cores
-pub(crate) fn take_cores(tenant: u64, threads: usize, deadline: Deadline) -> Result<BudgetPermit<'static>, ApiError> {
+pub(crate) fn acquire_cores(
+    tenant: u64,
+    threads: usize,
+    deadline: Deadline,
+) -> Result<BudgetPermit<'static>, ApiError> {
     CORES
-        .take(tenant, threads as u64, deadline)
+        .acquire(tenant, threads as u64, deadline)
         .ok_or_else(deadline_exceeded)
 }

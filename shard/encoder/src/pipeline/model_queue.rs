@@ -51,8 +51,7 @@ pub(crate) struct ModelSetup {
 pub(crate) struct ModelQueue {
     pub(crate) setup: ModelSetup,
     /// A random ID. The lane of a set of models is identified by the sum of their IDs.
-    // RENAME: id
-    pub(super) lane: u64,
+    pub(super) id: u64,
     pub(super) waiting: FairQueue<InferenceTask>,
     pub(super) wait_estimate: WaitEstimate,
     /// The queue length at which decoding for this model pauses. A lane with no queued image is exempt.
@@ -110,7 +109,7 @@ impl Workers {
             speed_tracker: Mutex::new(SpeedTracker::new(engine, setup.speed)),
             remote_encoders: Mutex::default(),
             undecoded: Default::default(),
-            lane: RandomState::new().hash_one(()),
+            id: RandomState::new().hash_one(()),
             waiting: FairQueue::new(usize::MAX),
             wait_estimate: WaitEstimate::new(pipeline.config.decode_threads, sessions.len(), setup.runs_on_cpu),
             max_waiting: sessions.len() * setup.max_batch,
@@ -167,22 +166,20 @@ impl ModelQueue {
     /// Returns a guard that counts one image in [`ModelQueue::undecoded_count`] until it is dropped. This lets readers
     /// get the count without locking the decode queue.
     pub(super) fn track_undecoded(&self, flow: Flow) -> Arc<()> {
-        Arc::clone(&self.undecoded[usize::from(flow.urgent)])
+        Arc::clone(&self.undecoded[usize::from(flow.is_urgent)])
     }
 
-    // RENAME: undecoded_count
-    pub(super) fn undecoded(&self, is_urgent: bool) -> usize {
+    pub(super) fn undecoded_count(&self, is_urgent: bool) -> usize {
         Arc::strong_count(&self.undecoded[usize::from(is_urgent)]) - 1
     }
 
     /// Returns the local load, excluding images that wait to be decoded.
-    // RENAME: local_load
-    pub(super) fn load(&self) -> Load {
-        let queued = self.waiting.sum(|_, length| length);
+    pub(super) fn local_load(&self) -> Load {
+        let queued = self.waiting.sum_over_lanes(|_, length| length);
         let speed_tracker = self.speed_tracker.lock();
         Load {
             speed: speed_tracker.speed(Instant::now()),
-            ahead: speed_tracker.ahead(queued),
+            queue_length: speed_tracker.images_ahead(queued),
         }
     }
 
@@ -190,14 +187,14 @@ impl ModelQueue {
     /// inference for the CPU.
     pub(crate) fn advertised_load(&self) -> Load {
         let undecoded = if self.setup.runs_on_cpu {
-            let [writes, queries] = [false, true].map(|is_urgent| self.undecoded(is_urgent));
+            let [writes, queries] = [false, true].map(|is_urgent| self.undecoded_count(is_urgent));
             writes + queries
         } else {
             0
         };
-        let load = self.load();
+        let load = self.local_load();
         Load {
-            ahead: load.ahead + undecoded,
+            queue_length: load.queue_length + undecoded,
             ..load
         }
     }
@@ -238,7 +235,7 @@ impl ModelQueue {
                 .max_by_key(|context| context.deadline);
             let _cores = latest
                 .filter(|_| is_for_jobs && self.setup.runs_on_cpu)
-                .map(|latest| job_share::take_cores(latest.lane.flow.client, self.setup.threads, latest.deadline));
+                .map(|latest| job_share::acquire_cores(latest.lane.flow.tenant, self.setup.threads, latest.deadline));
 
             let start = Instant::now();
             let live_tasks: Vec<InferenceTask> = batch
@@ -255,7 +252,7 @@ impl ModelQueue {
             }
             let time_per_task = start.elapsed() / lanes.len() as u32;
             for lane in lanes {
-                self.waiting.done(lane, time_per_task);
+                self.waiting.finish(lane, time_per_task);
             }
         }
     }
@@ -264,8 +261,8 @@ impl ModelQueue {
         let start = Instant::now();
         let preprocessing = &self.setup.preprocessing;
         let images = batch.len();
-        self.speed_tracker.lock().begin(images, start);
-        let mut tensor = Vec::with_capacity(images * preprocessing.bytes());
+        self.speed_tracker.lock().begin_run(images, start);
+        let mut tensor = Vec::with_capacity(images * preprocessing.output_len());
         for input in batch.iter().filter_map(|task| task.inputs.front()) {
             preprocessing.normalize(&input.pixels, &mut tensor);
         }
@@ -273,7 +270,7 @@ impl ModelQueue {
         let result = catch_unwind(AssertUnwindSafe(|| session.run(&tensor, images)))
             .unwrap_or_else(|_| Err("the runtime panicked".into()));
         let end = Instant::now();
-        self.speed_tracker.lock().end(Run {
+        self.speed_tracker.lock().end_run(Run {
             start,
             end,
             images,
@@ -315,14 +312,14 @@ impl ModelQueue {
         for (mut task, embedding) in batch.into_iter().zip(vectors) {
             task.context
                 .trace
-                .interval("inference queue", task.queued_at, start, &[]);
+                .record_child("inference queue", task.queued_at, start, &[]);
             task.context
                 .trace
-                .interval("inference", start, end, &[("images", images as i64)]);
-            task.encoded.queue += start.saturating_duration_since(task.queued_at);
-            task.encoded.inference += end - start;
+                .record_child("inference", start, end, &[("images", images as i64)]);
+            task.encoded.queue_time += start.saturating_duration_since(task.queued_at);
+            task.encoded.inference_time += end - start;
             if records_latency && task.inputs.len() == 1 {
-                ENCODER_QUEUE_SECONDS.observe_duration(task.encoded.queue);
+                ENCODER_QUEUE_SECONDS.observe_duration(task.encoded.queue_time);
             }
             task.complete_run(embedding, end);
         }

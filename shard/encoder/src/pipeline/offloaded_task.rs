@@ -38,8 +38,7 @@ pub struct InferenceRequest {
 /// and reschedules the image.
 pub struct OffloadedTask {
     /// The request to send to the remote encoder.
-    // RENAME: request
-    pub inference: InferenceRequest,
+    pub request: InferenceRequest,
     task: Option<Box<InferenceTask>>,
     queue: Arc<ModelQueue>,
     remote: Arc<RemoteEncoder>,
@@ -72,7 +71,7 @@ impl OffloadedTask {
         };
         let expected_time = Duration::try_from_secs_f64(expected_seconds).unwrap_or_default();
         Self {
-            inference: request,
+            request,
             task: Some(Box::new(task)),
             queue,
             remote,
@@ -86,7 +85,7 @@ impl OffloadedTask {
         self.remote
             .stats
             .lock()
-            .remove_in_flight((self.inference.flow, task.inputs.len()));
+            .remove_in_flight((self.request.flow, task.inputs.len()));
         Some(task)
     }
 
@@ -110,14 +109,14 @@ impl OffloadedTask {
         if task.is_last_run_of_model() {
             self.queue
                 .wait_estimate
-                .record_inference(self.inference.flow, std::mem::take(&mut task.inference_time));
+                .record_inference(self.request.flow, std::mem::take(&mut task.inference_time));
         }
 
         OFFLOADED.with(&["done"]).inc();
         task.context
             .trace
-            .interval("inference on another node", self.sent_at, end, &[]);
-        task.encoded.inference += end - self.sent_at;
+            .record_child("inference on another node", self.sent_at, end, &[]);
+        task.encoded.inference_time += end - self.sent_at;
         self.queue.wake_decoders();
         task.complete_run(embedding, end);
     }
@@ -142,7 +141,7 @@ impl OffloadedTask {
         if elapsed > 3 * self.expected_time + GRACE_PERIOD {
             // Dropping the task records the failure and reschedules the image.
             None
-        } else if elapsed > 2 * self.expected_time && elapsed > self.inference.deadline.remaining() {
+        } else if elapsed > 2 * self.expected_time && elapsed > self.request.deadline.remaining() {
             self.run_locally();
             None
         } else {

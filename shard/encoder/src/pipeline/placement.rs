@@ -13,20 +13,18 @@ pub struct Load {
     /// The recent inference speed.
     pub speed: Speed,
     /// The number of images that must finish before a new one can start.
-    // RENAME: queue_length
-    pub ahead: usize,
+    pub queue_length: usize,
 }
 
 impl Load {
     /// Returns how long a new image would be queued, in seconds.
-    // RENAME: wait_seconds
-    pub(super) fn wait(self) -> f64 {
-        self.ahead as f64 * self.speed.interval
+    pub(super) fn wait_seconds(self) -> f64 {
+        self.queue_length as f64 * self.speed.seconds_per_image
     }
 
     /// Returns the time until a new image would be finished, in seconds.
     pub(super) fn completion_time(self) -> f64 {
-        self.wait() + self.speed.latency
+        self.wait_seconds() + self.speed.latency
     }
 }
 
@@ -62,7 +60,7 @@ pub(super) fn choose(local: Load, undecoded_count: usize, estimates: &[RemoteEst
         eligible.min_by(|(_, a), (_, b)| a.completion_time.total_cmp(&b.completion_time))
     };
     let local_backlog_time = Load {
-        ahead: local.ahead + undecoded_count,
+        queue_length: local.queue_length + undecoded_count,
         ..local
     }
     .completion_time();
@@ -88,9 +86,9 @@ mod tests {
         Load {
             speed: Speed {
                 latency,
-                interval: latency / 2.0,
+                seconds_per_image: latency / 2.0,
             },
-            ahead: queue_length,
+            queue_length,
         }
     }
 

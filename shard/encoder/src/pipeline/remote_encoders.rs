@@ -54,11 +54,11 @@ impl RemoteStats {
     /// Estimates when a new image would be finished. Returns `None` if the encoder is unresponsive or recently failed.
     fn estimate(&self, now: Instant) -> Option<RemoteEstimate> {
         let load = Load {
-            ahead: self.load.ahead.max(self.in_flight.len()),
+            queue_length: self.load.queue_length.max(self.in_flight.len()),
             ..self.load
         };
         // Three batches saturate an encoder: one running, one queued, and one on the network.
-        let is_saturated = load.wait() > 2.0 * load.speed.latency + self.round_trip;
+        let is_saturated = load.wait_seconds() > 2.0 * load.speed.latency + self.round_trip;
         let has_room = !is_saturated && self.in_flight.iter().map(|(_, views)| views).sum::<usize>() < self.window;
         let is_usable = now >= self.backoff_until && now < self.last_seen + HEARTBEAT_TIMEOUT;
         is_usable.then_some(RemoteEstimate {
@@ -84,9 +84,9 @@ impl RemoteStats {
             self.window - 1
         };
         self.window = window.clamp(1, MAX_WINDOW);
-        self.load.ahead = queue_length;
+        self.load.queue_length = queue_length;
         self.last_seen = now;
-        Duration::try_from_secs_f64(self.load.speed.interval).unwrap_or_default()
+        Duration::try_from_secs_f64(self.load.speed.seconds_per_image).unwrap_or_default()
     }
 
     pub(super) fn record_failure(&mut self, now: Instant) {
@@ -119,8 +119,7 @@ impl RemoteEncoderHandle {
 
     /// Records the load that the remote encoder reports. Must be called every second. The times in `load` must be
     /// finite and non-negative.
-    // RENAME: record_load
-    pub fn report(&self, load: Load) {
+    pub fn record_load(&self, load: Load) {
         let mut stats = self.state.stats.lock();
         stats.load = load;
         stats.last_seen = Instant::now();
@@ -132,8 +131,7 @@ impl RemoteEncoderHandle {
         self.queue.wake_decoders();
     }
 
-    // RENAME: is_registered_with
-    pub(crate) fn serves(&self, queue: &Arc<ModelQueue>) -> bool {
+    pub(crate) fn is_registered_with(&self, queue: &Arc<ModelQueue>) -> bool {
         Arc::ptr_eq(&self.queue, queue)
     }
 }
@@ -160,7 +158,7 @@ impl ModelQueue {
             return None;
         }
 
-        match choose(self.load(), self.undecoded(flow.urgent), &estimates) {
+        match choose(self.local_load(), self.undecoded_count(flow.is_urgent), &estimates) {
             Placement::Local => None,
             Placement::Remote(index) => Some((remote_encoders.swap_remove(index), estimates[index], false)),
             Placement::Busy(index) => Some((remote_encoders.swap_remove(index), estimates[index], true)),
@@ -200,11 +198,10 @@ impl ModelQueue {
     }
 
     /// Returns how many images must be in flight to saturate this node and its remote encoders.
-    // RENAME: target_concurrency
-    pub(crate) fn capacity(&self) -> usize {
+    pub(crate) fn target_concurrency(&self) -> usize {
         // Allow for three batches per encoder: one running, one queued, and one on the network.
         let pipeline_depth = |Load { speed, .. }: Load, round_trip: f64| {
-            (((3.0 * speed.latency + round_trip) / speed.interval) as usize).clamp(1, MAX_WINDOW)
+            (((3.0 * speed.latency + round_trip) / speed.seconds_per_image) as usize).clamp(1, MAX_WINDOW)
         };
         let remote_depth = |remote: &Arc<RemoteEncoder>| {
             let stats = remote.stats.lock();
@@ -212,6 +209,6 @@ impl ModelQueue {
                 .estimate(Instant::now())
                 .map_or(0, |_| pipeline_depth(stats.load, stats.round_trip))
         };
-        pipeline_depth(self.load(), 0.0) + self.remote_encoders.lock().iter().map(remote_depth).sum::<usize>()
+        pipeline_depth(self.local_load(), 0.0) + self.remote_encoders.lock().iter().map(remote_depth).sum::<usize>()
     }
 }

@@ -17,8 +17,7 @@ pub struct Speed {
     /// The duration of one inference run, in seconds.
     pub latency: f64,
     /// The seconds per image at full load: the inverse of the throughput.
-    // RENAME: seconds_per_image
-    pub interval: f64,
+    pub seconds_per_image: f64,
 }
 
 impl Speed {
@@ -33,7 +32,7 @@ impl Speed {
         let batch_seconds = if batch > 1 { time(batch)? } else { latency };
         Ok(Self {
             latency,
-            interval: batch_seconds / batch as f64,
+            seconds_per_image: batch_seconds / batch as f64,
         })
     }
 }
@@ -92,16 +91,14 @@ impl SpeedTracker {
     }
 
     /// Returns how many images must finish before a new one can start, given the number of `queued` images.
-    // RENAME: images_ahead
-    pub(super) fn ahead(&self, queued: usize) -> usize {
+    pub(super) fn images_ahead(&self, queued: usize) -> usize {
         match self.engine {
             Engine::Cpu { sessions } => (self.running + queued + 1).saturating_sub(sessions),
             Engine::Gpu { .. } => self.running + queued,
         }
     }
 
-    // RENAME: begin_run
-    pub(super) fn begin(&mut self, images: usize, now: Instant) {
+    pub(super) fn begin_run(&mut self, images: usize, now: Instant) {
         if self.running == 0 {
             self.recent = self.speed(now);
             self.updated_at = now;
@@ -109,8 +106,7 @@ impl SpeedTracker {
         self.running += images;
     }
 
-    // RENAME: end_run
-    pub(super) fn end(
+    pub(super) fn end_run(
         &mut self,
         Run {
             start,
@@ -126,16 +122,16 @@ impl SpeedTracker {
             Engine::Cpu { sessions } => latency / (images * sessions) as f64,
             Engine::Gpu { batch } if images == batch || is_fallback => exclusive_time / images as f64,
             // A partial batch only gives a lower bound, because a full batch would have taken at least as long.
-            Engine::Gpu { batch } => self.recent.interval.max(exclusive_time / batch as f64),
+            Engine::Gpu { batch } => self.recent.seconds_per_image.max(exclusive_time / batch as f64),
         };
 
         self.recent.latency += SMOOTHING_FACTOR * (latency - self.recent.latency);
-        self.recent.interval += SMOOTHING_FACTOR * (seconds_per_image - self.recent.interval);
+        self.recent.seconds_per_image += SMOOTHING_FACTOR * (seconds_per_image - self.recent.seconds_per_image);
         // After a GPU failure, forget the best speed, which the CPU cannot reach.
         let best = if is_fallback { self.recent } else { self.best };
         self.best = Speed {
             latency: best.latency.min(self.recent.latency),
-            interval: best.interval.min(self.recent.interval),
+            seconds_per_image: best.seconds_per_image.min(self.recent.seconds_per_image),
         };
         self.running -= images;
         self.updated_at = end;
@@ -151,18 +147,18 @@ mod tests {
     /// Simulates two threads that feed a GPU, each waiting for the other's batch. Returns when the last batch ends.
     fn feed(tracker: &mut SpeedTracker, images: usize, batch_time: Duration, is_fallback: bool) -> Instant {
         let mut now = tracker.updated_at;
-        tracker.begin(images, now);
+        tracker.begin_run(images, now);
         for _ in 0..50 {
-            tracker.begin(images, now);
+            tracker.begin_run(images, now);
             now += batch_time;
-            tracker.end(Run {
+            tracker.end_run(Run {
                 start: now - 2 * batch_time,
                 end: now,
                 images,
                 is_fallback,
             });
         }
-        tracker.end(Run {
+        tracker.end_run(Run {
             start: now - batch_time,
             end: now + batch_time,
             images,
@@ -172,7 +168,7 @@ mod tests {
     }
 
     fn rate(speed: Speed) -> f64 {
-        speed.interval.recip().round()
+        speed.seconds_per_image.recip().round()
     }
 
     #[test]
@@ -181,7 +177,7 @@ mod tests {
             Engine::Gpu { batch: 32 },
             Speed {
                 latency: 0.01,
-                interval: 0.01,
+                seconds_per_image: 0.01,
             },
         );
         let now = feed(&mut tracker, 32, 64 * MS, false);
@@ -201,12 +197,12 @@ mod tests {
     fn a_run_that_hangs_makes_its_node_slow() {
         let mut tracker = SpeedTracker::new(Engine::Cpu { sessions: 2 }, Speed::default());
         let now = Instant::now();
-        tracker.begin(1, now);
+        tracker.begin_run(1, now);
         assert_eq!(
             (
                 tracker.speed(now + 9000 * MS).latency,
-                tracker.ahead(0),
-                tracker.ahead(3)
+                tracker.images_ahead(0),
+                tracker.images_ahead(3)
             ),
             (9.0, 0, 3)
         );

@@ -22,13 +22,13 @@ use super::fair_queue::Lane;
 use super::latest_start::LatestStart;
 use super::model_queue::ModelQueue;
 use crate::error::deadline_exceeded;
-use crate::prepare::crop_mode::{Framing, STRETCHED_WEIGHT, View};
-use crate::prepare::decoder::{Input, Options};
+use crate::prepare::crop_mode::{CropMode, STRETCHED_WEIGHT, View};
+use crate::prepare::decoder::{ModelInput, Options};
 
 /// Specifies what to compute for an image.
 pub(crate) struct EncodeSpec {
     /// For each model, which views to embed.
-    pub(crate) crop_modes: Vec<Framing>,
+    pub(crate) crop_modes: Vec<CropMode>,
     pub(crate) options: Options,
 }
 
@@ -61,7 +61,7 @@ pub(super) struct DecodeTask {
 pub(super) struct InferenceTask {
     /// The inputs of the remaining runs. Each is queued separately, so that an image with many views does not block
     /// others.
-    pub(super) inputs: VecDeque<Input>,
+    pub(super) inputs: VecDeque<ModelInput>,
     /// This image's share of the current model's inference time so far.
     pub(super) inference_time: Duration,
     /// The result, with the embeddings computed so far.
@@ -100,13 +100,16 @@ impl InferenceTask {
 
     /// Removes the first input, and adds its normalized `embedding` to the result.
     fn add(&mut self, embedding: Vec<f32>) -> Result<(), InvalidVector> {
-        let Some(Input { model, view, .. }) = self.inputs.pop_front() else {
+        let Some(ModelInput { model, view, .. }) = self.inputs.pop_front() else {
             return Ok(());
         };
-        let Embeddings { whole, parts } = &mut self.encoded.embeddings[model];
+        let Embeddings {
+            whole_image: whole,
+            parts,
+        } = &mut self.encoded.embeddings[model];
         match view {
-            View::Standard => *whole = embedding,
-            View::Part(window) => parts.push((boxes::from_array(window), embedding)),
+            View::ModelDefault => *whole = embedding,
+            View::Region(window) => parts.push((boxes::from_array(window), embedding)),
             View::Stretched => {
                 // Blend the embedding of the whole image into that of the center crop.
                 for (sum, new) in whole.iter_mut().zip(&embedding) {

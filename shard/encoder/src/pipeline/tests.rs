@@ -16,7 +16,7 @@ mod tenants;
 
 fn standard_spec(models: usize, thumbnail: bool) -> EncodeSpec {
     EncodeSpec {
-        crop_modes: vec![crate::Framing::Standard; models],
+        crop_modes: vec![crate::Framing::ModelDefault; models],
         options: crate::Options {
             thumbnail,
             ..Default::default()
@@ -69,9 +69,9 @@ fn config() -> EncoderConfig {
         max_image_pixels: 100_000,
         decode_threads: 2,
         max_batch: 4,
-        queue: 256,
+        max_queued_images: 256,
         decode_memory: 1 << 20,
-        waiting_bytes: 1_600_000,
+        max_queued_bytes: 1_600_000,
         decode_timeout: Duration::from_secs(20),
         ..EncoderConfig::default()
     }
@@ -105,7 +105,7 @@ impl TestPipeline {
     }
 
     fn undecoded(&self) -> usize {
-        self.shared.decode_queue.sum(|_, length| length)
+        self.shared.decode_queue.sum_over_lanes(|_, length| length)
     }
 }
 
@@ -125,7 +125,7 @@ fn model(pipeline: &Pipeline, factor: f64, workers: Vec<Box<dyn Infer>>) -> Work
     let runs_on_cpu = config.device == Device::Cpu;
     let speed = crate::Speed {
         latency: 0.05,
-        interval: 0.05,
+        seconds_per_image: 0.05,
     };
     let setup = ModelSetup {
         preprocessing,
@@ -175,10 +175,10 @@ async fn each_caller_gets_the_vector_of_its_own_image() {
     for gray in 1..=50u8 {
         let pipeline = Arc::clone(&pipeline);
         requests.spawn(async move {
-            let encoded = pipeline.encode(image(gray), Flow::COMMON, soon()).await.unwrap();
+            let encoded = pipeline.encode(image(gray), Flow::DEFAULT, soon()).await.unwrap();
             let mean = f32::from(gray + 50);
             assert!(
-                (encoded.embeddings[0].whole[0] - mean / mean.hypot(1.0)).abs() < 1e-6,
+                (encoded.embeddings[0].whole_image[0] - mean / mean.hypot(1.0)).abs() < 1e-6,
                 "{gray}: {encoded:?}"
             );
         });
@@ -211,32 +211,32 @@ async fn images_without_a_caller_are_not_encoded() {
     let pipeline = pipeline(config, vec![Box::new(Blocked(blocker))]);
     let first = {
         let pipeline = Arc::clone(&pipeline);
-        tokio::spawn(async move { pipeline.encode(image(1), Flow::COMMON, soon()).await })
+        tokio::spawn(async move { pipeline.encode(image(1), Flow::DEFAULT, soon()).await })
     };
     while pipeline.occupancy().0 == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     // Both wait behind the first: the deadline of one passes, the caller of the other goes away.
     let expired = pipeline
-        .encode(image(2), Flow::COMMON, Deadline::after(Duration::from_millis(20)))
+        .encode(image(2), Flow::DEFAULT, Deadline::after(Duration::from_millis(20)))
         .await;
     assert_eq!(reason(&expired), Some(Reason::DeadlineExceeded));
     let cancelled = tokio::time::timeout(
         Duration::from_millis(20),
-        pipeline.encode(image(3), Flow::COMMON, soon()),
+        pipeline.encode(image(3), Flow::DEFAULT, soon()),
     )
     .await;
     assert!(cancelled.is_err());
     drop(release);
     assert!(first.await.unwrap().is_ok());
-    assert!(pipeline.encode(image(4), Flow::COMMON, soon()).await.is_ok());
+    assert!(pipeline.encode(image(4), Flow::DEFAULT, soon()).await.is_ok());
     assert_eq!(
         pipeline.counters().batches,
         2,
         "only the first and the last image should run"
     );
     let past_deadline = Deadline::after(Duration::ZERO);
-    let expired = pipeline.encode(image(5), Flow::COMMON, past_deadline).await;
+    let expired = pipeline.encode(image(5), Flow::DEFAULT, past_deadline).await;
     assert_eq!(reason(&expired), Some(Reason::DeadlineExceeded));
 }
 
@@ -244,7 +244,7 @@ async fn images_without_a_caller_are_not_encoded() {
 async fn bad_images_and_bad_models_cause_one_error() {
     let pipeline_with = |run| pipeline(config(), vec![Box::new(Broken(run))]);
     let run = |pipeline: Arc<TestPipeline>, bytes: Bytes| async move {
-        pipeline.encode(bytes, Flow::COMMON, soon()).await.unwrap_err()
+        pipeline.encode(bytes, Flow::DEFAULT, soon()).await.unwrap_err()
     };
     let good = pipeline(config(), vec![Box::new(Mean::default())]);
     for (bytes, expected) in [
@@ -266,7 +266,7 @@ async fn bad_images_and_bad_models_cause_one_error() {
             ("limit", "100000".to_owned())
         ]
     );
-    assert!(good.encode(image(1), Flow::COMMON, soon()).await.is_ok());
+    assert!(good.encode(image(1), Flow::DEFAULT, soon()).await.is_ok());
 
     let nan = run(pipeline_with(|| Ok(vec![vec![f32::NAN, 1.0]])), image(1)).await;
     assert!(
@@ -297,7 +297,7 @@ async fn stopping_responds_to_all_callers() {
     let requests: Vec<_> = (0..3)
         .map(|_| {
             let pipeline = Arc::clone(&pipeline);
-            tokio::spawn(async move { pipeline.encode(image(1), Flow::COMMON, soon()).await })
+            tokio::spawn(async move { pipeline.encode(image(1), Flow::DEFAULT, soon()).await })
         })
         .collect();
     // The second image is only decoded once the model has taken the first.
@@ -325,12 +325,12 @@ async fn a_flood_that_waits_for_inference_leaves_a_decoder_free() {
         vec![Box::new(Blocked(blocker))],
     );
     let flood = Flow {
-        client: 1,
-        urgent: false,
+        tenant: 1,
+        is_urgent: false,
     };
     let other_tenant = Flow {
-        client: 2,
-        urgent: false,
+        tenant: 2,
+        is_urgent: false,
     };
     let mut requests = JoinSet::new();
     for _ in 0..20 {
@@ -367,12 +367,12 @@ async fn on_shared_cores_a_flood_occupies_no_more_threads_than_cores() {
         workers,
     );
     let flood = Flow {
-        client: 1,
-        urgent: false,
+        tenant: 1,
+        is_urgent: false,
     };
     let other_tenant = Flow {
-        client: 2,
-        urgent: false,
+        tenant: 2,
+        is_urgent: false,
     };
     let mut requests = JoinSet::new();
     for _ in 0..20 {
@@ -435,14 +435,14 @@ async fn a_slow_image_times_out_and_its_decoder_is_replaced() {
     let large = Bytes::from(out.into_inner());
     // Send more images than there are threads. Each fails long before its decoding would finish.
     for _ in 0..3 {
-        let error = pipeline.encode(large.clone(), Flow::COMMON, soon()).await.unwrap_err();
+        let error = pipeline.encode(large.clone(), Flow::DEFAULT, soon()).await.unwrap_err();
         assert!(
             error.reason == Reason::ImageTooLarge && error.message.contains("longer than 0.01 s"),
             "{error}"
         );
     }
     // On a busy machine even a small image may exceed the limit once in a while.
-    let small = async { while pipeline.encode(image(9), Flow::COMMON, soon()).await.is_err() {} };
+    let small = async { while pipeline.encode(image(9), Flow::DEFAULT, soon()).await.is_err() {} };
     tokio::time::timeout(Duration::from_secs(20), small)
         .await
         .expect("no thread was left");

@@ -18,8 +18,7 @@ impl VirtualTime {
     }
 
     /// Records that work of `tenant` starts, which makes its virtual time the new zero.
-    // RENAME: advance_to
-    pub(super) fn start(&mut self, tenant: u64) {
+    pub(super) fn advance_to(&mut self, tenant: u64) {
         let now = self.get(tenant);
         self.0.retain(|_, virtual_time| {
             *virtual_time = virtual_time.saturating_sub(now);

@@ -47,8 +47,7 @@ impl WaitEstimate {
     }
 
     /// Estimates the processing time of one image, excluding queue time.
-    // RENAME: processing_time
-    pub(crate) fn work(&self, flow: Flow) -> Duration {
+    pub(crate) fn processing_time(&self, flow: Flow) -> Duration {
         [&self.decoding, &self.inference]
             .iter()
             .filter_map(|times| times.get(&flow))
@@ -56,8 +55,7 @@ impl WaitEstimate {
     }
 
     /// Estimates the queue time of an image that has `ahead` images of its flow in front of it.
-    // RENAME: queue_time
-    pub(crate) fn wait(&self, flow: Flow, ahead: usize) -> Duration {
+    pub(crate) fn queue_time(&self, flow: Flow, ahead: usize) -> Duration {
         let [decode, infer] = [&self.decoding, &self.inference].map(|times| times.get(&flow).unwrap_or_default());
         let cpu_time = if self.runs_on_cpu { decode + infer } else { decode };
         (cpu_time / self.decoders)
@@ -86,17 +84,20 @@ mod tests {
         ] {
             let estimate = WaitEstimate::new(4, workers, runs_on_cpu);
             for _ in 0..99 {
-                estimate.record_decode(Flow::COMMON, Duration::from_millis(decode));
-                estimate.record_inference(Flow::COMMON, Duration::from_millis(10));
+                estimate.record_decode(Flow::DEFAULT, Duration::from_millis(decode));
+                estimate.record_inference(Flow::DEFAULT, Duration::from_millis(10));
                 estimate.record_decode(
                     Flow {
-                        client: 9,
-                        urgent: false,
+                        tenant: 9,
+                        is_urgent: false,
                     },
                     Duration::from_secs(10),
                 );
             }
-            assert_eq!((estimate.wait(Flow::COMMON, 3).as_secs_f64() * 1e3).round(), wait);
+            assert_eq!(
+                (estimate.queue_time(Flow::DEFAULT, 3).as_secs_f64() * 1e3).round(),
+                wait
+            );
         }
     }
 }

@@ -28,18 +28,14 @@ const OVERLAP: f32 = 0.25;
 /// Selects which parts of an image are embedded. All variants except `Regions` produce an embedding of the image as a
 /// whole.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-// RENAME: CropMode
-pub enum Framing {
+pub enum CropMode {
     /// Uses the model's standard preprocessing, which may crop the image to its center.
     #[default]
-    // RENAME: ModelDefault
-    Standard,
+    ModelDefault,
     /// Embeds the whole image, including the parts outside the center crop.
-    // RENAME: WholeImage
-    Whole,
+    WholeImage,
     /// Embeds the whole image. An elongated image is also cut into overlapping tiles along its longer side.
-    // RENAME: WholeImageAndTiles
-    Views,
+    WholeImageAndTiles,
     /// Embeds only these regions, given as left, top, width and height from 0 to 1. An empty list selects a grid.
     Regions(Vec<[f32; 4]>),
 }
@@ -48,38 +44,35 @@ pub enum Framing {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum View {
     /// The result of the model's standard preprocessing.
-    // RENAME: ModelDefault
-    Standard,
+    ModelDefault,
     /// The whole image, stretched to the model's input size.
     Stretched,
     /// A region, stretched to the model's input size. It gets its own embedding.
-    // RENAME: Region
-    Part(Window),
+    Region(Window),
 }
 
-impl Framing {
+impl CropMode {
     /// Returns a crop mode that embeds the given regions.
-    // RENAME: from_regions
-    pub fn regions(regions: &[BoundingBox]) -> Self {
+    pub fn from_regions(regions: &[BoundingBox]) -> Self {
         Self::Regions(regions.iter().copied().map(boxes::to_array).collect())
     }
 
     /// Returns the 1 to 24 views of an image of `size`.
     pub(crate) fn views(&self, preprocessing: &Preprocessing, size: (u32, u32)) -> Vec<View> {
         let whole = if preprocessing.crop.is_some() {
-            vec![View::Standard, View::Stretched]
+            vec![View::ModelDefault, View::Stretched]
         } else {
-            vec![View::Standard]
+            vec![View::ModelDefault]
         };
         match self {
-            Self::Standard => vec![View::Standard],
-            Self::Whole => whole,
-            Self::Views => whole
+            Self::ModelDefault => vec![View::ModelDefault],
+            Self::WholeImage => whole,
+            Self::WholeImageAndTiles => whole
                 .into_iter()
-                .chain(sliding_windows(size).into_iter().map(View::Part))
+                .chain(sliding_windows(size).into_iter().map(View::Region))
                 .collect(),
-            Self::Regions(regions) if regions.is_empty() => grid(size).into_iter().map(View::Part).collect(),
-            Self::Regions(regions) => regions.iter().copied().map(View::Part).collect(),
+            Self::Regions(regions) if regions.is_empty() => grid(size).into_iter().map(View::Region).collect(),
+            Self::Regions(regions) => regions.iter().copied().map(View::Region).collect(),
         }
     }
 

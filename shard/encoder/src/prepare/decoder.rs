@@ -18,7 +18,7 @@ use omma_resize::{Algorithm, CropBox, FilterType, Pixels, Resizer};
 use omma_sandbox::{Failure, Sandbox, Task, Worker};
 use serde::{Deserialize, Serialize};
 
-use super::crop_mode::{Framing, View, Window, is_blank, shorter_side};
+use super::crop_mode::{CropMode, View, Window, is_blank, shorter_side};
 use super::preprocess::{Preprocessing, full_size};
 use super::{named_colors, thumbnail};
 use crate::error::{deadline_exceeded, from_decode_error};
@@ -38,7 +38,7 @@ const HIGH_RESOLUTION_SHORT_SIDE: f32 = 1500.0;
 pub(crate) struct Request {
     pub(crate) max_pixels: u64,
     /// The preprocessing and crop mode of each model.
-    pub(crate) models: Vec<(Preprocessing, Framing)>,
+    pub(crate) models: Vec<(Preprocessing, CropMode)>,
     pub(crate) options: Options,
 }
 
@@ -50,16 +50,14 @@ pub(crate) struct Options {
     pub(crate) thumbnail: bool,
     /// Whether to return the decoded pixels instead of a thumbnail. The file must be a thumbnail, unless
     /// `is_high_resolution` is set.
-    // RENAME: return_pixels
-    pub(crate) pixels: bool,
+    pub(crate) return_pixels: bool,
     /// Whether `return_pixels` accepts an image of any size, and downscales it to at most
     /// [`HIGH_RESOLUTION_MAX_PIXELS`].
     pub(crate) is_high_resolution: bool,
 }
 
 /// The input for one run of a model.
-// RENAME: ModelInput
-pub(crate) struct Input {
+pub(crate) struct ModelInput {
     /// The model's position in the request.
     pub(crate) model: usize,
     pub(crate) view: View,
@@ -96,8 +94,7 @@ impl Decoder {
     }
 
     /// Starts a test process, and logs a warning if the operating system cannot isolate it. Blocks.
-    // RENAME: check_sandbox
-    pub(crate) fn check() -> Result<(), ApiError> {
+    pub(crate) fn check_sandbox() -> Result<(), ApiError> {
         match Sandbox::<DecodeWorker>::check_isolation()
             .map_err(|error| sandbox_error(Failure::NotStarted(error), Duration::ZERO))?
         {
@@ -115,11 +112,11 @@ impl Decoder {
         file: &[u8],
         deadline: Deadline,
         reserve: &mut dyn FnMut(u64) -> Option<u64>,
-    ) -> Result<(VecDeque<Input>, EncodedImage), ApiError> {
+    ) -> Result<(VecDeque<ModelInput>, EncodedImage), ApiError> {
         let input_bytes: usize = request
             .models
             .iter()
-            .map(|(preprocessing, _)| MAX_REGIONS * preprocessing.bytes())
+            .map(|(preprocessing, _)| MAX_REGIONS * preprocessing.output_len())
             .sum();
         let time_limit = self.time_limit;
         let deadline = deadline.instant().into_std();
@@ -128,7 +125,9 @@ impl Decoder {
                 is_high_resolution: true,
                 ..
             } => 3 * HIGH_RESOLUTION_MAX_PIXELS,
-            Options { pixels: true, .. } => MAX_PIXEL_BYTES,
+            Options {
+                return_pixels: true, ..
+            } => MAX_PIXEL_BYTES,
             Options { thumbnail, .. } => usize::from(thumbnail) * MAX_THUMBNAIL_BYTES,
         };
         let max_payload_bytes = (input_bytes + max_extra_bytes) as u64;
@@ -160,7 +159,7 @@ impl Decoder {
             .filter(|_| rest.len() <= max_extra_bytes)
             .ok_or_else(invalid_response)?;
 
-        if request.options.pixels {
+        if request.options.return_pixels {
             let pixels = RgbImage::from_raw(width, height, rest.to_vec()).filter(|_| width.min(height) > 0);
             return Ok((
                 inputs,
@@ -192,16 +191,16 @@ fn read_inputs(
     size: (u32, u32),
     is_included: Vec<bool>,
     bytes: &mut &[u8],
-) -> Option<VecDeque<Input>> {
+) -> Option<VecDeque<ModelInput>> {
     let mut inputs = VecDeque::new();
     let mut is_included = is_included.into_iter();
     for (model, (preprocessing, crop_mode)) in request.models.iter().enumerate() {
         for view in crop_mode.views(preprocessing, size) {
-            if is_included.next()? || !matches!(view, View::Part(_)) {
-                inputs.push_back(Input {
+            if is_included.next()? || !matches!(view, View::Region(_)) {
+                inputs.push_back(ModelInput {
                     model,
                     view,
-                    pixels: Bytes::copy_from_slice(bytes.split_off(..preprocessing.bytes())?),
+                    pixels: Bytes::copy_from_slice(bytes.split_off(..preprocessing.output_len())?),
                 });
             }
         }
@@ -278,10 +277,10 @@ impl DecodeWorker {
         let Options {
             crop,
             thumbnail,
-            pixels: return_pixels,
+            return_pixels,
             is_high_resolution,
         } = request.options;
-        let required_side = |(preprocessing, crop_mode): &(Preprocessing, Framing)| {
+        let required_side = |(preprocessing, crop_mode): &(Preprocessing, CropMode)| {
             preprocessing.min_side() as f32 / crop_mode.min_view_side()
         };
         // Decode at least at thumbnail size, even if no thumbnail is requested. The decoded size affects the embedding
@@ -301,11 +300,11 @@ impl DecodeWorker {
             max_pixels: request.max_pixels,
             min_short_side: min_side,
             page: 0,
-            reserve,
+            reserve_memory: reserve,
         };
         // Extract the extra metadata for duplicate detection only with a thumbnail, which duplicate detection needs.
         let image = if thumbnail && crop.is_none() {
-            decode.run_with_evidence(file)
+            decode.run_with_forensics(file)
         } else {
             decode.run(file)
         }?;
@@ -321,12 +320,17 @@ impl DecodeWorker {
             let views = crop_mode.views(preprocessing, size);
             let model_offset = bytes.len();
             for (position, view) in views.iter().enumerate() {
-                let pixels = preprocessing.pixels(&image, *view, &mut self.0).map_err(resize_error)?;
+                let pixels = preprocessing
+                    .render_view(&image, *view, &mut self.0)
+                    .map_err(resize_error)?;
                 // Keep at least one view. An image without any embedding would count as not yet processed.
                 let is_needed =
-                    !matches!(view, View::Part(_)) || (position + 1 == views.len() && bytes.len() == model_offset);
-                let include =
-                    is_needed || !is_blank(&pixels, preprocessing.output().map_or(1, |(width, _)| width as usize));
+                    !matches!(view, View::Region(_)) || (position + 1 == views.len() && bytes.len() == model_offset);
+                let include = is_needed
+                    || !is_blank(
+                        &pixels,
+                        preprocessing.output_size().map_or(1, |(width, _)| width as usize),
+                    );
                 is_included.push(include);
                 if include {
                     bytes.extend_from_slice(&pixels);

@@ -125,8 +125,7 @@ impl AxisMapping {
 
 impl Preprocessing {
     /// Width and height of the output; `None` if they depend on the image.
-    // RENAME: output_size
-    pub(crate) fn output(&self) -> Option<(u32, u32)> {
+    pub(crate) fn output_size(&self) -> Option<(u32, u32)> {
         match (self.crop, self.resize) {
             (Some(crop), _) => Some(crop),
             (None, Some(Resize::Exact { width, height })) => Some((width, height)),
@@ -147,8 +146,7 @@ impl Preprocessing {
 
     /// Returns a canonical description, which is equal for equivalent configurations. The format must never change,
     /// because its digest is part of the vector space ID.
-    // RENAME: canonical_string
-    pub(crate) fn canonical(&self) -> String {
+    pub(crate) fn canonical_string(&self) -> String {
         let resize = match self.resize {
             None => "none".to_owned(),
             Some(Resize::ShortestEdge(n)) => format!("shortest:{n}:{}", self.filter as u8),
@@ -165,8 +163,7 @@ impl Preprocessing {
     }
 
     /// Width and height after the resize, rounded as Hugging Face does it.
-    // RENAME: resized_size
-    fn resized(&self, width: u32, height: u32) -> (u32, u32) {
+    fn resized_size(&self, width: u32, height: u32) -> (u32, u32) {
         let scale_long_side = |short: u32, long: u32, n: u32| {
             let long = u64::from(n) * u64::from(long) / u64::from(short);
             u32::try_from(long).unwrap_or(u32::MAX)
@@ -180,9 +177,8 @@ impl Preprocessing {
     }
 
     /// Returns the length of the result of [`Preprocessing::render_view`].
-    // RENAME: output_len
-    pub(crate) fn bytes(&self) -> usize {
-        self.output()
+    pub(crate) fn output_len(&self) -> usize {
+        self.output_size()
             .map_or(0, |(width, height)| 3 * width as usize * height as usize)
     }
 
@@ -192,9 +188,13 @@ impl Preprocessing {
     /// # Errors
     /// Returns the resizer's message if the image is empty. Also fails if the [output](Preprocessing::output_size) size
     /// is not fixed.
-    // RENAME: render_view
-    pub(crate) fn pixels(&self, image: &DecodedImage, view: View, resizer: &mut Resizer) -> Result<Vec<u8>, String> {
-        let (width, height) = self.output().ok_or("the output size depends on the image")?;
+    pub(crate) fn render_view(
+        &self,
+        image: &DecodedImage,
+        view: View,
+        resizer: &mut Resizer,
+    ) -> Result<Vec<u8>, String> {
+        let (width, height) = self.output_size().ok_or("the output size depends on the image")?;
         let source_size = full_size(image);
         let stretched = |[left, top, part_width, part_height]: [f32; 4]| {
             (
@@ -203,15 +203,15 @@ impl Preprocessing {
             )
         };
         let (mut x, mut y) = match view {
-            View::Standard => {
-                let (resized_width, resized_height) = self.resized(source_size.0, source_size.1);
+            View::ModelDefault => {
+                let (resized_width, resized_height) = self.resized_size(source_size.0, source_size.1);
                 (
                     AxisMapping::new(source_size.0, resized_width, width),
                     AxisMapping::new(source_size.1, resized_height, height),
                 )
             }
             View::Stretched => stretched([0.0, 0.0, 1.0, 1.0]),
-            View::Part(window) => stretched(window),
+            View::Region(window) => stretched(window),
         };
         if let Some(Extent { divisor, start, .. }) = image.extent {
             x = x.reduced(divisor, start.0);
@@ -228,7 +228,7 @@ impl Preprocessing {
         single_color::darken(&mut part);
         resizer.free_buffers_above(MAX_BUFFER_BYTES);
 
-        let mut padded = vec![0; self.bytes()];
+        let mut padded = vec![0; self.output_len()];
         let rows = padded.chunks_exact_mut(3 * width as usize).skip(y.offset as usize);
         for (row, visible) in rows.zip(part.chunks_exact(3 * x.visible as usize)) {
             row[3 * x.offset as usize..][..visible.len()].copy_from_slice(visible);
@@ -303,7 +303,9 @@ impl Preprocessing {
 
 /// Returns the original width and height of an image, even if it was decoded at a reduced size.
 pub(crate) fn full_size(image: &DecodedImage) -> (u32, u32) {
-    image.extent.map_or(image.pixels.dimensions(), |extent| extent.size)
+    image
+        .extent
+        .map_or(image.pixels.dimensions(), |extent| extent.full_size)
 }
 
 /// Compensates for the blur that results from decoding at a reduced size.

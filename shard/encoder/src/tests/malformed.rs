@@ -35,7 +35,7 @@ fn decode_timed(bytes: &[u8]) -> (Result<image::RgbImage, ApiError>, Duration) {
         max_pixels: DEFAULT_MAX_IMAGE_PIXELS,
         min_short_side: u32::MAX,
         page: 0,
-        reserve: &mut |_| Ok(()),
+        reserve_memory: &mut |_| Ok(()),
     };
     (
         request

@@ -23,14 +23,14 @@ async fn a_model_gives_the_same_embedding_alone_with_others_and_for_a_job() {
         [true, true, false]
     );
     let together = encoder
-        .encode(image.clone(), &models, Flow::COMMON, deadline(), false)
+        .encode(image.clone(), &models, Flow::DEFAULT, deadline(), false)
         .await
         .unwrap();
     for (model, embedding) in models.iter().zip(together.embeddings) {
         let alone = encoder.encode(
             image.clone(),
             std::slice::from_ref(model),
-            Flow::COMMON,
+            Flow::DEFAULT,
             deadline(),
             false,
         );

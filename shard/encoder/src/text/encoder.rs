@@ -20,7 +20,7 @@ use crate::error::{BoxError, read_error};
 use crate::inference::runtime::Runtime;
 use crate::inference::session::ExecutionOptions;
 use crate::model::OnnxGraph;
-use crate::model::layout::TextFiles;
+use crate::model::layout::TextEncoderFiles;
 use crate::transformer::TokenTable;
 use queue::TextQueue;
 use session::TextSession;
@@ -34,8 +34,7 @@ const MIN_PADDING_COSINE: f32 = 0.95;
 /// A loaded text encoder that has passed its self-test.
 pub(crate) struct TextEncoder {
     /// The encoder's ID: `omma-text-`, followed by a digest of its graph, tokenizer and settings.
-    // RENAME: id
-    pub name: String,
+    pub id: String,
     dimension: usize,
     tokenizer: Arc<TextTokenizer>,
     queue: TextQueue,
@@ -49,7 +48,7 @@ impl TextEncoder {
     pub(crate) fn open(
         runtime: &Runtime,
         graph: &OnnxGraph,
-        files: &TextFiles,
+        files: &TextEncoderFiles,
         execution: ExecutionOptions,
         image_shape: [usize; 3],
     ) -> Result<Self, BoxError> {
@@ -61,13 +60,13 @@ impl TextEncoder {
         })?;
         let tokenizer = std::fs::read(tokenizer).map_err(read_error(tokenizer))?;
         let mut settings = TextSettings::read(&files.folders)?;
-        let table = if let OnnxGraph::Built(model, _) = graph {
+        let table = if let OnnxGraph::Safetensors(model, _) = graph {
             Some(TokenTable(model.clone()))
         } else {
             None
         };
         if let Some(table) = &table {
-            settings.max_tokens = table.positions()?;
+            settings.max_tokens = table.max_tokens()?;
         }
 
         // Compute the digest before loading the graph: this also rejects references to files outside the model folder.
@@ -75,7 +74,7 @@ impl TextEncoder {
         // Parse the tokenizer in parallel: for a large vocabulary, that takes as long as loading the graph.
         let (session, parsed) = std::thread::scope(|scope| {
             let parser = std::thread::Builder::new().spawn_scoped(scope, || tokens::parse(&tokenizer))?;
-            let session = crate::inference::session::build(runtime, "text encoder", graph, execution);
+            let session = crate::inference::session::open_session(runtime, "text encoder", graph, execution);
             Ok::<_, BoxError>((
                 session,
                 parser.join().unwrap_or_else(|_| Err("its parser panicked".into())),
@@ -83,19 +82,23 @@ impl TextEncoder {
         })?;
 
         let mut session = TextSession::new(session?, settings.pooling, image_shape, table)?;
-        let id = encoder_id(digest, &tokenizer, &settings.canonical(session.length));
-        let tokenizer = TextTokenizer::new(parsed.map_err(tokens::unusable)?, settings, session.length)?;
+        let id = encoder_id(digest, &tokenizer, &settings.canonical_string(session.fixed_length));
+        let tokenizer = TextTokenizer::new(
+            parsed.map_err(tokens::invalid_tokenizer_error)?,
+            settings,
+            session.fixed_length,
+        )?;
         let dimension = test_encoder(&mut session, &tokenizer)?;
 
         let tokenizer = Arc::new(tokenizer);
         let worker_tokenizer = Arc::clone(&tokenizer);
         let queue = TextQueue::start(dimension, move |text| {
-            let mut vector = session.run(&worker_tokenizer.tokens(text)?)?;
+            let mut vector = session.run(&worker_tokenizer.tokenize(text)?)?;
             vector::normalize(&mut vector, dimension).map_err(|error| format!("the text encoder's output {error}"))?;
             Ok(vector)
         })?;
         Ok(Self {
-            name: id,
+            id,
             dimension,
             tokenizer,
             queue,
@@ -103,8 +106,7 @@ impl TextEncoder {
     }
 
     /// Checks that the text embeddings have the same dimension as the image embeddings.
-    // RENAME: check_dimension
-    pub(crate) fn with_dimension(self, dimension: usize) -> Result<Self, BoxError> {
+    pub(crate) fn check_dimension(self, dimension: usize) -> Result<Self, BoxError> {
         if self.dimension != dimension {
             return Err(format!(
                 "its embeddings have {} dimensions, but image embeddings have {dimension}: the encoders belong to different models",
@@ -142,9 +144,9 @@ fn test_encoder(session: &mut TextSession, tokenizer: &TextTokenizer) -> Result<
         is_fixed_length,
         ..
     } = tokenizer.settings;
-    let mut short = tokenizer.tokens("a photo")?;
+    let mut short = tokenizer.tokenize("a photo")?;
     let vector = session.run(&short)?;
-    session.run(&tokenizer.tokens(&"a photo of ".repeat(max_tokens))?)?;
+    session.run(&tokenizer.tokenize(&"a photo of ".repeat(max_tokens))?)?;
     if is_fixed_length || session.takes_mask() {
         return Ok(vector.len());
     }

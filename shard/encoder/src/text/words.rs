@@ -27,8 +27,7 @@ pub struct TextEmbedding {
     /// A unit vector in the space of the image embeddings. `None` if the text names no known object.
     pub embedding: Option<Vec<f32>>,
     /// Words that the model does not know, in lower case and in the text's order. They have no effect.
-    // RENAME: unknown_words
-    pub unknown: Vec<String>,
+    pub unknown_words: Vec<String>,
     /// The colors that the text mentions, which are not part of the embedding. Each is a list of alternative color
     /// names.
     pub colors: Vec<&'static [&'static str]>,
@@ -45,7 +44,7 @@ pub(crate) fn empty_text_error() -> ApiError {
 /// Returns the keywords of a query that are everyday English. The built-in word table serves as the dictionary,
 /// whichever model is in use.
 pub fn common_words(text: &str) -> Vec<String> {
-    static DICTIONARY: LazyLock<Option<Words>> = LazyLock::new(|| Words::built_in(None));
+    static DICTIONARY: LazyLock<Option<BagOfWordsEmbedder>> = LazyLock::new(|| BagOfWordsEmbedder::built_in(None));
     let is_common = |word: &String| {
         let word = std::slice::from_ref(word);
         named_colors::parse_color(word, |_| false).is_some()
@@ -60,14 +59,13 @@ pub fn common_words(text: &str) -> Vec<String> {
 }
 
 /// Embeds text with a word table.
-// RENAME: BagOfWordsEmbedder
-pub(crate) struct Words {
+pub(crate) struct BagOfWordsEmbedder {
     table: Table,
     /// Projection to fewer dimensions, if the model has one.
     projection: Option<Arc<Projection>>,
 }
 
-impl Words {
+impl BagOfWordsEmbedder {
     /// Loads the table of the built-in model. Returns `None` if it is corrupt, which a test rules out.
     pub(crate) fn built_in(projection: Option<Arc<Projection>>) -> Option<Self> {
         Table::read(BUILT_IN).map(|table| Self { table, projection })
@@ -95,7 +93,7 @@ impl Words {
                 colors.push(names);
                 rest = &rest[length..];
             } else if let Some((length, word_vector)) = phrase {
-                self.table.add(word_vector, &mut embedding);
+                self.table.accumulate(word_vector, &mut embedding);
                 rest = &rest[length..];
             } else {
                 unknown_words.push(first.clone());
@@ -115,7 +113,7 @@ impl Words {
         let embedding = (has_objects && vector::normalize(&mut embedding, dimension).is_ok()).then_some(embedding);
         Ok(TextEmbedding {
             embedding,
-            unknown: unknown_words,
+            unknown_words,
             colors,
         })
     }

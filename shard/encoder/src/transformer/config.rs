@@ -121,8 +121,7 @@ impl Hyperparameters {
     }
 
     /// Returns a description that is part of the vector space ID, so its format must never change.
-    // RENAME: canonical_string
-    pub(super) fn canonical(&self, architecture: Architecture) -> String {
+    pub(super) fn canonical_string(&self, architecture: Architecture) -> String {
         format!(
             "{architecture:?};{};{:?};{:08x};",
             self.heads,

@@ -14,7 +14,7 @@ use crate::model::{Model, OnnxGraph};
 fn operators(source: &ModelSource, precision: Precision) -> BTreeSet<String> {
     let bytes = match Model::read(source).unwrap().graph {
         OnnxGraph::Bytes(bytes) => bytes.to_vec(),
-        OnnxGraph::Built(transformer, modality) => transformer.graph(modality, precision).unwrap().model,
+        OnnxGraph::Safetensors(transformer, modality) => transformer.build_graph(modality, precision).unwrap().model,
         OnnxGraph::File(path) => std::fs::read(path).unwrap(),
     };
     onnx::Model::decode(&*bytes)

@@ -100,7 +100,7 @@ impl GraphBuilder {
     }
 
     pub(super) fn reshape(&mut self, x: &Value, shape: &[i64]) -> Value {
-        let shape = self.integers(shape);
+        let shape = self.int_constant(shape);
         self.op("Reshape", &[x, &shape])
     }
 
@@ -110,12 +110,11 @@ impl GraphBuilder {
 
     /// Slices `x` from `start` to `end` along `axis`. Negative positions count from the end.
     pub(super) fn slice(&mut self, x: &Value, axis: i64, start: i64, end: i64) -> Value {
-        let [axis, start, end] = [axis, start, end].map(|number| self.integers(&[number]));
+        let [axis, start, end] = [axis, start, end].map(|number| self.int_constant(&[number]));
         self.op("Slice", &[x, &start, &end, &axis])
     }
 
-    // RENAME: int_constant
-    pub(super) fn integers(&mut self, values: &[i64]) -> Value {
+    pub(super) fn int_constant(&mut self, values: &[i64]) -> Value {
         self.constant(
             onnx::INT64,
             &[values.len()],
@@ -123,8 +122,7 @@ impl GraphBuilder {
         )
     }
 
-    // RENAME: float_constant
-    pub(super) fn floats(&mut self, shape: &[usize], values: &[f32]) -> Value {
+    pub(super) fn float_constant(&mut self, shape: &[usize], values: &[f32]) -> Value {
         if self.is_half {
             let mut halves = vec![f16::ZERO; values.len()];
             halves.convert_from_f32_slice(values);

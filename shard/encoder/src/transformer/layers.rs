@@ -31,16 +31,14 @@ pub(super) const CLIP_BLOCK: BlockNames = BlockNames {
 
 /// Selects the tokens that the last block computes and returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: OutputTokens
-pub(super) enum Output {
+pub(super) enum OutputTokens {
     All,
     First,
     Last,
 }
 
 /// Builds the graph of one encoder.
-// RENAME: EncoderBuilder
-pub(super) struct Layers<'a> {
+pub(super) struct EncoderBuilder<'a> {
     pub graph: GraphBuilder,
     pub tensors: &'a Tensors,
     pub precision: Precision,
@@ -49,7 +47,7 @@ pub(super) struct Layers<'a> {
     is_causal: bool,
 }
 
-impl<'a> Layers<'a> {
+impl<'a> EncoderBuilder<'a> {
     pub(super) fn new(model: &'a Transformer, modality: Modality, precision: Precision) -> Self {
         let architecture = model.architecture();
         let is_text = modality == Modality::Text;
@@ -69,7 +67,7 @@ impl<'a> Layers<'a> {
     /// Adds a tensor of the model to the graph as a constant.
     pub(super) fn weights(&mut self, name: &str) -> Result<Value, BoxError> {
         let tensor = self.tensors.read(name)?;
-        Ok(self.graph.floats(&tensor.shape, &tensor.values))
+        Ok(self.graph.float_constant(&tensor.shape, &tensor.values))
     }
 
     /// Applies `operator` to `x` and the tensor `name`. Returns `x` unchanged if the model has no such tensor.
@@ -81,8 +79,7 @@ impl<'a> Layers<'a> {
         Ok(self.graph.op(operator, &[&x, &tensor]))
     }
 
-    // RENAME: layer_norm
-    pub(super) fn norm(&mut self, x: &Value, name: &str) -> Result<Value, BoxError> {
+    pub(super) fn layer_norm(&mut self, x: &Value, name: &str) -> Result<Value, BoxError> {
         let scale = self.weights(&format!("{name}.weight"))?;
         let bias = self.weights(&format!("{name}.bias"))?;
         let epsilon = Attribute::float("epsilon", self.config.epsilon);
@@ -155,7 +152,7 @@ impl<'a> Layers<'a> {
         x: Value,
         prefix: &str,
         names: &BlockNames,
-        output: Output,
+        output: OutputTokens,
     ) -> Result<Value, BoxError> {
         let exists = |index: &usize| {
             self.tensors
@@ -168,23 +165,23 @@ impl<'a> Layers<'a> {
                 &x,
                 &format!("{prefix}.{index}"),
                 names,
-                if index == last { output } else { Output::All },
+                if index == last { output } else { OutputTokens::All },
             )
         })
     }
 
-    fn block(&mut self, x: &Value, block: &str, names: &BlockNames, output: Output) -> Result<Value, BoxError> {
+    fn block(&mut self, x: &Value, block: &str, names: &BlockNames, output: OutputTokens) -> Result<Value, BoxError> {
         let name = |layer: &str| format!("{block}.{layer}");
         let [queries, keys, values, output_projection] = names.attention.map(name);
 
-        let normed = self.norm(x, &name(names.norms[0]))?;
+        let normed = self.layer_norm(x, &name(names.norms[0]))?;
         let all_tokens = self.prepare_operand(&normed, &keys)?;
         let keys = self.linear(&all_tokens, &keys)?;
         let values = self.linear(&all_tokens, &values)?;
         let (x, query_tokens) = match output {
-            Output::All => (x.clone(), all_tokens),
-            Output::First | Output::Last => {
-                let (start, end) = if output == Output::First {
+            OutputTokens::All => (x.clone(), all_tokens),
+            OutputTokens::First | OutputTokens::Last => {
+                let (start, end) = if output == OutputTokens::First {
                     (0, 1)
                 } else {
                     (-1, i64::MAX)
@@ -196,13 +193,16 @@ impl<'a> Layers<'a> {
         let queries = self.linear(&query_tokens, &queries)?;
 
         // The last token attends to all others, so it needs no causal mask.
-        let attended = self.attend([&queries, &keys, &values], self.is_causal && output == Output::All);
+        let attended = self.attend(
+            [&queries, &keys, &values],
+            self.is_causal && output == OutputTokens::All,
+        );
         let attended = self.prepare_operand(&attended, &output_projection)?;
         let attended = self.linear(&attended, &output_projection)?;
         let attended = self.apply_if_present("Mul", attended, &name("layer_scale1.lambda1"))?;
         let x = self.graph.op("Add", &[&x, &attended]);
 
-        let normed = self.norm(&x, &name(names.norms[1]))?;
+        let normed = self.layer_norm(&x, &name(names.norms[1]))?;
         let mlp_output = self.mlp(&normed, &name("mlp"))?;
         let mlp_output = self.apply_if_present("Mul", mlp_output, &name("layer_scale2.lambda1"))?;
         Ok(self.graph.op("Add", &[&x, &mlp_output]))

@@ -78,17 +78,17 @@ impl Operand {
         let identity: Vec<f32> = (0..BLOCK_SIZE * BLOCK_SIZE)
             .map(|index| f32::from(index / BLOCK_SIZE == index % BLOCK_SIZE))
             .collect();
-        let rotation = graph.floats(&[BLOCK_SIZE, BLOCK_SIZE], &rotate(&identity));
+        let rotation = graph.float_constant(&[BLOCK_SIZE, BLOCK_SIZE], &rotate(&identity));
         let shape = graph.op("Shape", &[x]);
         let blocks = graph.reshape(x, &[-1, BLOCK_SIZE as i64]);
         let blocks = graph.op("MatMul", &[&blocks, &rotation]);
         let x = &graph.op("Reshape", &[&blocks, &shape]);
 
         let absolute = graph.op("Abs", &[x]);
-        let last_axis = graph.integers(&[-1]);
+        let last_axis = graph.int_constant(&[-1]);
         let max_abs = graph.op("ReduceMax", &[&absolute, &last_axis]);
         // The epsilon prevents a division by zero for an all-zero token.
-        let [epsilon, step, one] = [1e-12, 1.0 / MAX_QUANTIZED, 1.0].map(|value| graph.floats(&[], &[value]));
+        let [epsilon, step, one] = [1e-12, 1.0 / MAX_QUANTIZED, 1.0].map(|value| graph.float_constant(&[], &[value]));
         let max_abs = graph.op("Max", &[&max_abs, &epsilon]);
         let scales = graph.op("Mul", &[&max_abs, &step]);
         let scaled = graph.op("Div", &[x, &scales]);
@@ -101,14 +101,14 @@ impl Operand {
         let shape = [weights.inputs, weights.values.len() / weights.inputs];
         match self {
             Self::Floats(x) => {
-                let weights = graph.floats(&shape, &transpose(weights.values, weights.inputs));
+                let weights = graph.float_constant(&shape, &transpose(weights.values, weights.inputs));
                 graph.op("MatMul", &[x, &weights])
             }
             Self::Quantized(x, token_scales) => {
                 let (bytes, scales) = quantize(weights);
                 let bytes = graph.constant(onnx::INT8, &shape, transpose(&bytes, weights.inputs));
-                let scales = graph.floats(&shape[1..], &scales);
-                let one = graph.floats(&[], &[1.0]);
+                let scales = graph.float_constant(&shape[1..], &scales);
+                let one = graph.float_constant(&[], &[1.0]);
                 let zero = graph.constant(onnx::UINT8, &[], vec![ZERO_POINT]);
                 let product = graph.op("MatMulIntegerToFloat", &[x, &bytes, &one, &scales, &zero]);
                 graph.op("Mul", &[&product, token_scales])
@@ -201,9 +201,9 @@ mod tests {
             threads: 1,
             precision: None,
         };
-        let mut session = session::build(&runtime, "product", &graph, execution).unwrap();
+        let mut session = session::open_session(&runtime, "product", &graph, execution).unwrap();
         let token = ort::value::Tensor::from_array(([1, 1, token.len()], token)).unwrap();
-        session::floats(&session.run(ort::inputs![token]).unwrap()[0])
+        session::extract_floats(&session.run(ort::inputs![token]).unwrap()[0])
             .unwrap()
             .1
             .into_owned()

@@ -147,8 +147,7 @@ impl Tensors {
     }
 
     /// Returns the total number of values in the tensors that `is_used` selects.
-    // RENAME: count_values
-    pub(super) fn count(&self, is_used: impl Fn(&str) -> bool) -> u64 {
+    pub(super) fn count_values(&self, is_used: impl Fn(&str) -> bool) -> u64 {
         let tensors = self
             .0
             .keys()
@@ -199,8 +198,7 @@ impl Tensors {
     }
 
     /// Reads one row of a matrix.
-    // RENAME: read_row
-    pub(super) fn row(&self, name: &str, row: usize) -> Result<Vec<f32>, BoxError> {
+    pub(super) fn read_row(&self, name: &str, row: usize) -> Result<Vec<f32>, BoxError> {
         let (tensor, element_size) = self.float_tensor(name)?;
         let [rows, columns] = self.shape(name)?;
         if row >= rows {

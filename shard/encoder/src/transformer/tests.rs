@@ -152,7 +152,7 @@ fn the_vector_space_depends_only_on_the_image_encoder() {
             .all(|other| info(other.path()).space_id != original.space_id)
     );
     let texts = info(modified_copy("siglip", "model.safetensors", flip_bit("text_model.head.bias")).path());
-    assert!(texts.space_id == original.space_id && texts.text_encoder != original.text_encoder);
+    assert!(texts.space_id == original.space_id && texts.text_encoder_id != original.text_encoder_id);
 }
 
 #[test]

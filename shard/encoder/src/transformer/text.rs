@@ -8,21 +8,19 @@ use std::sync::Arc;
 use super::Transformer;
 use super::config::Architecture;
 use super::graph::BuiltGraph;
-use super::layers::{CLIP_BLOCK, Layers, Output};
+use super::layers::{CLIP_BLOCK, EncoderBuilder, OutputTokens};
 use super::quantize::Operand;
 use crate::error::BoxError;
 
-// RENAME: TOKEN_EMBEDDINGS
-pub(super) const TOKENS: &str = "text_model.embeddings.token_embedding.weight";
+pub(super) const TOKEN_EMBEDDINGS: &str = "text_model.embeddings.token_embedding.weight";
 const POSITION_EMBEDDINGS: &str = "text_model.embeddings.position_embedding.weight";
 
-// RENAME: build_graph
-pub(super) fn graph(mut layers: Layers<'_>, architecture: Architecture) -> Result<BuiltGraph, BoxError> {
+pub(super) fn build_graph(mut layers: EncoderBuilder<'_>, architecture: Architecture) -> Result<BuiltGraph, BoxError> {
     let is_clip = architecture == Architecture::Clip;
-    let [_, width] = layers.tensors.shape(TOKENS)?;
+    let [_, width] = layers.tensors.shape(TOKEN_EMBEDDINGS)?;
     let x = layers.graph.input("inputs_embeds", &[Some(1), None, Some(width)]);
-    let x = layers.blocks(x, "text_model.encoder.layers", &CLIP_BLOCK, Output::Last)?;
-    let x = layers.norm(&x, "text_model.final_layer_norm")?;
+    let x = layers.blocks(x, "text_model.encoder.layers", &CLIP_BLOCK, OutputTokens::Last)?;
+    let x = layers.layer_norm(&x, "text_model.final_layer_norm")?;
     let x = layers.linear(
         &Operand::Floats(x),
         if is_clip { "text_projection" } else { "text_model.head" },
@@ -35,8 +33,7 @@ pub(crate) struct TokenTable(pub(crate) Arc<Transformer>);
 
 impl TokenTable {
     /// Returns the maximum number of tokens in a text.
-    // RENAME: max_tokens
-    pub(crate) fn positions(&self) -> Result<usize, BoxError> {
+    pub(crate) fn max_tokens(&self) -> Result<usize, BoxError> {
         self.0
             .tensors
             .shape(POSITION_EMBEDDINGS)
@@ -44,8 +41,7 @@ impl TokenTable {
     }
 
     /// Returns the shape and the values of the input tensor. `mask` is 0 for padding. Blocks.
-    // RENAME: input_tensor
-    pub(crate) fn input(&self, ids: &[i64], mask: &[i64]) -> Result<([usize; 3], Vec<f32>), BoxError> {
+    pub(crate) fn input_tensor(&self, ids: &[i64], mask: &[i64]) -> Result<([usize; 3], Vec<f32>), BoxError> {
         // CLIP's output is taken from the end token, and SigLIP's from the last padding token.
         let reads_padding = self.0.architecture() == Architecture::Siglip;
         let token_count = if reads_padding {
@@ -57,8 +53,8 @@ impl TokenTable {
         let tensors = &self.0.tensors;
         let mut values = Vec::new();
         for (position, id) in ids.iter().take(token_count).enumerate() {
-            let token = tensors.row(TOKENS, usize::try_from(*id)?)?;
-            let position = tensors.row(POSITION_EMBEDDINGS, position)?;
+            let token = tensors.read_row(TOKEN_EMBEDDINGS, usize::try_from(*id)?)?;
+            let position = tensors.read_row(POSITION_EMBEDDINGS, position)?;
             values.extend(token.iter().zip(position).map(|(token, position)| token + position));
         }
         Ok(([1, token_count, values.len() / token_count.max(1)], values))

@@ -4,7 +4,7 @@
 use super::Precision;
 use super::config::Architecture;
 use super::graph::{BuiltGraph, Value};
-use super::layers::{BlockNames, CLIP_BLOCK, Layers, Output};
+use super::layers::{BlockNames, CLIP_BLOCK, EncoderBuilder, OutputTokens};
 use super::onnx::Attribute;
 use super::quantize::{Matrix, Operand};
 use crate::error::BoxError;
@@ -43,37 +43,36 @@ const DINO_EMBEDDING: EmbeddingNames = EmbeddingNames {
 };
 
 /// Builds the graph for images of `size`, given as height and width.
-// RENAME: build_graph
-pub(super) fn graph(
-    mut layers: Layers<'_>,
+pub(super) fn build_graph(
+    mut layers: EncoderBuilder<'_>,
     architecture: Architecture,
     size: [usize; 2],
 ) -> Result<BuiltGraph, BoxError> {
     let embeddings = match architecture {
         Architecture::Siglip => {
             let x = layers.embed_patches(size, &SIGLIP_EMBEDDING)?;
-            let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, Output::All)?;
-            let x = layers.norm(&x, "vision_model.post_layernorm")?;
+            let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, OutputTokens::All)?;
+            let x = layers.layer_norm(&x, "vision_model.post_layernorm")?;
             layers.attention_pooling(&x, "vision_model.head")?
         }
         Architecture::Clip => {
             let x = layers.embed_patches(size, &CLIP_EMBEDDING)?;
             // The checkpoints misspell this name.
-            let x = layers.norm(&x, "vision_model.pre_layrnorm")?;
-            let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, Output::First)?;
-            let x = layers.norm(&x, "vision_model.post_layernorm")?;
+            let x = layers.layer_norm(&x, "vision_model.pre_layrnorm")?;
+            let x = layers.blocks(x, "vision_model.encoder.layers", &CLIP_BLOCK, OutputTokens::First)?;
+            let x = layers.layer_norm(&x, "vision_model.post_layernorm")?;
             layers.linear(&Operand::Floats(x), "visual_projection")?
         }
         Architecture::Dinov2 => {
             let x = layers.embed_patches(size, &DINO_EMBEDDING)?;
-            let x = layers.blocks(x, "encoder.layer", &DINO_BLOCK, Output::First)?;
-            layers.norm(&x, "layernorm")?
+            let x = layers.blocks(x, "encoder.layer", &DINO_BLOCK, OutputTokens::First)?;
+            layers.layer_norm(&x, "layernorm")?
         }
     };
     Ok(layers.graph.finish(&embeddings))
 }
 
-impl Layers<'_> {
+impl EncoderBuilder<'_> {
     /// Declares the input, and embeds each patch as a token. This uses a matrix product instead of a convolution, which
     /// cuDNN would plan again for every new batch size.
     fn embed_patches(&mut self, [height, width]: [usize; 2], names: &EmbeddingNames) -> Result<Value, BoxError> {
@@ -146,10 +145,10 @@ impl Layers<'_> {
         }
 
         let grid = self.graph.precomputed(|graph| {
-            let mut grid = graph.floats(&[1, side, side, channels], patch_positions);
+            let mut grid = graph.float_constant(&[1, side, side, channels], patch_positions);
             if [rows, columns] != [side, side] {
                 let omitted = Value::default();
-                let size = graph.integers(&[1, channels, rows, columns].map(|n| n as i64));
+                let size = graph.int_constant(&[1, channels, rows, columns].map(|n| n as i64));
                 grid = graph.transpose(&grid, &[0, 3, 1, 2]);
                 grid = graph.op_with(
                     "Resize",
@@ -165,14 +164,14 @@ impl Layers<'_> {
             return Ok((grid, None));
         };
         let class = self.weights(class)?;
-        let position = self.graph.floats(&[1, 1, channels], class_position);
+        let position = self.graph.float_constant(&[1, 1, channels], class_position);
         Ok((grid, Some(self.graph.op("Add", &[&class, &position]))))
     }
 
     /// Repeats a token of the shape `[1, 1, width]` for each image of the batch `x`.
     fn repeat_for_batch(&mut self, token: &Value, x: &Value) -> Value {
         let batch = self.graph.op_with("Shape", &[x], [Attribute::int("end", 1)]);
-        let ones = self.graph.integers(&[1, 1]);
+        let ones = self.graph.int_constant(&[1, 1]);
         let shape = self
             .graph
             .op_with("Concat", &[&batch, &ones], [Attribute::int("axis", 0)]);
@@ -203,9 +202,10 @@ impl Layers<'_> {
         let heads = self.config.heads as i64;
         let [query_weights, key_weights, value_weights] =
             [0, 1, 2].map(|part| &weights[part * inputs * inputs..][..inputs * inputs]);
-        let [query_bias, value_bias] = [0, 2].map(|part| graph.floats(&[inputs], &biases[part * inputs..][..inputs]));
+        let [query_bias, value_bias] =
+            [0, 2].map(|part| graph.float_constant(&[inputs], &biases[part * inputs..][..inputs]));
         let [key_weights, value_weights] = [key_weights, value_weights].map(|values| {
-            let matrix = graph.floats(&[inputs, inputs], values);
+            let matrix = graph.float_constant(&[inputs, inputs], values);
             graph.reshape(&matrix, &[heads, -1, inputs as i64])
         });
 
@@ -219,7 +219,7 @@ impl Layers<'_> {
         let query = graph.op("Add", &[&query, &query_bias]);
         let scale = (heads as f32 / inputs as f32).sqrt();
         let query = graph.reshape(&query, &[heads, 1, -1]);
-        let scale = graph.floats(&[], &[scale]);
+        let scale = graph.float_constant(&[], &[scale]);
         let query = graph.op("Mul", &[&query, &scale]);
         let query = graph.op("MatMul", &[&query, &key_weights]);
         let query = graph.reshape(&query, &[heads, -1]);
@@ -234,7 +234,7 @@ impl Layers<'_> {
         let x = graph.op("Add", &[&x, &value_bias]);
 
         let x = self.linear(&Operand::Floats(x), &format!("{head}.attention.out_proj"))?;
-        let normed = self.norm(&x, &format!("{head}.layernorm"))?;
+        let normed = self.layer_norm(&x, &format!("{head}.layernorm"))?;
         let mlp_output = self.mlp(&normed, &format!("{head}.mlp"))?;
         Ok(self.graph.op("Add", &[&x, &mlp_output]))
     }

@@ -9,20 +9,18 @@ use omma_proto::v1::{AttributeValue, RangeCondition};
 use roaring::RoaringBitmap;
 
 use super::bounds::{Bounds, Float, Scalar, Time};
-use super::posting::Posting;
+use super::posting::PostingList;
 use super::sorted_values::SortedValues;
-use super::texts::Texts;
+use super::texts::TextIndex;
 
 /// Maps the values of one attribute to their rows. Different records may have values of different types.
 #[derive(Clone, Default)]
 pub(super) struct Column {
     /// Rows that have the attribute, of any type.
-    pub(super) present: Posting,
-    // RENAME: false_rows
-    pub(super) falses: Posting,
-    // RENAME: true_rows
-    pub(super) trues: Posting,
-    pub(super) texts: Texts,
+    pub(super) present: PostingList,
+    pub(super) false_rows: PostingList,
+    pub(super) true_rows: PostingList,
+    pub(super) texts: TextIndex,
     pub(super) integers: SortedValues<i64>,
     pub(super) floats: SortedValues<Float>,
     pub(super) times: SortedValues<Time>,
@@ -34,8 +32,8 @@ impl Column {
         match &value.kind {
             None => {}
             Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.insert(row, value),
-            Some(Kind::BoolValue(false)) => self.falses.insert(row),
-            Some(Kind::BoolValue(true)) => self.trues.insert(row),
+            Some(Kind::BoolValue(false)) => self.false_rows.insert(row),
+            Some(Kind::BoolValue(true)) => self.true_rows.insert(row),
             Some(Kind::IntegerValue(n)) => self.integers.insert(*n, row),
             Some(Kind::FloatValue(x)) => self.floats.insert(Float(*x), row),
             Some(Kind::TimestampValue(t)) => self.times.insert((t.seconds, t.nanos), row),
@@ -51,8 +49,8 @@ impl Column {
         match &value.kind {
             None => {}
             Some(Kind::StringValue(_) | Kind::StringListValue(_)) => self.texts.remove(row, value),
-            Some(Kind::BoolValue(false)) => self.falses.remove(row),
-            Some(Kind::BoolValue(true)) => self.trues.remove(row),
+            Some(Kind::BoolValue(false)) => self.false_rows.remove(row),
+            Some(Kind::BoolValue(true)) => self.true_rows.remove(row),
             Some(Kind::IntegerValue(n)) => self.integers.remove(*n, row),
             Some(Kind::FloatValue(x)) => self.floats.remove(Float(*x), row),
             Some(Kind::TimestampValue(t)) => self.times.remove((t.seconds, t.nanos), row),
@@ -61,8 +59,8 @@ impl Column {
 
     /// Removes all values of `rows` by scanning the whole column. Returns whether any row is left.
     pub(super) fn remove_all(&mut self, rows: &RoaringBitmap) -> bool {
-        self.falses.remove_all(rows);
-        self.trues.remove_all(rows);
+        self.false_rows.remove_all(rows);
+        self.true_rows.remove_all(rows);
         self.texts.map_rows(|row| (!rows.contains(row)).then_some(row));
         self.integers.remove_all(rows);
         self.floats.remove_all(rows);
@@ -70,17 +68,16 @@ impl Column {
         self.present.remove_all(rows)
     }
 
-    // RENAME: present_rows
-    pub(super) fn present(&self) -> RoaringBitmap {
-        self.present.to_rows()
+    pub(super) fn present_rows(&self) -> RoaringBitmap {
+        self.present.to_bitmap()
     }
 
     /// Returns the rows whose value equals `value`. `row_count` must be greater than every row.
     pub(super) fn equal_to(&self, value: &AttributeValue, row_count: usize) -> RoaringBitmap {
         match &value.kind {
-            Some(Kind::StringValue(text)) => self.texts.equal_to(text),
-            Some(Kind::BoolValue(false)) => self.falses.to_rows(),
-            Some(Kind::BoolValue(true)) => self.trues.to_rows(),
+            Some(Kind::StringValue(text)) => self.texts.rows_equal_to(text),
+            Some(Kind::BoolValue(false)) => self.false_rows.to_bitmap(),
+            Some(Kind::BoolValue(true)) => self.true_rows.to_bitmap(),
             _ => Scalar::from_value(value)
                 .map(|scalar| self.in_bounds(&Bounds::equal_to(scalar), row_count))
                 .unwrap_or_default(),
@@ -105,8 +102,8 @@ impl Column {
 
     /// Replaces each row with `row_map[row]`, and drops the rows without a mapping. Returns whether any row is left.
     pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
-        self.falses.renumber(row_map);
-        self.trues.renumber(row_map);
+        self.false_rows.renumber(row_map);
+        self.true_rows.renumber(row_map);
         self.texts.map_rows(|row| *row_map.get(row as usize)?);
         self.integers.renumber(row_map);
         self.floats.renumber(row_map);
@@ -116,9 +113,9 @@ impl Column {
 
     /// Estimates the allocated memory.
     pub(super) fn memory_bytes(&self) -> usize {
-        let postings = [&self.present, &self.falses, &self.trues].into_iter();
+        let postings = [&self.present, &self.false_rows, &self.true_rows].into_iter();
         self.texts.memory_bytes()
-            + postings.map(Posting::memory_bytes).sum::<usize>()
+            + postings.map(PostingList::memory_bytes).sum::<usize>()
             + self.integers.memory_bytes()
             + self.floats.memory_bytes()
             + self.times.memory_bytes()

@@ -12,7 +12,7 @@ use omma_proto::v1::AttributeValue;
 use parking_lot::RwLock;
 use roaring::RoaringBitmap;
 
-use super::{AttributeIndex, Inserted, dense_row_map};
+use super::{AttributeIndex, InsertionPosition, dense_row_map};
 
 /// The minimum number of removed records that triggers a compaction.
 const MIN_REMOVED_RECORDS: usize = 4096;
@@ -23,8 +23,7 @@ pub(super) enum Change {
     Added {
         key: u64,
         id: String,
-        // RENAME: insertion
-        inserted: Option<Inserted>,
+        insertion: Option<InsertionPosition>,
         attributes: BTreeMap<String, AttributeValue>,
     },
     Updated {
@@ -33,8 +32,7 @@ pub(super) enum Change {
         new: BTreeMap<String, AttributeValue>,
     },
     /// The attribute with this name was removed from all records.
-    // RENAME: AttributeDropped
-    Dropped(String),
+    AttributeDropped(String),
 }
 
 /// Drops the rows of removed records and renumbers the others, if at least half of all rows are removed.
@@ -114,12 +112,12 @@ impl AttributeIndex {
                 Change::Added {
                     key,
                     id,
-                    inserted: insertion,
+                    insertion,
                     attributes,
                 } if is_live(key) => self.add(key, &id, insertion, &attributes),
                 Change::Added { .. } => {}
                 Change::Updated { key, old, new } => self.replay_update(key, old, new),
-                Change::Dropped(name) => self.remove_attribute(&name),
+                Change::AttributeDropped(name) => self.remove_attribute(&name),
             }
         }
     }

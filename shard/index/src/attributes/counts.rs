@@ -22,8 +22,7 @@ const PRUNE_FACTOR: usize = 8;
 #[derive(Debug, Clone, PartialEq)]
 pub enum FacetValue {
     /// A value that the index stores in full.
-    // RENAME: Inline
-    Known(AttributeValue),
+    Inline(AttributeValue),
     /// A reference to a string. The index truncates long strings, so the caller must load the record and call
     /// [`FacetValue::resolve_string`].
     StringRef {
@@ -37,12 +36,11 @@ pub enum FacetValue {
 impl FacetValue {
     /// Finds the string of a [`FacetValue::StringRef`] in `value`, which is the attribute's value in the referenced
     /// record.
-    // RENAME: resolve_string
-    pub fn text_in<'a>(&self, value: &'a AttributeValue) -> Option<&'a str> {
+    pub fn resolve_string<'a>(&self, value: &'a AttributeValue) -> Option<&'a str> {
         let Self::StringRef { digest, .. } = self else {
             return None;
         };
-        omma_common::words::strings(value)
+        omma_common::words::string_values(value)
             .iter()
             .find(|text| string_digest(text) == *digest)
             .map(String::as_str)
@@ -50,7 +48,7 @@ impl FacetValue {
 
     fn tie_break(&self) -> TieBreak {
         match self {
-            Self::Known(value) => tie_break(value),
+            Self::Inline(value) => tie_break(value),
             Self::StringRef { digest, .. } => TieBreak::String(*digest),
         }
     }
@@ -61,8 +59,7 @@ impl AttributeIndex {
     ///
     /// Timestamps are rounded down to the start of their `period`. The index must not have changed since `selection`
     /// was computed.
-    // RENAME: facet_counts
-    pub fn counts(
+    pub fn facet_counts(
         &self,
         attribute: &str,
         selection: &Selection,
@@ -106,7 +103,7 @@ fn column_counts(
     let selected = &selection.rows;
     let is_selected = |row: u32| selected.contains(row);
 
-    let booleans = [(false, &column.falses), (true, &column.trues)]
+    let booleans = [(false, &column.false_rows), (true, &column.true_rows)]
         .map(|(value, posting)| (Kind::BoolValue(value), posting.intersection_len(selected)))
         .into_iter()
         .filter(|(_, count)| *count > 0);
@@ -122,10 +119,10 @@ fn column_counts(
         .map(|((seconds, nanos), count)| (Kind::TimestampValue(Timestamp { seconds, nanos }), count));
 
     let strings = column.texts.strings.iter().filter_map(|(key, rows)| {
-        let (count, first_row) = rows.intersect(selected);
+        let (count, first_row) = rows.intersection_len_and_first(selected);
         let value = FacetValue::StringRef {
             record_key: keys.key(first_row?),
-            digest: super::texts::digest(key),
+            digest: super::texts::digest_from_key(key),
         };
         Some((value, count))
     });
@@ -134,7 +131,7 @@ fn column_counts(
         .chain(integers)
         .chain(floats)
         .chain(times)
-        .map(|(kind, count)| (FacetValue::Known(AttributeValue { kind: Some(kind) }), count))
+        .map(|(kind, count)| (FacetValue::Inline(AttributeValue { kind: Some(kind) }), count))
         .chain(strings)
 }
 
@@ -208,8 +205,8 @@ mod tests {
             (Period::Month, "1969-12-01", 3),
             (Period::Year, "1969-01-01", 4),
         ] {
-            let (counts, _) = index.counts("a", &index.select(&Filter::default()), period, 1);
-            assert_eq!(counts, [(FacetValue::Known(time(first)), count)]);
+            let (counts, _) = index.facet_counts("a", &index.select(&Filter::default()), period, 1);
+            assert_eq!(counts, [(FacetValue::Inline(time(first)), count)]);
         }
     }
 
@@ -231,19 +228,27 @@ mod tests {
         }
         index.remove(7);
         let selection = index.select(&Filter::default());
-        let (counts, truncated) = index.counts("a", &selection, Period::Unspecified, 9);
+        let (counts, truncated) = index.facet_counts("a", &selection, Period::Unspecified, 9);
         assert!(!truncated);
         assert_eq!(
             counts.iter().map(|(_, count)| count).collect::<Vec<_>>(),
             [&2, &2, &1, &1, &1]
         );
-        let texts: Vec<_> = counts.iter().filter_map(|(value, _)| value.text_in(&list)).collect();
+        let texts: Vec<_> = counts
+            .iter()
+            .filter_map(|(value, _)| value.resolve_string(&list))
+            .collect();
         assert!(
             texts.contains(&"red") && texts.contains(&"blue") && texts.len() == 2,
             "{counts:?}"
         );
-        let (one, truncated) = index.counts("a", &selection, Period::Unspecified, 1);
+        let (one, truncated) = index.facet_counts("a", &selection, Period::Unspecified, 1);
         assert_eq!((one.len(), one[0].1, truncated), (1, 2, true));
-        assert!(index.counts("other", &selection, Period::Unspecified, 1).0.is_empty());
+        assert!(
+            index
+                .facet_counts("other", &selection, Period::Unspecified, 1)
+                .0
+                .is_empty()
+        );
     }
 }

@@ -13,7 +13,7 @@ use std::collections::HashMap;
 use roaring::RoaringBitmap;
 
 use super::posting::bitmap_bytes;
-use super::{ALLOCATION_BYTES, table_bytes};
+use super::{ALLOCATION_OVERHEAD_BYTES, hash_table_bytes};
 
 /// The maximum length of a key, which must fit into one byte.
 pub(super) const MAX_KEY_BYTES: usize = u8::MAX as usize;
@@ -43,8 +43,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Returns the number of rows that are also in `other`, and the first of these rows.
-    // RENAME: intersection_len_and_first
-    pub(super) fn intersect(self, other: &RoaringBitmap) -> (u64, Option<u32>) {
+    pub(super) fn intersection_len_and_first(self, other: &RoaringBitmap) -> (u64, Option<u32>) {
         let common_rows = || self.iter().filter(|row| other.contains(*row));
         let count = match self {
             Self::Bitmap(bitmap) => bitmap.intersection_len(other),
@@ -163,8 +162,7 @@ impl Dictionary {
     }
 
     /// Iterates over the rows of each key that begins with `prefix`.
-    // RENAME: rows_with_prefix
-    pub(super) fn beginning_with<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = Rows<'a>> {
+    pub(super) fn rows_with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = Rows<'a>> {
         self.iter_from(prefix)
             .take_while(move |(key, _)| key.starts_with(prefix))
             .map(|(_, rows)| rows)
@@ -296,14 +294,20 @@ impl Dictionary {
 
     /// Estimates the allocated memory.
     pub(super) fn memory_bytes(&self) -> usize {
-        let allocation = |bytes: usize| if bytes == 0 { 0 } else { bytes + ALLOCATION_BYTES };
+        let allocation = |bytes: usize| {
+            if bytes == 0 {
+                0
+            } else {
+                bytes + ALLOCATION_OVERHEAD_BYTES
+            }
+        };
         let blocks: usize = self.blocks.iter().map(|block| allocation(block.capacity())).sum();
         let bitmaps: usize = self
             .bitmaps
             .iter()
             .map(|(key, bitmap)| allocation(key.len()) + bitmap_bytes(bitmap))
             .sum();
-        allocation(self.blocks.capacity() * size_of::<Vec<u8>>()) + blocks + table_bytes(&self.bitmaps) + bitmaps
+        allocation(self.blocks.capacity() * size_of::<Vec<u8>>()) + blocks + hash_table_bytes(&self.bitmaps) + bitmaps
     }
 }
 

@@ -18,10 +18,10 @@ pub fn attributes(bytes: &[u8]) {
     index.remove(REMOVED_KEY);
 
     let index = RwLock::new(index);
-    let first_export = exported(&index);
+    let first_export = export_to_bytes(&index);
     let restored = AttributeIndex::restore(&first_export[..]).unwrap_or_else(|e| panic!("{e}"));
     assert!(
-        exported(&RwLock::new(restored)).len() == first_export.len(),
+        export_to_bytes(&RwLock::new(restored)).len() == first_export.len(),
         "the length of the export changed"
     );
 
@@ -36,8 +36,7 @@ pub fn attributes(bytes: &[u8]) {
 ///
 /// # Panics
 /// If the index is compacted during the export.
-// RENAME: export_to_bytes
-pub fn exported(index: &RwLock<AttributeIndex>) -> Vec<u8> {
+pub fn export_to_bytes(index: &RwLock<AttributeIndex>) -> Vec<u8> {
     let mut bytes = Vec::new();
     export(index, &mut bytes).unwrap_or_else(|e| panic!("{e}"));
     bytes

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use omma_common::words::{self, ID};
+use omma_common::words::{self, ID_ATTRIBUTE};
 use omma_proto::v1::attribute_value::Kind;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
@@ -32,17 +32,19 @@ pub fn matches(filter: &Filter, id: &str, attributes: &BTreeMap<String, Attribut
         Some(Condition::Ids(condition)) => condition.ids.iter().any(|wanted| wanted == id),
         Some(Condition::Exists(condition)) => attributes.contains_key(&condition.attribute),
         Some(Condition::Within(circle)) => super::geo::matches(circle, attributes),
-        Some(Condition::HasWords(condition)) if condition.attribute == ID => {
-            words::has_all([id].into_iter(), &condition.text)
+        Some(Condition::HasWords(condition)) if condition.attribute == ID_ATTRIBUTE => {
+            words::contains_all_words([id].into_iter(), &condition.text)
         }
-        Some(Condition::HasWords(condition)) => attributes
-            .get(&condition.attribute)
-            .is_some_and(|value| words::has_all(words::strings(value).iter().map(String::as_str), &condition.text)),
-        Some(Condition::BeginsWith(condition)) if condition.attribute == ID => id.starts_with(&condition.text),
+        Some(Condition::HasWords(condition)) => attributes.get(&condition.attribute).is_some_and(|value| {
+            words::contains_all_words(words::string_values(value).iter().map(String::as_str), &condition.text)
+        }),
+        Some(Condition::BeginsWith(condition)) if condition.attribute == ID_ATTRIBUTE => {
+            id.starts_with(&condition.text)
+        }
         Some(Condition::BeginsWith(condition)) => attributes
             .get(&condition.attribute)
             .into_iter()
-            .flat_map(words::strings)
+            .flat_map(words::string_values)
             .any(|text| text.starts_with(&condition.text)),
         Some(Condition::AllOf(list)) => list.filters.iter().all(|clause| matches(clause, id, attributes)),
         Some(Condition::AnyOf(list)) => list.filters.iter().any(|clause| matches(clause, id, attributes)),

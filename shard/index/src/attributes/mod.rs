@@ -48,22 +48,20 @@ use ids::Ids;
 use keys::Keys;
 pub use matches::matches;
 use omma_common::attribute_keys::value_key;
-use omma_common::words::ID;
+use omma_common::words::ID_ATTRIBUTE;
 use omma_proto::v1::filter::Condition;
 use omma_proto::v1::{AttributeValue, Filter};
-pub use order::{INSERTION, Inserted, Order, PageOptions, SortKey};
+pub use order::{INSERTION_TIME_ATTRIBUTE, InsertionPosition, Order, PageOptions, SortKey};
 use prost_types::Timestamp;
 use roaring::{MultiOps, RoaringBitmap};
 pub use selection::Selection;
 pub use stored::export;
 
 /// The allocator's approximate overhead for a small allocation.
-// RENAME: ALLOCATION_OVERHEAD_BYTES
-const ALLOCATION_BYTES: usize = 24;
+const ALLOCATION_OVERHEAD_BYTES: usize = 24;
 
 /// A function that returns the key of the record with a given image ID.
-// RENAME: KeyLookup
-pub type KeyOf<'a> = &'a dyn Fn(&str) -> Option<u64>;
+pub type KeyLookup<'a> = &'a dyn Fn(&str) -> Option<u64>;
 
 /// An in-memory index over the attributes of a collection's records.
 ///
@@ -87,7 +85,7 @@ impl AttributeIndex {
         &mut self,
         key: u64,
         id: &str,
-        insertion: Inserted,
+        insertion: InsertionPosition,
         attributes: &BTreeMap<String, AttributeValue>,
     ) {
         self.add(key, id, Some(insertion), attributes);
@@ -99,7 +97,13 @@ impl AttributeIndex {
         self.add(key, no_id, None, attributes);
     }
 
-    fn add(&mut self, key: u64, id: &str, insertion: Option<Inserted>, attributes: &BTreeMap<String, AttributeValue>) {
+    fn add(
+        &mut self,
+        key: u64,
+        id: &str,
+        insertion: Option<InsertionPosition>,
+        attributes: &BTreeMap<String, AttributeValue>,
+    ) {
         if self.keys.row_of(key).is_some() {
             return;
         }
@@ -131,12 +135,12 @@ impl AttributeIndex {
         }
 
         if !id.is_empty() {
-            let column = self.columns.entry(ID.to_owned()).or_default();
+            let column = self.columns.entry(ID_ATTRIBUTE.to_owned()).or_default();
             column.texts.insert_id(row, id);
             column.present.insert(row);
         }
         if let Some(insertion) = insertion {
-            let column = self.columns.entry(INSERTION.to_owned()).or_default();
+            let column = self.columns.entry(INSERTION_TIME_ATTRIBUTE.to_owned()).or_default();
             column.times.insert(insertion.as_time(), row);
             column.present.insert(row);
         }
@@ -170,14 +174,12 @@ impl AttributeIndex {
     }
 
     /// Like [`AttributeIndex::select`], but resolves IDs with `key_lookup` instead of scanning.
-    // RENAME: select_with_key_lookup
-    pub fn select_with(&self, filter: &Filter, key_lookup: KeyOf) -> Selection {
+    pub fn select_with_key_lookup(&self, filter: &Filter, key_lookup: KeyLookup) -> Selection {
         self.to_selection(self.evaluate(filter, Some(key_lookup)) & &self.live_rows)
     }
 
     /// Like [`AttributeIndex::select`], but returns `None` if nothing matches, which avoids cloning the key table.
-    // RENAME: select_non_empty
-    pub fn select_any(&self, filter: &Filter) -> Option<Selection> {
+    pub fn select_non_empty(&self, filter: &Filter) -> Option<Selection> {
         let rows = self.evaluate(filter, None) & &self.live_rows;
         (!rows.is_empty()).then(|| self.to_selection(rows))
     }
@@ -199,8 +201,7 @@ impl AttributeIndex {
 
     /// Returns the distinct integer values of `attribute` among the selected records, in ascending order. The index
     /// must not have changed since `selection` was computed.
-    // RENAME: distinct_integers
-    pub fn integers(&self, attribute: &str, selection: &Selection) -> Vec<i64> {
+    pub fn distinct_integers(&self, attribute: &str, selection: &Selection) -> Vec<i64> {
         let Some(column) = self.columns.get(attribute) else {
             return Vec::new();
         };
@@ -218,8 +219,7 @@ impl AttributeIndex {
     }
 
     /// Whether any live record has a timestamp at or before `until` in `attribute`. This takes microseconds.
-    // RENAME: has_timestamp_at_or_before
-    pub fn has_time_until(&self, attribute: &str, until: &Timestamp) -> bool {
+    pub fn has_timestamp_at_or_before(&self, attribute: &str, until: &Timestamp) -> bool {
         let is_live = |row| self.live_rows.contains(row);
         self.columns
             .get(attribute)
@@ -236,15 +236,15 @@ impl AttributeIndex {
     /// Estimates the memory that the index has allocated, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let mut bytes = self.keys.memory_bytes() + self.ids.memory_bytes() + self.live_rows.serialized_size();
-        bytes += table_bytes(&self.columns);
+        bytes += hash_table_bytes(&self.columns);
         for (name, column) in &self.columns {
-            bytes += name.capacity() + ALLOCATION_BYTES + column.memory_bytes();
+            bytes += name.capacity() + ALLOCATION_OVERHEAD_BYTES + column.memory_bytes();
         }
         bytes
     }
 
     /// Returns the rows that match `filter`. The result may include removed rows.
-    fn evaluate(&self, filter: &Filter, key_lookup: Option<KeyOf>) -> RoaringBitmap {
+    fn evaluate(&self, filter: &Filter, key_lookup: Option<KeyLookup>) -> RoaringBitmap {
         let row_count = self.keys.len();
         match &filter.condition {
             None => self.live_rows.clone(),
@@ -274,16 +274,16 @@ impl AttributeIndex {
             Some(Condition::Range(range)) => {
                 self.query_column(&range.attribute, |column| column.in_range(range, row_count))
             }
-            Some(Condition::Exists(exists)) => self.query_column(&exists.attribute, Column::present),
+            Some(Condition::Exists(exists)) => self.query_column(&exists.attribute, Column::present_rows),
             Some(Condition::Within(circle)) => geo::rows_within(circle, |name| self.columns.get(name)),
             Some(Condition::HasWords(words)) => {
-                self.query_column(&words.attribute, |column| column.texts.containing(&words.text))
+                self.query_column(&words.attribute, |column| column.texts.rows_with_all_words(&words.text))
             }
-            Some(Condition::BeginsWith(prefix)) if prefix.attribute == ID => {
+            Some(Condition::BeginsWith(prefix)) if prefix.attribute == ID_ATTRIBUTE => {
                 self.scan_ids(|id| id.starts_with(prefix.text.as_bytes()))
             }
             Some(Condition::BeginsWith(prefix)) => {
-                self.query_column(&prefix.attribute, |column| column.texts.beginning_with(&prefix.text))
+                self.query_column(&prefix.attribute, |column| column.texts.rows_with_prefix(&prefix.text))
             }
             Some(Condition::AllOf(list)) => {
                 let mut intersection = self.live_rows.clone();
@@ -331,7 +331,7 @@ impl AttributeIndex {
     fn renumber(&mut self, keys: Vec<u64>, row_map: &[Option<u32>], added_row_id: &str) {
         self.ids = self.ids.renumbered(row_map, keys.len(), added_row_id.as_bytes());
         self.keys = keys.into_iter().collect();
-        self.live_rows = posting::renumbered(&self.live_rows, row_map);
+        self.live_rows = posting::renumber_rows(&self.live_rows, row_map);
         self.columns.retain(|_, column| column.renumber(row_map));
         self.generation += 1;
     }
@@ -347,10 +347,9 @@ fn dense_row_map(live_rows: &RoaringBitmap, row_count: usize) -> Vec<Option<u32>
 }
 
 /// Estimates the allocation of a hash table. Each bucket has a control byte, and one bucket in eight stays empty.
-// RENAME: hash_table_bytes
-fn table_bytes<K, V>(table: &HashMap<K, V>) -> usize {
+fn hash_table_bytes<K, V>(table: &HashMap<K, V>) -> usize {
     match table.capacity() {
         0 => 0,
-        capacity => (capacity + 1).next_power_of_two() * (size_of::<(K, V)>() + 1) + 2 * ALLOCATION_BYTES,
+        capacity => (capacity + 1).next_power_of_two() * (size_of::<(K, V)>() + 1) + 2 * ALLOCATION_OVERHEAD_BYTES,
     }
 }

@@ -24,25 +24,22 @@ pub type SortKey = Vec<u8>;
 
 /// The internal attribute that holds the insertion time. It cannot collide with a user's attribute, whose name may not
 /// contain control characters.
-// RENAME: INSERTION_TIME_ATTRIBUTE
-pub const INSERTION: &str = "\0inserted";
+pub const INSERTION_TIME_ATTRIBUTE: &str = "\0inserted";
 
 /// The position of an image in insertion order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-// RENAME: InsertionPosition
-pub struct Inserted {
+pub struct InsertionPosition {
     /// The insertion time, in any consistent unit.
-    // RENAME: time
-    pub at: i64,
+    pub time: i64,
     /// Orders images with the same time. Must be less than 2³¹.
     pub tie_break: u32,
 }
 
-impl Inserted {
+impl InsertionPosition {
     /// Packs the position into a timestamp, so that it can be indexed like one. The tie-breaker takes the place of the
     /// nanoseconds.
     pub(super) fn as_time(self) -> Time {
-        (self.at, (self.tie_break & (u32::MAX >> 1)) as i32)
+        (self.time, (self.tie_break & (u32::MAX >> 1)) as i32)
     }
 }
 
@@ -62,11 +59,9 @@ pub struct Order<'a> {
 #[derive(Clone, Copy)]
 pub struct PageOptions<'a> {
     /// Restricts the list to a selection. The index must not have changed since the selection was computed.
-    // RENAME: selection
-    pub among: Option<&'a super::Selection>,
+    pub selection: Option<&'a super::Selection>,
     /// Restricts the list to the images whose IDs this function accepts.
-    // RENAME: id_filter
-    pub is_wanted: &'a dyn Fn(&str) -> bool,
+    pub id_filter: &'a dyn Fn(&str) -> bool,
     /// The sort key of the last image on the previous page, or empty for the first page.
     pub after: &'a [u8],
     /// The maximum number of images on the page.
@@ -78,12 +73,11 @@ impl AttributeIndex {
     ///
     /// Breaking ties by ID requires visiting all records with an equal value, so a page is slow if many records share a
     /// value.
-    // RENAME: page_by_attribute
-    pub fn page(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
+    pub fn page_by_attribute(&self, order: Order<'_>, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
         let Some(column) = self.columns.get(order.attribute) else {
             return Vec::new();
         };
-        let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
+        let selected = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
         page.offer_values(&column.integers, Scalar::Integer, order.descending, selected);
         page.offer_values(&column.floats, Scalar::Float, order.descending, selected);
@@ -93,7 +87,7 @@ impl AttributeIndex {
 
     /// Returns the sort keys and record keys of one page, sorted by ID. This visits every selected record.
     pub fn page_by_id(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
+        let selected = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
         for row in selected {
             // Without a sort value, the ID alone decides the order.
@@ -105,7 +99,7 @@ impl AttributeIndex {
     /// Returns the sort keys and record keys of one page, sorted by a hash of the ID. This visits every selected
     /// record.
     pub fn page_shuffled(&self, options: PageOptions<'_>) -> Vec<(SortKey, u64)> {
-        let selected = options.among.map_or(&self.live_rows, |selection| &selection.rows);
+        let selected = options.selection.map_or(&self.live_rows, |selection| &selection.rows);
         let mut page = PageBuilder::new(self, options);
         for row in selected {
             page.offer(omma_common::slot::shuffle_key(self.ids.get(row)), row);
@@ -153,7 +147,7 @@ impl<'a, const N: usize> PageBuilder<'a, N> {
     fn offer(&mut self, value: [u8; N], row: u32) {
         let id = self.index.ids.get(row);
         let is_outside = self.ends_before(&value, id) || (&value[..], id) <= self.after;
-        if is_outside || !std::str::from_utf8(id).is_ok_and(self.options.is_wanted) {
+        if is_outside || !std::str::from_utf8(id).is_ok_and(self.options.id_filter) {
             return;
         }
 

@@ -5,25 +5,24 @@
 
 use roaring::RoaringBitmap;
 
-use super::ALLOCATION_BYTES;
+use super::ALLOCATION_OVERHEAD_BYTES;
 
 /// A set of rows.
 #[derive(Debug, Clone, PartialEq)]
-// RENAME: PostingList
-pub(super) enum Posting {
+pub(super) enum PostingList {
     /// One row.
     One(u32),
     /// Any number of rows.
     Many(RoaringBitmap),
 }
 
-impl Default for Posting {
+impl Default for PostingList {
     fn default() -> Self {
         Self::Many(RoaringBitmap::new())
     }
 }
 
-impl Posting {
+impl PostingList {
     pub(super) fn insert(&mut self, row: u32) {
         match self {
             Self::Many(rows) if rows.is_empty() => *self = Self::One(row),
@@ -61,8 +60,7 @@ impl Posting {
         matches!(self, Self::Many(rows) if rows.is_empty())
     }
 
-    // RENAME: to_bitmap
-    pub(super) fn to_rows(&self) -> RoaringBitmap {
+    pub(super) fn to_bitmap(&self) -> RoaringBitmap {
         match self {
             Self::One(row) => RoaringBitmap::from_iter([*row]),
             Self::Many(rows) => rows.clone(),
@@ -79,7 +77,7 @@ impl Posting {
 
     /// Applies [`renumber_rows`] in place, and returns whether any row is left.
     pub(super) fn renumber(&mut self, row_map: &[Option<u32>]) -> bool {
-        let rows = renumbered(&self.to_rows(), row_map);
+        let rows = renumber_rows(&self.to_bitmap(), row_map);
         *self = match (rows.len(), rows.min()) {
             (1, Some(row)) => Self::One(row),
             _ => Self::Many(rows),
@@ -101,12 +99,11 @@ impl Posting {
 pub(super) fn bitmap_bytes(rows: &RoaringBitmap) -> usize {
     // The vector of containers has at least four slots of 40 bytes, and each container has its own allocation.
     let containers = rows.statistics().n_containers as usize;
-    containers.next_power_of_two().max(4) * 40 + containers * ALLOCATION_BYTES + rows.serialized_size()
+    containers.next_power_of_two().max(4) * 40 + containers * ALLOCATION_OVERHEAD_BYTES + rows.serialized_size()
 }
 
 /// Replaces each row with `row_map[row]`, and drops the rows that map to `None` or are beyond the end of the map.
-// RENAME: renumber_rows
-pub(super) fn renumbered(rows: &RoaringBitmap, row_map: &[Option<u32>]) -> RoaringBitmap {
+pub(super) fn renumber_rows(rows: &RoaringBitmap, row_map: &[Option<u32>]) -> RoaringBitmap {
     rows.iter()
         .filter_map(|row| row_map.get(row as usize).copied().flatten())
         .collect()

@@ -32,8 +32,7 @@ impl Selection {
 
     /// Returns the selectivity, from 0 to 1. The denominator includes removed records that have not been compacted
     /// away.
-    // RENAME: selectivity
-    pub fn share(&self) -> f64 {
+    pub fn selectivity(&self) -> f64 {
         self.len() as f64 / self.keys.len().max(1) as f64
     }
 

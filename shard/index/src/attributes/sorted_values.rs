@@ -242,7 +242,7 @@ impl<T: Ord + Copy> SortedValues<T> {
         let entry_bytes = (self.main.len() + self.buffer.capacity()) * size_of::<(T, u32)>();
         let allocations = usize::from(self.main.capacity() > 0) + usize::from(self.buffer.capacity() > 0);
         let bitset_bytes: usize = self.prefix_bitsets.get().into_iter().flatten().map(Vec::len).sum();
-        entry_bytes + allocations * super::ALLOCATION_BYTES + bitset_bytes
+        entry_bytes + allocations * super::ALLOCATION_OVERHEAD_BYTES + bitset_bytes
     }
 }
 

@@ -18,7 +18,7 @@ use roaring::RoaringBitmap;
 use super::bounds::Float;
 use super::column::Column;
 use super::dictionary::{Dictionary, Rows};
-use super::posting::Posting;
+use super::posting::PostingList;
 use super::{AttributeIndex, dense_row_map};
 
 /// The format version. An index with a different version is rebuilt from the records.
@@ -29,11 +29,10 @@ const MAX_CHUNK_ITEMS: usize = if cfg!(test) { 50 } else { 1 << 16 };
 /// The error for bytes that are not a valid serialized index.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the attribute index is damaged or of another version: {0}")]
-// RENAME: RestoreError
-pub struct StoredError(String);
+pub struct RestoreError(String);
 
-fn damaged(reason: impl std::fmt::Display) -> StoredError {
-    StoredError(reason.to_string())
+fn damaged(reason: impl std::fmt::Display) -> RestoreError {
+    RestoreError(reason.to_string())
 }
 
 /// Serializes the index for [`AttributeIndex::restore`]. The output has no checksum.
@@ -113,9 +112,9 @@ fn write_column(out: &mut dyn Write, name: &str, column: &Column) -> std::io::Re
         write_chunk(out, chunk)
     };
     write(StoredColumn {
-        present: serialize_bitmap(&column.present.to_rows()),
-        falses: serialize_bitmap(&column.falses.to_rows()),
-        trues: serialize_bitmap(&column.trues.to_rows()),
+        present_rows: serialize_bitmap(&column.present.to_bitmap()),
+        false_rows: serialize_bitmap(&column.false_rows.to_bitmap()),
+        true_rows: serialize_bitmap(&column.true_rows.to_bitmap()),
         ..StoredColumn::default()
     })?;
 
@@ -171,7 +170,7 @@ impl AttributeIndex {
     ///
     /// # Errors
     /// Fails if `input` cannot be read, is truncated or inconsistent, or has a different format version.
-    pub fn restore(mut input: impl Read) -> Result<Self, StoredError> {
+    pub fn restore(mut input: impl Read) -> Result<Self, RestoreError> {
         let mut index = Self::default();
         loop {
             let chunk = read_chunk(&mut input)?;
@@ -197,7 +196,7 @@ impl AttributeIndex {
     }
 
     /// Appends the keys and IDs in `chunk`.
-    fn read_rows(&mut self, chunk: &StoredAttributes) -> Result<(), StoredError> {
+    fn read_rows(&mut self, chunk: &StoredAttributes) -> Result<(), RestoreError> {
         for delta in &chunk.key_deltas {
             let key = self.keys.last().unwrap_or(0).checked_add(*delta).filter(|_| *delta > 0);
             self.keys.push(key.ok_or_else(|| damaged("the keys do not ascend"))?);
@@ -218,7 +217,7 @@ impl AttributeIndex {
     }
 }
 
-fn read_chunk(input: &mut impl Read) -> Result<StoredAttributes, StoredError> {
+fn read_chunk(input: &mut impl Read) -> Result<StoredAttributes, RestoreError> {
     let mut length = [0; 4];
     input.read_exact(&mut length).map_err(damaged)?;
     let length = u32::from_le_bytes(length) as usize;
@@ -235,7 +234,7 @@ fn read_chunk(input: &mut impl Read) -> Result<StoredAttributes, StoredError> {
 }
 
 /// Adds one chunk to `column`. After the last chunk, the caller must merge the column's sorted lists.
-fn read_column(column: &mut Column, stored: StoredColumn, row_count: u32) -> Result<(), StoredError> {
+fn read_column(column: &mut Column, stored: StoredColumn, row_count: u32) -> Result<(), RestoreError> {
     let lengths_agree = stored.integers.len() == stored.integer_rows.len()
         && stored.floats.len() == stored.float_rows.len()
         && stored.nanos.len() == stored.seconds.len()
@@ -249,10 +248,10 @@ fn read_column(column: &mut Column, stored: StoredColumn, row_count: u32) -> Res
     }
 
     // Only the first chunk of a column has the bitmaps.
-    if !stored.present.is_empty() {
-        column.present = read_bitmap(&stored.present, row_count)?;
-        column.falses = read_bitmap(&stored.falses, row_count)?;
-        column.trues = read_bitmap(&stored.trues, row_count)?;
+    if !stored.present_rows.is_empty() {
+        column.present = read_bitmap(&stored.present_rows, row_count)?;
+        column.false_rows = read_bitmap(&stored.false_rows, row_count)?;
+        column.true_rows = read_bitmap(&stored.true_rows, row_count)?;
     }
 
     let floats = stored.floats.into_iter().map(Float);
@@ -268,15 +267,19 @@ fn read_column(column: &mut Column, stored: StoredColumn, row_count: u32) -> Res
     read_postings(&mut column.texts.words, stored.words, row_count)
 }
 
-fn read_bitmap(bytes: &[u8], row_count: u32) -> Result<Posting, StoredError> {
+fn read_bitmap(bytes: &[u8], row_count: u32) -> Result<PostingList, RestoreError> {
     let rows = RoaringBitmap::deserialize_from(bytes).map_err(damaged)?;
     if rows.max().is_some_and(|row| row >= row_count) {
         return Err(damaged("a row does not exist"));
     }
-    Ok(Posting::Many(rows))
+    Ok(PostingList::Many(rows))
 }
 
-fn read_postings(dictionary: &mut Dictionary, postings: Vec<StoredPosting>, row_count: u32) -> Result<(), StoredError> {
+fn read_postings(
+    dictionary: &mut Dictionary,
+    postings: Vec<StoredPosting>,
+    row_count: u32,
+) -> Result<(), RestoreError> {
     for StoredPosting { key, mut rows, bitmap } in postings {
         if !bitmap.is_empty() {
             // A damaged bitmap can have billions of rows, so read at most `row_count + 1`. That many rows cannot all be

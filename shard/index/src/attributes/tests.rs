@@ -79,7 +79,7 @@ proptest! {
                     index = compacted.into_inner();
                 }
                 _ => {
-                    let bytes = fuzzing::exported(&RwLock::new(std::mem::take(&mut index)));
+                    let bytes = fuzzing::export_to_bytes(&RwLock::new(std::mem::take(&mut index)));
                     let removed: BTreeSet<u64> = records.keys().copied().filter(|_| rng.random_bool(0.1)).collect();
                     records.retain(|key, _| !removed.contains(key));
                     index = AttributeIndex::restore(&bytes[..]).unwrap();
@@ -217,7 +217,7 @@ fn a_compaction_keeps_concurrent_changes() {
 fn an_export_contains_only_live_records() {
     let index = RwLock::new(numbered(100));
     remove_all(&mut index.write(), [7, 100]);
-    let mut restored = AttributeIndex::restore(&fuzzing::exported(&index)[..]).unwrap();
+    let mut restored = AttributeIndex::restore(&fuzzing::export_to_bytes(&index)[..]).unwrap();
     restored.remove(9);
     assert_eq!(
         selected(&restored, &Filter::default()),
@@ -231,7 +231,7 @@ proptest! {
     /// The store verifies checksums. Damage that they miss must cause an error or be harmless.
     #[test]
     fn damaged_bytes_never_panic(position: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
-        let mut bytes = fuzzing::exported(&RwLock::new(numbered(300)));
+        let mut bytes = fuzzing::export_to_bytes(&RwLock::new(numbered(300)));
         let position = position.index(bytes.len());
         bytes[position] = byte;
         if let Ok(index) = AttributeIndex::restore(&bytes[..]) {
@@ -261,8 +261,8 @@ fn records_with_a_past_time_are_detected() {
     for key in 1..=20_000 {
         index.insert(key, &until(key as i64));
     }
-    let has = |index: &AttributeIndex, until| index.has_time_until("until", &time(until));
-    assert!(!has(&index, 0) && has(&index, 1) && !index.has_time_until("other", &time(1)));
+    let has = |index: &AttributeIndex, until| index.has_timestamp_at_or_before("until", &time(until));
+    assert!(!has(&index, 0) && has(&index, 1) && !index.has_timestamp_at_or_before("other", &time(1)));
     remove_all(&mut index, 1..=5_000);
     assert!(!has(&index, 5_000) && has(&index, 5_001) && !has(&index, 4_000));
     index.insert(20_001, &until(7));

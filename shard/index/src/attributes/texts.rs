@@ -21,8 +21,7 @@ const FIRST_CJK_CHARACTER: &str = "\u{2e80}";
 
 /// The term dictionaries of one attribute.
 #[derive(Clone, Default)]
-// RENAME: TextIndex
-pub(super) struct Texts {
+pub(super) struct TextIndex {
     /// Whole strings, including the items of lists, indexed by their [`dictionary_key`].
     pub(super) strings: Dictionary,
     pub(super) words: Dictionary,
@@ -37,15 +36,14 @@ fn dictionary_key(text: &str) -> Cow<'_, [u8]> {
 }
 
 /// Returns the digest of the string with this [`dictionary_key`].
-// RENAME: digest_from_key
-pub(super) fn digest(key: &[u8]) -> StringDigest {
+pub(super) fn digest_from_key(key: &[u8]) -> StringDigest {
     let stored = key.last_chunk().filter(|_| key.len() > MAX_PREFIX_BYTES);
     stored
         .copied()
         .unwrap_or_else(|| string_digest(&String::from_utf8_lossy(key)))
 }
 
-impl Texts {
+impl TextIndex {
     pub(super) fn insert(&mut self, row: u32, value: &AttributeValue) {
         self.for_each_key(value, |dictionary, key| dictionary.insert(key, row));
     }
@@ -61,29 +59,26 @@ impl Texts {
 
     /// Calls `update` with each key under which `value` is indexed, and the dictionary for that key.
     fn for_each_key(&mut self, value: &AttributeValue, update: impl Fn(&mut Dictionary, &[u8])) {
-        for text in words::strings(value) {
+        for text in words::string_values(value) {
             update(&mut self.strings, &dictionary_key(text));
             words::tokenize_document(text, |word| update(&mut self.words, word.as_bytes()));
         }
-        if score::is_long(value) {
+        if score::has_long_text(value) {
             update(&mut self.words, LONG_TEXT_KEY);
         }
     }
 
-    // RENAME: rows_equal_to
-    pub(super) fn equal_to(&self, text: &str) -> RoaringBitmap {
+    pub(super) fn rows_equal_to(&self, text: &str) -> RoaringBitmap {
         union(self.strings.get(&dictionary_key(text)))
     }
 
     /// Returns the rows with a string that begins with `text`, which must not exceed [`MAX_PREFIX_BYTES`].
-    // RENAME: rows_with_prefix
-    pub(super) fn beginning_with(&self, text: &str) -> RoaringBitmap {
-        union(self.strings.beginning_with(text.as_bytes()))
+    pub(super) fn rows_with_prefix(&self, text: &str) -> RoaringBitmap {
+        union(self.strings.rows_with_prefix(text.as_bytes()))
     }
 
     /// Returns the rows that contain every word of `text`.
-    // RENAME: rows_with_all_words
-    pub(super) fn containing(&self, text: &str) -> RoaringBitmap {
+    pub(super) fn rows_with_all_words(&self, text: &str) -> RoaringBitmap {
         let rows_with_word = |word: &String| union(self.words.get(word.as_bytes()));
         words::tokenize_query(text)
             .iter()
@@ -93,8 +88,7 @@ impl Texts {
     }
 
     /// Returns the rows whose values satisfy [`score::has_long_text`].
-    // RENAME: long_text_rows
-    pub(super) fn long(&self) -> RoaringBitmap {
+    pub(super) fn long_text_rows(&self) -> RoaringBitmap {
         union(self.words.get(LONG_TEXT_KEY))
     }
 
@@ -103,9 +97,9 @@ impl Texts {
     pub(super) fn matching_rows(&self, query: &Word) -> [(TextMatchKind, RoaringBitmap); 3] {
         let text = &query.text;
         let get = |word: &str| self.words.get(word.as_bytes());
-        let prefix_matches = words::is_prefix(query).then(|| self.words.beginning_with(text.as_bytes()));
+        let prefix_matches = words::allows_prefix_match(query).then(|| self.words.rows_with_prefix(text.as_bytes()));
         let singular = words::singular(query).and_then(get);
-        let typo_matches = words::may_be_mistyped(query).then(|| self.within_one_edit(text));
+        let typo_matches = words::allows_typo(query).then(|| self.within_one_edit(text));
         [
             (
                 TextMatchKind::Exact,

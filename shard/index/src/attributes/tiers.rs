@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BinaryHeap};
 
-use omma_common::words::{integer, score};
+use omma_common::words::{parse_integer, score};
 use omma_proto::internal::v1::{Word, Words};
 use omma_proto::v1::TextMatchKind;
 use roaring::RoaringBitmap;
@@ -18,9 +18,8 @@ type RowsByPoints = BTreeMap<u32, RoaringBitmap>;
 
 impl AttributeIndex {
     /// Returns the matching records in tiers of equal score, best first. The tiers are disjoint and not empty.
-    // RENAME: keyword_score_tiers
-    pub fn tiers(&self, query: &Words) -> Vec<(f32, Selection)> {
-        let max_points = score::most_points(&query.words);
+    pub fn keyword_score_tiers(&self, query: &Words) -> Vec<(f32, Selection)> {
+        let max_points = score::max_points(&query.words);
         let mut matches_by_word: Vec<_> = query
             .words
             .iter()
@@ -35,7 +34,8 @@ impl AttributeIndex {
         let mut matched_rows = RoaringBitmap::new();
         for word_matches in &matches_by_word {
             remaining_points -= best_points(word_matches);
-            let can_reach_min_score = |points: u32| score::of_points(points + remaining_points, max_points).is_some();
+            let can_reach_min_score =
+                |points: u32| score::points_to_score(points + remaining_points, max_points).is_some();
             let mut next_totals = RowsByPoints::new();
             let mut add = |points: u32, rows: RoaringBitmap| {
                 if !rows.is_empty() && can_reach_min_score(points) {
@@ -65,7 +65,7 @@ impl AttributeIndex {
         for (score, rows) in rows_by_total
             .into_iter()
             .rev()
-            .filter_map(|(sum, rows)| Some((score::of_points(sum, max_points)?, rows)))
+            .filter_map(|(sum, rows)| Some((score::points_to_score(sum, max_points)?, rows)))
         {
             match tiers.last_mut() {
                 Some((last, tier)) if *last == score => tier.rows |= rows,
@@ -76,10 +76,9 @@ impl AttributeIndex {
     }
 
     /// Returns the records that score at least `min_score`.
-    // RENAME: select_by_keywords
-    pub fn matching(&self, query: &Words, min_score: f32) -> Selection {
+    pub fn select_by_keywords(&self, query: &Words, min_score: f32) -> Selection {
         let rows = self
-            .tiers(query)
+            .keyword_score_tiers(query)
             .into_iter()
             .filter(|(score, _)| *score >= min_score)
             .fold(RoaringBitmap::new(), |union, (_, tier)| union | tier.rows);
@@ -90,7 +89,7 @@ impl AttributeIndex {
     fn match_word(&self, word: &Word, attributes: &[String]) -> RowsByPoints {
         let mut matches = RowsByPoints::new();
         for (name, column) in attributes.iter().filter_map(|name| self.columns.get_key_value(name)) {
-            let integer_match = integer(&word.text).map(|value| {
+            let integer_match = parse_integer(&word.text).map(|value| {
                 (
                     TextMatchKind::Exact,
                     column.integers.in_range(self.keys.len(), |n| n.cmp(&value)),
@@ -104,14 +103,14 @@ impl AttributeIndex {
                 .filter(|(_, rows)| !rows.is_empty())
             {
                 // A match in a file path or in long text is weak, and earns fewer points.
-                let weak_matches = if score::is_path(name) {
+                let weak_matches = if score::is_path_attribute(name) {
                     rows.clone()
                 } else {
-                    column.texts.long() & &rows
+                    column.texts.long_text_rows() & &rows
                 };
                 let strong_matches = rows - &weak_matches;
                 for (is_weak, rows) in [(false, strong_matches), (true, weak_matches)] {
-                    *matches.entry(score::points(word, kind, is_weak)).or_default() |= rows;
+                    *matches.entry(score::match_points(word, kind, is_weak)).or_default() |= rows;
                 }
             }
         }
@@ -165,7 +164,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::attributes::fuzzing::exported;
+    use crate::attributes::fuzzing::export_to_bytes;
 
     /// A small alphabet, so that prefix and typo matches are common.
     const TEXT: &str = "(([abé]{1,5}s?|[01]{1,4}|猫{1,2}|0[.,]01)[ /_-]?){0,4}";
@@ -193,7 +192,7 @@ mod tests {
             let mut index = AttributeIndex::default();
             let mut live_records = Vec::new();
             for (key, (id, old, new, operation)) in (1..).zip(&records) {
-                index.insert_image(key, id, crate::attributes::Inserted { at: 0, tie_break: 0 }, old);
+                index.insert_image(key, id, crate::attributes::InsertionPosition { time: 0, tie_break: 0 }, old);
                 match operation {
                     0 => index.remove(key),
                     1 | 2 => index.update(key, old, new),
@@ -204,7 +203,7 @@ mod tests {
                 }
             }
             let index = RwLock::new(index);
-            let restored = AttributeIndex::restore(&exported(&index)[..]).unwrap();
+            let restored = AttributeIndex::restore(&export_to_bytes(&index)[..]).unwrap();
             for (text, bits) in queries {
                 // Two random bits for each word decide whether it is common, quoted, or neither.
                 let flags = |position: usize| bits >> (position % 32 * 2) & 3;
@@ -212,10 +211,10 @@ mod tests {
                 let mut words: Vec<_> = words::tokenize_query(&text).into_iter().enumerate().map(word).collect();
                 words::add_compounds(&mut words);
                 let query = Words { words, attributes: words::DEFAULT_ATTRIBUTES.map(Into::into).into() };
-                let scored = live_records.iter().filter_map(|(key, id, values)| Some((*key, score::of_image(&query, id, values)?.0)));
+                let scored = live_records.iter().filter_map(|(key, id, values)| Some((*key, score::score_image(&query, id, values)?.0)));
                 let expected: Vec<_> = scored.collect();
                 for index in [&*index.read(), &restored] {
-                    let tiers = index.tiers(&query);
+                    let tiers = index.keyword_score_tiers(&query);
                     prop_assert!(tiers.is_sorted_by(|a, b| a.0 > b.0));
                     let mut actual: Vec<_> = tiers.iter().flat_map(|(score, tier)| tier.keys().map(|key| (key, *score))).collect();
                     actual.sort_by_key(|(key, _)| *key);

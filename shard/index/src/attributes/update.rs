@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::words::ID;
+use omma_common::words::ID_ATTRIBUTE;
 use omma_proto::v1::AttributeValue;
 use roaring::RoaringBitmap;
 
 use super::compact::Change;
-use super::{AttributeIndex, INSERTION};
+use super::{AttributeIndex, INSERTION_TIME_ATTRIBUTE};
 
 type Attributes = BTreeMap<String, AttributeValue>;
 
@@ -47,19 +47,19 @@ impl AttributeIndex {
     ///
     /// This scans the whole index. It must not be called during a compaction, because the change is not added to the
     /// compaction log and would be lost.
-    // RENAME: clear_attributes
-    pub fn clear(&mut self, keys: impl Iterator<Item = u64>) {
+    pub fn clear_attributes(&mut self, keys: impl Iterator<Item = u64>) {
         let rows: RoaringBitmap = keys.filter_map(|key| self.keys.row_of(key)).collect();
         if !rows.is_empty() {
-            self.columns
-                .retain(|name, column| name == INSERTION || name == ID || column.remove_all(&rows));
+            self.columns.retain(|name, column| {
+                name == INSERTION_TIME_ATTRIBUTE || name == ID_ATTRIBUTE || column.remove_all(&rows)
+            });
         }
     }
 
     /// Removes an attribute from all records.
     pub fn remove_attribute(&mut self, name: &str) {
         if let Some(changes) = &mut self.compaction_log {
-            changes.push(Change::Dropped(name.to_owned()));
+            changes.push(Change::AttributeDropped(name.to_owned()));
         }
         self.columns.remove(name);
     }

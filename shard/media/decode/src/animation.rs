@@ -9,7 +9,7 @@ use image::{AnimationDecoder, Frames, ImageDecoder, Limits, RgbImage, RgbaImage}
 
 use super::background::flatten_alpha;
 use super::channel_range::channel_range;
-use super::decode::WORKING_MEMORY;
+use super::decode::WORKING_MEMORY_BYTES;
 use super::decoders::{png, webp};
 use super::format::Format;
 
@@ -80,13 +80,13 @@ fn decode_frames(format: Format, file: &[u8], area: u64) -> Option<Frames<'_>> {
         }
         Format::Png => {
             // Allow five RGBA frames.
-            limits.max_alloc = Some(WORKING_MEMORY + area * 20);
+            limits.max_alloc = Some(WORKING_MEMORY_BYTES + area * 20);
             let decoder = PngDecoder::with_limits(Cursor::new(png::without_metadata(file).0), limits).ok()?;
             Some(decoder.apng().ok()?.into_frames())
         }
         Format::WebP => {
             let decoder = WebPDecoder::new(Cursor::new(file)).ok()?;
-            let frames_fit = webp::oversized_frame(file, decoder.dimensions(), usize::MAX).is_none();
+            let frames_fit = webp::find_oversized_frame(file, decoder.dimensions(), usize::MAX).is_none();
             frames_fit.then(|| decoder.into_frames())
         }
         _ => None,

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::decode::{DecodedImage, area};
 use crate::metadata::FileMetadata;
-use crate::metadata::evidence::view;
+use crate::metadata::evidence::as_pixels;
 
 /// The JPEG quality that is assumed for lossy formats that do not record one.
 const ASSUMED_QUALITY: u8 = 60;
@@ -42,7 +42,7 @@ pub(crate) fn compare([mut copy, mut kept]: [DecodedImage; 2]) -> Result<Compari
     let tolerance = Tolerance::for_quality(lossy_quality(&copy.metadata));
     let mut by_size = [&copy, &kept];
     by_size.sort_by_key(|image| area(image.pixels.dimensions()));
-    let [small, large] = by_size.map(|image| view(&image.pixels));
+    let [small, large] = by_size.map(|image| as_pixels(&image.pixels));
     let small_quality = jpeg_quality(&by_size[0].metadata);
     // Assume a quality for lossy formats other than JPEG too, so that their compression noise does not count as detail.
     let large_quality = lossy_quality(&by_size[1].metadata);
@@ -50,7 +50,11 @@ pub(crate) fn compare([mut copy, mut kept]: [DecodedImage; 2]) -> Result<Compari
     let is_resized = copy.pixels.dimensions() != kept.pixels.dimensions();
     let difference = if is_resized {
         let bytes = downscale(large, (small.width, small.height))?;
-        first_difference(Pixels { bytes: &bytes, ..small }, small, tolerance.resized())
+        first_difference(
+            Pixels { bytes: &bytes, ..small },
+            small,
+            tolerance.with_resampling_margin(),
+        )
     } else {
         first_difference(large, small, tolerance)
     };

@@ -22,8 +22,7 @@ use super::format::{Format, detect_format};
 use super::metadata::{self, FileMetadata};
 
 /// The bytes that a decoder may need in addition to the pixels, for tables, row buffers and metadata.
-// RENAME: WORKING_MEMORY_BYTES
-pub(super) const WORKING_MEMORY: u64 = 64 << 20;
+pub(super) const WORKING_MEMORY_BYTES: u64 = 64 << 20;
 
 /// An upper bound on the bytes per pixel that decoding a common image needs.
 ///
@@ -61,8 +60,7 @@ pub struct DecodeRequest<'a> {
     pub page: u32,
     /// Called with the number of bytes that decoding needs, before they are allocated. Each call replaces the previous
     /// reservation.
-    // RENAME: reserve_memory
-    pub reserve: &'a mut dyn FnMut(u64) -> Result<(), DecodeError>,
+    pub reserve_memory: &'a mut dyn FnMut(u64) -> Result<(), DecodeError>,
 }
 
 impl DecodeRequest<'_> {
@@ -80,8 +78,7 @@ impl DecodeRequest<'_> {
     ///
     /// # Errors
     /// Fails in the same cases as [`DecodeRequest::run`].
-    // RENAME: run_with_forensics
-    pub fn run_with_evidence(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
+    pub fn run_with_forensics(self, file: &[u8]) -> Result<DecodedImage, DecodeError> {
         self.run_inner(file, true)
     }
 
@@ -99,7 +96,7 @@ impl DecodeRequest<'_> {
             None => decoded.pixels.dimensions(),
         };
         let divisor = 1;
-        let upright_size = Extent::new(full_size, divisor, decoded.orientation).size;
+        let upright_size = Extent::new(full_size, divisor, decoded.orientation).full_size;
 
         // Malformed metadata must not make the whole image fail.
         let exif = decoded.exif.as_deref();
@@ -149,7 +146,7 @@ impl DecodeRequest<'_> {
         // therefore only has to cover rows and small chunks.
         let (stripped, profile_chunk) = png::without_metadata(file);
         let mut limits = Limits::no_limits();
-        limits.max_alloc = Some(WORKING_MEMORY);
+        limits.max_alloc = Some(WORKING_MEMORY_BYTES);
         let decoder = codecs::png::PngDecoder::with_limits(Cursor::new(&*stripped), limits)
             .map_err(|e| map_image_error(format, e))?;
 
@@ -190,7 +187,7 @@ impl DecodeRequest<'_> {
         let decoder = codecs::webp::WebPDecoder::new(Cursor::new(file)).map_err(|e| map_image_error(format, e))?;
         let canvas = decoder.dimensions();
         let max_frames = 1;
-        if let Some((width, height)) = webp::oversized_frame(file, canvas, max_frames) {
+        if let Some((width, height)) = webp::find_oversized_frame(file, canvas, max_frames) {
             let (canvas_width, canvas_height) = canvas;
             let reason =
                 format!("a frame of {width} x {height} pixels is on a canvas of {canvas_width} x {canvas_height}");
@@ -215,7 +212,7 @@ impl DecodeRequest<'_> {
             && large_preview.is_none()
         {
             self.check_size(Format::Raw, sensor.size)?;
-            (self.reserve)(area(sensor.size) * dng::BYTES_PER_PIXEL)?;
+            (self.reserve_memory)(area(sensor.size) * dng::BYTES_PER_PIXEL)?;
             return sensor.develop().ok_or_else(|| damaged(Format::Raw.name(), TRUNCATED));
         }
 
@@ -274,12 +271,12 @@ impl DecodeRequest<'_> {
         // `Limits::reserve` lowers the limit, so the output size is checked on a clone. The decoder needs the full
         // limit, because the TIFF decoder subtracts the output size itself.
         let mut limits = Limits::default();
-        limits.max_alloc = Some(self.max_pixels.saturating_mul(4).saturating_add(WORKING_MEMORY));
+        limits.max_alloc = Some(self.max_pixels.saturating_mul(4).saturating_add(WORKING_MEMORY_BYTES));
         limits.clone().reserve(decoder.total_bytes()).map_err(map_error)?;
 
         // Converting the output to RGB or rotating it upright makes a copy.
         let copy_bytes = area(decoder.dimensions()) * 3;
-        (self.reserve)(decoder.total_bytes().saturating_add(copy_bytes + extra_bytes))?;
+        (self.reserve_memory)(decoder.total_bytes().saturating_add(copy_bytes + extra_bytes))?;
         if format == Format::Gif {
             // The GIF decoder counts only its frame buffer, which must fit into the memory reserved for it.
             limits.max_alloc = Some(extra_bytes);

@@ -35,7 +35,7 @@ mod tests {
                 max_pixels: 10_000,
                 min_short_side: 1,
                 page: 0,
-                reserve: &mut |_| Ok(()),
+                reserve_memory: &mut |_| Ok(()),
             }
             .run(file)
         };

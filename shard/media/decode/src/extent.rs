@@ -10,8 +10,7 @@ use image::metadata::Orientation;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Extent {
     /// Width and height of the full image.
-    // RENAME: full_size
-    pub size: (u32, u32),
+    pub full_size: (u32, u32),
     /// The factor by which both sides were divided.
     pub divisor: u32,
     /// The position `(x, y)` of the image's top left corner, in reduced pixels.
@@ -37,7 +36,7 @@ impl Extent {
             Orientation::Rotate270FlipH => ((height, width), (bottom_gap, right_gap)),
         };
         Self {
-            size: full_size,
+            full_size,
             divisor,
             start,
         }
@@ -68,7 +67,7 @@ mod tests {
             let start = (uncovered(first & !right), uncovered(first & !below));
             let extent = Extent::new((10, 7), 4, orientation);
             assert_eq!(
-                (extent.start, extent.size.0.div_ceil(4)),
+                (extent.start, extent.full_size.0.div_ceil(4)),
                 (start, rotated.width()),
                 "{orientation:?}"
             );

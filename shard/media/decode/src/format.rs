@@ -121,8 +121,7 @@ pub const SNIFFED_BYTES: usize = 132;
 
 /// The classification of an image file by its first bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: SniffResult
-pub enum Sniffed {
+pub enum SniffResult {
     /// An image that is worth decoding; it may still be damaged, or of a variant that is not supported.
     Supported,
     /// An image in a format that cannot be decoded, with the name of that format.
@@ -131,7 +130,7 @@ pub enum Sniffed {
 
 /// Classifies an arbitrary file by `start`, its first [`SNIFFED_BYTES`] or more. Returns `None` if it is not a known
 /// image format.
-pub fn sniff(start: &[u8]) -> Option<Sniffed> {
+pub fn sniff(start: &[u8]) -> Option<SniffResult> {
     // A text file can also begin with "BM", but it does not have four zero bytes at offset 6.
     let is_bmp = start.starts_with(b"BM") && start.get(6..10) == Some(&[0; 4]);
     let detected = if is_dicom(start) {
@@ -139,11 +138,11 @@ pub fn sniff(start: &[u8]) -> Option<Sniffed> {
     } else if start.get(4..8) == Some(b"ftyp") {
         detect_by_brand(start.get(8..12)?, Sniffing)?
     } else if is_bmp || is_webp(start) {
-        return Some(Sniffed::Supported);
+        return Some(SniffResult::Supported);
     } else {
         detect_by_signature(start, Sniffing)?
     };
-    Some(detected.map_or_else(Sniffed::Unsupported, |_| Sniffed::Supported))
+    Some(detected.map_or_else(SniffResult::Unsupported, |_| SniffResult::Supported))
 }
 
 /// Returns the format of `file`, or an error if it is unknown or not supported.
@@ -186,15 +185,14 @@ pub(super) fn has_raw_signature(file: &[u8]) -> bool {
         || (file.get(4..8) == Some(b"ftyp") && file.get(8..12) == Some(CANON_RAW))
 }
 
-// RENAME: has_dicom_preamble
-pub(super) fn has_preamble(start: &[u8]) -> bool {
+pub(super) fn has_dicom_preamble(start: &[u8]) -> bool {
     start.get(128..SNIFFED_BYTES) == Some(b"DICM")
 }
 
 /// Whether a file is DICOM. A file without a preamble is recognized by its first data element. That element must have a
 /// low number in group 2 or 8, followed by a two-letter type code or a small length.
 fn is_dicom(start: &[u8]) -> bool {
-    has_preamble(start)
+    has_dicom_preamble(start)
         || matches!(start, [2, 0, 0, 0, b'U', b'L', 4, 0, ..])
         || matches!(
             start,
@@ -260,8 +258,8 @@ mod tests {
 
     #[test]
     fn sniffing_does_not_mistake_text_or_video_for_an_image() {
-        let supported = Some(Sniffed::Supported);
-        let unsupported = |name| Some(Sniffed::Unsupported(name));
+        let supported = Some(SniffResult::Supported);
+        let unsupported = |name| Some(SniffResult::Unsupported(name));
         for (start, sniffed) in [
             (b"RIFF\x10\0\0\0WEBPVP8 ".as_slice(), supported),
             (b"FUJIFILMCCD-RAW ", supported),

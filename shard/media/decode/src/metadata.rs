@@ -14,7 +14,7 @@ mod xmp;
 pub use named_digests::{DIGESTS_ATTRIBUTE, MetadataDigests};
 use serde_json::Value;
 pub(crate) use xmp::parse_xmp;
-pub use xmp::read_xmp;
+pub use xmp::read_xmp_sidecar;
 
 use crate::decoders::jpeg::Markers;
 use crate::decoders::tiff_directory::Tiff;
@@ -33,11 +33,9 @@ const MAX_CAPTION_BYTES: usize = 1024;
 const MAX_TITLE_BYTES: usize = MAX_CAPTION_BYTES / 4;
 const MAX_KEYWORDS: usize = 64;
 /// The TIFF tag that holds the XMP packet.
-// RENAME: XMP_TAG
-const XMP: u16 = 700;
+const XMP_TAG: u16 = 700;
 /// The TIFF tag that holds the IPTC record.
-// RENAME: IPTC_TAG
-const IPTC: u16 = 33723;
+const IPTC_TAG: u16 = 33723;
 
 /// Reads and merges all metadata of a file.
 ///
@@ -61,7 +59,7 @@ pub(crate) fn read(
         Format::Dicom => (&[][..], &[][..]),
         // A search would find the metadata of an embedded image instead of the document's.
         Format::Pdf | Format::Svg => (&[][..], &[][..]),
-        Format::Jpeg => (&file[..Markers::header_bytes(file)], &[][..]),
+        Format::Jpeg => (&file[..Markers::header_len(file)], &[][..]),
         _ => {
             let (head, rest) = file.split_at(file.len().min(SEARCHED_BYTES));
             (head, &rest[rest.len().saturating_sub(SEARCHED_BYTES)..])
@@ -80,10 +78,10 @@ pub(crate) fn read(
     for block in exif_blocks.into_iter().flatten() {
         metadata = merge(metadata, exif::read_camera_data(block, (width, height)));
     }
-    for bytes in [tiff_tag(XMP).unwrap_or_default(), head, tail] {
+    for bytes in [tiff_tag(XMP_TAG).unwrap_or_default(), head, tail] {
         metadata = merge(metadata, parse_xmp(bytes));
     }
-    if let Some(record) = tiff_tag(IPTC).or_else(|| iptc::find(head)) {
+    if let Some(record) = tiff_tag(IPTC_TAG).or_else(|| iptc::find(head)) {
         metadata = merge(metadata, iptc::read(record));
     }
     for block in exif_blocks.into_iter().flatten() {

@@ -101,8 +101,7 @@ impl Renderer {
     ///
     /// # Errors
     /// Returns the reason if the page cannot be decoded, or if the sandbox fails.
-    // RENAME: render_preview
-    pub fn view(&mut self, file: &[u8], page: u32, size: u32) -> Result<Vec<u8>, String> {
+    pub fn render_preview(&mut self, file: &[u8], page: u32, size: u32) -> Result<Vec<u8>, String> {
         let is_same_file = false;
         let rendition = self.request_rendition(&Request::Preview { page, size }, file, is_same_file)?;
         Ok(rendition.jpeg)
@@ -236,12 +235,12 @@ fn decode(file: &[u8], min_short_side: u32, page: u32, reserve: &mut dyn FnMut(u
         max_pixels: MAX_INPUT_PIXELS,
         min_short_side,
         page,
-        reserve: &mut |bytes| {
+        reserve_memory: &mut |bytes| {
             reserve(bytes);
             Ok(())
         },
     };
-    request.run_with_evidence(file).map_err(|error| match error {
+    request.run_with_forensics(file).map_err(|error| match error {
         DecodeError::TooLarge { limit: Some(_), .. } => {
             format!("it has more than {MAX_INPUT_PIXELS} pixels, or too long a side")
         }
@@ -255,7 +254,7 @@ fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) ->
         max_pixels,
         min_short_side: FULL_RESOLUTION,
         page: FIRST_PAGE,
-        reserve: &mut |_| Err(DecodeError::Cancelled),
+        reserve_memory: &mut |_| Err(DecodeError::Cancelled),
     };
     let error = request.run(file).err();
     let is_too_large = matches!(error, Some(DecodeError::TooLarge { .. }));
@@ -265,7 +264,7 @@ fn inspect_header(file: &[u8], max_pixels: u64, reserve: &mut dyn FnMut(u64)) ->
         Ok(Format::Tiff) => tiff::select_page(file, FIRST_PAGE).map(|(_, count)| count),
         Ok(Format::Dicom) => catch_panic(|| dicom::frame_count(file)).flatten(),
         Ok(Format::Pdf) => {
-            reserve(drawing::parsing_bytes(file));
+            reserve(drawing::estimate_parser_memory(file));
             catch_panic(|| pdf::page_count(file)).flatten()
         }
         _ => Some(1),

@@ -43,8 +43,7 @@ impl Tolerance {
     }
 
     /// Returns a wider tolerance for a resized copy, which allows for the differences between resampling filters.
-    // RENAME: with_resampling_margin
-    pub fn resized(self) -> Self {
+    pub fn with_resampling_margin(self) -> Self {
         Self {
             local: self.local + 3.9,
             is_resized: true,

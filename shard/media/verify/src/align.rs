@@ -13,13 +13,13 @@ mod ransac;
 
 pub(crate) use features::{Feature, extract_features};
 pub(crate) use global::{PREVIEW_SIDE, align_globally};
-pub(crate) use ransac::Estimate;
+pub(crate) use ransac::TransformEstimate;
 
 use crate::affine::Affine;
 use crate::thumbnail::Thumbnail;
 
 /// Returns the similarity transform, with or without a reflection, that has the most inliers among the feature matches.
-pub(crate) fn align_by_features(first: &Thumbnail, second: &Thumbnail) -> Option<Estimate> {
+pub(crate) fn align_by_features(first: &Thumbnail, second: &Thumbnail) -> Option<TransformEstimate> {
     let estimate_from = |features: &[Feature]| {
         let matches = matching::match_features(features, second.features());
         ransac::estimate_similarity(&matches)
@@ -27,7 +27,7 @@ pub(crate) fn align_by_features(first: &Thumbnail, second: &Thumbnail) -> Option
 
     // SIFT is not invariant to reflection, so the features are matched a second time, flipped.
     let flipped_features: Vec<Feature> = first.features().iter().map(Feature::flipped_vertically).collect();
-    let mirrored = estimate_from(&flipped_features).map(|estimate| Estimate {
+    let mirrored = estimate_from(&flipped_features).map(|estimate| TransformEstimate {
         transform: Affine::scaling([1.0, -1.0]).then(estimate.transform),
         ..estimate
     });

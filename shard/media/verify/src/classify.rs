@@ -2,7 +2,7 @@
 //! comparison inside their overlap with their framing, that is, what each image shows outside the overlap.
 
 use crate::affine::Affine;
-use crate::align::Estimate;
+use crate::align::TransformEstimate;
 use crate::framing::compare_framing;
 use crate::pixels::{self, Overlap, PixelComparison};
 use crate::plane::Plane;
@@ -62,7 +62,7 @@ pub(crate) fn with_global_alignment(first: &Thumbnail, second: &Thumbnail, trans
 pub(crate) fn with_feature_alignment(
     first: &Thumbnail,
     second: &Thumbnail,
-    estimate: Estimate,
+    estimate: TransformEstimate,
 ) -> Option<Verification> {
     if estimate.inlier_count < MIN_INLIERS {
         return None;

@@ -26,8 +26,7 @@ impl Deriver for Colors {
 ///
 /// Each entry of `colors` lists the stored color names that are acceptable for one word of the query. An image matches
 /// if it has at least one color from each entry, or if its colors are unknown.
-// RENAME: color_filter
-pub(crate) fn filter(colors: &[&[&str]]) -> Option<Filter> {
+pub(crate) fn color_filter(colors: &[&[&str]]) -> Option<Filter> {
     let has_colors = all_of(
         colors
             .iter()
@@ -44,7 +43,7 @@ mod tests {
 
     #[test]
     fn an_image_needs_one_color_of_each_list_unless_its_colors_are_unknown() {
-        let query_filter = filter(&[&["red", "pink"], &["white"]]).unwrap();
+        let query_filter = color_filter(&[&["red", "pink"], &["white"]]).unwrap();
         let accepts = |names: &[&str]| {
             matches(
                 &query_filter,
@@ -53,6 +52,6 @@ mod tests {
             )
         };
         assert!(accepts(&["white", "pink"]) && !accepts(&["red", "pink"]) && !accepts(&[]));
-        assert!(matches(&query_filter, "", &Default::default()) && filter(&[]).is_none());
+        assert!(matches(&query_filter, "", &Default::default()) && color_filter(&[]).is_none());
     }
 }

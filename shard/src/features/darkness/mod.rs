@@ -4,7 +4,7 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 
-pub(super) const SOURCE: Source = Source::number(
+pub(super) const SOURCE: Source = Source::numeric(
     "darkness",
     "from 0 for an image with bright areas to 1 for black",
     &PixelMetric(darkness),

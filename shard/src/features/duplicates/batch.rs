@@ -11,7 +11,7 @@ use omma_common::duplicates::{FileQuality, state};
 use omma_common::error::{ApiError, Reason};
 use omma_common::ids::FieldId;
 use omma_common::limits::{MAX_DUPLICATES_PER_IMAGE, MAX_SEPARATIONS};
-use omma_common::schema::built_in::{DUPLICATES, FILE, MATCHES};
+use omma_common::schema::built_in::{DUPLICATE_MATCHES, DUPLICATES, FILE_ATTRIBUTES};
 use omma_common::schema::values;
 use omma_proto::internal::v1::{DuplicateChange, GroupImage};
 use omma_proto::v1::Relation;
@@ -19,7 +19,7 @@ use prost::Message;
 
 use super::components::BatchPlan;
 use super::grouping::{Graph, HashPair, MatchedImage, sorted_pair};
-use super::memberships::changes;
+use super::memberships::membership_changes;
 use super::{DedupImage, DuplicateFinder};
 use crate::runtime::blocking;
 
@@ -30,7 +30,7 @@ pub(super) const PAGE_SIZE: usize = 128;
 /// The maximum number of images that one task compares with a representative.
 const MAX_CANDIDATES_PER_TASK: usize = 16;
 /// The fields that grouping reads.
-pub(super) const GROUPING_FIELDS: [FieldId; 3] = [FILE, DUPLICATES, MATCHES];
+pub(super) const GROUPING_FIELDS: [FieldId; 3] = [FILE_ATTRIBUTES, DUPLICATES, DUPLICATE_MATCHES];
 /// The estimated memory of one relation, in a hash table that has just doubled its capacity.
 const RELATION_BYTES: usize = 300;
 
@@ -112,9 +112,9 @@ impl Batch {
 impl Verification {
     fn new(images: Vec<MatchedImage>) -> Self {
         let stored_relations = images.iter().filter_map(|image| {
-            let representative = image.state.membership.as_ref()?.representative.as_ref()?;
+            let representative = image.state.membership.as_ref()?.representative_match.as_ref()?;
             Some((
-                sorted_pair(image.content_hash, representative.identity[..].try_into().ok()?),
+                sorted_pair(image.content_hash, representative.content_hash[..].try_into().ok()?),
                 representative.relation.clone()?,
             ))
         });
@@ -137,7 +137,7 @@ impl Verification {
         } = &mut self;
         let groups = graph.groups();
         if groups.unverified_pairs.is_empty() || *round == MAX_ROUNDS {
-            let mut changes = changes(graph, &groups.representatives);
+            let mut changes = membership_changes(graph, &groups.representatives);
             changes.reverse();
             return (None, changes);
         }
@@ -227,7 +227,7 @@ pub(super) async fn load_matched_images(
     // An image without an image file is identified by its embedding, so read it again with that field.
     let (mut images, without_content): (Vec<_>, Vec<_>) =
         images.into_iter().partition(|image| !image.content_digest.is_empty());
-    let field = finder.field();
+    let field = finder.vector_field_id();
     let ids = without_content.into_iter().map(|image| image.id).collect();
     images.extend(
         finder
@@ -239,7 +239,7 @@ pub(super) async fn load_matched_images(
     let entry = move |image: GroupImage| {
         let DedupImage { content_hash, .. } = DedupImage::from_image(&image, field);
         let GroupImage { id, etag, values, .. } = image;
-        let quality = FileQuality::new(&id, &values::attributes_value(&values, FILE).attributes);
+        let quality = FileQuality::new(&id, &values::decode_attributes(&values, FILE_ATTRIBUTES).attributes);
         let mut matches = state::read_matches(&values);
         let mut state = state::read(&values);
         // Only a forged backup can exceed these limits. Without them, its data could exhaust the memory.

@@ -15,11 +15,10 @@ use crate::group::state_machine::StateError;
 use crate::images::Snapshot;
 use crate::node::Node;
 use crate::replicas::LocalReplica;
-use crate::replicas::propose::{command_for, upsert_records};
+use crate::replicas::propose::{build_command, build_upsert};
 
 /// Applies `changes`, retrying after conflicts, and returns the log index of the write.
-// RENAME: apply_changes
-pub(crate) async fn store(
+pub(crate) async fn apply_changes(
     node: &Node,
     shard: &LocalReplica,
     header: &GroupRequestHeader,
@@ -32,18 +31,18 @@ pub(crate) async fn store(
     loop {
         let images = shard.state.clone();
         let changes = changes.clone();
-        let records = node.compute(node.admission.accounts.client_of(uid), move || {
-            let snapshot = images.snapshot_of(uid)?;
+        let records = node.run_blocking_for_client(node.admission.accounts.client_id_for_collection(uid), move || {
+            let snapshot = images.collection_snapshot(uid)?;
             changes
                 .iter()
                 .map(|change| build_record(&snapshot, change))
                 .collect::<Result<_, _>>()
         });
 
-        let command = command_for(
+        let command = build_command(
             header,
             request_id,
-            Command::Upsert(upsert_records(header, records.await?)),
+            Command::Upsert(build_upsert(header, records.await?)),
         );
         if let Some((_, index)) = shard.try_propose(command, deadline).await? {
             return Ok(index);
@@ -52,18 +51,18 @@ pub(crate) async fn store(
 }
 
 fn build_record(snapshot: &Snapshot, change: &DuplicateChange) -> Result<UpsertRecord, StateError> {
-    let document = snapshot.document(&change.id, [DUPLICATES])?.unwrap_or_default();
+    let document = snapshot.find_document(&change.id, [DUPLICATES])?.unwrap_or_default();
     let new_state = state::apply_change(state::read(&document.values), change);
     Ok(UpsertRecord {
         id: change.id.clone(),
         mode: UpsertMode::Update.into(),
-        values: [(DUPLICATES, state::to_value(&new_state))].into(),
+        values: [(DUPLICATES, state::encode_state(&new_state))].into(),
         expected_etag: change.expected_etag.clone(),
         expected_versions: [(DUPLICATES, document.versions.get(&DUPLICATES).copied().unwrap_or(0))].into(),
         // The fingerprint omits the kept copy (the image that is shown instead of this one). A retry may choose a
         // different kept copy, but must still be recognized as the same request.
         request_fingerprint: DuplicateChange {
-            kept_copy: 0,
+            kept_copy_key: 0,
             ..change.clone()
         }
         .encode_to_vec()

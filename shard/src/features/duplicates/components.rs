@@ -64,7 +64,7 @@ impl Components {
     pub(super) fn add(&mut self, image: &MatchedImage) {
         let vertex = self.vertex_index(&image.content_hash);
         for edge in image.matches.matches.iter().filter(|edge| edge.relation.is_some()) {
-            let other = self.vertex_index(&edge.identity);
+            let other = self.vertex_index(&edge.content_hash);
             let root = self.find_root(vertex);
             let other_root = self.find_root(other);
             self.vertices[root.max(other_root)].parent = root.min(other_root);

@@ -1,12 +1,12 @@
 //! The data that duplicate detection needs about an image.
 
 use bytes::Bytes;
-use omma_common::duplicates::File;
+use omma_common::duplicates::FileAttributesView;
 use omma_common::duplicates::relation::{is_copy, reversed};
-use omma_common::duplicates::state::MATCHED;
-use omma_common::file_attributes::{Attributes, SOURCE, TAKEN};
+use omma_common::duplicates::state::HAS_MATCHES_ATTRIBUTE;
+use omma_common::file_attributes::{Attributes, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{FILE, MATCHES, THUMBNAIL};
+use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::values::{self, Values};
 use omma_common::vector::to_bytes;
 use omma_proto::internal::v1::GroupImage;
@@ -40,7 +40,7 @@ pub(crate) struct DedupImage {
 impl DedupImage {
     /// Extracts the data from an image's field values. `field` is the vector field that is searched for candidates.
     pub(crate) fn new(id: &str, digest: &[u8], values: &Values, field: FieldId) -> Self {
-        let embedding = values::whole_embedding(values, field)
+        let embedding = values::whole_image_embedding(values, field)
             .map(|whole| to_bytes(&whole))
             .unwrap_or_default();
         let thumbnail = values.get(&THUMBNAIL).cloned().unwrap_or_default();
@@ -59,11 +59,12 @@ impl DedupImage {
             .copied()
             .or_else(|| fallback_hash().as_bytes().first_chunk().copied());
 
-        let mut shot_metadata = values::attributes_value(values, FILE).attributes;
-        shot_metadata.retain(|name, _| [TAKEN, SOURCE, "camera", "exposure", "format"].contains(&name.as_str()));
-        let has_matches = values::attributes_value(values, MATCHES)
+        let mut shot_metadata = values::decode_attributes(values, FILE_ATTRIBUTES).attributes;
+        shot_metadata
+            .retain(|name, _| [TAKEN_ATTRIBUTE, TAKEN_SOURCE, "camera", "exposure", "format"].contains(&name.as_str()));
+        let has_matches = values::decode_attributes(values, DUPLICATE_MATCHES)
             .attributes
-            .contains_key(MATCHED);
+            .contains_key(HAS_MATCHES_ATTRIBUTE);
         Self {
             id: id.to_owned(),
             content_hash: content_hash.unwrap_or_default(),
@@ -86,8 +87,16 @@ impl DedupImage {
             return relation;
         }
 
-        let files = [File(&self.shot_metadata), File(&other.shot_metadata)];
-        let count_format = |format| files.iter().filter(|file| file.text("format") == Some(format)).count();
+        let files = [
+            FileAttributesView(&self.shot_metadata),
+            FileAttributesView(&other.shot_metadata),
+        ];
+        let count_format = |format| {
+            files
+                .iter()
+                .filter(|file| file.string("format") == Some(format))
+                .count()
+        };
         let kind = if count_format("DICOM") == 2 || are_separate_shots(files) {
             DuplicateKind::SimilarShot
         } else if count_format("RAW") == 1 {
@@ -105,16 +114,16 @@ impl DedupImage {
 }
 
 /// Returns whether the capture times and camera settings show that two files are separate shots.
-fn are_separate_shots(files: [File<'_>; 2]) -> bool {
+fn are_separate_shots(files: [FileAttributesView<'_>; 2]) -> bool {
     // Only times from the camera's own clock are comparable. All other times have the attribute `taken_source`.
-    let camera_timestamps = files.map(|file| file.taken().filter(|_| file.text(SOURCE).is_none()));
+    let camera_timestamps = files.map(|file| file.capture_time().filter(|_| file.string(TAKEN_SOURCE).is_none()));
     let [Some(first), Some(second)] = camera_timestamps else {
         return false;
     };
     let are_equal = |name| {
         files[0]
-            .text(name)
-            .zip(files[1].text(name))
+            .string(name)
+            .zip(files[1].string(name))
             .map(|(first, second)| first == second)
     };
     match first.seconds.abs_diff(second.seconds) {
@@ -146,7 +155,7 @@ mod tests {
             DedupImage::new(
                 "",
                 &[],
-                &[(FILE, values::encode_attributes(file, Bytes::new()))].into(),
+                &[(FILE_ATTRIBUTES, values::encode_attributes(file, Bytes::new()))].into(),
                 0,
             )
         };

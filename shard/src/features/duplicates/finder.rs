@@ -10,23 +10,23 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use omma_common::deadline::Deadline;
 use omma_common::duplicates::relation::{can_share_group, identical, is_copy};
-use omma_common::duplicates::state::MATCHED;
+use omma_common::duplicates::state::HAS_MATCHES_ATTRIBUTE;
 use omma_common::error::ApiError;
 use omma_common::filter::{exists, not};
 use omma_common::ids::FieldId;
 use omma_common::limits::MAX_DUPLICATES_PER_IMAGE;
-use omma_common::schema::built_in::{FILE, MATCHES, THUMBNAIL};
+use omma_common::schema::built_in::{DUPLICATE_MATCHES, FILE_ATTRIBUTES, THUMBNAIL};
 use omma_common::schema::{FieldView, Schema};
 use omma_common::vector::to_bytes;
-use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonResult, NotCompared};
+use omma_encoder::{BUILT_IN_NAME, Candidate, Comparison, ComparisonFailed, ComparisonResult};
 use omma_proto::internal::v1::{EncodeImageRequest, GroupHit, GroupRequestHeader, Match, Matches};
 use omma_proto::v1::{Duplicate, DuplicatesOfImage, SkipReason};
 
 use super::dedup_image::{ContentHash, DedupImage, directed_relation};
-use crate::cluster::remote_collection::{Purpose, RemoteCollection};
+use crate::cluster::remote_collection::{RemoteCollection, Requester};
 use crate::group::state_machine::StateError;
 use crate::node::Node;
-use crate::runtime::cores;
+use crate::runtime::core_count;
 
 /// The number of hits to retrieve for a query image. One of them may be the query image itself.
 const SEARCH_LIMIT: usize = MAX_DUPLICATES_PER_IMAGE + 1;
@@ -111,7 +111,7 @@ impl Findings {
             if is_first || (candidate.content_hash == query_hash && !candidate.has_matches) {
                 matches.push(Match {
                     id: candidate.hit.id,
-                    identity: candidate.content_hash.to_vec().into(),
+                    content_hash: candidate.content_hash.to_vec().into(),
                     relation: Some(candidate.comparison.relation),
                 });
             }
@@ -133,7 +133,7 @@ impl<'a> DuplicateFinder<'a> {
     pub(crate) fn new(
         node: &'a Node,
         header: GroupRequestHeader,
-        requester: Purpose,
+        requester: Requester,
         deadline: Deadline,
     ) -> Result<Self, ApiError> {
         let field = Schema::from(&header)
@@ -150,24 +150,22 @@ impl<'a> DuplicateFinder<'a> {
     /// Returns the client that is charged for encoding and comparing images.
     fn client(&self) -> u64 {
         match self.collection.requester {
-            Purpose::Request { client } => client,
-            Purpose::Job => self
+            Requester::Client { client } => client,
+            Requester::Job => self
                 .node
                 .admission
                 .accounts
-                .client_of(self.collection.header.collection_uid),
+                .client_id_for_collection(self.collection.header.collection_uid),
         }
     }
 
     /// Returns the vector field that is searched for candidates.
-    // RENAME: vector_field_id
-    pub(crate) fn field(&self) -> FieldId {
+    pub(crate) fn vector_field_id(&self) -> FieldId {
         self.field
     }
 
     /// Returns the vector space of [`Self::vector_field_id`], or `None` if the field has no model.
-    // RENAME: vector_space_id
-    pub(crate) fn model_space(&self) -> Option<&str> {
+    pub(crate) fn vector_space_id(&self) -> Option<&str> {
         Schema::from(&self.collection.header)
             .get(self.field)
             .filter(|field| field.has_model())
@@ -243,7 +241,7 @@ impl<'a> DuplicateFinder<'a> {
                 self.field,
                 embedding.as_slice(),
                 SEARCH_LIMIT,
-                Some(&not(exists(MATCHED))),
+                Some(&not(exists(HAS_MATCHES_ATTRIBUTE))),
             )
             .await?
             .concat();
@@ -256,7 +254,7 @@ impl<'a> DuplicateFinder<'a> {
 
     /// Returns the number of query images to process concurrently, which is enough to keep all cores busy.
     pub(super) fn concurrency() -> usize {
-        2 * cores()
+        2 * core_count()
     }
 
     /// Retrieves candidates for all query images, and returns a stream that verifies them, in the order of `queries`.
@@ -292,7 +290,7 @@ impl<'a> DuplicateFinder<'a> {
 
     /// Embeds a thumbnail. Returns empty bytes if the field has no model, or if the thumbnail is missing or invalid.
     async fn embed_thumbnail(&self, thumbnail: &Bytes) -> Result<Bytes, ApiError> {
-        let Some(space_id) = self.model_space().filter(|_| !thumbnail.is_empty()) else {
+        let Some(space_id) = self.vector_space_id().filter(|_| !thumbnail.is_empty()) else {
             return Ok(Bytes::new());
         };
 
@@ -300,7 +298,7 @@ impl<'a> DuplicateFinder<'a> {
             content: thumbnail.clone(),
             vector_space_id: space_id.to_owned(),
             client: self.client(),
-            background: self.collection.requester == Purpose::Job,
+            background: self.collection.requester == Requester::Job,
             ..Default::default()
         };
         match self
@@ -310,7 +308,7 @@ impl<'a> DuplicateFinder<'a> {
             .await
         {
             Err(error) if error.reason.code() == tonic::Code::InvalidArgument => Ok(Bytes::new()),
-            result => Ok(to_bytes(&result?.whole)),
+            result => Ok(to_bytes(&result?.whole_image)),
         }
     }
 
@@ -361,7 +359,7 @@ impl<'a> DuplicateFinder<'a> {
         let may_be_identical = |hit: &GroupHit| hit.score >= IDENTICAL_SCORE;
         hits.retain(|hit| hit.id != query.id && (!query.thumbnail.is_empty() || may_be_identical(hit)));
 
-        let round_size = if self.collection.requester == Purpose::Job {
+        let round_size = if self.collection.requester == Requester::Job {
             JOB_ROUND_SIZE
         } else {
             ROUND_SIZE
@@ -436,7 +434,7 @@ impl<'a> DuplicateFinder<'a> {
         ids: Vec<String>,
         include_embeddings: bool,
     ) -> Result<HashMap<String, DedupImage>, ApiError> {
-        let mut fields = vec![FILE, THUMBNAIL, MATCHES];
+        let mut fields = vec![FILE_ATTRIBUTES, THUMBNAIL, DUPLICATE_MATCHES];
         if include_embeddings {
             fields.push(self.field);
         }
@@ -486,7 +484,7 @@ impl<'a> DuplicateFinder<'a> {
         let pairs: Vec<_> = to_verify.map(pair).collect();
 
         let inference = &self.node.inference;
-        let comparer = if requester == Purpose::Job {
+        let comparer = if requester == Requester::Job {
             &inference.job_comparer
         } else {
             &inference.comparer
@@ -502,7 +500,7 @@ impl<'a> DuplicateFinder<'a> {
         let mut results = results.into_iter();
         let result = |candidate: &&DedupImage| {
             if needs_verification(candidate) {
-                let comparison = results.next().ok_or(NotCompared)??;
+                let comparison = results.next().ok_or(ComparisonFailed)??;
                 Ok(comparison.map(|comparison| Comparison {
                     relation: query.refine_relation(candidate, comparison.relation),
                     ..comparison

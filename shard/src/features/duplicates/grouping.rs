@@ -84,7 +84,7 @@ impl Graph {
         let mut signals = HashMap::<_, QualitySignals>::new();
         for image in &mut images {
             for edge in std::mem::take(&mut image.matches).matches {
-                let other = ContentHash::try_from(&edge.identity[..])
+                let other = ContentHash::try_from(&edge.content_hash[..])
                     .ok()
                     .filter(|other| best_quality.contains_key(other));
                 let Some(other) = other else { continue };

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use omma_common::duplicates::state::{self, CONTENT_KEY, GROUP, KEPT_COPY};
-use omma_common::file_attributes::MISSING;
+use omma_common::duplicates::state::{self, CONTENT_KEY_ATTRIBUTE, GROUP_ATTRIBUTE, KEPT_COPY_ATTRIBUTE};
+use omma_common::file_attributes::MISSING_FLAG;
 use omma_common::filter::{all_of, equals, exists};
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::DUPLICATES;
@@ -17,7 +17,7 @@ use omma_proto::internal::v1::{ContentKeys, GetKeptCopiesRequest, GetKeptCopiesR
 
 use crate::group::state_machine::StateError;
 use crate::images::slots::slot_set;
-use crate::images::{Expiry, ImageState, Selecting, Snapshot, image_count_of};
+use crate::images::{Expiry, FilterEvaluator, ImageState, Snapshot, count_images_with_field};
 
 /// The lowest keyword score that counts as a match. Weaker matches, such as "backup" for "back", happen by chance and
 /// are no reason to show a hidden image.
@@ -43,7 +43,7 @@ pub(crate) fn find(
     let expiry = Expiry::from_header(header);
     let slots = slot_set(&request.slots);
     let (snapshot, (members, mut selections)) =
-        state.snapshot_with(header.collection_uid, Some(&slots), |context| {
+        state.snapshot_and_select(header.collection_uid, Some(&slots), |context| {
             let members = Members::select(context, request, expiry.as_ref());
             let mut selections = vec![members.keys(context.index)];
             if let Some(words) = &request.words {
@@ -60,14 +60,14 @@ pub(crate) fn find(
 }
 
 impl Members {
-    fn select(context: Selecting, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
-        let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP)]));
+    fn select(context: FilterEvaluator, request: &GetKeptCopiesRequest, expiry: Option<&Expiry>) -> Self {
+        let filter = all_of(request.filter.iter().cloned().chain([exists(GROUP_ATTRIBUTE)]));
         let members = context.select(&filter, expiry);
-        let hidden = members.intersection(&context.index.select(&exists(KEPT_COPY)));
+        let hidden = members.intersection(&context.index.select(&exists(KEPT_COPY_ATTRIBUTE)));
 
         let mut kept = members;
         kept.remove_all(&hidden);
-        if let Some(without_file) = context.index.select_any(&equals(MISSING, boolean(true))) {
+        if let Some(without_file) = context.index.select_non_empty(&equals(MISSING_FLAG, boolean(true))) {
             kept.remove_all(&without_file);
         }
         Self { hidden, kept }
@@ -78,19 +78,21 @@ impl Members {
             if selection.is_empty() {
                 Vec::new()
             } else {
-                index.integers(attribute, selection)
+                index.distinct_integers(attribute, selection)
             }
         };
         ContentKeys {
-            referenced: integers(KEPT_COPY, &self.hidden),
-            kept: integers(CONTENT_KEY, &self.kept),
+            referenced: integers(KEPT_COPY_ATTRIBUTE, &self.hidden),
+            kept: integers(CONTENT_KEY_ATTRIBUTE, &self.kept),
         }
     }
 
     /// For each word of a query, returns the content keys of the members that match the word. A hidden image counts
     /// only if it also matches the query as a whole.
     fn keys_by_word(&self, index: &AttributeIndex, query: &Words) -> Vec<ContentKeys> {
-        let hidden = self.hidden.intersection(&index.matching(query, MIN_KEYWORD_SCORE));
+        let hidden = self
+            .hidden
+            .intersection(&index.select_by_keywords(query, MIN_KEYWORD_SCORE));
 
         let mut selections = Vec::new();
         for word in &query.words {
@@ -98,7 +100,7 @@ impl Members {
                 words: vec![word.clone()],
                 attributes: query.attributes.clone(),
             };
-            let matching = index.matching(&single_word, MIN_KEYWORD_SCORE);
+            let matching = index.select_by_keywords(&single_word, MIN_KEYWORD_SCORE);
             let members = Self {
                 hidden: hidden.intersection(&matching),
                 kept: self.kept.intersection(&matching),
@@ -112,7 +114,7 @@ impl Members {
 /// Whether `fields` is empty, or one of them has a value for every image.
 fn all_images_have_one_of(snapshot: &Snapshot, fields: &[FieldId]) -> bool {
     let collection = snapshot.collection();
-    let is_complete = |field: &FieldId| image_count_of(collection, *field) >= collection.image_count;
+    let is_complete = |field: &FieldId| count_images_with_field(collection, *field) >= collection.image_count;
     fields.is_empty() || fields.iter().any(is_complete)
 }
 

@@ -16,8 +16,7 @@ const NO_KEPT_COPY: i64 = 0;
 
 /// Returns a change for each image whose stored membership differs from `representatives`. A hidden image stays hidden
 /// only if its new group has a kept copy for it.
-// RENAME: membership_changes
-pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<DuplicateChange> {
+pub(super) fn membership_changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<DuplicateChange> {
     let memberships = memberships(graph, representatives);
     let mut visible_keys = HashSet::new();
     let mut best_kept_copies = HashMap::new();
@@ -57,7 +56,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
     let change = |(index, (image, membership)): (usize, (&MatchedImage, Option<Membership>))| {
         let (decision, kept_copy) = match (image.state.decision(), representatives[index]) {
             // The kept copy is still visible.
-            (Decision::Hidden, Some(group)) if visible_keys.contains(&(group, image.state.kept_copy)) => {
+            (Decision::Hidden, Some(group)) if visible_keys.contains(&(group, image.state.kept_copy_key)) => {
                 (None, NO_KEPT_COPY)
             }
             // Otherwise, refer to the best visible member, or else to the representative.
@@ -79,7 +78,7 @@ pub(super) fn changes(graph: &Graph, representatives: &[Option<usize>]) -> Vec<D
             expected_etag: Some(image.etag.clone()),
             membership: Some(membership.unwrap_or_default()),
             decision: decision.map(Into::into),
-            kept_copy,
+            kept_copy_key: kept_copy,
             ..DuplicateChange::default()
         })
     };
@@ -144,12 +143,12 @@ fn memberships(graph: &Graph, representatives: &[Option<usize>]) -> Vec<Option<M
         let stored_relation = stored_relation.filter(|_| image.content_hash != *content_hash);
         let representative = Some(Match {
             id: String::new(),
-            identity: content_hash.to_vec().into(),
+            content_hash: content_hash.to_vec().into(),
             relation: stored_relation,
         });
         Some(Membership {
             group_id: id.clone(),
-            representative,
+            representative_match: representative,
             relation: Some(relation),
             has_identical_copy,
             kinds: Vec::new(),
@@ -182,7 +181,7 @@ mod tests {
         });
         images[1].state.decision = Decision::Kept.into();
         images[1].state.membership = Some(Membership::default());
-        let first = changes(&Graph::new(images.into()), &[Some(0); 2]).remove(0);
+        let first = membership_changes(&Graph::new(images.into()), &[Some(0); 2]).remove(0);
         assert_eq!(first.decision(), Decision::Kept);
     }
 
@@ -207,7 +206,7 @@ mod tests {
                     ..identical()
                 }),
             );
-            let first = changes(&graph, &[Some(0); 2]).remove(0);
+            let first = membership_changes(&graph, &[Some(0); 2]).remove(0);
             assert_eq!(first.decision() == Decision::Hidden, was_representative);
         }
     }

@@ -33,9 +33,9 @@ impl QualitySignals {
 
         // A photo is not considered a crop of a smaller collage that contains it.
         let is_part = relation.kind() == DuplicateKind::PartOf && !relation.is_whole;
-        self.is_cropped |= is_part && quality.pixels <= other.pixels;
+        self.is_cropped |= is_part && quality.pixel_count <= other.pixel_count;
 
-        let is_far_larger = quality.pixels / MIN_PIXEL_RATIO_TO_IGNORE_EDITS > other.pixels
+        let is_far_larger = quality.pixel_count / MIN_PIXEL_RATIO_TO_IGNORE_EDITS > other.pixel_count
             && quality.has_camera_data >= other.has_camera_data;
         self.is_edited |= relation.is_edited && !relation.other_is_edited && !is_far_larger;
 
@@ -48,7 +48,7 @@ impl QualitySignals {
         let drawbacks = [!quality.is_intact, self.is_cropped, self.is_edited, self.is_inferior];
         let signs_of_original = (
             quality.is_whole_file,
-            quality.pixels,
+            quality.pixel_count,
             quality.has_camera_data,
             quality.is_unedited,
             quality.has_orientation,

@@ -7,7 +7,7 @@
 use std::mem::take;
 
 use bytes::Bytes;
-use omma_common::duplicates::state::{GROUP, MATCHED};
+use omma_common::duplicates::state::{GROUP_ATTRIBUTE, HAS_MATCHES_ATTRIBUTE};
 use omma_common::error::{ApiError, Reason};
 use omma_common::filter::{any_of, exists};
 use omma_proto::internal::v1::{Group, ListGroupRequest};
@@ -59,7 +59,7 @@ impl Regrouping {
             self.components.bytes()
         };
         let config = &finder.node.config;
-        config.images.memory.check_for_job(bytes).map_err(|error| {
+        config.images.memory.check_room_for_job(bytes).map_err(|error| {
             let problem = format!(
                 "the node {} has too little memory to form the groups ({error}): add memory, or split the collection",
                 config.advertise
@@ -85,7 +85,7 @@ impl Regrouping {
                     return Ok(());
                 };
 
-                let filter = Some(any_of([MATCHED, GROUP].map(exists)));
+                let filter = Some(any_of([HAS_MATCHES_ATTRIBUTE, GROUP_ATTRIBUTE].map(exists)));
                 let request = ListGroupRequest {
                     filter,
                     count: LIST_PAGE_SIZE,

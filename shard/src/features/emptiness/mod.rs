@@ -5,7 +5,7 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 
-pub(super) const SOURCE: Source = Source::number(
+pub(super) const SOURCE: Source = Source::numeric(
     "emptiness",
     "the fraction of the area that is uniform, from 0 to 1",
     &PixelMetric(emptiness),

@@ -1,7 +1,7 @@
 //! File attributes: those that the decoder extracts from the image file, merged with those that callers supply.
 
 use omma_common::schema::FieldView;
-use omma_common::schema::file_value::FileValue;
+use omma_common::schema::file_value::StoredFileAttributes;
 
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
@@ -21,14 +21,14 @@ impl Deriver for File {
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
             let mut file = if image.values.contains_key(&field.id) {
-                FileValue::from_values(&image.values)
+                StoredFileAttributes::from_values(&image.values)
             } else {
-                FileValue::from_extracted(image.decoded.file_attributes.clone())
+                StoredFileAttributes::from_extracted(image.decoded.file_attributes.clone())
             };
 
             file.merge(image.inherited_file_attributes.clone());
             file.merge(image.sent_file_attributes.clone());
-            file.retain_kept(image.keep_gps);
+            file.apply_gps_setting(image.keep_gps);
             Ok(file.encode())
         })
     }

@@ -13,7 +13,8 @@ use super::projection::center_and_multiply;
 
 pub(super) const SOURCE: Source = Source {
     attributes: &["x", "y", "cluster"],
-    ..Source::new(source::MAP, &MapDeriver).addable(FieldKind::Attributes, "the position on a map of similar images")
+    ..Source::new(source::MAP, &MapDeriver)
+        .user_addable(FieldKind::Attributes, "the position on a map of similar images")
 };
 
 /// The number of nearest landmarks that determine an image's position.
@@ -42,7 +43,7 @@ impl Deriver for MapDeriver {
                 .await?;
             let placement = image
                 .node
-                .compute(image.flow.client, move || place(&weights, &embedding))
+                .run_blocking_for_client(image.flow.tenant, move || place(&weights, &embedding))
                 .await;
             let ([x, y], cluster) = placement.ok_or_else(|| {
                 ApiError::new(

@@ -13,9 +13,9 @@ use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture, encode_a
 
 pub(super) const SOURCE: Source = Source {
     attributes: &["score", "label"],
-    has_labels: true,
+    requires_labels: true,
     ..Source::new("mislabeled", &NeighborVote)
-        .addable(FieldKind::Attributes, "how much the nearest images contradict a label")
+        .user_addable(FieldKind::Attributes, "how much the nearest images contradict a label")
 };
 
 const NEIGHBOR_COUNT: usize = 20;
@@ -41,9 +41,9 @@ impl Deriver for NeighborVote {
             let ids = neighbors.iter().map(|hit| hit.id.clone()).chain([id.to_owned()]);
             let schema = stored::from_header(&collection.header);
             let mut labels = HashMap::new();
-            let fields: Vec<_> = stored::filterable(&schema).collect();
+            let fields: Vec<_> = stored::filterable_field_ids(&schema).collect();
             for entry in collection.get(ids.collect(), &fields).await? {
-                let value = values::filterable(&schema, &entry.values).remove(field.label_attribute());
+                let value = values::filterable_attributes(&schema, &entry.values).remove(field.label_attribute());
                 if let Some(label) = value.and_then(normalize_label) {
                     labels.insert(entry.id, label);
                 }

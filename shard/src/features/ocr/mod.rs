@@ -1,8 +1,8 @@
 //! Recognizes the text in an image with an [`omma_ocr`] model.
 
 use omma_common::error::{ApiError, Reason};
-use omma_common::file_attributes::TEXT;
-use omma_common::schema::built_in::FILE;
+use omma_common::file_attributes::PAGE_TEXT;
+use omma_common::schema::built_in::FILE_ATTRIBUTES;
 use omma_common::schema::{FieldView, values};
 use omma_common::words;
 use omma_proto::v1::FieldKind;
@@ -11,7 +11,7 @@ use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 use crate::runtime::{blocking, blocking_with_permit};
 
 pub(super) const SOURCE: Source =
-    Source::new("ocr", &Ocr).addable(FieldKind::Text, "the text in the image; requires an OCR model");
+    Source::new("ocr", &Ocr).user_addable(FieldKind::Text, "the text in the image; requires an OCR model");
 
 /// OCR is skipped for documents with at least this much embedded text. Less text may be just a scanner's watermark.
 const MIN_EMBEDDED_TEXT_BYTES: usize = 100;
@@ -25,11 +25,11 @@ impl Deriver for Ocr {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
-            let embedded_text = values::attributes_value(&image.values, FILE)
+            let embedded_text = values::decode_attributes(&image.values, FILE_ATTRIBUTES)
                 .attributes
-                .remove(TEXT)
+                .remove(PAGE_TEXT)
                 .unwrap_or_default();
-            if words::strings(&embedded_text)
+            if words::string_values(&embedded_text)
                 .iter()
                 .any(|text| text.len() >= MIN_EMBEDDED_TEXT_BYTES)
             {
@@ -43,17 +43,17 @@ impl Deriver for Ocr {
                 );
                 ApiError::new(Reason::ModelNotReady, format!("{problem}: `omma status` says why"))
             };
-            let engine = image.node.models.reader(&field.model).ok_or_else(not_loaded)?;
+            let engine = image.node.models.ocr_engine(&field.model).ok_or_else(not_loaded)?;
             let deadline = image.deadline;
 
             // Acquire the permit before decoding any pixels. It moves into the blocking tasks, so that it stays held
             // even if the request is cancelled.
-            let mut permit = engine.acquire_permit(image.flow.client, deadline).await?;
+            let mut permit = engine.acquire_permit(image.flow.tenant, deadline).await?;
 
             // The prefilter skips the expensive OCR of the full image if no text is detected in the thumbnail.
             if field.has_ocr_prefilter() && !image.thumbnail().is_empty() {
                 let engine = engine.clone();
-                let thumbnail = image.pixels().await?;
+                let thumbnail = image.decode_thumbnail().await?;
                 let has_text;
                 (has_text, permit) = blocking(move || (engine.has_text(&thumbnail), permit)).await;
                 if !has_text? {
@@ -65,7 +65,7 @@ impl Deriver for Ocr {
                 .node
                 .inference
                 .encoder
-                .decode_large(image.content.clone(), image.flow, deadline)
+                .decode_high_resolution(image.content.clone(), image.flow, deadline)
                 .await?;
             blocking_with_permit(permit, move || engine.read_text(&pixels, deadline))
                 .await

@@ -6,7 +6,7 @@ use omma_proto::attributes::float;
 use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 
 pub(super) const SOURCE: Source =
-    Source::number("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
+    Source::numeric("outlier", "the distance to the nearest images, from 0 to 2", &Outlier);
 
 /// The number of neighbors. Outliers often come in small clusters, which would look normal with only ten neighbors.
 const NEIGHBOR_COUNT: usize = 64;

@@ -4,7 +4,7 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 
-pub(super) const SOURCE: Source = Source::number(
+pub(super) const SOURCE: Source = Source::numeric(
     "overexposure",
     "the fraction of the area that is overexposed, from 0 to 1",
     &PixelMetric(overexposure),

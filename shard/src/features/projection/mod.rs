@@ -21,12 +21,12 @@ impl Deriver for Projector {
 
     fn derive<'a>(&'a self, field: FieldView<'a>, image: &'a ImageContext) -> ValueFuture<'a> {
         Box::pin(async move {
-            let value = image.values.get(&field.base().id).cloned().unwrap_or_default();
+            let value = image.values.get(&field.base_field().id).cloned().unwrap_or_default();
             let input = Embeddings::from_value(&value)
                 .map_err(|problem| ApiError::new(Reason::Internal, format!("the input of a projection {problem}")))?;
 
             let reference = field.weights().cloned().unwrap_or_default();
-            let projected = project(image.node, image.flow.client, &reference, input).await?;
+            let projected = project(image.node, image.flow.tenant, &reference, input).await?;
             Ok(projected.to_value())
         })
     }
@@ -40,13 +40,13 @@ pub(crate) async fn project(
     input: Embeddings,
 ) -> Result<Embeddings, ApiError> {
     let weights = node.models.weights.get(reference).await?;
-    let projected = node.compute(client, move || {
+    let projected = node.run_blocking_for_client(client, move || {
         let parts = input
             .parts
             .iter()
             .map(|(region, embedding)| Some((*region, apply(&weights, embedding)?)));
         Some(Embeddings {
-            whole: apply(&weights, &input.whole)?,
+            whole_image: apply(&weights, &input.whole_image)?,
             parts: parts.collect::<Option<_>>()?,
         })
     });

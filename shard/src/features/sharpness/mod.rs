@@ -8,7 +8,7 @@ use omma_encoder::RgbImage;
 
 use super::deriver::{PixelMetric, Source};
 
-pub(super) const SOURCE: Source = Source::number(
+pub(super) const SOURCE: Source = Source::numeric(
     "sharpness",
     "from 0 for blurred or blank to 1 for sharp",
     &PixelMetric(sharpness),

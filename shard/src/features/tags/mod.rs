@@ -8,7 +8,7 @@ use super::deriver::{Deriver, ImageContext, Input, Source, ValueFuture};
 use super::projection::center_and_multiply;
 
 pub(super) const SOURCE: Source =
-    Source::new(source::TAGS, &Tagger).addable(FieldKind::Keywords, "the best match among a list of tags");
+    Source::new(source::TAGS, &Tagger).user_addable(FieldKind::Keywords, "the best match among a list of tags");
 
 struct Tagger;
 
@@ -24,7 +24,7 @@ impl Deriver for Tagger {
             let weights = image.node.models.weights.get(&reference).await?;
             let scores = image
                 .node
-                .compute(image.flow.client, move || center_and_multiply(&weights, &embedding))
+                .run_blocking_for_client(image.flow.tenant, move || center_and_multiply(&weights, &embedding))
                 .await;
 
             let min_score = field.tags.as_ref().map_or(0.0, |tags| tags.min_score());

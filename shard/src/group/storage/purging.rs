@@ -146,22 +146,22 @@ struct Retention {
 impl Retention {
     fn new(activity: Activity, disk_space: DiskSpaceLevel, timings: &RaftTimings) -> Self {
         let has_ample_space = disk_space == DiskSpaceLevel::Ample;
-        let reduced_max_bytes = timings.keep_log_bytes / LOW_SPACE_DIVISOR;
+        let reduced_max_bytes = timings.max_log_bytes / LOW_SPACE_DIVISOR;
         match activity {
             Activity::Idle => Self {
-                entries: timings.keep_logs,
+                entries: timings.retained_entries,
                 max_bytes: MAX_IDLE_LOG_BYTES.min(reduced_max_bytes),
             },
             Activity::SendingSnapshot if has_ample_space => Self {
-                entries: timings.keep_logs.saturating_mul(TRANSFER_RETENTION_FACTOR),
+                entries: timings.retained_entries.saturating_mul(TRANSFER_RETENTION_FACTOR),
                 max_bytes: u64::MAX,
             },
             Activity::Replicating if has_ample_space => Self {
-                entries: timings.keep_logs,
-                max_bytes: timings.keep_log_bytes,
+                entries: timings.retained_entries,
+                max_bytes: timings.max_log_bytes,
             },
             Activity::SendingSnapshot | Activity::Replicating => Self {
-                entries: timings.keep_logs,
+                entries: timings.retained_entries,
                 max_bytes: reduced_max_bytes,
             },
         }
@@ -186,7 +186,7 @@ pub(in crate::group) async fn run_purge_loop(
     }
 
     let mut metrics = raft.metrics();
-    let min_batch = (timings.snapshot_every / MIN_PURGE_DIVISOR).max(1);
+    let min_batch = (timings.entries_per_flush / MIN_PURGE_DIVISOR).max(1);
     let mut last_log_index = None;
     let mut last_entry_at = Instant::now();
     loop {
@@ -212,8 +212,8 @@ pub(in crate::group) async fn run_purge_loop(
             let timings = timings.clone();
             let disk_space = disk_space.clone();
             blocking(move || {
-                let retention = Retention::new(activity, disk_space.assess(), &timings);
-                let first_index_to_keep = log_reader.index().trim_index(group, retention.max_bytes);
+                let retention = Retention::new(activity, disk_space.level(), &timings);
+                let first_index_to_keep = log_reader.index().first_index_to_keep(group, retention.max_bytes);
                 (retention, first_index_to_keep)
             })
             .await
@@ -286,13 +286,13 @@ mod tests {
     fn snapshot_transfer_raises_retention_only_with_ample_disk_space() {
         let transfers = SnapshotTransfers::default();
         let timings = RaftTimings {
-            keep_logs: 7,
+            retained_entries: 7,
             ..RaftTimings::default()
         };
         let retained_entries = |free_bytes| {
             let disk_space = DiskSpace::with_free(1_000, free_bytes);
             let activity = Activity::classify(transfers.is_running_or_recent(Instant::now()), false, IDLE_AFTER);
-            Retention::new(activity, disk_space.assess(), &timings).entries
+            Retention::new(activity, disk_space.level(), &timings).entries
         };
         assert_eq!(retained_entries(9_000), 7);
 
@@ -310,8 +310,8 @@ mod tests {
         };
 
         assert_eq!(max_bytes(false, IDLE_AFTER), MAX_IDLE_LOG_BYTES);
-        assert_eq!(max_bytes(true, IDLE_AFTER), timings.keep_log_bytes);
-        assert_eq!(max_bytes(false, IDLE_AFTER / 2), timings.keep_log_bytes);
+        assert_eq!(max_bytes(true, IDLE_AFTER), timings.max_log_bytes);
+        assert_eq!(max_bytes(false, IDLE_AFTER / 2), timings.max_log_bytes);
     }
 
     #[test]

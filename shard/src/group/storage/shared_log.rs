@@ -57,7 +57,7 @@ impl SharedLog {
         let (writer_queue, requests) = mpsc::channel(queue::QUEUE_CAPACITY);
         std::thread::Builder::new()
             .name("raft-log".into())
-            .spawn(move || queue::run(requests, writer))
+            .spawn(move || queue::run_writer_loop(requests, writer))
             .map_err(|error| {
                 let message = format!("cannot start the writer thread of the Raft log: {error}");
                 GroupError::new(Reason::Internal, message)

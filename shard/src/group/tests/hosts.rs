@@ -84,8 +84,8 @@ async fn unknown_groups_and_malformed_messages_are_rejected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn log_is_purged_only_after_the_state_machine_is_flushed() {
     let timings = RaftTimings {
-        snapshot_every: 80,
-        keep_logs: 2,
+        entries_per_flush: 80,
+        retained_entries: 2,
         ..RaftTimings::default()
     };
     let cluster = Cluster::new(1, timings).await;
@@ -111,7 +111,7 @@ async fn log_is_purged_only_after_the_state_machine_is_flushed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn log_of_large_entries_is_purged_by_size() {
     let timings = RaftTimings {
-        keep_log_bytes: 1 << 20,
+        max_log_bytes: 1 << 20,
         ..RaftTimings::default()
     };
     let cluster = Cluster::new(1, timings).await;
@@ -129,8 +129,8 @@ async fn log_of_large_entries_is_purged_by_size() {
 #[tokio::test(flavor = "multi_thread")]
 async fn state_machine_behind_the_purged_log_is_damage() {
     let timings = RaftTimings {
-        snapshot_every: 10,
-        keep_logs: 2,
+        entries_per_flush: 10,
+        retained_entries: 2,
         ..RaftTimings::default()
     };
     let cluster = Cluster::new(1, timings).await;

@@ -19,8 +19,8 @@ use crate::group::{Barrier, RaftTimings};
 /// Returns timings that purge the log early, so that a lagging replica needs a snapshot.
 fn short_log_retention() -> RaftTimings {
     RaftTimings {
-        snapshot_every: 50,
-        keep_logs: 10,
+        entries_per_flush: 50,
+        retained_entries: 10,
         ..RaftTimings::default()
     }
 }
@@ -165,7 +165,7 @@ async fn new_node_at_an_old_address_accepts_no_entries_for_the_old_node() {
     }
 
     assert_eq!(
-        cluster.replica(4).status().last_log,
+        cluster.replica(4).status().last_log_index,
         0,
         "the new node accepted entries for the old node"
     );
@@ -190,7 +190,7 @@ async fn outdated_membership_change_is_rejected() {
     assert_eq!(error.reason(), Reason::MembersChanged, "{error}");
     let state = cluster.replica(leader).status();
     assert!(
-        state.is_membership_committed && !state.joint && state.learners == [4],
+        state.is_membership_committed && !state.is_joint_consensus && state.learners == [4],
         "{state:?}"
     );
 
@@ -278,12 +278,12 @@ async fn erased_replica_votes_only_after_it_has_caught_up() {
     cluster.change_members(leader, set_voters(remaining)).await;
 
     let host = &cluster.nodes[&erased].host;
-    assert!(host.erase(GROUP).await.is_err(), "the replica is still running");
+    assert!(host.erase_log(GROUP).await.is_err(), "the replica is still running");
     host.stop(GROUP).await;
-    host.erase(GROUP).await.unwrap();
+    host.erase_log(GROUP).await.unwrap();
     let empty_state = MemoryState::recover_from(&Arc::default());
     let replica = host.start(GROUP, empty_state).await.unwrap();
-    assert_eq!(replica.status().last_log, 0);
+    assert_eq!(replica.status().last_log_index, 0);
     assert!(!replica.inner.log.may_vote_for(None));
 
     let request_with_empty_log = proto::VoteRequest {

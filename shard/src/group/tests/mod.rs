@@ -205,7 +205,7 @@ impl Cluster {
     }
 
     /// Proposes `command` on the current leader, and retries until it is acknowledged.
-    async fn propose(&self, command: &str) -> Proposed {
+    async fn propose(&self, command: &str) -> AppliedProposal {
         let command = Bytes::from(command.to_owned());
         let started_at = Instant::now();
         loop {
@@ -222,7 +222,11 @@ impl Cluster {
     async fn wait_for_convergence(&self) -> Vec<Bytes> {
         let started_at = Instant::now();
         loop {
-            let applied_indexes: BTreeSet<_> = self.nodes.values().map(|node| node.replica.status().applied).collect();
+            let applied_indexes: BTreeSet<_> = self
+                .nodes
+                .values()
+                .map(|node| node.replica.status().applied_index)
+                .collect();
             let command_lists: BTreeSet<_> = self.nodes.values().map(|node| node.state.commands()).collect();
             if applied_indexes.len() == 1 && command_lists.len() == 1 {
                 return command_lists.into_iter().next().unwrap();

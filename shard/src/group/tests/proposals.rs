@@ -9,7 +9,7 @@ use omma_common::error::Reason;
 use tokio::task::JoinSet;
 
 use super::{Cluster, test_deadline, wait_until};
-use crate::group::{Barrier, GroupError, RaftTimings, Replica, Usage};
+use crate::group::{Barrier, GroupError, QueueUsage, RaftTimings, Replica};
 
 /// Proposes 20 commands from each of 16 concurrent tasks.
 async fn propose_concurrently(replica: &Replica) {
@@ -164,7 +164,7 @@ async fn pending_proposals_stay_bounded_when_their_callers_give_up() {
     }
     cluster.propose("after").await;
     cluster.wait_for_convergence().await;
-    let empty = Usage { length: 0, limit: 1024 };
+    let empty = QueueUsage { length: 0, limit: 1024 };
     wait_until("the proposal queue is empty", || leader.queue_usage() == empty).await;
 
     cluster.shutdown().await;

@@ -15,23 +15,23 @@ use omma_proto::internal::v1::{
 };
 use prost::Message;
 
-use super::command::{fingerprint, parts, rejected, slot_of_fingerprint};
+use super::command::{fingerprint, image_fingerprints, rejection_outcome, slot_of_fingerprint};
 use super::retry;
-use super::writer::Writer;
+use super::writer::CollectionWriter;
 use crate::format::with_checksum;
 use crate::group::state_machine::StateError;
 use crate::images::indexes::changes::IndexChange;
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::slots::Slots;
 use crate::images::store::{keys, outcomes};
-use crate::store::Staged;
+use crate::store::StagedTable;
 
 /// The effects of a batch of log entries that have not been written to the store yet.
 pub(super) struct PendingChanges<'a> {
     /// The state before the batch.
     data: &'a ReplicaData,
     /// The table after the batch.
-    pub(super) staged: Staged<'a>,
+    pub(super) staged: StagedTable<'a>,
     /// The collections that the batch changes.
     pub(super) collections: HashMap<u64, StoredCollection>,
     /// The index updates of the batch, in order, by collection UID.
@@ -41,8 +41,7 @@ pub(super) struct PendingChanges<'a> {
     /// The slots after the batch.
     pub(super) slots: Arc<Slots>,
     /// Outcomes at or before this log index are past their retry window, and are treated as deleted.
-    // RENAME: forgotten_index
-    pub(super) forgotten: u64,
+    pub(super) forgotten_index: u64,
     /// Approximate size in bytes of the data that the batch removes.
     pub(super) removed_bytes: u64,
 }
@@ -51,19 +50,18 @@ impl<'a> PendingChanges<'a> {
     pub(super) fn new(data: &'a ReplicaData) -> Self {
         Self {
             data,
-            staged: Staged::new(&data.table),
+            staged: StagedTable::new(&data.table),
             collections: HashMap::new(),
             index_changes: BTreeMap::new(),
             subscriptions: HashSet::new(),
             slots: data.slots(),
-            forgotten: data.forgotten.load(Ordering::Relaxed),
+            forgotten_index: data.forgotten_index.load(Ordering::Relaxed),
             removed_bytes: 0,
         }
     }
 
     /// Decodes and executes the command at log `index`, and returns its encoded outcome.
-    // RENAME: execute_command
-    pub(super) fn add_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
+    pub(super) fn execute_command(&mut self, index: u64, bytes: &Bytes) -> Result<Bytes, StateError> {
         let Ok(ImageCommand {
             collection_uid,
             request_id,
@@ -71,7 +69,7 @@ impl<'a> PendingChanges<'a> {
             command: Some(operation),
         }) = ImageCommand::decode(bytes.clone())
         else {
-            return Ok(rejected(ImageRejection::Invalid).encode_to_vec().into());
+            return Ok(rejection_outcome(ImageRejection::Invalid).encode_to_vec().into());
         };
 
         if request_id.is_empty() {
@@ -91,18 +89,23 @@ impl<'a> PendingChanges<'a> {
     ) -> Result<Bytes, StateError> {
         let fingerprint = fingerprint(&operation);
         // One 64-bit fingerprint for each image, which identifies the image even if a retry is split up differently.
-        let parts = parts(&operation);
-        let stored = self.outcomes_of(outcomes::scope(request_scope, uid), &request_id)?;
+        let parts = image_fingerprints(&operation);
+        let stored = self.stored_outcomes(outcomes::scope(request_scope, uid), &request_id)?;
 
         // An earlier attempt may have gone to a collection that has since been dropped and replaced. Its response would
         // describe images that no longer exist, and executing the request again could damage the new collection.
         let was_replaced = |earlier_uid: u64| earlier_uid != uid && self.is_dropped(earlier_uid) == Some(true);
         if stored.iter().any(|earlier| was_replaced(earlier.collection_uid)) {
-            return Ok(rejected(ImageRejection::RequestIdReused).encode_to_vec().into());
+            return Ok(rejection_outcome(ImageRejection::RequestIdReused)
+                .encode_to_vec()
+                .into());
         }
 
-        let may_be_new = |image_fingerprint| self.slots.may_be_new(slot_of_fingerprint(image_fingerprint));
-        let known_effects = match retry::look_up(&stored, &fingerprint, &parts, may_be_new) {
+        let may_be_new = |image_fingerprint| {
+            self.slots
+                .allows_new_image_in_retry(slot_of_fingerprint(image_fingerprint))
+        };
+        let known_effects = match retry::match_earlier_attempts(&stored, &fingerprint, &parts, may_be_new) {
             ControlFlow::Break(outcome) => return Ok(outcome),
             ControlFlow::Continue(known_effects) => known_effects,
         };
@@ -119,13 +122,13 @@ impl<'a> PendingChanges<'a> {
         let encoded = Bytes::from(outcome.encode_to_vec());
         if should_store_outcome(&outcome, request_scope) {
             let new_outcome = StoredOutcome {
-                index,
+                log_index: index,
                 collection_uid: uid,
                 request_id,
                 request_scope,
                 outcome: encoded.clone(),
                 fingerprint,
-                parts,
+                image_fingerprints: parts,
                 is_partial,
                 // Only outcomes that are imported from another group have a nonzero position.
                 position: 0,
@@ -147,8 +150,8 @@ impl<'a> PendingChanges<'a> {
     ) -> Result<ImageOutcome, StateError> {
         let is_delete = matches!(operation, Command::Delete(_));
         let retried_ids = (!stored.is_empty()).then(|| retry::written_ids(&operation));
-        let remaining = retry::remaining(operation, known_effects);
-        let duplicates = retry::duplicates(stored, remaining.as_ref());
+        let remaining = retry::remaining_command(operation, known_effects);
+        let duplicates = retry::merge_duplicates(stored, remaining.as_ref());
 
         let executed = match remaining {
             Some(remaining) => self.execute(uid, index, remaining)?,
@@ -157,7 +160,7 @@ impl<'a> PendingChanges<'a> {
 
         let mut outcome = retry::merge_outcomes(executed, known_effects, is_delete);
         outcome.duplicates = duplicates;
-        outcome.details.extend(retry::remarks(stored));
+        outcome.details.extend(retry::record_details(stored));
         // Report only on the images of this attempt. Otherwise each outcome would repeat all earlier ones.
         if let Some(ids) = retried_ids {
             outcome.details.retain(|id, _| ids.contains(id));
@@ -174,43 +177,43 @@ impl<'a> PendingChanges<'a> {
             Command::Delete(delete) => self.delete(uid, index, delete),
             Command::Drop(_) => Ok(self.drop_collection(uid)),
             Command::AdvanceSlotMove(step) => Ok(self.advance_slot_move(index, &step)),
-            Command::Import(import) => self.import(uid, index, import),
-            Command::Purge(purge) => self.purge(uid, purge),
+            Command::Import(import) => self.import_moved_records(uid, index, import),
+            Command::Purge(purge) => self.purge_moved_records(uid, purge),
             Command::DeleteEvents(forget) => self.delete_events(uid, forget),
             Command::ImportEvents(adopt) => self.import_events(uid, adopt),
-            Command::Forget(forget) => {
-                self.forgotten = self.forgotten.max(forget.until_index.min(index));
-                self.staged
-                    .batch
-                    .insert(keys::FORGOTTEN, with_checksum(&self.forgotten.to_be_bytes()));
+            Command::ForgetOutcomes(forget) => {
+                self.forgotten_index = self.forgotten_index.max(forget.until_index.min(index));
+                self.staged.batch.insert(
+                    keys::FORGOTTEN_INDEX,
+                    with_checksum(&self.forgotten_index.to_be_bytes()),
+                );
                 Ok(ImageOutcome::default())
             }
         }
     }
 
     /// Reads the stored outcomes of a request, including those added by this batch.
-    // RENAME: stored_outcomes
-    pub(super) fn outcomes_of(&self, scope: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
-        outcomes::find_by_request(&self.staged, self.forgotten, scope, request_id)
+    pub(super) fn stored_outcomes(&self, scope: u64, request_id: &str) -> Result<Vec<StoredOutcome>, StateError> {
+        outcomes::find_by_request(&self.staged, self.forgotten_index, scope, request_id)
     }
 
     /// Whether a collection is dropped, taking this batch into account. `None` if this group has never seen the
     /// collection.
     pub(super) fn is_dropped(&self, uid: u64) -> Option<bool> {
         let changed = self.collections.get(&uid).map(|collection| collection.dropped);
-        changed.or_else(|| self.data.collections.stored(uid).map(|collection| collection.dropped))
+        changed.or_else(|| self.data.collections.get(uid).map(|collection| collection.dropped))
     }
 
     /// Returns a writer for a collection. Creates the collection if this group has never seen it.
-    pub(super) fn writer(&mut self, uid: u64) -> Writer<'_, 'a> {
-        let load = || match self.data.collections.stored(uid) {
+    pub(super) fn writer(&mut self, uid: u64) -> CollectionWriter<'_, 'a> {
+        let load = || match self.data.collections.get(uid) {
             Some(stored) => Arc::unwrap_or_clone(stored),
             None => StoredCollection {
                 uid,
                 ..Default::default()
             },
         };
-        Writer {
+        CollectionWriter {
             collection: self.collections.entry(uid).or_insert_with(load),
             staged: &mut self.staged,
             index_changes: self.index_changes.entry(uid).or_default(),

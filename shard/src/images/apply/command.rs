@@ -12,7 +12,7 @@ use omma_proto::internal::v1::{
 use prost::Message;
 
 use crate::images::store::etag::{hash_bytes, hash_client_data};
-pub use crate::images::store::keys::RECORDS_PER_COMMAND;
+pub use crate::images::store::keys::MAX_RECORDS_PER_COMMAND;
 
 /// Number of low bits of an image fingerprint that hold the hash. The high bits hold the image's slot.
 const IMAGE_HASH_BITS: u32 = 52;
@@ -20,8 +20,7 @@ const IMAGE_HASH_BITS: u32 = 52;
 const FINGERPRINT_BYTES: usize = 16;
 
 /// Builds a command whose request ID is scoped to its collection. An empty `request_id` disables retry detection.
-// RENAME: build
-pub(crate) fn new(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
+pub(crate) fn build(request_id: &str, collection_uid: u64, command: Command) -> ImageCommand {
     ImageCommand {
         request_id: request_id.to_owned(),
         request_scope: 0,
@@ -32,7 +31,7 @@ pub(crate) fn new(request_id: &str, collection_uid: u64, command: Command) -> Im
 
 /// Encodes a command for the log.
 pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes {
-    new(request_id, collection_uid, command).encode_to_vec().into()
+    build(request_id, collection_uid, command).encode_to_vec().into()
 }
 
 /// Decodes the outcome of a command.
@@ -40,7 +39,7 @@ pub fn encode(request_id: &str, collection_uid: u64, command: Command) -> Bytes 
 /// The state machine in this process encoded the outcome, so invalid bytes indicate a bug. They are reported as a
 /// rejection with the reason `Invalid`.
 pub fn decode_outcome(outcome: &Bytes) -> ImageOutcome {
-    ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| rejected(ImageRejection::Invalid))
+    ImageOutcome::decode(outcome.clone()).unwrap_or_else(|_| rejection_outcome(ImageRejection::Invalid))
 }
 
 /// A 16-byte hash of what the client sent. It distinguishes a retry from a different request that reuses the request
@@ -62,7 +61,7 @@ pub(in crate::images) fn fingerprint(command: &Command) -> Bytes {
         }
         Command::Drop(_) => hash_bytes(&mut hasher, b"drop"),
         // The remaining commands carry no request ID.
-        Command::AdvanceSlotMove(_) | Command::Import(_) | Command::Purge(_) | Command::Forget(_) => {}
+        Command::AdvanceSlotMove(_) | Command::Import(_) | Command::Purge(_) | Command::ForgetOutcomes(_) => {}
         Command::DeleteEvents(_) | Command::ImportEvents(_) | Command::SetFields(_) => {}
     }
     Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..FINGERPRINT_BYTES])
@@ -105,8 +104,7 @@ pub(in crate::images) fn slot_of_fingerprint(fingerprint: u64) -> u16 {
 ///
 /// These fingerprints let a group recognize a retry even if resharding has changed how the request is split across
 /// groups.
-// RENAME: image_fingerprints
-pub(in crate::images) fn parts(command: &Command) -> Vec<u64> {
+pub(in crate::images) fn image_fingerprints(command: &Command) -> Vec<u64> {
     match command {
         Command::Upsert(upsert) => {
             let to_fingerprint = |record: &UpsertRecord| {
@@ -138,8 +136,7 @@ fn image_fingerprint(kind: &[u8], id: &str, hash_operation: impl Fn(&mut blake3:
 }
 
 /// The outcome of a command that was rejected and had no effect.
-// RENAME: rejection_outcome
-pub(in crate::images) fn rejected(reason: ImageRejection) -> ImageOutcome {
+pub(in crate::images) fn rejection_outcome(reason: ImageRejection) -> ImageOutcome {
     ImageOutcome {
         rejection: reason as i32,
         ..ImageOutcome::default()

@@ -6,27 +6,27 @@ use omma_common::slot::slot_of;
 use omma_proto::internal::v1::{DeleteRecords, ImageOutcome, ImageRejection};
 
 use super::changes::PendingChanges;
-use super::command::{RECORDS_PER_COMMAND, rejected};
+use super::command::{MAX_RECORDS_PER_COMMAND, rejection_outcome};
 use super::retry;
-use super::writer::Writer;
+use super::writer::CollectionWriter;
 use crate::group::state_machine::StateError;
-use crate::images::store::writes::{data_bytes, dropped};
+use crate::images::store::writes::{data_bytes, dropped_collection_entry};
 use crate::images::store::{etag, keys};
 use crate::images::{Document, schema_of};
 
 impl PendingChanges<'_> {
     /// Deletes images by ID. An image whose expected version or etag does not match is kept, and reported as not found.
     pub(super) fn delete(&mut self, uid: u64, index: u64, delete: DeleteRecords) -> Result<ImageOutcome, StateError> {
-        if delete.ids.len() > RECORDS_PER_COMMAND {
-            return Ok(rejected(ImageRejection::Invalid));
+        if delete.ids.len() > MAX_RECORDS_PER_COMMAND {
+            return Ok(rejection_outcome(ImageRejection::Invalid));
         }
         if !delete.ids.iter().all(|id| self.slots.is_writable(slot_of(id))) {
-            return Ok(rejected(ImageRejection::SlotsMoved));
+            return Ok(rejection_outcome(ImageRejection::SlotsMoved));
         }
         match self.is_dropped(uid) {
             // This group has never stored an image of the collection.
             None => return Ok(retry::delete_outcome(vec![false; delete.ids.len()])),
-            Some(true) => return Ok(rejected(ImageRejection::CollectionDropped)),
+            Some(true) => return Ok(rejection_outcome(ImageRejection::CollectionDropped)),
             Some(false) => {}
         }
 
@@ -43,7 +43,7 @@ impl PendingChanges<'_> {
                     && delete.expected_etags.get(id).is_none_or(|expected| *expected == etag())
             };
 
-            let old = writer.find(id)?.filter(meets_preconditions);
+            let old = writer.find_document(id)?.filter(meets_preconditions);
             if let Some(old) = &old {
                 writer.remove(old);
                 writer.log_change_for_move(keys::version(index, position), id);
@@ -55,13 +55,12 @@ impl PendingChanges<'_> {
 
     /// Deletes an image on behalf of a slot move, without checking that its slot is writable. Returns whether it
     /// existed.
-    // RENAME: delete_for_slot_move
-    pub(super) fn delete_id(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
+    pub(super) fn delete_for_slot_move(&mut self, uid: u64, id: &str) -> Result<bool, StateError> {
         if self.is_dropped(uid) != Some(false) {
             return Ok(false);
         }
         let mut writer = self.writer(uid);
-        let Some(old) = writer.find(id)? else {
+        let Some(old) = writer.find_document(id)? else {
             return Ok(false);
         };
         writer.remove(&old);
@@ -70,14 +69,14 @@ impl PendingChanges<'_> {
 
     /// Drops a collection. Its records are removed in the background, because there may be millions.
     pub(super) fn drop_collection(&mut self, uid: u64) -> ImageOutcome {
-        let Writer {
+        let CollectionWriter {
             collection,
             removed_bytes,
             ..
         } = self.writer(uid);
         let deleted_count = u32::try_from(collection.image_count).unwrap_or(u32::MAX);
         *removed_bytes += data_bytes(collection);
-        *collection = dropped(uid);
+        *collection = dropped_collection_entry(uid);
 
         ImageOutcome {
             deleted_count,

@@ -9,26 +9,26 @@ use omma_proto::internal::v1::{
 };
 
 use super::changes::PendingChanges;
-use super::command::RECORDS_PER_COMMAND;
+use super::command::MAX_RECORDS_PER_COMMAND;
 use super::upsert::is_malformed;
-use super::writer::Writer;
+use super::writer::CollectionWriter;
 use crate::group::state_machine::StateError;
-use crate::images::apply::command::rejected;
-use crate::images::store::events::{HEAD_KEY, event, place_of, remove_event, write_event};
+use crate::images::apply::command::rejection_outcome;
+use crate::images::store::events::{HEAD_KEY, event_position, read_event, remove_event, write_event};
 
-impl Writer<'_, '_> {
+impl CollectionWriter<'_, '_> {
     /// Stores an event or a log head. Its position must be unused.
     pub(super) fn add_event(&mut self, new_event: &StoredEvent) {
         self.subscriptions.insert(SubscriptionKey {
             collection_uid: self.collection.uid,
-            subscription_id: place_of(new_event).subscription_id,
+            subscription_id: event_position(new_event).subscription_id,
         });
         write_event(&mut self.staged.batch, self.collection, new_event);
     }
 
     /// Removes and returns the event or log head at `position`.
     fn take_event(&mut self, position: EventPosition) -> Result<Option<StoredEvent>, StateError> {
-        let old = event(self.staged, self.collection.uid, position)?;
+        let old = read_event(self.staged, self.collection.uid, position)?;
         if let Some(old) = &old {
             remove_event(&mut self.staged.batch, self.collection, old);
         }
@@ -56,14 +56,13 @@ impl Writer<'_, '_> {
 
 impl PendingChanges<'_> {
     /// Removes expired events, and the events of deleted subscriptions.
-    // RENAME: delete_events
     pub(super) fn delete_events(&mut self, uid: u64, command: DeleteEvents) -> Result<ImageOutcome, StateError> {
         // Each replica removes the events of a dropped collection at its own pace, so they must not be read here.
         if self.is_dropped(uid) != Some(false) {
-            return Ok(rejected(ImageRejection::CollectionDropped));
+            return Ok(rejection_outcome(ImageRejection::CollectionDropped));
         }
-        if command.expired.len() + command.orphaned.len() > RECORDS_PER_COMMAND {
-            return Ok(rejected(ImageRejection::Invalid));
+        if command.expired.len() + command.orphaned.len() > MAX_RECORDS_PER_COMMAND {
+            return Ok(rejection_outcome(ImageRejection::Invalid));
         }
 
         let mut writer = self.writer(uid);
@@ -79,29 +78,28 @@ impl PendingChanges<'_> {
     }
 
     /// Stores the events and log heads of a group that resharding has emptied. Events that already exist are skipped.
-    // RENAME: import_events
     pub(super) fn import_events(&mut self, uid: u64, command: ImportEvents) -> Result<ImageOutcome, StateError> {
         let schema = command.schema.unwrap_or_default();
-        let is_schema_missing = schema.last_id == 0;
-        if is_schema_missing || is_malformed(&schema, &[]) || command.events.len() > RECORDS_PER_COMMAND {
-            return Ok(rejected(ImageRejection::Invalid));
+        let is_schema_missing = schema.last_field_id == 0;
+        if is_schema_missing || is_malformed(&schema, &[]) || command.events.len() > MAX_RECORDS_PER_COMMAND {
+            return Ok(rejection_outcome(ImageRejection::Invalid));
         }
-        match self.set_schema(uid, &schema) {
+        match self.merge_schema(uid, &schema) {
             // The events of a dropped collection are not needed.
             Err(ImageRejection::CollectionDropped) => return Ok(ImageOutcome::default()),
-            Err(reason) => return Ok(rejected(reason)),
+            Err(reason) => return Ok(rejection_outcome(reason)),
             Ok(()) => {}
         }
 
         let mut writer = self.writer(uid);
         for new_event in command.events {
-            let position = place_of(&new_event);
+            let position = event_position(&new_event);
             if position.key == HEAD_KEY {
                 writer.advance_log_head(EventPosition {
                     key: new_event.last_removed_key,
                     ..position
                 })?;
-            } else if event(writer.staged, uid, position)?.is_none() {
+            } else if read_event(writer.staged, uid, position)?.is_none() {
                 writer.add_event(&new_event);
             }
         }

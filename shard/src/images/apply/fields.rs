@@ -10,9 +10,9 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::WriteEffect;
 
 use super::changes::PendingChanges;
-use super::command::rejected;
+use super::command::rejection_outcome;
 use super::upsert::is_malformed;
-use super::writer::Writer;
+use super::writer::CollectionWriter;
 use crate::broken;
 use crate::group::state_machine::StateError;
 use crate::images::indexes::changes::IndexChange;
@@ -26,13 +26,12 @@ impl PendingChanges<'_> {
     /// Field IDs only grow, so the merge is safe even if `new` is stale. A field above the collection's `last_id` is
     /// added. A field that `new` lacks is dropped only if its ID is at most `new.last_id`. The values of dropped fields
     /// are removed in the background.
-    // RENAME: merge_schema
-    pub(super) fn set_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
+    pub(super) fn merge_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
         if self.is_dropped(uid) == Some(true) {
             return Err(ImageRejection::CollectionDropped);
         }
 
-        let Writer {
+        let CollectionWriter {
             collection,
             staged,
             index_changes,
@@ -47,13 +46,13 @@ impl PendingChanges<'_> {
             if let Some(existing) = schema.fields.get(id)
                 && (existing.kind != field.kind || existing.dimension != field.dimension)
             {
-                return Err(ImageRejection::Dimension);
+                return Err(ImageRejection::WrongDimension);
             }
         }
 
         let dropped_fields = schema
             .fields
-            .extract_if(..=new.last_id, |id, _| !new.fields.contains_key(id));
+            .extract_if(..=new.last_field_id, |id, _| !new.fields.contains_key(id));
         for (id, field) in dropped_fields {
             let totals = collection.totals.remove(&id).unwrap_or_default();
             digest::add(&mut collection.digest, -digest::from_bytes(&totals.digest));
@@ -67,11 +66,11 @@ impl PendingChanges<'_> {
         }
 
         for (id, field) in &new.fields {
-            if *id > schema.last_id {
+            if *id > schema.last_field_id {
                 schema.fields.insert(*id, field.clone());
             }
         }
-        schema.last_id = schema.last_id.max(new.last_id);
+        schema.last_field_id = schema.last_field_id.max(new.last_field_id);
         Ok(())
     }
 
@@ -80,10 +79,9 @@ impl PendingChanges<'_> {
     /// Commands that carry computed values need this check. If they were prepared with a stale schema, their images
     /// lack the new field. The backfill job may already have moved past these images, so nothing would ever compute the
     /// value.
-    // RENAME: merge_schema_unless_stale
-    pub(super) fn set_current_schema(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
-        self.set_schema(uid, new)?;
-        let is_current = new.last_id >= schema_of(self.writer(uid).collection).last_id;
+    pub(super) fn merge_schema_unless_stale(&mut self, uid: u64, new: &StoredSchema) -> Result<(), ImageRejection> {
+        self.merge_schema(uid, new)?;
+        let is_current = new.last_field_id >= schema_of(self.writer(uid).collection).last_field_id;
         if is_current {
             Ok(())
         } else {
@@ -104,12 +102,12 @@ impl PendingChanges<'_> {
             }
         };
         let records: Vec<_> = command.values.iter().map(to_record).collect();
-        let is_schema_missing = schema.last_id == 0;
+        let is_schema_missing = schema.last_field_id == 0;
         if is_schema_missing || is_malformed(&schema, &records) {
-            return Ok(rejected(ImageRejection::Invalid));
+            return Ok(rejection_outcome(ImageRejection::Invalid));
         }
-        if let Err(reason) = self.set_current_schema(uid, &schema) {
-            return Ok(rejected(reason));
+        if let Err(reason) = self.merge_schema_unless_stale(uid, &schema) {
+            return Ok(rejection_outcome(reason));
         }
 
         let mut writer = self.writer(uid);
@@ -133,7 +131,7 @@ impl PendingChanges<'_> {
     }
 }
 
-impl Writer<'_, '_> {
+impl CollectionWriter<'_, '_> {
     /// Writes the `new` values of `field` and its dependent fields to a document. An empty value removes the old one.
     ///
     /// Returns `Unspecified`, and writes nothing, if the field or the document is gone, the slot is not writable, or
@@ -155,18 +153,18 @@ impl Writer<'_, '_> {
             return Ok(WriteEffect::Unspecified);
         };
 
-        new.retain(|id, value| schema.fields.contains_key(id) && (computed.replaces || !value.is_empty()));
+        new.retain(|id, value| schema.fields.contains_key(id) && (computed.overwrite || !value.is_empty()));
 
         // If any filterable value changes, `update` needs all of them.
         let mut needed_fields = Vec::new();
-        if stored::filterable(schema).any(|id| new.contains_key(&id)) {
-            needed_fields.extend(stored::filterable(schema));
+        if stored::filterable_field_ids(schema).any(|id| new.contains_key(&id)) {
+            needed_fields.extend(stored::filterable_field_ids(schema));
         }
         needed_fields.extend(new.keys().copied());
         needed_fields.push(input_field);
-        let old = images.with_values(computed.doc, record, needed_fields)?;
+        let old = images.load_document(computed.doc, record, needed_fields)?;
 
-        if old.values.contains_key(&field) && !computed.replaces {
+        if old.values.contains_key(&field) && !computed.overwrite {
             return Ok(WriteEffect::Unchanged);
         }
         if old.versions.get(&input_field).copied().unwrap_or(0) != computed.input_version {

@@ -48,7 +48,7 @@ pub(super) fn apply(
     let mut digests = Vec::new();
     for entry in entries {
         let outcome = match &entry.command {
-            Some(command) => changes.add_command(entry.index, command)?,
+            Some(command) => changes.execute_command(entry.index, command)?,
             None => Bytes::new(),
         };
         outcomes.push(outcome);
@@ -81,7 +81,7 @@ fn commit(
         index_changes,
         subscriptions,
         slots,
-        forgotten: forgotten_index,
+        forgotten_index,
         removed_bytes,
         ..
     } = changes;
@@ -94,28 +94,30 @@ fn commit(
         let changed = changed_documents(changes);
         let changed_count = changed.updated.len() + changed.removed.len();
         if changed_count > 0
-            && let Some(indexes) = data.collections.live(*uid)
+            && let Some(indexes) = data.collections.indexes(*uid)
         {
             batch.insert(
                 keys::changed_documents(*uid, applied_index),
                 message_with_checksum(&changed),
             );
-            indexes.changed.fetch_add(changed_count as u64, Ordering::Relaxed);
+            indexes
+                .changes_since_checkpoint
+                .fetch_add(changed_count as u64, Ordering::Relaxed);
         }
     }
-    batch.insert(keys::RAFT, with_checksum(raft_state));
-    batch.insert(keys::APPLIED, with_checksum(&applied_index.to_be_bytes()));
+    batch.insert(keys::RAFT_STATE, with_checksum(raft_state));
+    batch.insert(keys::APPLIED_INDEX, with_checksum(&applied_index.to_be_bytes()));
 
-    data.recent_events.lock().note(applied_index, subscriptions);
+    data.recent_events.lock().record(applied_index, subscriptions);
     data.publish(PreparedBatch {
-        applied: applied_index,
+        applied_index,
         slots,
         batch,
         removed_bytes,
         collections,
         index_changes,
     })?;
-    data.forgotten.store(forgotten_index, Ordering::Relaxed);
+    data.forgotten_index.store(forgotten_index, Ordering::Relaxed);
     Ok(())
 }
 

@@ -14,13 +14,13 @@ use omma_proto::internal::v1::{ImageOutcome, ImageRejection, RecordDetails, Stor
 use omma_proto::v1::DuplicatesOfImage;
 use prost::Message;
 
-use super::command::{RECORDS_PER_COMMAND, decode_outcome, rejected};
+use super::command::{MAX_RECORDS_PER_COMMAND, decode_outcome, rejection_outcome};
 
 /// Number of stored outcomes at which a request ID stops accepting new images.
 const MAX_OUTCOMES: usize = 1024;
 /// Total number of parts in its stored outcomes above which a request ID stops accepting new images. It exceeds the
 /// size of a command, because an image can appear in the outcomes of several attempts.
-const MAX_PARTS: usize = 2 * RECORDS_PER_COMMAND;
+const MAX_PARTS: usize = 2 * MAX_RECORDS_PER_COMMAND;
 
 /// The effect of a request on one image: a `WriteEffect` for a write; for a delete, 1 if the image existed and 0
 /// otherwise.
@@ -40,8 +40,7 @@ pub(in crate::images) type Effect = i32;
 ///   attempt.
 /// - Every stored outcome covers only some of the request, or was imported from another group. This group may then not
 ///   have received all of its images yet.
-// RENAME: match_earlier_attempts
-pub(super) fn look_up(
+pub(super) fn match_earlier_attempts(
     stored: &[StoredOutcome],
     fingerprint: &Bytes,
     parts: &[u64],
@@ -55,7 +54,7 @@ pub(super) fn look_up(
     }
 
     // Without these limits, a client could keep adding images under one request ID forever.
-    let stored_parts: usize = stored.iter().map(|outcome| outcome.parts.len()).sum();
+    let stored_parts: usize = stored.iter().map(|outcome| outcome.image_fingerprints.len()).sum();
     let has_room = stored.len() < MAX_OUTCOMES && stored_parts <= MAX_PARTS;
     let is_imported = |outcome: &StoredOutcome| outcome.position > 0;
     let accepts_new_images = has_room && stored.iter().all(|outcome| is_imported(outcome) || outcome.is_partial);
@@ -68,7 +67,11 @@ pub(super) fn look_up(
     if is_same_request && !parts.is_empty() {
         ControlFlow::Continue(effects)
     } else {
-        ControlFlow::Break(rejected(ImageRejection::RequestIdReused).encode_to_vec().into())
+        ControlFlow::Break(
+            rejection_outcome(ImageRejection::RequestIdReused)
+                .encode_to_vec()
+                .into(),
+        )
     }
 }
 
@@ -87,8 +90,10 @@ pub(in crate::images) fn known_effects(stored: &[StoredOutcome], parts: &[u64]) 
 /// Merges the duplicates reported by the `stored` outcomes with those found for the images in the `remaining` command.
 ///
 /// The result is sorted by image ID. If an image appears in both, the stored report takes precedence.
-// RENAME: merge_duplicates
-pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<&Command>) -> Vec<DuplicatesOfImage> {
+pub(in crate::images) fn merge_duplicates(
+    stored: &[StoredOutcome],
+    remaining: Option<&Command>,
+) -> Vec<DuplicatesOfImage> {
     let records = if let Some(Command::Upsert(upsert)) = remaining {
         &upsert.records[..]
     } else {
@@ -111,8 +116,7 @@ pub(in crate::images) fn duplicates(stored: &[StoredOutcome], remaining: Option<
 }
 
 /// The per-image details in the `stored` outcomes, such as why an image was not written, by image ID.
-// RENAME: record_details
-pub(in crate::images) fn remarks(stored: &[StoredOutcome]) -> BTreeMap<String, RecordDetails> {
+pub(in crate::images) fn record_details(stored: &[StoredOutcome]) -> BTreeMap<String, RecordDetails> {
     stored
         .iter()
         .flat_map(|attempt| decode_outcome(&attempt.outcome).details)
@@ -133,12 +137,11 @@ fn parts_and_effects(stored: &StoredOutcome) -> Option<(&[u64], Vec<Effect>)> {
     // An upsert fills only `effects`, and a delete fills only `existed`.
     let mut effects = outcome.effects;
     effects.extend(outcome.existed.into_iter().map(Effect::from));
-    Some((stored.parts.as_slice(), effects))
+    Some((stored.image_fingerprints.as_slice(), effects))
 }
 
 /// Removes the images with a `known` effect from `command`. Returns `None` if no image is left.
-// RENAME: remaining_command
-pub(super) fn remaining(mut command: Command, known: &[Option<Effect>]) -> Option<Command> {
+pub(super) fn remaining_command(mut command: Command, known: &[Option<Effect>]) -> Option<Command> {
     if !known.is_empty() && known.iter().all(Option::is_some) {
         return None;
     }
@@ -217,7 +220,7 @@ mod tests {
                 position,
                 outcome: outcome.encode_to_vec().into(),
                 fingerprint: vec![*fingerprint].into(),
-                parts: parts.to_vec(),
+                image_fingerprints: parts.to_vec(),
                 ..StoredOutcome::default()
             });
         }
@@ -228,11 +231,15 @@ mod tests {
 
     /// Looks up a request, treating the parts from 100 on as belonging to slots that moved here.
     fn look_up_request(stored: &[StoredOutcome], fingerprint: u8, parts: &[u64]) -> LookupResult {
-        look_up(stored, &vec![fingerprint].into(), parts, |part| part >= 100)
+        match_earlier_attempts(stored, &vec![fingerprint].into(), parts, |part| part >= 100)
     }
 
     fn id_reused() -> LookupResult {
-        Break(rejected(ImageRejection::RequestIdReused).encode_to_vec().into())
+        Break(
+            rejection_outcome(ImageRejection::RequestIdReused)
+                .encode_to_vec()
+                .into(),
+        )
     }
 
     fn is_exact_retry(found: LookupResult) -> bool {
@@ -270,7 +277,7 @@ mod tests {
     fn a_partial_request_does_not_grow_forever() {
         let partial = |parts: Vec<u64>| StoredOutcome {
             is_partial: true,
-            parts,
+            image_fingerprints: parts,
             ..StoredOutcome::default()
         };
         assert_eq!(look_up_request(&[partial(vec![5])], 2, &[7]), Continue(vec![None]));
@@ -300,7 +307,7 @@ mod tests {
         );
         imported.push(StoredOutcome {
             fingerprint: vec![2].into(),
-            parts: vec![7],
+            image_fingerprints: vec![7],
             ..original
         });
         assert!(is_exact_retry(look_up_request(&imported, 2, &[7])));
@@ -326,8 +333,8 @@ mod tests {
             ..Default::default()
         });
         let known = [None, Some(1), None];
-        assert_eq!(ids(remaining(delete.clone(), &known).unwrap()), ["a", "c"]);
-        assert!(remaining(delete, &[Some(1); 3]).is_none());
+        assert_eq!(ids(remaining_command(delete.clone(), &known).unwrap()), ["a", "c"]);
+        assert!(remaining_command(delete, &[Some(1); 3]).is_none());
         let merged = merge_outcomes(delete_outcome(vec![false, true]), &known, true);
         assert_eq!((merged.deleted_count, merged.existed), (2, vec![false, true, true]));
         let rejection = ImageOutcome {

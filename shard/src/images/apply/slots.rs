@@ -14,7 +14,7 @@ use super::upsert::is_malformed;
 use crate::format::message_with_checksum;
 use crate::group::state_machine::StateError;
 use crate::images::Expiry;
-use crate::images::apply::command::rejected;
+use crate::images::apply::command::rejection_outcome;
 use crate::images::store::slots::Slots;
 use crate::images::store::{keys, outcomes};
 
@@ -32,17 +32,20 @@ impl PendingChanges<'_> {
     }
 
     /// Advances a slot move by one step, or rejects the step if it is out of order.
-    // RENAME: advance_slot_move
     pub(super) fn advance_slot_move(&mut self, index: u64, step: &AdvanceSlotMove) -> ImageOutcome {
-        match self.change_slots(|slots| slots.step(index, step)) {
+        match self.change_slots(|slots| slots.apply_step(index, step)) {
             Some(()) => ImageOutcome::default(),
-            None => rejected(ImageRejection::OutOfOrder),
+            None => rejection_outcome(ImageRejection::OutOfOrder),
         }
     }
 
     /// Imports a batch of changes from the source group of a slot move. Rejects the batch if it is out of order.
-    // RENAME: import_moved_records
-    pub(super) fn import(&mut self, uid: u64, index: u64, import: ImportRecords) -> Result<ImageOutcome, StateError> {
+    pub(super) fn import_moved_records(
+        &mut self,
+        uid: u64,
+        index: u64,
+        import: ImportRecords,
+    ) -> Result<ImageOutcome, StateError> {
         let ImportRecords {
             move_id,
             from,
@@ -55,13 +58,14 @@ impl PendingChanges<'_> {
         } = import;
         let schema = schema.unwrap_or_default();
         let (Some(from), Some(to)) = (from, to) else {
-            return Ok(rejected(ImageRejection::Invalid));
+            return Ok(rejection_outcome(ImageRejection::Invalid));
         };
         if is_malformed(&schema, &records) {
-            return Ok(rejected(ImageRejection::Invalid));
+            return Ok(rejection_outcome(ImageRejection::Invalid));
         }
-        let Some(arriving_slots) = self.change_slots(|slots| slots.import(move_id, from, to, records.len())) else {
-            return Ok(rejected(ImageRejection::OutOfOrder));
+        let Some(arriving_slots) = self.change_slots(|slots| slots.advance_import(move_id, from, to, records.len()))
+        else {
+            return Ok(rejection_outcome(ImageRejection::OutOfOrder));
         };
 
         for dropped_uid in dropped_uids {
@@ -73,17 +77,17 @@ impl PendingChanges<'_> {
             .into_iter()
             .filter(|id| arriving_slots.contains(slot_of(id)))
         {
-            self.delete_id(uid, &id)?;
+            self.delete_for_slot_move(uid, &id)?;
         }
 
-        if !records.is_empty() && self.set_schema(uid, &schema).is_ok() {
+        if !records.is_empty() && self.merge_schema(uid, &schema).is_ok() {
             for (position, record) in records.into_iter().enumerate() {
                 if !arriving_slots.contains(slot_of(&record.id)) {
                     continue;
                 }
                 // Delete any copy of the image from an earlier batch, so that the new copy inherits none of its values.
                 // The source group may have deleted and recreated the image in the meantime.
-                self.delete_id(uid, &record.id)?;
+                self.delete_for_slot_move(uid, &record.id)?;
                 // The record carries its original creation time, so the time of this write is not needed.
                 let write_micros = 0;
                 self.writer(uid).upsert(
@@ -103,10 +107,10 @@ impl PendingChanges<'_> {
     fn import_outcomes(&mut self, index: u64, imported: Vec<StoredOutcome>) -> Result<(), StateError> {
         // Position 0 is reserved for requests that this group executed itself.
         for (position, outcome) in (1..).zip(imported) {
-            let known = self.outcomes_of(outcomes::scope_of(&outcome), &outcome.request_id)?;
+            let known = self.stored_outcomes(outcomes::scope_of(&outcome), &outcome.request_id)?;
             if known.iter().all(|known| known.fingerprint != outcome.fingerprint) {
                 let outcome = StoredOutcome {
-                    index,
+                    log_index: index,
                     position,
                     ..outcome
                 };
@@ -117,12 +121,11 @@ impl PendingChanges<'_> {
     }
 
     /// Deletes images whose slots have moved to another group. IDs in other slots are ignored.
-    // RENAME: purge_moved_records
-    pub(super) fn purge(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
+    pub(super) fn purge_moved_records(&mut self, uid: u64, purge: PurgeRecords) -> Result<ImageOutcome, StateError> {
         let mut deleted_count = 0;
         for id in purge.ids {
             if self.slots.state(slot_of(&id)) == SlotState::Gone {
-                deleted_count += u32::from(self.delete_id(uid, &id)?);
+                deleted_count += u32::from(self.delete_for_slot_move(uid, &id)?);
             }
         }
         Ok(ImageOutcome {

@@ -54,7 +54,7 @@ fn upsert_image(mode: UpsertMode, x: f32, thumbnail: &'static str) -> Bytes {
 }
 
 fn stored(changes: &mut PendingChanges<'_>, id: &str) -> Document {
-    changes.writer(1).find(id).unwrap().unwrap()
+    changes.writer(1).find_document(id).unwrap().unwrap()
 }
 
 fn delete(ids: &[&str]) -> Bytes {
@@ -74,7 +74,7 @@ fn delete(ids: &[&str]) -> Bytes {
 
 /// Executes an encoded command at log `index`, and decodes its outcome.
 fn run(changes: &mut PendingChanges<'_>, index: u64, command: &Bytes) -> ImageOutcome {
-    ImageOutcome::decode(changes.add_command(index, command).unwrap()).unwrap()
+    ImageOutcome::decode(changes.execute_command(index, command).unwrap()).unwrap()
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn the_same_content_replaces_an_image_only_when_reencoding() {
     assert_eq!(effect(4, -1.0, UpsertMode::Reencode), Some(WriteEffect::Unchanged));
     let Document { doc, values, .. } = stored(&mut changes, "a");
     assert_eq!(
-        (keys::index_of(doc), &values[&FIRST]),
+        (keys::log_index_of(doc), &values[&FIRST]),
         (3, &embedding_value(&[-1.0, 0.0]))
     );
     assert_eq!(changes.collections[&1].image_count, 1);
@@ -169,9 +169,9 @@ fn an_update_of_attributes_touches_no_vector_index() {
             ..Default::default()
         }];
         let limits = Some(AttributeLimits {
-            attributes: 1,
-            bytes: 100,
-            list_strings: 0,
+            max_attributes: 1,
+            max_bytes: 100,
+            max_list_strings: 0,
         });
         let upsert = UpsertRecords {
             schema: one_vector(2),
@@ -303,7 +303,7 @@ fn a_failed_publish_leaves_counts_and_digest_unchanged() {
         value,
     });
     let next = PreparedBatch {
-        applied: 1,
+        applied_index: 1,
         slots,
         batch: staged.batch,
         removed_bytes,
@@ -311,8 +311,8 @@ fn a_failed_publish_leaves_counts_and_digest_unchanged() {
         index_changes,
     };
     assert!(matches!(data.publish(next), Err(StateError::Damaged { .. })));
-    assert_eq!(data.collections.live(1).unwrap().stats().graph, 2);
-    assert_eq!(data.collections.stored(1).unwrap().image_count, 0);
+    assert_eq!(data.collections.indexes(1).unwrap().stats().graph, 2);
+    assert_eq!(data.collections.get(1).unwrap().image_count, 0);
     assert_eq!(data.collections.digest(&HashMap::new()), digest::Digest::default());
 }
 
@@ -329,7 +329,7 @@ fn malformed_commands_are_rejected() {
     let upsert_one_dimension = |schema| encode("", 1, upsert_in(schema, vec![embedded("a", &[1.0])]));
     assert_eq!(
         run(&mut changes, 4, &upsert_one_dimension(one_vector(1))).rejection(),
-        ImageRejection::Dimension
+        ImageRejection::WrongDimension
     );
     assert_eq!(
         run(&mut changes, 5, &upsert_one_dimension(one_vector(2))).rejection(),

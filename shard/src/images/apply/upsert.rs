@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 use omma_common::ids::{FieldId, GroupId};
-use omma_common::schema::built_in::{ATTRIBUTES, FILE};
-use omma_common::schema::image::timestamp;
-use omma_common::schema::inheritance::{dropped_fields, successor};
+use omma_common::schema::built_in::{ATTRIBUTES, FILE_ATTRIBUTES};
+use omma_common::schema::image::micros_to_timestamp;
+use omma_common::schema::inheritance::{dropped_fields, image_after_write};
 use omma_common::schema::update::apply_update;
 use omma_common::schema::{stored, values};
 use omma_common::slot::slot_of;
@@ -18,8 +18,8 @@ use omma_proto::internal::v1::{
 use omma_proto::v1::{AttributeUpdate, FieldKind, WriteEffect};
 
 use super::changes::PendingChanges;
-use super::command::{RECORDS_PER_COMMAND, rejected};
-use super::writer::Writer;
+use super::command::{MAX_RECORDS_PER_COMMAND, rejection_outcome};
+use super::writer::CollectionWriter;
 use crate::group::state_machine::StateError;
 use crate::images::store::etag;
 use crate::images::store::keys::{self, Version};
@@ -42,15 +42,15 @@ impl PendingChanges<'_> {
             ..
         } = upsert;
         let schema = schema.unwrap_or_default();
-        let is_schema_missing = schema.last_id == 0;
+        let is_schema_missing = schema.last_field_id == 0;
         if is_schema_missing || is_malformed(&schema, &records) {
-            return Ok(rejected(ImageRejection::Invalid));
+            return Ok(rejection_outcome(ImageRejection::Invalid));
         }
         if !records.iter().all(|record| self.slots.is_writable(slot_of(&record.id))) {
-            return Ok(rejected(ImageRejection::SlotsMoved));
+            return Ok(rejection_outcome(ImageRejection::SlotsMoved));
         }
-        if let Err(reason) = self.set_current_schema(uid, &schema) {
-            return Ok(rejected(reason));
+        if let Err(reason) = self.merge_schema_unless_stale(uid, &schema) {
+            return Ok(rejection_outcome(reason));
         }
 
         let mut writer = self.writer(uid);
@@ -58,20 +58,20 @@ impl PendingChanges<'_> {
             // The leader matches images against all subscriptions before it proposes a write. Reject the write if a
             // newer subscription exists, because that subscription would miss its events.
             if last_subscription_id < writer.collection.last_subscription_id {
-                return Ok(rejected(ImageRejection::StaleSchema));
+                return Ok(rejection_outcome(ImageRejection::StaleSchema));
             }
             writer.collection.last_subscription_id = last_subscription_id;
         }
         for record in &records {
             if !writer.has_expected_versions(record)? {
-                return Ok(rejected(ImageRejection::VersionConflict));
+                return Ok(rejection_outcome(ImageRejection::VersionConflict));
             }
         }
 
         let mut outcome = ImageOutcome::default();
         let expiry = Expiry {
             attribute: expiry_attribute,
-            until: timestamp(write_micros),
+            cutoff: micros_to_timestamp(write_micros),
         };
         for (position, record) in records.into_iter().enumerate() {
             let version = keys::version(index, position);
@@ -118,13 +118,13 @@ fn has_expected_etag(schema: &StoredSchema, existing: Option<&Document>, write: 
     }
 }
 
-impl Writer<'_, '_> {
+impl CollectionWriter<'_, '_> {
     /// Stores an event for each subscription that `record` matched. `origin` is the ID of the group that wrote it.
     fn add_match_events(&mut self, record: &UpsertRecord, origin: GroupId, version: Version, write_micros: i64) {
         for matched in &record.matches {
             let position = EventPosition {
                 subscription_id: matched.subscription_id,
-                origin,
+                origin_group_id: origin,
                 key: version,
             };
             self.add_event(&StoredEvent {
@@ -163,12 +163,12 @@ impl Writer<'_, '_> {
     ) -> Result<WriteResult, StateError> {
         let images = self.images();
         let schema = schema_of(self.collection);
-        let Some(doc) = images.doc_of(&write.id)? else {
+        let Some(doc) = images.find_doc_id(&write.id)? else {
             return Ok(WriteResult::default());
         };
 
-        let record = images.known_record(doc)?;
-        let mut needed_fields: Vec<FieldId> = stored::filterable(schema).collect();
+        let record = images.existing_record(doc)?;
+        let mut needed_fields: Vec<FieldId> = stored::filterable_field_ids(schema).collect();
         if write.expected_etag.is_some() {
             let etag_fields = schema
                 .fields
@@ -176,9 +176,9 @@ impl Writer<'_, '_> {
                 .filter(|(_, field)| stored::is_client_supplied(field, &record.content_digest));
             needed_fields.extend(etag_fields.map(|(id, _)| *id));
         }
-        let old = images.with_values(doc, record, needed_fields)?;
+        let old = images.load_document(doc, record, needed_fields)?;
 
-        if expiry.includes(&old.values) || !has_expected_etag(schema, Some(&old), write) {
+        if expiry.is_expired(&old.values) || !has_expected_etag(schema, Some(&old), write) {
             return Ok(WriteResult::default());
         }
         if write.fails_condition {
@@ -204,12 +204,12 @@ impl Writer<'_, '_> {
         write_micros: i64,
         expiry: &Expiry,
     ) -> Result<WriteResult, StateError> {
-        let old = self.find(&write.id)?;
+        let old = self.find_document(&write.id)?;
         let schema = schema_of(self.collection);
 
         // Treat an expired image as absent, so that the result does not depend on whether it has been deleted yet.
-        let existing = old.as_ref().filter(|old| !expiry.includes(&old.values));
-        let next = successor(schema, existing.map(Document::as_predecessor), write);
+        let existing = old.as_ref().filter(|old| !expiry.is_expired(&old.values));
+        let next = image_after_write(schema, existing.map(Document::as_predecessor), write);
         let Some(next) = next.filter(|_| has_expected_etag(schema, existing, write)) else {
             return Ok(WriteResult::default());
         };
@@ -252,7 +252,7 @@ impl Writer<'_, '_> {
 /// Whether a command has too many records, an inconsistent schema, or a value that does not match its field.
 pub(super) fn is_malformed(schema: &StoredSchema, records: &[UpsertRecord]) -> bool {
     let is_valid_field = |(id, field): (&FieldId, &StoredField)| {
-        *id <= schema.last_id && field.input_id < *id && stored::has_embeddings(field) == (field.dimension > 0)
+        *id <= schema.last_field_id && field.input_id < *id && stored::has_embeddings(field) == (field.dimension > 0)
     };
     let is_valid_value = |(id, value): (&FieldId, &Bytes)| {
         schema
@@ -268,8 +268,8 @@ pub(super) fn is_malformed(schema: &StoredSchema, records: &[UpsertRecord]) -> b
     };
     let updates_attributes = records.iter().any(|record| record.update.is_some());
 
-    records.len() > RECORDS_PER_COMMAND
-        || (updates_attributes && ![ATTRIBUTES, FILE].iter().all(holds_attributes))
+    records.len() > MAX_RECORDS_PER_COMMAND
+        || (updates_attributes && ![ATTRIBUTES, FILE_ATTRIBUTES].iter().all(holds_attributes))
         || !schema.fields.iter().all(is_valid_field)
         || !records.iter().flat_map(|record| &record.values).all(is_valid_value)
 }

@@ -18,46 +18,44 @@ use prost::Message;
 use crate::format::with_checksum;
 use crate::group::state_machine::StateError;
 use crate::images::indexes::changes::IndexChange;
-use crate::images::store::documents::Images;
+use crate::images::store::documents::DocumentReader;
 use crate::images::store::keys::{self, Version};
 use crate::images::store::slots::Slots;
 use crate::images::store::writes::{has_vector_index, remove_record, remove_value, write_record, write_value};
 use crate::images::{DocId, Document, schema_of};
-use crate::store::Staged;
+use crate::store::StagedTable;
 
 /// Approximate overhead in bytes of a table entry, excluding its value.
 const ENTRY_OVERHEAD_BYTES: usize = 32;
 
 /// Mutable access to one collection within a batch of pending changes.
-// RENAME: CollectionWriter
-pub(super) struct Writer<'w, 'a> {
+pub(super) struct CollectionWriter<'w, 'a> {
     pub(super) collection: &'w mut StoredCollection,
-    pub(super) staged: &'w mut Staged<'a>,
+    pub(super) staged: &'w mut StagedTable<'a>,
     pub(super) index_changes: &'w mut Vec<IndexChange>,
     pub(super) subscriptions: &'w mut HashSet<SubscriptionKey>,
     pub(super) slots: &'w Slots,
     pub(super) removed_bytes: &'w mut u64,
 }
 
-impl<'a> Writer<'_, 'a> {
+impl<'a> CollectionWriter<'_, 'a> {
     /// A reader that sees the changes staged so far.
-    pub(super) fn images(&self) -> Images<'_, Staged<'a>> {
-        Images {
+    pub(super) fn images(&self) -> DocumentReader<'_, StagedTable<'a>> {
+        DocumentReader {
             table: self.staged,
             collection: self.collection,
         }
     }
 
     /// Looks up an image by ID, and loads all of its values.
-    // RENAME: find_document
-    pub(super) fn find(&self, id: &str) -> Result<Option<Document>, StateError> {
+    pub(super) fn find_document(&self, id: &str) -> Result<Option<Document>, StateError> {
         self.images().find(id, self.images().all_fields())
     }
 
     /// Creates a document. Its image ID must not be in use.
     pub(super) fn insert(&mut self, doc: DocId, record: StoredRecord, values: Values) {
         write_record(&mut self.staged.batch, self.collection, doc, &record);
-        let attributes = values::filterable(schema_of(self.collection), &values);
+        let attributes = values::filterable_attributes(schema_of(self.collection), &values);
         self.index_changes.push(IndexChange::Insert {
             doc,
             record,
@@ -91,11 +89,11 @@ impl<'a> Writer<'_, 'a> {
         }
 
         let schema = schema_of(self.collection);
-        if stored::filterable(schema).any(|field| differs(&field)) {
+        if stored::filterable_field_ids(schema).any(|field| differs(&field)) {
             self.index_changes.push(IndexChange::Update {
                 doc: old.doc,
-                old: values::filterable(schema, &old.values),
-                new: values::filterable(schema, &new),
+                old: values::filterable_attributes(schema, &old.values),
+                new: values::filterable_attributes(schema, &new),
             });
         }
 
@@ -116,7 +114,7 @@ impl<'a> Writer<'_, 'a> {
         if let Some(current_move) = &self.slots.current_move
             && self.slots.state(slot_of(id)) == SlotState::Leaving
         {
-            let key = keys::moving_change(current_move.move_id, self.collection.uid, version);
+            let key = keys::move_log_entry(current_move.move_id, self.collection.uid, version);
             self.staged.batch.insert(key, with_checksum(id.as_bytes()));
         }
     }

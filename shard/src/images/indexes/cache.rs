@@ -57,8 +57,7 @@ impl RecordCache {
     }
 
     /// Creates a namespace for one table. Namespaces share the cache's capacity, but none of their entries.
-    // RENAME: new_namespace
-    pub(in crate::images) fn part(&self) -> CacheNamespace {
+    pub(in crate::images) fn new_namespace(&self) -> CacheNamespace {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         CacheNamespace {
             cache: self.clone(),
@@ -105,8 +104,8 @@ mod tests {
     #[test]
     fn namespaces_share_the_memory_but_no_entries() {
         let cache = RecordCache::new(1 << 20);
-        let ours = cache.part();
-        let theirs = cache.part();
+        let ours = cache.new_namespace();
+        let theirs = cache.new_namespace();
         ours.insert((1, 1, 1), record());
         assert!(ours.get((1, 1, 1)).is_some() && theirs.get((1, 1, 1)).is_none());
         ours.remove((1, 1, 1));

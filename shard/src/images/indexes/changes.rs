@@ -14,9 +14,9 @@ use omma_proto::internal::v1::{StoredRecord, StoredValue};
 use parking_lot::RwLockReadGuard;
 use prost::Message;
 
-use super::collection::{Indexes, inserted};
+use super::collection::{Indexes, insertion_position};
 use crate::group::state_machine::StateError;
-use crate::images::store::documents::values_from;
+use crate::images::store::documents::scan_field_values;
 use crate::images::store::keys::{DocId, Version};
 use crate::store::{Table, TableView};
 
@@ -49,8 +49,7 @@ pub(in crate::images) enum IndexChange {
 }
 
 /// The updates of one batch that have not been applied to the attribute index yet.
-// RENAME: DeferredBatch
-pub(in crate::images) struct Deferred {
+pub(in crate::images) struct DeferredBatch {
     /// The last log index of the batch.
     applied_index: u64,
     changes: Vec<IndexChange>,
@@ -62,15 +61,19 @@ impl Indexes {
     /// Queues the updates of the batch that was just written to `table`.
     ///
     /// Returns `true` if the whole queue is cheap to apply, and `false` if any queued update drops a field.
-    // RENAME: enqueue_updates
-    pub(in crate::images) fn defer(&self, applied_index: u64, changes: Vec<IndexChange>, table: &Table) -> bool {
+    pub(in crate::images) fn enqueue_updates(
+        &self,
+        applied_index: u64,
+        changes: Vec<IndexChange>,
+        table: &Table,
+    ) -> bool {
         let drops_field = changes
             .iter()
             .any(|change| matches!(change, IndexChange::DropAttribute(_)));
-        let table = drops_field.then(|| table.view().pinned());
+        let table = drops_field.then(|| table.snapshot_view().into_pinned());
 
         let mut deferred = self.deferred.lock();
-        deferred.push_back(Deferred {
+        deferred.push_back(DeferredBatch {
             applied_index,
             changes,
             table,
@@ -109,8 +112,7 @@ impl Indexes {
     }
 
     /// Whether any update up to log index `applied_index` is still queued.
-    // RENAME: has_deferred_updates
-    pub(in crate::images) fn is_behind(&self, applied_index: u64) -> bool {
+    pub(in crate::images) fn has_deferred_updates(&self, applied_index: u64) -> bool {
         self.deferred
             .lock()
             .front()
@@ -120,8 +122,7 @@ impl Indexes {
     /// Applies the queued updates up to log index `applied_index` to `attributes`, the write-locked attribute index.
     ///
     /// If the table cannot be read, the failed batch stays queued.
-    // RENAME: apply_deferred
-    pub(in crate::images) fn catch_up(
+    pub(in crate::images) fn apply_deferred(
         &self,
         attributes: &mut AttributeIndex,
         applied_index: u64,
@@ -148,15 +149,14 @@ impl Indexes {
     /// Applies the queued updates up to log index `applied_index`, unless the attribute index is locked. Returns
     /// whether the
     /// index is now up to date.
-    // RENAME: try_apply_deferred
-    pub(in crate::images) fn try_catch_up(&self, applied_index: u64) -> Result<bool, StateError> {
-        if !self.is_behind(applied_index) {
+    pub(in crate::images) fn try_apply_deferred(&self, applied_index: u64) -> Result<bool, StateError> {
+        if !self.has_deferred_updates(applied_index) {
             return Ok(true);
         }
         let Some(mut attributes) = self.attributes.try_write() else {
             return Ok(false);
         };
-        self.catch_up(&mut attributes, applied_index)?;
+        self.apply_deferred(&mut attributes, applied_index)?;
         Ok(true)
     }
 
@@ -166,14 +166,14 @@ impl Indexes {
         &self,
         applied_index: u64,
     ) -> Result<RwLockReadGuard<'_, AttributeIndex>, StateError> {
-        if self.is_behind(applied_index) {
-            self.catch_up(&mut self.attributes.write(), applied_index)?;
+        if self.has_deferred_updates(applied_index) {
+            self.apply_deferred(&mut self.attributes.write(), applied_index)?;
         }
         Ok(self.attributes.read())
     }
 }
 
-impl Deferred {
+impl DeferredBatch {
     /// Returns updates that restore client attributes that were removed along with a dropped field of the same name.
     ///
     /// Fields and attributes normally have different names, but a write that raced with the creation of a field may
@@ -185,10 +185,10 @@ impl Deferred {
             let (IndexChange::DropAttribute(name), Some(table)) = (change, &self.table) else {
                 continue;
             };
-            for entry in values_from(table, uid, ATTRIBUTES, 0) {
+            for entry in scan_field_values(table, uid, ATTRIBUTES, 0) {
                 let (doc, value) = entry?;
                 let mut attributes =
-                    values::attributes_value(&[(ATTRIBUTES, value.bytes)].into(), ATTRIBUTES).attributes;
+                    values::decode_attributes(&[(ATTRIBUTES, value.bytes)].into(), ATTRIBUTES).attributes;
                 let Some(attribute) = attributes.remove_entry(name) else {
                     continue;
                 };
@@ -218,7 +218,7 @@ fn apply_to_attribute_index(index: &mut AttributeIndex, changes: &[IndexChange])
                 doc,
                 record,
                 attributes,
-            } => index.insert_image(*doc, &record.id, inserted(record), attributes),
+            } => index.insert_image(*doc, &record.id, insertion_position(record), attributes),
             IndexChange::Update { doc, old, new } => index.update(*doc, old, new),
             IndexChange::Remove(doc) => index.remove(*doc),
             IndexChange::DropAttribute(name) => index.remove_attribute(name),

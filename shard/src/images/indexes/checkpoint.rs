@@ -33,8 +33,7 @@ pub(in crate::images) struct CheckpointExtent {
     /// The checkpoint contains all live embeddings that were written up to this position in the Raft log.
     pub(in crate::images) watermark: Version,
     /// Number of embeddings in its graphs.
-    // RENAME: embedding_count
-    pub(in crate::images) count: usize,
+    pub(in crate::images) embedding_count: usize,
 }
 
 impl CheckpointExtent {
@@ -42,7 +41,7 @@ impl CheckpointExtent {
         let watermark = graphs.iter().map(|graph| graph.watermark).min().unwrap_or(0);
         Self {
             watermark,
-            count: graphs.iter().map(|graph| graph.count as usize).sum(),
+            embedding_count: graphs.iter().map(|graph| graph.count as usize).sum(),
         }
     }
 }
@@ -161,8 +160,7 @@ fn sync_folder(folder: &Path) -> std::io::Result<()> {
 
 /// A verified checkpoint that is ready to be loaded.
 pub(in crate::images) struct Checkpoint {
-    // RENAME: extent
-    pub(in crate::images) covered: CheckpointExtent,
+    pub(in crate::images) extent: CheckpointExtent,
     /// The collection as it was when the checkpoint was written.
     pub(in crate::images) collection: Option<StoredCollection>,
     pub(in crate::images) graphs: Vec<(FieldId, PartReader)>,
@@ -191,7 +189,7 @@ pub(in crate::images) fn read(folder: &Path, uid: u64) -> Result<Option<Checkpoi
 
         let graphs = manifest.graphs.iter().map(|graph| graph.field_id).zip(parts).collect();
         return Ok(Some(Checkpoint {
-            covered: CheckpointExtent::from_graphs(&manifest.graphs),
+            extent: CheckpointExtent::from_graphs(&manifest.graphs),
             collection: manifest.collection,
             graphs,
             attributes,
@@ -250,7 +248,7 @@ pub(in crate::images) fn is_due(last_checkpoint: CheckpointExtent, graph_size: u
     const QUICK_REPLAY_IMAGES: usize = 150_000;
 
     // The graphs must have grown by about 1.6 % in an idle group, and by 3 % to 25 % in a busy group.
-    let saved_count = last_checkpoint.count;
+    let saved_count = last_checkpoint.embedding_count;
     let required_growth = if is_idle {
         saved_count / 64
     } else {
@@ -268,7 +266,7 @@ pub(in crate::images) mod tests {
     /// Corrupts a collection's newest checkpoint.
     pub(in crate::images) fn corrupt(folder: &Path, uid: u64) {
         let newest = *sequence_numbers(folder, uid).unwrap().last().unwrap();
-        let files = checkpoint_store::files(&path(folder, uid, newest).join(DATA_DIR)).unwrap();
+        let files = checkpoint_store::list_files(&path(folder, uid, newest).join(DATA_DIR)).unwrap();
         let largest = files
             .into_iter()
             .max_by_key(|file| file.metadata().unwrap().len())
@@ -322,7 +320,7 @@ pub(in crate::images) mod tests {
         let mut attributes = Vec::new();
         found.graphs[0].1.read_to_end(&mut graph).unwrap();
         found.attributes.read_to_end(&mut attributes).unwrap();
-        (found.covered, graph, attributes)
+        (found.extent, graph, attributes)
     }
 
     #[test]
@@ -342,7 +340,7 @@ pub(in crate::images) mod tests {
             second,
             CheckpointExtent {
                 watermark: 9,
-                count: 2000
+                embedding_count: 2000
             }
         );
         assert_eq!(read_newest(&folder).unwrap(), (second, b.0.clone(), Vec::new()));
@@ -407,7 +405,7 @@ pub(in crate::images) mod tests {
         let folder = dir.path().join("checkpoints");
         write(&folder, &collection(), &export(200_000, 9), &[7; 1_000]).unwrap();
         let expected = read_newest(&folder).unwrap();
-        let mut files = checkpoint_store::files(&folder).unwrap();
+        let mut files = checkpoint_store::list_files(&folder).unwrap();
         files.sort_by_key(|file| std::cmp::Reverse(file.metadata().unwrap().len()));
         let mut attempts = 0;
         let mut detected_count = 0;
@@ -417,7 +415,7 @@ pub(in crate::images) mod tests {
                 attempts += 1;
                 // A damaged store may stay locked for as long as the process lives.
                 let copy = dir.path().join(format!("copy-{attempts}"));
-                for from in checkpoint_store::files(&folder).unwrap() {
+                for from in checkpoint_store::list_files(&folder).unwrap() {
                     let to = copy.join(from.strip_prefix(&folder).unwrap());
                     fs::create_dir_all(to.parent().unwrap()).unwrap();
                     let mut bytes = fs::read(&from).unwrap();
@@ -441,7 +439,7 @@ pub(in crate::images) mod tests {
     fn checkpoints_are_due_in_proportion_to_the_graph() {
         let extent = CheckpointExtent {
             watermark: 10,
-            count: 100_000,
+            embedding_count: 100_000,
         };
         assert!(!is_due(extent, 110_000, false) && is_due(extent, 110_000, true));
         assert!(is_due(extent, 125_000, false));

@@ -42,8 +42,7 @@ const NO_COMPACTION: f32 = 0.0;
 const LARGE_FILES_DIR: &str = "slabs";
 
 /// Upper bound on the memory needed to write parts with a total size of `bytes`.
-// RENAME: write_memory_bytes
-pub(in crate::images) fn memory_bytes(bytes: usize) -> usize {
+pub(in crate::images) fn write_memory_bytes(bytes: usize) -> usize {
     (2 * bytes).min(MAX_MEMORY_BYTES)
 }
 
@@ -75,7 +74,9 @@ pub(in crate::images) fn write(
         return Err(error);
     }
 
-    let small_files = files(folder)?.into_iter().filter(|file| !is_large_file(folder, file));
+    let small_files = list_files(folder)?
+        .into_iter()
+        .filter(|file| !is_large_file(folder, file));
     let small = small_files.map(|file| {
         let name = file
             .strip_prefix(folder)
@@ -88,8 +89,8 @@ pub(in crate::images) fn write(
         })
     });
     Ok(CheckpointFiles {
-        parts: parts.into(),
-        small: small.collect::<Result<_>>()?,
+        part_count: parts.into(),
+        small_files: small.collect::<Result<_>>()?,
         digest: digest(folder)?.into(),
     })
 }
@@ -218,16 +219,19 @@ pub(in crate::images) fn read(folder: &Path, expected: &CheckpointFiles) -> Resu
         ));
     }
 
-    for file in files(folder)?.into_iter().filter(|file| !is_large_file(folder, file)) {
+    for file in list_files(folder)?
+        .into_iter()
+        .filter(|file| !is_large_file(folder, file))
+    {
         fs::remove_file(file)?;
     }
-    for SmallFile { name, content } in &expected.small {
+    for SmallFile { name, content } in &expected.small_files {
         fs::write(folder.join(name), content)?;
     }
 
     // Disable compaction. Closing the database flushes it, and a compacted file would fail the next digest check.
     let db = open(folder, NO_COMPACTION)?;
-    (0..expected.parts as u8)
+    (0..expected.part_count as u8)
         .map(|part| PartReader::new(&db, part))
         .collect()
 }
@@ -272,7 +276,7 @@ fn is_large_file(folder: &Path, file: &Path) -> bool {
 /// Digest of the names and contents of all large files.
 fn digest(folder: &Path) -> Result<Vec<u8>> {
     let mut hasher = Xxh3::new();
-    for file in files(&folder.join(LARGE_FILES_DIR))? {
+    for file in list_files(&folder.join(LARGE_FILES_DIR))? {
         hasher.update(file.file_name().unwrap_or_default().as_encoded_bytes());
         hasher.update(&file.metadata()?.len().to_le_bytes());
         let mut content = BufReader::with_capacity(256 << 10, File::open(&file)?);
@@ -286,8 +290,7 @@ fn digest(folder: &Path) -> Result<Vec<u8>> {
 }
 
 /// All files in a folder and its subfolders, sorted by name.
-// RENAME: list_files
-pub(super) fn files(folder: &Path) -> Result<Vec<PathBuf>> {
+pub(super) fn list_files(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use omma_common::ids::FieldId;
-use omma_index::attributes::{AttributeIndex, Inserted};
+use omma_index::attributes::{AttributeIndex, InsertionPosition};
 use omma_index::{IndexConfig, IndexError, IndexStats, LiveIndex};
 use omma_proto::internal::v1::{StoredCollection, StoredRecord};
 use parking_lot::{Mutex, RwLock};
 
-use super::changes::Deferred;
+use super::changes::DeferredBatch;
 use super::checkpoint::{Checkpoint, CheckpointExtent};
 use super::checkpoint_store;
 use super::config::ImagesConfig;
@@ -33,16 +33,13 @@ pub(crate) struct Indexes {
     /// The last measured size of the attribute index.
     attribute_bytes: AtomicUsize,
     /// The batches that have not been applied to the attribute index yet, oldest first.
-    pub(in crate::images) deferred: Mutex<VecDeque<Deferred>>,
+    pub(in crate::images) deferred: Mutex<VecDeque<DeferredBatch>>,
     /// What the newest checkpoint covers.
-    // RENAME: checkpoint_extent
-    pub(in crate::images) covered: Mutex<CheckpointExtent>,
+    pub(in crate::images) checkpoint_extent: Mutex<CheckpointExtent>,
     /// Approximate number of updates and removals that a restart would have to replay on top of the latest checkpoint.
-    // RENAME: changes_since_checkpoint
-    pub(in crate::images) changed: AtomicU64,
+    pub(in crate::images) changes_since_checkpoint: AtomicU64,
     /// The collection as of the checkpoint from which these indexes were loaded; the default value if there was none.
-    // RENAME: collection_at_checkpoint
-    pub(in crate::images) restored: StoredCollection,
+    pub(in crate::images) collection_at_checkpoint: StoredCollection,
 }
 
 impl Indexes {
@@ -61,7 +58,7 @@ impl Indexes {
     ) -> Result<Self, IndexError> {
         let uid = stored.uid;
         let Checkpoint {
-            covered: checkpoint_extent,
+            extent: checkpoint_extent,
             graphs,
             mut attributes,
             collection,
@@ -73,7 +70,7 @@ impl Indexes {
             })
         };
         let read_graph = |(id, graph)| {
-            let index = LiveIndex::restore(config.index(stored, id)?, graph);
+            let index = LiveIndex::restore(config.index_config(stored, id)?, graph);
             Some(index.map(|index| (id, Arc::new(VectorIndex::new(index)))))
         };
 
@@ -88,26 +85,24 @@ impl Indexes {
             uid,
             vectors: RwLock::new(vectors?),
             attributes: RwLock::new(attributes),
-            covered: Mutex::new(checkpoint_extent),
-            restored: collection.unwrap_or_default(),
+            checkpoint_extent: Mutex::new(checkpoint_extent),
+            collection_at_checkpoint: collection.unwrap_or_default(),
             ..Self::default()
         })
     }
 
     /// The index of a field, if it has one.
-    // RENAME: vector_index
-    pub(in crate::images) fn vector(&self, id: FieldId) -> Option<Arc<VectorIndex>> {
+    pub(in crate::images) fn vector_index(&self, id: FieldId) -> Option<Arc<VectorIndex>> {
         self.vectors.read().get(&id).cloned()
     }
 
     /// Returns the index of a field, creating it if needed. Must not be called concurrently.
-    // RENAME: get_or_create_vector_index
-    pub(in crate::images) fn vector_or_new(
+    pub(in crate::images) fn get_or_create_vector_index(
         &self,
         id: FieldId,
         config: IndexConfig,
     ) -> Result<Arc<VectorIndex>, IndexError> {
-        if let Some(existing) = self.vector(id) {
+        if let Some(existing) = self.vector_index(id) {
             return Ok(existing);
         }
         let new = Arc::new(VectorIndex::new(LiveIndex::new(config)?));
@@ -116,15 +111,14 @@ impl Indexes {
     }
 
     /// The indexes of all fields with embeddings.
-    // RENAME: vector_indexes
-    pub(in crate::images) fn all_vectors(&self) -> Vec<Arc<VectorIndex>> {
+    pub(in crate::images) fn vector_indexes(&self) -> Vec<Arc<VectorIndex>> {
         self.vectors.read().values().cloned().collect()
     }
 
     /// The numbers of indexed, unindexed and removed embeddings, summed over all vector indexes.
     pub(in crate::images) fn stats(&self) -> IndexStats {
         let mut total = IndexStats::default();
-        for vector in self.all_vectors() {
+        for vector in self.vector_indexes() {
             let stats = vector.index.stats();
             total.graph += stats.graph;
             total.unindexed += stats.unindexed;
@@ -135,7 +129,7 @@ impl Indexes {
 
     /// Approximate memory of all indexes, with IDs and attributes, in bytes.
     pub(in crate::images) fn memory_bytes(&self) -> u64 {
-        let vectors: usize = self.all_vectors().iter().map(|vector| vector.memory_bytes()).sum();
+        let vectors: usize = self.vector_indexes().iter().map(|vector| vector.memory_bytes()).sum();
         // Measuring must not block for long. A recursive read lock is granted even if a writer is waiting. If a writer
         // holds the lock for long, as it does to drop a field, the last measured size is used.
         if let Some(attributes) = self.attributes.try_read_recursive_for(MEASURE_LOCK_TIMEOUT) {
@@ -145,20 +139,19 @@ impl Indexes {
     }
 
     /// Approximate additional memory needed to write a checkpoint, in bytes.
-    // RENAME: checkpoint_memory_bytes
-    pub(in crate::images) fn checkpoint_bytes(&self) -> usize {
+    pub(in crate::images) fn checkpoint_memory_bytes(&self) -> usize {
         /// Exporting the attribute index holds a copy of one attribute, and a new row number, for each record.
         const BYTES_PER_RECORD: usize = 40;
 
         // The indexes are exported one at a time, so only the largest counts.
         let graph_bytes = self
-            .all_vectors()
+            .vector_indexes()
             .iter()
             .map(|vector| vector.index.export_bytes())
             .max()
             .unwrap_or(0);
         let attribute_bytes = self.attributes.read().len() * BYTES_PER_RECORD;
-        graph_bytes.max(attribute_bytes) + checkpoint_store::memory_bytes(self.memory_bytes() as usize)
+        graph_bytes.max(attribute_bytes) + checkpoint_store::write_memory_bytes(self.memory_bytes() as usize)
     }
 }
 
@@ -166,15 +159,14 @@ impl Indexes {
 /// ties.
 ///
 /// The position does not change when the image is replaced or moves to another group.
-// RENAME: insertion_position
-pub(in crate::images) fn inserted(record: &StoredRecord) -> Inserted {
+pub(in crate::images) fn insertion_position(record: &StoredRecord) -> InsertionPosition {
     let hash = blake3::hash(record.id.as_bytes());
     let tie_break = hash
         .as_bytes()
         .first_chunk()
         .map_or(0, |bytes| u32::from_le_bytes(*bytes));
-    Inserted {
-        at: record.create_micros,
+    InsertionPosition {
+        time: record.create_micros,
         // The index keeps 31 bits of the hash.
         tie_break: tie_break >> 1,
     }

@@ -7,10 +7,10 @@ use omma_proto::internal::v1::StoredCollection;
 use omma_proto::v1::Quantization;
 
 use super::cache::RecordCache;
-use super::recall_targets::Goals;
+use super::recall_targets::RecallTargets;
 use crate::disk_space::DiskSpace;
 use crate::images::schema_of;
-use crate::memory::Memory;
+use crate::memory::MemoryMonitor;
 
 /// Default size of the cache of recently read records, in bytes.
 const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
@@ -20,23 +20,19 @@ const DEFAULT_RECORD_CACHE_BYTES: usize = 16 << 20;
 pub struct ImagesConfig {
     /// Scalar quantization for collections that do not choose one; `None` selects the default. Hits are always rescored
     /// with the stored embeddings.
-    // RENAME: default_quantization
-    pub precision: Option<omma_index::Quantization>,
+    pub default_quantization: Option<omma_index::Quantization>,
     /// Number of threads that build the graph of one collection while no search is running.
     pub index_threads: usize,
     /// Indexes with fewer rows than this are searched exactly, without their graph.
-    // RENAME: full_scan_threshold
-    pub exact_below: usize,
+    pub full_scan_threshold: usize,
     /// Indexes larger than this are quantized to compact codes. See [`omma_index::IndexConfig`].
-    // RENAME: quantize_above_bytes
-    pub codes_above_bytes: usize,
+    pub quantize_above_bytes: usize,
     /// Number of rows in the first segments of an index. See [`omma_index::IndexConfig`].
     pub segment_rows: usize,
     /// The recall targets to which indexes are tuned, shared by all groups.
-    // RENAME: recall_targets
-    pub goals: Goals,
+    pub recall_targets: RecallTargets,
     /// The node's memory budget. Rebuilds and checkpoints wait while too little memory is free.
-    pub memory: Memory,
+    pub memory: MemoryMonitor,
     /// Checkpoints are written only while the disk has enough free space.
     pub disk_space: DiskSpace,
     /// Cache of recently read records, shared by all groups.
@@ -49,13 +45,13 @@ impl Default for ImagesConfig {
         let any_dimension = 1;
         let defaults = IndexConfig::new(any_dimension);
         Self {
-            precision: None,
-            index_threads: crate::runtime::cores() + 1,
-            exact_below: defaults.exact_below,
-            codes_above_bytes: defaults.codes_above_bytes,
+            default_quantization: None,
+            index_threads: crate::runtime::core_count() + 1,
+            full_scan_threshold: defaults.exact_below,
+            quantize_above_bytes: defaults.codes_above_bytes,
             segment_rows: defaults.segment_rows,
-            goals: Goals::default(),
-            memory: Memory::default(),
+            recall_targets: RecallTargets::default(),
+            memory: MemoryMonitor::default(),
             disk_space: DiskSpace::unchecked(),
             record_cache: RecordCache::new(DEFAULT_RECORD_CACHE_BYTES),
         }
@@ -65,20 +61,19 @@ impl Default for ImagesConfig {
 impl ImagesConfig {
     /// The index configuration for `field`, or `None` if the collection has no such field or it does not hold
     /// embeddings.
-    // RENAME: index_config
-    pub(in crate::images) fn index(&self, stored: &StoredCollection, field: FieldId) -> Option<IndexConfig> {
+    pub(in crate::images) fn index_config(&self, stored: &StoredCollection, field: FieldId) -> Option<IndexConfig> {
         let schema = schema_of(stored);
         let field = schema.fields.get(&field).filter(|field| has_embeddings(field))?;
         let quantization = match schema.quantization() {
-            Quantization::Unspecified => self.precision.unwrap_or_default(),
+            Quantization::Unspecified => self.default_quantization.unwrap_or_default(),
             Quantization::I16 => omma_index::Quantization::I16,
             Quantization::I8 => omma_index::Quantization::I8,
         };
         Some(IndexConfig {
             quantization,
             threads: self.index_threads,
-            exact_below: self.exact_below,
-            codes_above_bytes: self.codes_above_bytes,
+            exact_below: self.full_scan_threshold,
+            codes_above_bytes: self.quantize_above_bytes,
             segment_rows: self.segment_rows,
             ..IndexConfig::new(field.dimension as usize)
         })

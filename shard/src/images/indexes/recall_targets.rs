@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use omma_common::ids::GroupId;
 use omma_common::limits::DEFAULT_TARGET_RECALL;
-use omma_common::slot::SLOTS;
+use omma_common::slot::SLOT_COUNT;
 use omma_index::Goal;
 use omma_proto::internal::v1::Metadata;
 use parking_lot::RwLock;
@@ -16,8 +16,7 @@ use crate::images::slots::slot_set;
 
 /// The tuning targets of all groups on a node. Clones share the same state.
 #[derive(Debug, Clone, Default)]
-// RENAME: RecallTargets
-pub struct Goals(Arc<RwLock<Targets>>);
+pub struct RecallTargets(Arc<RwLock<Targets>>);
 
 #[derive(Debug, Default)]
 struct Targets {
@@ -27,10 +26,9 @@ struct Targets {
     slot_fractions: HashMap<GroupId, f32>,
 }
 
-impl Goals {
+impl RecallTargets {
     /// Replaces the targets with those in `metadata`.
-    // RENAME: update_from_metadata
-    pub(crate) fn follow(&self, metadata: &Metadata) {
+    pub(crate) fn update_from_metadata(&self, metadata: &Metadata) {
         let collections = metadata.collections.iter().flat_map(|entry| &entry.collection);
         let groups = metadata.groups.iter().filter(|group| !group.slots.is_empty());
         *self.0.write() = Targets {
@@ -38,7 +36,7 @@ impl Goals {
                 .filter_map(|collection| Some((collection.uid, collection.target_recall?)))
                 .collect(),
             slot_fractions: groups
-                .map(|group| (group.group_id, slot_set(&group.slots).len() as f32 / SLOTS as f32))
+                .map(|group| (group.group_id, slot_set(&group.slots).len() as f32 / SLOT_COUNT as f32))
                 .collect(),
         };
     }

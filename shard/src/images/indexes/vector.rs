@@ -19,7 +19,7 @@ use parking_lot::RwLock;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::store::keys::{self, Version};
-use crate::memory::Memory;
+use crate::memory::MemoryMonitor;
 
 /// A two-way map between documents and versions. It covers only values that were written after their document was
 /// created, for example by a backfill.
@@ -47,8 +47,7 @@ impl VectorIndex {
     }
 
     /// Records that `version` belongs to the document `doc`.
-    // RENAME: register_version
-    pub(in crate::images) fn note(&self, doc: DocId, version: Version) {
+    pub(in crate::images) fn register_version(&self, doc: DocId, version: Version) {
         if version != doc {
             let mut later_versions = self.later_versions.write();
             later_versions.docs.insert(version, doc);
@@ -58,7 +57,7 @@ impl VectorIndex {
 
     /// Inserts the embeddings of one value. Values must be inserted in ascending order of version.
     pub(in crate::images) fn insert(&self, doc: DocId, version: Version, embeddings: &Embeddings) {
-        self.note(doc, version);
+        self.register_version(doc, version);
         self.index
             .insert_all(version, embeddings.iter().map(|(_, embedding)| embedding));
     }
@@ -84,7 +83,7 @@ impl VectorIndex {
     /// The index forgets values that it has removed, so this also returns `true` for them. The caller must therefore
     /// check that the table still has the value.
     pub(in crate::images) fn is_visible(&self, version: Version, applied_index: u64) -> bool {
-        keys::index_of(version) <= applied_index
+        keys::log_index_of(version) <= applied_index
             && self
                 .retired
                 .read()
@@ -93,14 +92,12 @@ impl VectorIndex {
     }
 
     /// Whether a removed value is still in memory, and would therefore be part of an export.
-    // RENAME: contains_removed_value
-    pub(in crate::images) fn holds_removed(&self, version: Version) -> bool {
+    pub(in crate::images) fn contains_removed_value(&self, version: Version) -> bool {
         self.retired.read().contains_key(&version) || self.index.is_removed(version)
     }
 
     /// The document to which `version` belongs.
-    // RENAME: doc_for_version
-    pub(in crate::images) fn doc_of(&self, version: Version) -> DocId {
+    pub(in crate::images) fn doc_for_version(&self, version: Version) -> DocId {
         self.later_versions
             .read()
             .docs
@@ -110,8 +107,7 @@ impl VectorIndex {
     }
 
     /// Calls `visit` with every version of `doc` that some snapshot may see, in ascending order.
-    // RENAME: for_each_version
-    pub(in crate::images) fn versions_of(&self, doc: DocId, mut visit: impl FnMut(Version)) {
+    pub(in crate::images) fn for_each_version(&self, doc: DocId, mut visit: impl FnMut(Version)) {
         let later_versions = self.later_versions.read();
         let mut versions = later_versions
             .by_doc
@@ -150,8 +146,7 @@ impl VectorIndex {
 
     /// Quantizes the index to compact codes if it is large, or if the node's memory is filling up and there is still
     /// room for the conversion. Returns whether it did.
-    // RENAME: quantize_if_due
-    pub(in crate::images) fn shorten_if_due(&self, memory: &Memory) -> bool {
+    pub(in crate::images) fn quantize_if_due(&self, memory: &MemoryMonitor) -> bool {
         self.index.shorten_if_due(memory.is_half_full())
     }
 
@@ -174,7 +169,7 @@ impl AllowedVersions<'_> {
         let keys = self.keys.get_or_init(|| {
             let mut keys = Vec::with_capacity(self.docs.len());
             for doc in self.docs.keys() {
-                self.vector.versions_of(doc, |version| keys.push(version));
+                self.vector.for_each_version(doc, |version| keys.push(version));
             }
             keys.sort_unstable();
             keys
@@ -188,7 +183,7 @@ impl AllowedVersions<'_> {
 
 impl AllowList for AllowedVersions<'_> {
     fn contains(&self, key: u64) -> bool {
-        self.docs.contains(self.vector.doc_of(key))
+        self.docs.contains(self.vector.doc_for_version(key))
     }
 
     fn count(&self, range: RangeInclusive<u64>, key_count: usize) -> usize {
@@ -197,7 +192,7 @@ impl AllowList for AllowedVersions<'_> {
         const EXACT_COUNT_LIMIT: usize = 50_000;
         match self.docs.len() {
             ..EXACT_COUNT_LIMIT => self.keys(range).len(),
-            _ => (key_count as f64 * self.docs.share()).ceil() as usize,
+            _ => (key_count as f64 * self.docs.selectivity()).ceil() as usize,
         }
     }
 

@@ -37,15 +37,15 @@ fn subtract_removed_bytes(data: &ReplicaData, reclaimed: u64) -> Result<(), Stor
     let _apply_lock = data.apply_lock.lock();
     let remaining_bytes = data.removed_bytes.fetch_sub(reclaimed, Ordering::Relaxed) - reclaimed;
     data.table
-        .insert(keys::REMOVED, with_checksum(&remaining_bytes.to_be_bytes()))
+        .insert(keys::REMOVED_BYTES, with_checksum(&remaining_bytes.to_be_bytes()))
 }
 
 /// Updates `last_applied`, and starts a compaction in the background if the group is idle, enough data was removed, and
 /// the disk has room for the new files.
 pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut LastApplied) {
-    if last_applied.index != data.applied() {
+    if last_applied.index != data.applied_index() {
         *last_applied = LastApplied {
-            index: data.applied(),
+            index: data.applied_index(),
             time: Instant::now(),
         };
     }
@@ -58,9 +58,14 @@ pub(super) fn compact_if_worthwhile(data: &Arc<ReplicaData>, last_applied: &mut 
 
     // Estimate the size after compaction. Subtracting `removed_bytes` underestimates it if the store has already freed
     // some of that data, so the size of the live values serves as a lower bound.
-    let live_bytes: u64 = data.collections.live_stored().iter().map(data_bytes).sum();
+    let live_bytes: u64 = data.collections.live_collections().iter().map(data_bytes).sum();
     let compacted_bytes = live_bytes.max(table_bytes.saturating_sub(removed_bytes));
-    if data.config.disk_space.check_for_file(compacted_bytes).is_err() {
+    if data
+        .config
+        .disk_space
+        .check_room_for_optional_file(compacted_bytes)
+        .is_err()
+    {
         return;
     }
 
@@ -153,7 +158,7 @@ mod tests {
         until("the removed images are forgotten", || {
             // Retry, because another test may be running a compaction.
             let mut last_applied = LastApplied {
-                index: data.applied(),
+                index: data.applied_index(),
                 time: Instant::now() - IDLE_TIME,
             };
             compact_if_worthwhile(&data, &mut last_applied);

@@ -21,7 +21,7 @@ use crate::images::indexes::vector::VectorIndex;
 use crate::images::replica::Replica;
 use crate::images::replica::data::ReplicaData;
 use crate::images::schema_of;
-use crate::images::store::documents::{Images, open_embeddings};
+use crate::images::store::documents::{DocumentReader, decode_embeddings};
 use crate::images::store::keys::{self, Version};
 use crate::metrics::CHECKPOINT_SECONDS;
 use crate::store::{Batch, Value};
@@ -35,18 +35,18 @@ pub(super) fn embedding_reader<'a>(
     field: FieldId,
     vector: &'a VectorIndex,
 ) -> impl Fn(Version) -> Result<Vec<Vec<f32>>, StateError> + 'a {
-    let collection = data.collections.stored(uid).unwrap_or_default();
+    let collection = data.collections.get(uid).unwrap_or_default();
     move |version| {
-        let images = Images {
+        let images = DocumentReader {
             table: &*data.table,
             collection: &collection,
         };
-        let value = images.value(field, vector.doc_of(version))?;
+        let value = images.value(field, vector.doc_for_version(version))?;
         let Some(value) = value.filter(|value| value.version == version) else {
             return Ok(Vec::new());
         };
 
-        let embeddings = open_embeddings(&value.bytes)?;
+        let embeddings = decode_embeddings(&value.bytes)?;
         Ok(embeddings.iter().map(|(_, embedding)| embedding.to_vec()).collect())
     }
 }
@@ -70,9 +70,9 @@ pub(super) fn interleave_indexing(data: &ReplicaData, should_continue: impl Fn()
 /// Adds a batch of new images to the graphs. Errors are ignored here; the next round hits them again and reports them.
 fn index_next_batches(data: &ReplicaData) {
     let _ = for_each_collection_fairly(data, |collection| {
-        collection.try_catch_up(data.applied())?;
+        collection.try_apply_deferred(data.applied_index())?;
         let mut has_more = false;
-        for vector in collection.all_vectors() {
+        for vector in collection.vector_indexes() {
             has_more |= vector.index.link(BATCH_SIZE) == Ok(true);
         }
         Ok(has_more)
@@ -87,7 +87,7 @@ pub(super) fn for_each_collection_fairly(
     data: &ReplicaData,
     mut work: impl FnMut(&Indexes) -> Result<bool, StateError>,
 ) -> Result<bool, StateError> {
-    let mut collections = data.collections.all_live();
+    let mut collections = data.collections.all_indexes();
     collections.shuffle(&mut rand::rng());
 
     let mut busy_tenants = HashSet::new();
@@ -103,7 +103,7 @@ pub(super) fn for_each_collection_fairly(
 /// Marks the checkpoint of a collection as outdated, for example because it contains embeddings that were since removed
 /// from the graphs. A large collection then gets a new checkpoint. A small collection loses its checkpoint.
 pub(super) fn invalidate_checkpoint(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
-    collection.covered.lock().count = 0;
+    collection.checkpoint_extent.lock().embedding_count = 0;
     let stats = collection.stats();
     if stats.graph + stats.unindexed >= checkpoint::MIN_NEW_IMAGES {
         return Ok(());
@@ -111,8 +111,8 @@ pub(super) fn invalidate_checkpoint(data: &ReplicaData, collection: &Indexes) ->
 
     // The collection is too small to get a new checkpoint. Delete the change lists last: a restart needs them for as
     // long as the old checkpoint exists.
-    checkpoint::remove(&data.checkpoints, collection.uid)?;
-    *collection.covered.lock() = checkpoint::CheckpointExtent::default();
+    checkpoint::remove(&data.checkpoint_dir, collection.uid)?;
+    *collection.checkpoint_extent.lock() = checkpoint::CheckpointExtent::default();
     ObsoleteEntries::find(data, collection)?.delete(data, collection)
 }
 
@@ -121,14 +121,14 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
     let started = Instant::now();
     // Collect these before the export. Later changes then stay in the table, and a restart replays them.
     let obsolete = ObsoleteEntries::find(data, collection)?;
-    let Some(stored) = data.collections.stored(collection.uid) else {
+    let Some(stored) = data.collections.get(collection.uid) else {
         return Ok(());
     };
 
     let vectors: BTreeMap<_, _> = schema_of(&stored)
         .fields
         .keys()
-        .filter_map(|id| Some((*id, collection.vector(*id)?)))
+        .filter_map(|id| Some((*id, collection.vector_index(*id)?)))
         .collect();
     let fields: Vec<_> = vectors.keys().copied().collect();
     let write_graph = |field, out: &mut dyn Write| vectors[&field].index.export(out);
@@ -136,23 +136,23 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
         // Apply any deferred updates first.
         drop(
             collection
-                .attributes_as_of(data.applied())
+                .attributes_as_of(data.applied_index())
                 .map_err(std::io::Error::other)?,
         );
         attributes::export(&collection.attributes, out)?;
         // The checkpoint must not contain records that a crash could still lose.
         replica.store.flush().map_err(std::io::Error::other)
     };
-    let extent = checkpoint::write(&data.checkpoints, &stored, &fields, write_graph, write_attributes)?;
+    let extent = checkpoint::write(&data.checkpoint_dir, &stored, &fields, write_graph, write_attributes)?;
 
-    *collection.covered.lock() = extent;
+    *collection.checkpoint_extent.lock() = extent;
     *replica.last_checkpoint_time.lock() = Some(Instant::now());
     CHECKPOINT_SECONDS.observe_duration(started.elapsed());
     obsolete.delete(data, collection)?;
     tracing::info!(
         group = replica.group,
         collection_uid = collection.uid,
-        images = extent.count,
+        images = extent.embedding_count,
         memory = collection.memory_bytes(),
         took = ?started.elapsed(),
         "checkpoint written"
@@ -163,13 +163,12 @@ pub(super) fn write_checkpoint(replica: &Replica, data: &ReplicaData, collection
 /// Limits the size of the change lists in the table by invalidating the checkpoint, after which they are deleted.
 ///
 /// A new checkpoint rewrites all graphs, so this happens only when the lists hold several changes for each image.
-// RENAME: limit_change_lists
-pub(super) fn limit_changes(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
+pub(super) fn limit_change_lists(data: &ReplicaData, collection: &Indexes) -> Result<(), StateError> {
     const MIN_CHANGES: u64 = 10_000;
     const CHANGES_PER_IMAGE: u64 = 4;
 
     let max_changes = MIN_CHANGES.max(CHANGES_PER_IMAGE * collection.attributes.read().len() as u64);
-    if collection.changed.load(Ordering::Relaxed) > max_changes {
+    if collection.changes_since_checkpoint.load(Ordering::Relaxed) > max_changes {
         invalidate_checkpoint(data, collection)
     } else {
         Ok(())
@@ -187,8 +186,8 @@ impl ObsoleteEntries {
     fn find(data: &ReplicaData, collection: &Indexes) -> Result<Self, StateError> {
         // The lock ensures that every entry in the view has already been passed to the indexes.
         let apply_lock = data.apply_lock.lock();
-        let table = data.table.view();
-        let change_count = collection.changed.load(Ordering::Relaxed);
+        let table = data.table.snapshot_view();
+        let change_count = collection.changes_since_checkpoint.load(Ordering::Relaxed);
         drop(apply_lock);
 
         let uid = collection.uid;
@@ -201,7 +200,7 @@ impl ObsoleteEntries {
             for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
                 let key = entry?.0;
                 // A tombstone is still needed if the next checkpoint may contain its embeddings.
-                if !vector.holds_removed(keys::trailing_key(&key)?) {
+                if !vector.contains_removed_value(keys::trailing_u64(&key)?) {
                     table_keys.push(key);
                 }
             }
@@ -223,7 +222,9 @@ impl ObsoleteEntries {
             }
             data.table.apply(batch)?;
         }
-        collection.changed.fetch_sub(self.change_count, Ordering::Relaxed);
+        collection
+            .changes_since_checkpoint
+            .fetch_sub(self.change_count, Ordering::Relaxed);
         Ok(())
     }
 }

@@ -134,10 +134,10 @@ impl Schedule {
     /// The work stops if the replica has stopped, a snapshot has replaced `data`, or the collection or field was
     /// dropped.
     fn should_continue(&self, replica: &Replica, data: &Arc<ReplicaData>, uid: u64, vector: &Arc<VectorIndex>) -> bool {
-        let has_vector = |live: Arc<Indexes>| live.all_vectors().iter().any(|current| Arc::ptr_eq(current, vector));
+        let has_vector = |live: Arc<Indexes>| live.vector_indexes().iter().any(|current| Arc::ptr_eq(current, vector));
         self.stop_receiver.try_recv() == Err(TryRecvError::Empty)
             && Arc::ptr_eq(data, &replica.data())
-            && data.collections.live(uid).is_some_and(has_vector)
+            && data.collections.indexes(uid).is_some_and(has_vector)
     }
 
     /// Whether `work` must wait because `resource_check` has failed. Logs a warning when the work starts to wait.
@@ -182,8 +182,8 @@ fn maintain_collection(
     schedule: &mut Schedule,
 ) -> Result<bool, StateError> {
     let mut has_backlog = false;
-    for vector in collection.all_vectors() {
-        if vector.shorten_if_due(&data.config.memory) {
+    for vector in collection.vector_indexes() {
+        if vector.quantize_if_due(&data.config.memory) {
             schedule.dequantize_backoff.begin(Instant::now());
             graphs::invalidate_checkpoint(data, collection)?;
         }
@@ -191,10 +191,10 @@ fn maintain_collection(
     }
 
     // If a slow read holds the attribute index, the remaining steps would block on it.
-    if !collection.try_catch_up(data.applied())? {
+    if !collection.try_apply_deferred(data.applied_index())? {
         return Ok(has_backlog);
     }
-    graphs::limit_changes(data, collection)?;
+    graphs::limit_change_lists(data, collection)?;
     attributes::compact(&collection.attributes);
 
     // A failure here is only logged, so that new images continue to be indexed.
@@ -224,8 +224,8 @@ fn release_memory_if_full(data: &ReplicaData, last_release: &mut Instant) -> Res
     let memory = &data.config.memory;
     let disk = &data.config.disk_space;
     if last_release.elapsed() >= MEMORY_RELEASE_INTERVAL
-        && memory.check_for_images().is_err()
-        && disk.check_for_log().is_ok()
+        && memory.check_room_for_images().is_err()
+        && disk.check_room_for_log().is_ok()
     {
         *last_release = Instant::now();
         data.table.release_old_versions()?;
@@ -252,7 +252,7 @@ fn optimize_index(
     // Dequantize: load the full embeddings again if the index no longer needs to save memory.
     if let Some(bytes) = index.bytes_without_needless_codes()
         && schedule.dequantize_backoff.is_over(Instant::now())
-        && memory.has_plenty_for(bytes)
+        && memory.has_ample_room_for(bytes)
         && let Some(_permit) = LARGE_REBUILD_LOCK.try_lock()
     {
         let should_continue = || schedule.should_continue(replica, data, uid, vector) && !memory.is_half_full();
@@ -271,7 +271,7 @@ fn optimize_index(
     // Rebuild the graph to get rid of its tombstones.
     if let Some(bytes) = index.rebuild_bytes()
         && let Some(_permit) = try_acquire(&LARGE_REBUILD_LOCK, bytes)
-        && !schedule.must_wait("rebuilds", replica.group, memory.check_for_work(bytes))
+        && !schedule.must_wait("rebuilds", replica.group, memory.check_room_for_maintenance(bytes))
     {
         tracing::info!(collection_uid = uid, "rebuilding the graph without removed images");
         let should_continue = || schedule.should_continue(replica, data, uid, vector);
@@ -285,7 +285,7 @@ fn optimize_index(
     // Tune the search parameters for the target recall.
     let should_continue = || schedule.should_continue(replica, data, uid, vector);
     let is_idle = !has_backlog && index.rebuild_bytes().is_none();
-    let recall_target = data.config.goals.get(uid, replica.group);
+    let recall_target = data.config.recall_targets.get(uid, replica.group);
     index.tune(
         recall_target,
         is_idle,
@@ -331,7 +331,7 @@ fn rebuild_and_checkpoint(
     // An idle group writes checkpoints sooner. Wait until all images are indexed, because a restart would have to index
     // the rest again.
     let is_idle = !has_backlog && stats.unindexed == 0 && schedule.last_applied.time.elapsed() >= IDLE_TIME;
-    if !checkpoint::is_due(*collection.covered.lock(), stats.graph, is_idle) {
+    if !checkpoint::is_due(*collection.checkpoint_extent.lock(), stats.graph, is_idle) {
         return Ok(());
     }
 
@@ -339,14 +339,14 @@ fn rebuild_and_checkpoint(
     let disk_space = data
         .config
         .disk_space
-        .check_for_file(collection.memory_bytes())
+        .check_room_for_optional_file(collection.memory_bytes())
         .map_err(|reason| reason.to_string());
-    let bytes = collection.checkpoint_bytes();
+    let bytes = collection.checkpoint_memory_bytes();
     let permit = try_acquire(&LARGE_CHECKPOINT_LOCK, bytes);
     let memory = data
         .config
         .memory
-        .check_for_work(bytes)
+        .check_room_for_maintenance(bytes)
         .map_err(|reason| reason.to_string());
     if permit.is_none() || schedule.must_wait("checkpoints", replica.group, disk_space.and(memory)) {
         return Ok(());
@@ -357,28 +357,28 @@ fn rebuild_and_checkpoint(
 /// Removes the data and the checkpoints of dropped collections.
 fn clear_dropped_collections(data: &ReplicaData) -> Result<(), StateError> {
     for uid in data.collections.awaiting_cleanup() {
-        for prefix in keys::contents(uid) {
+        for prefix in keys::collection_data_prefixes(uid) {
             remove_prefix(data, &prefix)?;
         }
-        checkpoint::remove(&data.checkpoints, uid)?;
+        checkpoint::remove(&data.checkpoint_dir, uid)?;
         // Without this marker, each restart would look for the records of every collection that was ever dropped.
-        data.table.insert(keys::cleared(uid), [])?;
-        data.collections.cleared(uid);
+        data.table.insert(keys::cleared_collection(uid), [])?;
+        data.collections.mark_cleaned_up(uid);
     }
     Ok(())
 }
 
 /// Removes the values of dropped fields, and invalidates the checkpoints that contain their graphs.
 fn clear_dropped_fields(data: &ReplicaData) -> Result<(), StateError> {
-    for entry in data.table.prefix(keys::DROPPED_FIELDS) {
+    for entry in data.table.scan_prefix(keys::DROPPED_FIELDS) {
         let marker = entry?.0;
-        let (uid, field) = keys::open_dropped_field(&marker)?;
+        let (uid, field) = keys::decode_dropped_field(&marker)?;
         // Wait until the batch that dropped the field has also been applied to the indexes.
         drop(data.apply_lock.lock());
-        for prefix in keys::field_contents(uid, field) {
+        for prefix in keys::field_data_prefixes(uid, field) {
             remove_prefix(data, &prefix)?;
         }
-        if let Some(collection) = data.collections.live(uid) {
+        if let Some(collection) = data.collections.indexes(uid) {
             graphs::invalidate_checkpoint(data, &collection)?;
         }
         data.table.remove(marker)?;
@@ -397,7 +397,7 @@ fn clear_finished_move_logs(data: &ReplicaData) -> Result<(), StateError> {
     let mut batch = Batch::default();
     for entry in data
         .table
-        .range(keys::MOVING_CHANGES.to_vec()..keys::moving_changes(first_needed))
+        .range(keys::MOVE_LOG_PREFIX.to_vec()..keys::move_log_prefix(first_needed))
         .take(BATCH_SIZE)
     {
         batch.remove(entry?.0);

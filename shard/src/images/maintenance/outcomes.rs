@@ -10,7 +10,7 @@ use omma_proto::internal::v1::StoredOutcome;
 use crate::group::state_machine::StateError;
 use crate::images::replica::data::ReplicaData;
 use crate::images::store::keys;
-use crate::images::store::outcomes::{between, find_by_request, scope_of};
+use crate::images::store::outcomes::{find_by_request, outcomes_between, scope_of};
 use crate::store::Batch;
 
 /// Maximum number of outcomes removed at once. Writes are blocked meanwhile.
@@ -23,14 +23,14 @@ const BATCH_SIZE: usize = 256;
 /// the start instead would have to skip the tombstones of all earlier removals.
 pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) -> Result<bool, StateError> {
     let _apply_lock = data.apply_lock.lock();
-    let forgotten_index = data.forgotten.load(Ordering::Relaxed);
-    let expired: Vec<_> = between(&data.table, *removed_through, forgotten_index)
+    let forgotten_index = data.forgotten_index.load(Ordering::Relaxed);
+    let expired: Vec<_> = outcomes_between(&data.table, *removed_through, forgotten_index)
         .take(BATCH_SIZE)
         .collect::<Result<_, _>>()?;
 
     let mut batch = Batch::default();
     for outcome in &expired {
-        batch.remove(keys::outcome(outcome.index, outcome.position));
+        batch.remove(keys::outcome(outcome.log_index, outcome.position));
         // Keep the entry for the request ID if the request also has a newer outcome.
         let scope = scope_of(outcome);
         if find_by_request(&*data.table, forgotten_index, scope, &outcome.request_id)?.is_empty() {
@@ -38,13 +38,13 @@ pub(super) fn remove_forgotten(data: &ReplicaData, removed_through: &mut u64) ->
         }
     }
     if !expired.is_empty() {
-        data.apply_removing(batch, expired.iter().map(stored_bytes).sum())?;
+        data.write_batch(batch, expired.iter().map(stored_bytes).sum())?;
     }
 
     // A full batch may end in the middle of the outcomes of one log entry.
     *removed_through = expired
         .get(BATCH_SIZE - 1)
-        .map_or(forgotten_index, |last| last.index - 1);
+        .map_or(forgotten_index, |last| last.log_index - 1);
     Ok(expired.len() == BATCH_SIZE)
 }
 

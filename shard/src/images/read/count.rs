@@ -23,8 +23,7 @@ const MAX_FACET_VALUES: usize = 1000;
 /// Size limit for the counted values of one attribute. When it is reached, the rarer values are omitted.
 const MAX_FACET_BYTES: usize = 512 << 10;
 /// Maximum number of images that one command deletes by filter.
-// RENAME: MAX_DELETES_PER_COMMAND
-pub const MAX_DELETES: usize = 1000;
+pub const MAX_DELETES_PER_COMMAND: usize = 1000;
 
 impl ImageState {
     /// Counts the images that match `filter`, and computes facet counts over these images for each of `attributes`.
@@ -40,12 +39,11 @@ impl ImageState {
         attributes: &[String],
         slots: Option<&SlotSet>,
     ) -> Result<CountGroupResponse, StateError> {
-        self.count_by(uid, filter, attributes, Period::Unspecified, slots)
+        self.count_by_period(uid, filter, attributes, Period::Unspecified, slots)
     }
 
     /// Counts like [`Self::count`], but rounds each timestamp down to the start of its `period`.
-    // RENAME: count_by_period
-    pub(crate) fn count_by(
+    pub(crate) fn count_by_period(
         &self,
         uid: u64,
         filter: Option<&Filter>,
@@ -53,11 +51,11 @@ impl ImageState {
         period: Period,
         slots: Option<&SlotSet>,
     ) -> Result<CountGroupResponse, StateError> {
-        let (snapshot, (image_count, facets)) = self.snapshot_with(uid, slots, |evaluator| {
+        let (snapshot, (image_count, facets)) = self.snapshot_and_select(uid, slots, |evaluator| {
             let selection = evaluator.select(filter.unwrap_or(&Filter::default()), None);
             let facets: Vec<_> = attributes
                 .iter()
-                .map(|name| evaluator.index.counts(name, &selection, period, MAX_FACET_VALUES))
+                .map(|name| evaluator.index.facet_counts(name, &selection, period, MAX_FACET_VALUES))
                 .collect();
             (selection.len() as u64, facets)
         })?;
@@ -98,20 +96,25 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the collection is dropped, any of `owned_slots` is not writable, or the table cannot be read.
-    // RENAME: prepare_delete_by_filter
-    pub fn matching(&self, uid: u64, filter: &Filter, owned_slots: &SlotSet) -> Result<DeleteRecords, StateError> {
-        let (snapshot, selection) = self.snapshot_with(uid, None, |evaluator| evaluator.satisfying(filter))?;
-        snapshot.check_owned(owned_slots)?;
+    pub fn prepare_delete_by_filter(
+        &self,
+        uid: u64,
+        filter: &Filter,
+        owned_slots: &SlotSet,
+    ) -> Result<DeleteRecords, StateError> {
+        let (snapshot, selection) =
+            self.snapshot_and_select(uid, None, |evaluator| evaluator.select_unrestricted(filter))?;
+        snapshot.ensure_slots_writable(owned_slots)?;
 
         let images = snapshot.images();
         let mut command = DeleteRecords::default();
         for doc in selection.keys() {
-            if command.ids.len() == MAX_DELETES {
+            if command.ids.len() == MAX_DELETES_PER_COMMAND {
                 break;
             }
-            let record = images.known_record(doc)?;
+            let record = images.existing_record(doc)?;
             if snapshot.view.slots.is_writable(slot_of(&record.id)) {
-                let document = images.with_values(doc, record, stored::filterable(images.schema()))?;
+                let document = images.load_document(doc, record, stored::filterable_field_ids(images.schema()))?;
                 command.versions.push(document.versions_digest(images.schema()));
                 command.ids.push(document.record.id);
             }
@@ -123,8 +126,7 @@ impl ImageState {
     ///
     /// Returns their document IDs and image IDs, and the number of matches that follow them. Fails unless all of
     /// `slots` are writable.
-    // RENAME: next_matching_images
-    pub(crate) fn next_matching(
+    pub(crate) fn next_matching_images(
         &self,
         uid: u64,
         filter: &Filter,
@@ -132,12 +134,13 @@ impl ImageState {
         cursor: DocId,
         limit: usize,
     ) -> Result<(Vec<(DocId, String)>, usize), StateError> {
-        let (snapshot, selection) = self.snapshot_with(uid, Some(slots), |evaluator| evaluator.select(filter, None))?;
-        snapshot.check_owned(slots)?;
+        let (snapshot, selection) =
+            self.snapshot_and_select(uid, Some(slots), |evaluator| evaluator.select(filter, None))?;
+        snapshot.ensure_slots_writable(slots)?;
 
         let mut matches = Vec::new();
         for doc in selection.keys_after(cursor).take(limit) {
-            matches.push((doc, snapshot.images().known_record(doc)?.id));
+            matches.push((doc, snapshot.images().existing_record(doc)?.id));
         }
         // A selection counts exactly, and ignores the key count that other allow lists use for an estimate.
         let unused_key_count = usize::MAX;
@@ -147,8 +150,7 @@ impl ImageState {
 
     /// The mean size in bytes of an image's attributes, and the sum of the mean sizes of all fields. Does not read the
     /// table.
-    // RENAME: mean_attribute_and_image_bytes
-    pub(crate) fn mean_bytes(&self, uid: u64) -> (usize, usize) {
+    pub(crate) fn mean_attribute_and_image_bytes(&self, uid: u64) -> (usize, usize) {
         let mean = |totals: &FieldTotals| totals.bytes.checked_div(totals.image_count).unwrap_or(0) as usize;
         let Some(stored) = self.collection(uid) else {
             return (0, 0);
@@ -162,16 +164,16 @@ impl ImageState {
     /// The collection's
     /// [`max_indexing_cost`](omma_proto::internal::v1::StoredCollection::max_indexing_cost). Does not read
     /// the table.
-    // RENAME: max_indexing_cost
-    pub(crate) fn largest_bytes(&self, uid: u64) -> usize {
+    pub(crate) fn max_indexing_cost(&self, uid: u64) -> usize {
         self.collection(uid)
             .map_or(0, |stored| stored.max_indexing_cost as usize)
     }
 
     /// Whether a collection has expired images that are not deleted yet. This is a cheap check of the attribute index.
-    // RENAME: has_expired_images
-    pub fn has_expired(&self, uid: u64, expiry: &Expiry) -> bool {
-        self.check_index(uid, |index| index.has_time_until(&expiry.attribute, &expiry.until))
+    pub fn has_expired_images(&self, uid: u64, expiry: &Expiry) -> bool {
+        self.check_index(uid, |index| {
+            index.has_timestamp_at_or_before(&expiry.attribute, &expiry.cutoff)
+        })
     }
 
     /// Evaluates `predicate` on the attribute index of a collection. Returns `false` if the collection has no indexes.
@@ -180,10 +182,10 @@ impl ImageState {
     /// error.
     fn check_index(&self, uid: u64, predicate: impl FnOnce(&AttributeIndex) -> bool) -> bool {
         let data = self.data();
-        let indexes = data.collections.live(uid);
+        let indexes = data.collections.indexes(uid);
         indexes.is_some_and(|indexes| {
             indexes
-                .attributes_as_of(data.applied())
+                .attributes_as_of(data.applied_index())
                 .map_or(true, |index| predicate(&index))
         })
     }
@@ -193,11 +195,11 @@ impl Snapshot {
     /// Resolves a facet value of the attribute `name`. A string that the index does not hold is read from the table.
     fn resolve_facet_value(&self, name: &str, value: FacetValue) -> Result<Option<AttributeValue>, StateError> {
         match value {
-            FacetValue::Known(inline) => Ok(Some(inline)),
+            FacetValue::Inline(inline) => Ok(Some(inline)),
             FacetValue::StringRef { record_key: doc, .. } => Ok(self
                 .attributes(doc)?
                 .get(name)
-                .and_then(|stored| value.text_in(stored))
+                .and_then(|stored| value.resolve_string(stored))
                 .map(string)),
         }
     }

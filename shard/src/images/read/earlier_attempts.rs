@@ -13,8 +13,7 @@ use crate::images::store::{keys, outcomes};
 
 /// What a group remembers about earlier attempts of a write request.
 #[derive(Default)]
-// RENAME: EarlierAttempts
-pub(crate) struct FirstTry {
+pub(crate) struct EarlierAttempts {
     /// The effect on each record, or `None` for a record that was not written. Empty if the request is new.
     pub(crate) effects: Vec<Option<i32>>,
     /// The duplicates and per-image details that earlier attempts reported. The other fields are unset.
@@ -26,51 +25,45 @@ pub(crate) struct FirstTry {
 impl ImageState {
     /// Whether `request_id` has been used in `request_scope`, or in the collection `uid` if the scope is 0. Reads one
     /// key.
-    // RENAME: has_seen_request
-    pub(crate) fn knows_request(&self, request_scope: u64, uid: u64, request_id: &str) -> Result<bool, StateError> {
+    pub(crate) fn has_seen_request(&self, request_scope: u64, uid: u64, request_id: &str) -> Result<bool, StateError> {
         let key = keys::request(outcomes::scope(request_scope, uid), request_id);
         Ok(!request_id.is_empty() && self.data().table.get(key)?.is_some())
     }
 
     /// Looks up the effects of earlier attempts on `records`, each of which must have its `request_fingerprint` set.
     /// Does blocking I/O.
-    // RENAME: find_earlier_attempts
-    pub(crate) fn first_try(
+    pub(crate) fn find_earlier_attempts(
         &self,
         header: &GroupRequestHeader,
         request_id: &str,
         records: &[UpsertRecord],
-    ) -> Result<FirstTry, StateError> {
+    ) -> Result<EarlierAttempts, StateError> {
         let data = self.data();
         let scope = outcomes::scope(header.request_scope, header.collection_uid);
 
         // Outcomes up to `forgotten_index` have expired, and may be deleted at any time. Reading that index after
         // taking the view guarantees that the view has every outcome above it.
-        let applied_index = data.applied();
-        let table = data.table.view();
-        let forgotten_index = data.forgotten.load(Ordering::Relaxed);
+        let applied_index = data.applied_index();
+        let table = data.table.snapshot_view();
+        let forgotten_index = data.forgotten_index.load(Ordering::Relaxed);
         let mut stored = outcomes::find_by_request(&table, forgotten_index, scope, request_id)?;
 
         // Ignore outcomes that describe the images of a collection that has since been dropped.
-        let is_dropped = |uid| {
-            data.collections
-                .stored(uid)
-                .is_some_and(|collection| collection.dropped)
-        };
-        stored.retain(|outcome| outcome.index <= applied_index && !is_dropped(outcome.collection_uid));
-        let Some(index) = stored.iter().map(|outcome| outcome.index).max() else {
-            return Ok(FirstTry::default());
+        let is_dropped = |uid| data.collections.get(uid).is_some_and(|collection| collection.dropped);
+        stored.retain(|outcome| outcome.log_index <= applied_index && !is_dropped(outcome.collection_uid));
+        let Some(index) = stored.iter().map(|outcome| outcome.log_index).max() else {
+            return Ok(EarlierAttempts::default());
         };
 
-        let image_fingerprints = command::parts(&Command::Upsert(UpsertRecords {
+        let image_fingerprints = command::image_fingerprints(&Command::Upsert(UpsertRecords {
             records: records.to_vec(),
             ..Default::default()
         }));
-        Ok(FirstTry {
+        Ok(EarlierAttempts {
             effects: retry::known_effects(&stored, &image_fingerprints),
             outcome: ImageOutcome {
-                duplicates: retry::duplicates(&stored, None),
-                details: retry::remarks(&stored),
+                duplicates: retry::merge_duplicates(&stored, None),
+                details: retry::record_details(&stored),
                 ..ImageOutcome::default()
             },
             index,

@@ -8,9 +8,9 @@ use omma_proto::internal::v1::{
 };
 
 use crate::group::state_machine::StateError;
-use crate::images::apply::command::RECORDS_PER_COMMAND;
+use crate::images::apply::command::MAX_RECORDS_PER_COMMAND;
 use crate::images::state::ImageState;
-use crate::images::store::events::{END, HEAD_KEY, events_between, place_of};
+use crate::images::store::events::{HEAD_KEY, MAX_EVENT_POSITION, event_position, events_between};
 use crate::images::store::keys;
 use crate::store::TableView;
 
@@ -27,7 +27,7 @@ fn for_each_log(
     while let Some(entry) = events_between(table, uid, first, last).next().transpose()? {
         let position = EventPosition {
             key: HEAD_KEY,
-            ..place_of(&entry)
+            ..event_position(&entry)
         };
         let head = StoredEvent {
             position: Some(position),
@@ -53,7 +53,10 @@ fn events_after(
     head: &StoredEvent,
     after: u64,
 ) -> impl Iterator<Item = Result<StoredEvent, StateError>> + use<> {
-    let position_at = |key| EventPosition { key, ..place_of(head) };
+    let position_at = |key| EventPosition {
+        key,
+        ..event_position(head)
+    };
     events_between(table, uid, position_at(after.saturating_add(1)), position_at(u64::MAX))
 }
 
@@ -63,24 +66,30 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    // RENAME: read_events
-    pub fn events(&self, after: &EventCursor, count: usize) -> Result<ListGroupEventsResponse, StateError> {
+    pub fn read_events(&self, after: &EventCursor, count: usize) -> Result<ListGroupEventsResponse, StateError> {
         let data = self.data();
         let uid = after.collection_uid;
         let subscription_id = after.subscription_id;
         // Read the applied index before taking the view, so that the view has every event up to `last_key`.
-        let last_key = keys::version(data.applied(), RECORDS_PER_COMMAND - 1);
-        let table = data.table.view();
+        let last_key = keys::version(data.applied_index(), MAX_RECORDS_PER_COMMAND - 1);
+        let table = data.table.snapshot_view();
 
         let first = EventPosition {
             subscription_id,
-            origin: 0,
+            origin_group_id: 0,
             key: HEAD_KEY,
         };
-        let last = EventPosition { subscription_id, ..END };
+        let last = EventPosition {
+            subscription_id,
+            ..MAX_EVENT_POSITION
+        };
         let mut events = Vec::new();
         for_each_log(&table, uid, first, last, |head| {
-            let last_seen = after.keys.get(&place_of(&head).origin).copied().unwrap_or(0);
+            let last_seen = after
+                .keys
+                .get(&event_position(&head).origin_group_id)
+                .copied()
+                .unwrap_or(0);
             let new_events = events_after(&table, uid, &head, last_seen.max(head.last_removed_key))
                 .take(count)
                 .collect::<Result<Vec<_>, _>>()?;
@@ -94,8 +103,8 @@ impl ImageState {
     /// Lists the subscriptions that may have received events after log `index`. Does not read the table.
     pub fn poll_events(&self, index: u64) -> PollEventsResponse {
         let data = self.data();
-        let applied_index = data.applied();
-        data.recent_events.lock().after(index, applied_index)
+        let applied_index = data.applied_index();
+        data.recent_events.lock().poll_after(index, applied_index)
     }
 
     /// Finds a batch of events to remove from a collection.
@@ -106,19 +115,18 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the table cannot be read.
-    // RENAME: find_events_to_remove
-    pub fn old_events(
+    pub fn find_events_to_remove(
         &self,
         uid: u64,
         retention_start: impl Fn(u64) -> Option<i64>,
     ) -> Result<DeleteEvents, StateError> {
         /// Leaves room in the command for one log head.
-        const MAX_EVENTS: usize = RECORDS_PER_COMMAND - 1;
+        const MAX_EVENTS: usize = MAX_RECORDS_PER_COMMAND - 1;
 
-        let table = self.data().table.view();
+        let table = self.data().table.snapshot_view();
         let mut removals = DeleteEvents::default();
-        for_each_log(&table, uid, EventPosition::default(), END, |head| {
-            let position = place_of(&head);
+        for_each_log(&table, uid, EventPosition::default(), MAX_EVENT_POSITION, |head| {
+            let position = event_position(&head);
             let remaining_capacity = MAX_EVENTS - removals.expired.len() - removals.orphaned.len();
             let retention_start = retention_start(position.subscription_id);
 
@@ -127,9 +135,11 @@ impl ImageState {
             for event in events_after(&table, uid, &head, HEAD_KEY).take(remaining_capacity) {
                 let event = event?;
                 match retention_start {
-                    Some(from) if event.write_micros >= from && place_of(&event).key > head.last_removed_key => break,
-                    Some(_) => removals.expired.push(place_of(&event)),
-                    None => removals.orphaned.push(place_of(&event)),
+                    Some(from) if event.write_micros >= from && event_position(&event).key > head.last_removed_key => {
+                        break;
+                    }
+                    Some(_) => removals.expired.push(event_position(&event)),
+                    None => removals.orphaned.push(event_position(&event)),
                 }
             }
             if retention_start.is_none() {
@@ -150,7 +160,7 @@ impl ImageState {
     pub fn export_events(&self, after: (u64, EventPosition)) -> Result<Option<(u64, ImportEvents)>, StateError> {
         let (after_uid, after_position) = after;
         let data = self.data();
-        let mut collections = self.data().collections.all_stored();
+        let mut collections = self.data().collections.all_collections();
         collections.retain(|collection| !collection.dropped && collection.uid >= after_uid);
         collections.sort_by_key(|collection| collection.uid);
 
@@ -163,7 +173,8 @@ impl ImageState {
             } else {
                 EventPosition::default()
             };
-            let events = events_between(&data.table.view(), collection.uid, first, END).take(RECORDS_PER_COMMAND);
+            let events = events_between(&data.table.snapshot_view(), collection.uid, first, MAX_EVENT_POSITION)
+                .take(MAX_RECORDS_PER_COMMAND);
             let events = events.collect::<Result<Vec<_>, _>>()?;
             if !events.is_empty() {
                 let batch = ImportEvents {

@@ -3,7 +3,7 @@
 //! Image IDs hash to *slots*, which are assigned to shard groups. A *document* is a stored image.
 
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED, THUMBNAIL};
+use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID, THUMBNAIL};
 use omma_common::schema::stored::{is_client_supplied, is_computable_from_thumbnail};
 use omma_common::schema::values::Values;
 use omma_common::slot::slot_of;
@@ -13,13 +13,12 @@ use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
 use crate::images::state::ImageState;
 use crate::images::store::etag;
-use crate::images::{DocId, Document, Expiry, image_count_of, schema_of};
+use crate::images::{DocId, Document, Expiry, count_images_with_field, schema_of};
 
 impl ImageState {
     /// Whether the slots of all `ids` are currently writable. This check only avoids wasted work; the authoritative
     /// check happens when the command is applied.
-    // RENAME: are_ids_writable
-    pub fn may_write(&self, ids: &[String]) -> bool {
+    pub fn are_ids_writable(&self, ids: &[String]) -> bool {
         let slots = self.data().slots();
         ids.iter().all(|id| slots.is_writable(slot_of(id)))
     }
@@ -29,7 +28,7 @@ impl ImageState {
     /// # Errors
     /// Fails if the collection is dropped, the group does not serve the image's slot, or the table cannot be read.
     pub fn get(&self, uid: u64, id: &str, fields: &[FieldId]) -> Result<Option<GroupImage>, StateError> {
-        self.snapshot_of(uid)?.get(id, fields, None)
+        self.collection_snapshot(uid)?.get(id, fields, None)
     }
 }
 
@@ -45,17 +44,18 @@ impl Snapshot {
             return Err(StateError::SlotsMoved);
         }
 
-        let Some(doc) = self.doc_of(id)? else { return Ok(None) };
+        let Some(doc) = self.find_doc_id(id)? else {
+            return Ok(None);
+        };
         let is_expired = match expiry {
-            Some(expiry) => expiry.includes(&self.values(doc, &[ATTRIBUTES])?),
+            Some(expiry) => expiry.is_expired(&self.values(doc, &[ATTRIBUTES])?),
             None => false,
         };
-        (!is_expired).then(|| self.image(doc, fields)).transpose()
+        (!is_expired).then(|| self.read_image(doc, fields)).transpose()
     }
 
     /// Reads a document with its values and versions for `fields`, without checking its slot or its expiry.
-    // RENAME: find_document
-    pub(crate) fn document(
+    pub(crate) fn find_document(
         &self,
         id: &str,
         fields: impl IntoIterator<Item = FieldId>,
@@ -64,11 +64,10 @@ impl Snapshot {
     }
 
     /// Reads the image of a document that is known to exist, with its etag and its values for `fields`.
-    // RENAME: read_image
-    pub(super) fn image(&self, doc: DocId, fields: &[FieldId]) -> Result<GroupImage, StateError> {
+    pub(super) fn read_image(&self, doc: DocId, fields: &[FieldId]) -> Result<GroupImage, StateError> {
         let images = self.images();
         let schema = schema_of(self.collection());
-        let record = images.known_record(doc)?;
+        let record = images.existing_record(doc)?;
 
         // The etag covers all values that the client sent, even those that were not requested.
         let etag_fields = schema
@@ -77,7 +76,7 @@ impl Snapshot {
             .filter(|(_, field)| is_client_supplied(field, &record.content_digest))
             .map(|(id, _)| *id);
         let mut values = images
-            .with_values(doc, StoredRecord::default(), etag_fields.chain(fields.iter().copied()))?
+            .load_document(doc, StoredRecord::default(), etag_fields.chain(fields.iter().copied()))?
             .values;
         let etag = etag::compute(schema, &record.content_digest, &values);
         let needs_content = self.needs_content(doc, &values)?;
@@ -103,10 +102,11 @@ impl Snapshot {
     fn needs_content(&self, doc: DocId, loaded: &Values) -> Result<bool, StateError> {
         let collection = self.collection();
         let lacks = |field| {
-            let may_lack = image_count_of(collection, field) < collection.image_count && !loaded.contains_key(&field);
+            let may_lack =
+                count_images_with_field(collection, field) < collection.image_count && !loaded.contains_key(&field);
             Ok::<_, StateError>(may_lack && self.images().value(field, doc)?.is_none())
         };
-        for (id, field) in schema_of(collection).fields.range(LAST_RESERVED + 1..) {
+        for (id, field) in schema_of(collection).fields.range(LAST_RESERVED_ID + 1..) {
             if field.origin() == Origin::Content
                 && lacks(*id)?
                 && (!is_computable_from_thumbnail(field) || lacks(THUMBNAIL)?)

@@ -5,12 +5,12 @@ use std::ops::Bound;
 use omma_common::ids::FieldId;
 use omma_common::slot::SlotSet;
 use omma_index::AllowList;
-use omma_index::attributes::{INSERTION, Order, PageOptions, Selection, SortKey};
+use omma_index::attributes::{INSERTION_TIME_ATTRIBUTE, Order, PageOptions, Selection, SortKey};
 use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage};
 use omma_proto::v1::{Filter, ImageOrder};
 use prost::Message;
 
-use super::snapshot::{Selecting, Snapshot};
+use super::snapshot::{FilterEvaluator, Snapshot};
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::state::ImageState;
@@ -47,31 +47,30 @@ impl ImageState {
     /// # Errors
     /// Fails if the collection is dropped, the group does not serve the requested slots, or the table cannot be read.
     pub fn list(&self, uid: u64, options: &ListOptions<'_>) -> Result<Page, StateError> {
-        let (snapshot, documents) = self.listed(uid, options)?;
-        page(&snapshot, documents, options)
+        let (snapshot, documents) = self.find_page_documents(uid, options)?;
+        load_page(&snapshot, documents, options)
     }
 
     /// Finds the sort keys and documents of the next page, plus one extra document if more follow.
-    // RENAME: find_page_documents
-    pub(super) fn listed(
+    pub(super) fn find_page_documents(
         &self,
         uid: u64,
         options: &ListOptions<'_>,
     ) -> Result<(Snapshot, Vec<(SortKey, DocId)>), StateError> {
-        let select = |evaluator: Selecting| options.filter.map(|filter| evaluator.satisfying(filter));
+        let select = |evaluator: FilterEvaluator| options.filter.map(|filter| evaluator.select_unrestricted(filter));
         if options.order.is_none() {
-            let (snapshot, selection) = self.snapshot_with(uid, options.slots, select)?;
+            let (snapshot, selection) = self.snapshot_and_select(uid, options.slots, select)?;
             if let Some(documents) = scan_in_id_order(&snapshot, selection.as_ref(), options)? {
                 return Ok((snapshot, documents));
             }
         }
 
-        self.snapshot_with(uid, options.slots, |evaluator| {
-            let id_filter = &|id: &str| id.starts_with(options.id_prefix) && evaluator.wants(id);
+        self.snapshot_and_select(uid, options.slots, |evaluator| {
+            let id_filter = &|id: &str| id.starts_with(options.id_prefix) && evaluator.is_in_requested_slots(id);
             let selection = select(evaluator);
             let page_options = PageOptions {
-                among: selection.as_ref(),
-                is_wanted: id_filter,
+                selection: selection.as_ref(),
+                id_filter,
                 after: options.after,
                 count: options.count + 1,
             };
@@ -83,11 +82,11 @@ impl ImageState {
                 return evaluator.index.page_shuffled(page_options);
             }
             let attribute = if order.by_create_time {
-                INSERTION
+                INSERTION_TIME_ATTRIBUTE
             } else {
                 &order.attribute
             };
-            evaluator.index.page(
+            evaluator.index.page_by_attribute(
                 Order {
                     attribute,
                     descending: order.descending,
@@ -99,8 +98,7 @@ impl ImageState {
 }
 
 /// Reads `documents` into a page. Sets `has_more` if the page cannot hold them all.
-// RENAME: load_page
-pub(super) fn page(
+pub(super) fn load_page(
     snapshot: &Snapshot,
     documents: Vec<(SortKey, DocId)>,
     options: &ListOptions<'_>,
@@ -112,7 +110,7 @@ pub(super) fn page(
         if page.has_more {
             break;
         }
-        let image = snapshot.image(doc, options.fields)?;
+        let image = snapshot.read_image(doc, options.fields)?;
         bytes += image.encoded_len();
         page.images.push(ListedImage {
             image: Some(image),
@@ -148,8 +146,8 @@ fn scan_in_id_order(
         if !key.starts_with(&prefix) || ids.len() > options.count {
             break;
         }
-        let (id, doc) = keys::open_id(&key, &value)?;
-        if snapshot.wants(&id) && selection.is_none_or(|selection| selection.contains(doc)) {
+        let (id, doc) = keys::decode_id_entry(&key, &value)?;
+        if snapshot.is_in_requested_slots(&id) && selection.is_none_or(|selection| selection.contains(doc)) {
             ids.push((id.into_bytes(), doc));
             continue;
         }

@@ -14,7 +14,7 @@ use omma_common::topk::TopK;
 use omma_index::SearchOptions;
 
 use super::batch::read_all;
-use super::neighbors::{EmbeddingReader, Nearest, Neighbor, Scope, best_part};
+use super::neighbors::{EmbeddingReader, KnnQuery, Neighbor, SearchScope, best_embedding_score};
 use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
@@ -25,7 +25,7 @@ use crate::images::store::keys::Version;
 /// Computes the exact scores of the candidates of one search.
 struct Rescorer<'a> {
     snapshot: &'a Snapshot,
-    scope: &'a Scope,
+    scope: &'a SearchScope,
     vector: &'a Arc<VectorIndex>,
     reader: EmbeddingReader,
     query: Arc<[f32]>,
@@ -54,9 +54,9 @@ impl Rescorer<'_> {
 
     /// Whether `version` is visible in the snapshot, and its document is not excluded.
     fn is_eligible(&self, version: Version) -> bool {
-        let excluded_docs = &self.scope.skipped;
-        self.vector.is_visible(version, self.snapshot.view.applied)
-            && (excluded_docs.is_empty() || !excluded_docs.contains(&self.vector.doc_of(version)))
+        let excluded_docs = &self.scope.excluded_docs;
+        self.vector.is_visible(version, self.snapshot.view.applied_index)
+            && (excluded_docs.is_empty() || !excluded_docs.contains(&self.vector.doc_for_version(version)))
     }
 
     /// Reads and scores the embeddings of `versions`. The score is `None` if the value is gone or outside the requested
@@ -64,8 +64,8 @@ impl Rescorer<'_> {
     fn read_scores(&self, versions: &[Version]) -> Result<Vec<Option<Score>>, StateError> {
         if self.reads_records {
             let score = |record: Option<Arc<CachedRecord>>| {
-                let record = record.filter(|record| self.snapshot.wants(&record.id))?;
-                best_part(&self.query, &record.embeddings)
+                let record = record.filter(|record| self.snapshot.is_in_requested_slots(&record.id))?;
+                best_embedding_score(&self.query, &record.embeddings)
             };
             return self
                 .read_records(versions)
@@ -78,7 +78,7 @@ impl Rescorer<'_> {
         let vector = self.vector.clone();
         let query = self.query.clone();
         let scores = read_all(versions, move |version| {
-            reader.score(vector.doc_of(version), version, &query)
+            reader.score(vector.doc_for_version(version), version, &query)
         });
         scores.into_iter().collect()
     }
@@ -87,7 +87,9 @@ impl Rescorer<'_> {
     fn read_records(&self, versions: &[Version]) -> Vec<Result<Option<Arc<CachedRecord>>, StateError>> {
         let reader = self.reader.clone();
         let vector = self.vector.clone();
-        read_all(versions, move |version| reader.record(vector.doc_of(version), version))
+        read_all(versions, move |version| {
+            reader.read_record(vector.doc_for_version(version), version)
+        })
     }
 }
 
@@ -96,16 +98,15 @@ impl Snapshot {
     ///
     /// # Errors
     /// Fails if the field is dropped, or if an embedding cannot be read.
-    // RENAME: search_nearest
-    pub(crate) fn nearest(&self, query: Nearest, scope: &Scope) -> Result<Vec<Neighbor>, StateError> {
-        let Nearest {
+    pub(crate) fn search_nearest(&self, query: KnnQuery, scope: &SearchScope) -> Result<Vec<Neighbor>, StateError> {
+        let KnnQuery {
             field,
             embedding,
             k,
             min_score,
             accuracy,
         } = query;
-        self.check_field(field)?;
+        self.ensure_field_not_dropped(field)?;
         let Some(vector) = self.view.vectors.get(&field) else {
             return Ok(Vec::new());
         };
@@ -113,10 +114,10 @@ impl Snapshot {
             snapshot: self,
             scope,
             vector,
-            reader: self.reader(field),
+            reader: self.embedding_reader(field),
             query: Arc::from(embedding),
             // Without quantization nearly all candidates become hits, whose records are needed anyway.
-            reads_records: self.only.is_some() || !vector.index.has_codes(),
+            reads_records: self.slot_filter.is_some() || !vector.index.has_codes(),
         };
 
         let defaults = SearchOptions::new(k);
@@ -125,10 +126,10 @@ impl Snapshot {
             .map_or(defaults.max_ties, |limit| defaults.max_ties.min(limit as usize));
         let options = SearchOptions {
             accuracy,
-            share: self.share,
+            share: self.slot_fraction,
             least: min_score,
             max_ties,
-            left_out: scope.left_out.and_then(|doc| self.visible_version(vector, doc)),
+            left_out: scope.unseen_doc.and_then(|doc| self.visible_version(vector, doc)),
             ..defaults
         };
         let hits = vector.search(embedding, options, scope.allowed.as_ref(), |versions| {
@@ -143,10 +144,10 @@ impl Snapshot {
         let mut top = TopK::new(k);
         for (version, record) in versions.iter().zip(rescorer.read_records(&versions)) {
             if let Some(record) = record?
-                && let Some(score) = best_part(embedding, &record.embeddings)
+                && let Some(score) = best_embedding_score(embedding, &record.embeddings)
             {
                 top.push(Neighbor {
-                    doc: vector.doc_of(*version),
+                    doc: vector.doc_for_version(*version),
                     score,
                     record,
                 });
@@ -157,8 +158,12 @@ impl Snapshot {
 
     /// The similarity between `embedding` and a document's value for `field`, or `None` if the document has no such
     /// value.
-    // RENAME: score_document
-    pub(crate) fn score(&self, field: FieldId, embedding: &[f32], doc: DocId) -> Result<Option<Score>, StateError> {
+    pub(crate) fn score_document(
+        &self,
+        field: FieldId,
+        embedding: &[f32],
+        doc: DocId,
+    ) -> Result<Option<Score>, StateError> {
         let Some(vector) = self.view.vectors.get(&field) else {
             return Ok(None);
         };
@@ -166,17 +171,17 @@ impl Snapshot {
             return Ok(None);
         };
         Ok(self
-            .reader(field)
-            .record(doc, version)?
-            .and_then(|record| best_part(embedding, &record.embeddings)))
+            .embedding_reader(field)
+            .read_record(doc, version)?
+            .and_then(|record| best_embedding_score(embedding, &record.embeddings)))
     }
 
     /// The newest version of a document's embeddings that is visible in this snapshot.
     fn visible_version(&self, vector: &VectorIndex, doc: DocId) -> Option<Version> {
         let mut versions = Vec::new();
-        vector.versions_of(doc, |version| versions.push(version));
+        vector.for_each_version(doc, |version| versions.push(version));
         versions
             .into_iter()
-            .rfind(|version| vector.is_visible(*version, self.view.applied))
+            .rfind(|version| vector.is_visible(*version, self.view.applied_index))
     }
 }

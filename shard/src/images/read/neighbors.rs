@@ -18,14 +18,13 @@ use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
 use crate::images::DocId;
 use crate::images::indexes::cache::{CacheNamespace, CachedRecord};
-use crate::images::store::documents::{Images, open_embeddings};
+use crate::images::store::documents::{DocumentReader, decode_embeddings};
 use crate::images::store::keys::Version;
 use crate::store::TableView;
 
 /// A k-nearest-neighbor query on one field.
 #[derive(Debug, Clone, Copy)]
-// RENAME: KnnQuery
-pub(crate) struct Nearest<'a> {
+pub(crate) struct KnnQuery<'a> {
     pub(crate) field: FieldId,
     /// The query vector, normalized to unit length.
     pub(crate) embedding: &'a [f32],
@@ -39,17 +38,14 @@ pub(crate) struct Nearest<'a> {
 
 /// The documents that a search may return.
 #[derive(Clone, Default)]
-// RENAME: SearchScope
-pub(crate) struct Scope {
+pub(crate) struct SearchScope {
     /// The documents that match the filter, or `None` if there is no filter.
     pub(crate) allowed: Option<Selection>,
     /// Documents to exclude. They are dropped during rescoring, so the index search is as fast as one without a filter.
-    // RENAME: excluded_docs
-    pub(crate) skipped: HashSet<DocId>,
+    pub(crate) excluded_docs: HashSet<DocId>,
     /// A document that the search treats as if it had never been indexed: the graph search does not even pass through
     /// it. See `Query.treat_as_unseen`.
-    // RENAME: unseen_doc
-    pub(crate) left_out: Option<DocId>,
+    pub(crate) unseen_doc: Option<DocId>,
     /// Limits the number of extra candidates that are considered because they tie with the last hit. See
     /// `GroupQuery.max_ties`.
     pub(crate) max_ties: Option<u32>,
@@ -76,8 +72,7 @@ impl Ranked for Neighbor {
 
 /// The highest cosine similarity between `query` and any of `embeddings`, with the region of that embedding. The first
 /// embedding wins a tie. Returns `None` if no embedding has the query's dimension.
-// RENAME: best_embedding_score
-pub(crate) fn best_part(query: &[f32], embeddings: &Embeddings) -> Option<Score> {
+pub(crate) fn best_embedding_score(query: &[f32], embeddings: &Embeddings) -> Option<Score> {
     // Clamp the score, because rounding can make an embedding's norm slightly greater than 1.
     let score = |(region, embedding)| Score {
         value: dot(query, embedding).clamp(-1.0, 1.0),
@@ -103,8 +98,7 @@ pub(super) struct EmbeddingReader {
 }
 
 impl Snapshot {
-    // RENAME: embedding_reader
-    pub(super) fn reader(&self, field: FieldId) -> EmbeddingReader {
+    pub(super) fn embedding_reader(&self, field: FieldId) -> EmbeddingReader {
         EmbeddingReader {
             table: self.view.table.clone(),
             collection: self.view.collection.clone(),
@@ -115,8 +109,8 @@ impl Snapshot {
 }
 
 impl EmbeddingReader {
-    fn images(&self) -> Images<'_, TableView> {
-        Images {
+    fn images(&self) -> DocumentReader<'_, TableView> {
+        DocumentReader {
             table: &self.table,
             collection: &self.collection,
         }
@@ -127,12 +121,11 @@ impl EmbeddingReader {
             .images()
             .value(self.field, doc)?
             .filter(|value| value.version == version);
-        value.map(|value| open_embeddings(&value.bytes)).transpose()
+        value.map(|value| decode_embeddings(&value.bytes)).transpose()
     }
 
     /// Reads and caches a document's image ID and embeddings. Returns `None` if its value does not have this `version`.
-    // RENAME: read_record
-    pub(super) fn record(&self, doc: DocId, version: Version) -> Result<Option<Arc<CachedRecord>>, StateError> {
+    pub(super) fn read_record(&self, doc: DocId, version: Version) -> Result<Option<Arc<CachedRecord>>, StateError> {
         let cache_key = (self.collection.uid, self.field, version);
         if let Some(cached) = self.cache.get(cache_key) {
             return Ok(Some(cached));
@@ -141,7 +134,7 @@ impl EmbeddingReader {
             return Ok(None);
         };
         let record = Arc::new(CachedRecord {
-            id: self.images().known_record(doc)?.id,
+            id: self.images().existing_record(doc)?.id,
             embeddings,
         });
         self.cache.insert(cache_key, record.clone());
@@ -152,10 +145,10 @@ impl EmbeddingReader {
     /// second lookup for the image ID.
     pub(super) fn score(&self, doc: DocId, version: Version, query: &[f32]) -> Result<Option<Score>, StateError> {
         match self.cache.get((self.collection.uid, self.field, version)) {
-            Some(cached) => Ok(best_part(query, &cached.embeddings)),
+            Some(cached) => Ok(best_embedding_score(query, &cached.embeddings)),
             None => Ok(self
                 .read(doc, version)?
-                .and_then(|embeddings| best_part(query, &embeddings))),
+                .and_then(|embeddings| best_embedding_score(query, &embeddings))),
         }
     }
 }

@@ -8,10 +8,10 @@ use omma_common::topk::TopK;
 use omma_index::SearchOptions;
 use omma_proto::internal::v1::GroupHit;
 
-use super::neighbors::{Nearest, Scope, best_part};
+use super::neighbors::{KnnQuery, SearchScope, best_embedding_score};
 use crate::group::state_machine::StateError;
 use crate::images::state::ImageState;
-use crate::images::store::documents::{open_embeddings, values_from};
+use crate::images::store::documents::{decode_embeddings, scan_field_values};
 use crate::images::store::keys;
 use crate::store::Table;
 
@@ -29,8 +29,7 @@ pub struct RecallSample {
     /// The hits that were returned.
     pub hits: Vec<GroupHit>,
     /// The search saw at least all log entries up to this index.
-    // RENAME: applied_index
-    pub applied: u64,
+    pub applied_index: u64,
 }
 
 /// The recall of one query, as the ratio `found / expected`.
@@ -53,8 +52,7 @@ impl ImageState {
     ///
     /// # Errors
     /// Fails if the collection or the field is dropped, or if the table cannot be read.
-    // RENAME: measure_recall
-    pub fn recall(
+    pub fn measure_recall(
         &self,
         sample: &RecallSample,
         mut may_continue: impl FnMut() -> bool,
@@ -62,17 +60,19 @@ impl ImageState {
         let data = self.data();
         let vector = data
             .collections
-            .live(sample.uid)
-            .and_then(|collection| collection.vector(sample.field));
+            .indexes(sample.uid)
+            .and_then(|collection| collection.vector_index(sample.field));
         let ground_truth = if vector.is_some_and(|vector| vector.index.has_codes()) {
-            let query = Nearest {
+            let query = KnnQuery {
                 field: sample.field,
                 embedding: &sample.query,
                 k: sample.k,
                 min_score: f32::MIN,
                 accuracy: SearchOptions::EXACT,
             };
-            let neighbors = self.snapshot_of(sample.uid)?.nearest(query, &Scope::default())?;
+            let neighbors = self
+                .collection_snapshot(sample.uid)?
+                .search_nearest(query, &SearchScope::default())?;
             let hits = neighbors.iter().map(|hit| (hit.record.id.as_str(), hit.score.value));
             let scores = self.unchanged_scores(sample, hits)?;
             may_continue().then_some(scores)
@@ -95,11 +95,11 @@ impl ImageState {
         let mut scores = Vec::new();
         for (id, score) in hits {
             let document = self
-                .snapshot_of(sample.uid)?
-                .document(id, [sample.field])?
+                .collection_snapshot(sample.uid)?
+                .find_document(id, [sample.field])?
                 .unwrap_or_default();
             let version = document.versions.get(&sample.field);
-            if version.is_some_and(|version| keys::index_of(*version) <= sample.applied) {
+            if version.is_some_and(|version| keys::log_index_of(*version) <= sample.applied_index) {
                 scores.push(score);
             }
         }
@@ -120,14 +120,14 @@ fn exact_scores(
     let mut next_doc = 0;
     while may_continue() {
         let first_doc = next_doc;
-        for entry in values_from(table, sample.uid, sample.field, first_doc).take(RECORDS_PER_CHECK) {
+        for entry in scan_field_values(table, sample.uid, sample.field, first_doc).take(RECORDS_PER_CHECK) {
             let (doc, value) = entry?;
-            if keys::index_of(doc) > sample.applied {
+            if keys::log_index_of(doc) > sample.applied_index {
                 break;
             }
             next_doc = doc + 1;
-            let score = best_part(&sample.query, &open_embeddings(&value.bytes)?);
-            if let Some(score) = score.filter(|_| keys::index_of(value.version) <= sample.applied) {
+            let score = best_embedding_score(&sample.query, &decode_embeddings(&value.bytes)?);
+            if let Some(score) = score.filter(|_| keys::log_index_of(value.version) <= sample.applied_index) {
                 top.push((doc, score.value));
             }
         }

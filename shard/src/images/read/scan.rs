@@ -8,19 +8,17 @@ use omma_common::slot::{SlotSet, slot_of};
 
 use super::snapshot::Snapshot;
 use crate::group::state_machine::StateError;
-use crate::images::store::documents::Documents;
-use crate::images::{DocId, Document, image_count_of, schema_of};
+use crate::images::store::documents::DocumentIter;
+use crate::images::{DocId, Document, count_images_with_field, schema_of};
 
 /// Maximum number of documents that one call examines.
 const MAX_SCANNED_DOCS: usize = 20_000;
 /// A scan ends after the values that it returns exceed this size.
-// RENAME: MAX_SCAN_BYTES
-pub(super) const MAX_BYTES: usize = 16 << 20;
+pub(super) const MAX_SCAN_BYTES: usize = 16 << 20;
 
 /// The parameters of a scan for documents that lack a field.
 #[derive(Debug, Clone)]
-// RENAME: BackfillScan
-pub(crate) struct Scan {
+pub(crate) struct BackfillScan {
     /// The field to backfill. If it is computed from another field, only documents that have that input are returned.
     pub(crate) missing_field: FieldId,
     /// A field that the job requires. Documents without it are counted in [`ScanResult::skipped_count`], and not
@@ -55,21 +53,19 @@ pub(crate) struct ScanResult {
 
 impl Snapshot {
     /// Scans the documents after the cursor, oldest first.
-    // RENAME: scan_for_backfill
-    pub(crate) fn scan(&self, scan: &Scan) -> Result<ScanResult, StateError> {
+    pub(crate) fn scan_for_backfill(&self, scan: &BackfillScan) -> Result<ScanResult, StateError> {
         self.collect_lacking(self.images().scan_without_values(scan.cursor.saturating_add(1)), scan)
     }
 
     /// Scans the documents before the cursor, newest first. [`ScanResult::remaining`] is meaningless in the result.
-    // RENAME: scan_for_backfill_reverse
-    pub(crate) fn scan_back(&self, scan: &Scan) -> Result<ScanResult, StateError> {
-        self.collect_lacking(self.images().scan_back(scan.cursor), scan)
+    pub(crate) fn scan_for_backfill_reverse(&self, scan: &BackfillScan) -> Result<ScanResult, StateError> {
+        self.collect_lacking(self.images().scan_reverse(scan.cursor), scan)
     }
 
     /// Collects the `documents` that lack the field, until a limit is reached.
-    fn collect_lacking(&self, documents: Documents, scan: &Scan) -> Result<ScanResult, StateError> {
-        self.check_owned(&scan.slots)?;
-        self.check_field(scan.missing_field)?;
+    fn collect_lacking(&self, documents: DocumentIter, scan: &BackfillScan) -> Result<ScanResult, StateError> {
+        self.ensure_slots_writable(&scan.slots)?;
+        self.ensure_field_not_dropped(scan.missing_field)?;
 
         let images = self.images();
         let mut result = ScanResult {
@@ -83,12 +79,12 @@ impl Snapshot {
             if doc > scan.last_doc {
                 break;
             }
-            if result.documents.len() >= scan.limit || bytes > MAX_BYTES || scanned == MAX_SCANNED_DOCS {
+            if result.documents.len() >= scan.limit || bytes > MAX_SCAN_BYTES || scanned == MAX_SCANNED_DOCS {
                 let index = self
                     .view
                     .indexes
                     .as_ref()
-                    .map(|indexes| indexes.attributes_as_of(self.view.applied));
+                    .map(|indexes| indexes.attributes_as_of(self.view.applied_index));
                 let remaining = index
                     .transpose()?
                     .map_or(0, |index| index.count_between(result.cursor, scan.last_doc));
@@ -96,10 +92,10 @@ impl Snapshot {
             }
 
             result.cursor = doc;
-            if !scan.slots.contains(slot_of(&record.id)) || !self.lacks(scan.missing_field, doc)? {
+            if !scan.slots.contains(slot_of(&record.id)) || !self.lacks_field(scan.missing_field, doc)? {
                 continue;
             }
-            let document = images.with_values(doc, record, scan.fields.iter().copied().chain(scan.required_field))?;
+            let document = images.load_document(doc, record, scan.fields.iter().copied().chain(scan.required_field))?;
             if scan
                 .required_field
                 .is_some_and(|required_field| !document.values.contains_key(&required_field))
@@ -117,8 +113,7 @@ impl Snapshot {
     ///
     /// During resharding the group also holds images of other slots. If `exact` is set, a full scan excludes these
     /// images. Otherwise the count may include them.
-    // RENAME: count_missing
-    pub(crate) fn missing(&self, field: FieldId, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
+    pub(crate) fn count_missing(&self, field: FieldId, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
         let in_all_slots = self.count_missing_from_totals(field);
         if in_all_slots == 0 || !exact || !self.view.slots.holds_records_outside(slots) {
             return Ok(in_all_slots);
@@ -127,7 +122,7 @@ impl Snapshot {
         let mut count = 0;
         for document in self.images().scan_without_values(0) {
             let Document { doc, record, .. } = document?;
-            if slots.contains(slot_of(&record.id)) && self.lacks(field, doc)? {
+            if slots.contains(slot_of(&record.id)) && self.lacks_field(field, doc)? {
                 count += 1;
             }
         }
@@ -146,16 +141,15 @@ impl Snapshot {
     /// Number of images in all slots that lack `field`, derived from the collection's totals without a scan.
     fn count_missing_from_totals(&self, field: FieldId) -> u64 {
         let collection = self.collection();
-        let expected = self
-            .input_field(field)
-            .map_or(collection.image_count, |input| image_count_of(collection, input));
-        expected.saturating_sub(image_count_of(collection, field))
+        let expected = self.input_field(field).map_or(collection.image_count, |input| {
+            count_images_with_field(collection, input)
+        });
+        expected.saturating_sub(count_images_with_field(collection, field))
     }
 
     /// Whether a document should have a value for `field`, but has none. A field that is computed from another field is
     /// expected only if the document has that input.
-    // RENAME: lacks_field
-    pub(super) fn lacks(&self, field: FieldId, doc: DocId) -> Result<bool, StateError> {
+    pub(super) fn lacks_field(&self, field: FieldId, doc: DocId) -> Result<bool, StateError> {
         let has_value = |field| Ok::<_, StateError>(self.images().value(field, doc)?.is_some());
         Ok(!has_value(field)? && self.input_field(field).map_or(Ok(true), has_value)?)
     }

@@ -6,18 +6,18 @@
 //! value proves nothing. The job instead marks each image that it must retry with the [`SKIP_REASON_ATTRIBUTE`] attribute.
 
 use bytes::Bytes;
-use omma_common::duplicates::state::SKIPPED;
+use omma_common::duplicates::state::SKIP_REASON_ATTRIBUTE;
 use omma_common::filter::{all_of, equals, exists, not};
 use omma_common::ids::FieldId;
-use omma_common::schema::built_in::{MATCHES, THUMBNAIL};
+use omma_common::schema::built_in::{DUPLICATE_MATCHES, THUMBNAIL};
 use omma_common::slot::SlotSet;
 use omma_index::AllowList;
 use omma_proto::attributes::integer;
 use omma_proto::internal::v1::{ListGroupResponse as Page, ListedImage};
 use omma_proto::v1::SkipReason;
 
-use super::list::{ListOptions, page};
-use super::scan::{MAX_BYTES, Scan, ScanResult};
+use super::list::{ListOptions, load_page};
+use super::scan::{BackfillScan, MAX_SCAN_BYTES, ScanResult};
 use crate::group::state_machine::StateError;
 use crate::images::{DocId, ImageState};
 
@@ -40,21 +40,21 @@ impl ImageState {
             count: MAX_SCANNED,
             ..*options
         };
-        let (snapshot, candidates) = self.listed(uid, &scan_options)?;
-        snapshot.check_field(field)?;
+        let (snapshot, candidates) = self.find_page_documents(uid, &scan_options)?;
+        snapshot.ensure_field_not_dropped(field)?;
         let scan_end = candidates.get(MAX_SCANNED).map(|(key, _)| key.clone());
-        let marked_for_retry = snapshot.select_now(&exists(SKIPPED))?;
+        let marked_for_retry = snapshot.select_from_latest_index(&exists(SKIP_REASON_ATTRIBUTE))?;
 
         let mut skipped = Vec::new();
         for (key, doc) in candidates {
             let is_skipped = match field {
-                MATCHES => {
+                DUPLICATE_MATCHES => {
                     marked_for_retry
                         .as_ref()
                         .is_some_and(|marked_for_retry| marked_for_retry.contains(doc))
-                        || snapshot.lacks(THUMBNAIL, doc)?
+                        || snapshot.lacks_field(THUMBNAIL, doc)?
                 }
-                _ => snapshot.lacks(field, doc)?,
+                _ => snapshot.lacks_field(field, doc)?,
             };
             if is_skipped && doc <= cursor {
                 skipped.push((key, doc));
@@ -64,7 +64,7 @@ impl ImageState {
             }
         }
 
-        let mut page = page(&snapshot, skipped, options)?;
+        let mut page = load_page(&snapshot, skipped, options)?;
         if !page.has_more
             && let Some(scan_end) = scan_end
         {
@@ -81,25 +81,28 @@ impl ImageState {
     ///
     /// During resharding the group also holds images of other slots. If `exact` is set, a slow scan excludes these
     /// images. Otherwise the count may include them.
-    // RENAME: count_unchecked_for_duplicates
-    pub(crate) fn count_not_compared(&self, uid: u64, slots: &SlotSet, exact: bool) -> Result<u64, StateError> {
+    pub(crate) fn count_unchecked_for_duplicates(
+        &self,
+        uid: u64,
+        slots: &SlotSet,
+        exact: bool,
+    ) -> Result<u64, StateError> {
         let skipped_with_thumbnail = all_of([
-            exists(SKIPPED),
-            not(equals(SKIPPED, integer(SkipReason::NoThumbnail as i64))),
+            exists(SKIP_REASON_ATTRIBUTE),
+            not(equals(SKIP_REASON_ATTRIBUTE, integer(SkipReason::NoThumbnail as i64))),
         ]);
-        let (snapshot, marked_for_retry) = self.snapshot_with(uid, Some(slots), |evaluator| {
+        let (snapshot, marked_for_retry) = self.snapshot_and_select(uid, Some(slots), |evaluator| {
             evaluator.select(&skipped_with_thumbnail, None).len()
         })?;
-        Ok(snapshot.missing(THUMBNAIL, slots, exact)? + marked_for_retry as u64)
+        Ok(snapshot.count_missing(THUMBNAIL, slots, exact)? + marked_for_retry as u64)
     }
 
     /// Returns the next documents in the range of `scan` that are marked for a retry.
-    // RENAME: scan_marked_for_retry
-    pub(crate) fn scan_marked(&self, uid: u64, scan: &Scan) -> Result<ScanResult, StateError> {
-        let (snapshot, marked_for_retry) = self.snapshot_with(uid, Some(&scan.slots), |evaluator| {
-            evaluator.select(&exists(SKIPPED), None)
+    pub(crate) fn scan_marked_for_retry(&self, uid: u64, scan: &BackfillScan) -> Result<ScanResult, StateError> {
+        let (snapshot, marked_for_retry) = self.snapshot_and_select(uid, Some(&scan.slots), |evaluator| {
+            evaluator.select(&exists(SKIP_REASON_ATTRIBUTE), None)
         })?;
-        snapshot.check_owned(&scan.slots)?;
+        snapshot.ensure_slots_writable(&scan.slots)?;
 
         let images = snapshot.images();
         let mut result = ScanResult {
@@ -111,11 +114,11 @@ impl ImageState {
             .keys()
             .filter(|doc| *doc > scan.cursor && *doc <= scan.last_doc)
         {
-            if result.documents.len() >= scan.limit || bytes > MAX_BYTES {
+            if result.documents.len() >= scan.limit || bytes > MAX_SCAN_BYTES {
                 result.remaining += 1;
                 continue;
             }
-            let document = images.with_values(doc, images.known_record(doc)?, scan.fields.iter().copied())?;
+            let document = images.load_document(doc, images.existing_record(doc)?, scan.fields.iter().copied())?;
             bytes += document.values.values().map(Bytes::len).sum::<usize>();
             result.cursor = doc;
             result.documents.push(document);

@@ -9,7 +9,7 @@ use omma_proto::internal::v1::StoredCollection;
 use parking_lot::Mutex;
 
 use crate::group::state_machine::StateError;
-use crate::memory::Memory;
+use crate::memory::MemoryMonitor;
 use crate::store::{MEMTABLE_BYTES, TableView};
 
 /// A snapshot that is not read for this long is dropped.
@@ -55,9 +55,9 @@ impl Backups {
         &self,
         snapshot: BackupSnapshot,
         tenant: u64,
-        memory: &Memory,
+        memory: &MemoryMonitor,
     ) -> Result<u64, StateError> {
-        let has_memory = memory.has_plenty_for(MAX_SNAPSHOTS * MEMTABLE_BYTES as usize);
+        let has_memory = memory.has_ample_room_for(MAX_SNAPSHOTS * MEMTABLE_BYTES as usize);
         self.drop_idle();
 
         let mut snapshots = self.0.lock();
@@ -97,34 +97,30 @@ impl Backups {
     }
 
     /// The disk space in bytes that dropping the snapshots of the collection `uid` would free.
-    // RENAME: retained_disk_bytes
-    pub(in crate::images) fn replaced_bytes(&self, uid: u64) -> u64 {
+    pub(in crate::images) fn retained_disk_bytes(&self, uid: u64) -> u64 {
         let snapshots = self.0.lock();
         snapshots
             .values()
             .filter(|open| open.snapshot.collection.uid == uid)
-            .map(|open| open.snapshot.table.replaced_bytes())
+            .map(|open| open.snapshot.table.retained_disk_bytes())
             .sum()
     }
 
     /// Drops the snapshots of the collection `uid`.
-    // RENAME: drop_for_collection
-    pub(in crate::images) fn end(&self, uid: u64) {
+    pub(in crate::images) fn drop_for_collection(&self, uid: u64) {
         self.0.lock().retain(|_, open| open.snapshot.collection.uid != uid);
     }
 
     /// Makes all snapshots appear idle.
     #[cfg(test)]
-    // RENAME: expire_all
-    pub(in crate::images) fn let_all_expire(&self) {
+    pub(in crate::images) fn expire_all(&self) {
         for open in self.0.lock().values_mut() {
             open.last_used -= IDLE_TIMEOUT;
         }
     }
 
     /// Records that the last page of a snapshot has been read.
-    // RENAME: mark_finished
-    pub(in crate::images) fn finish(&self, id: u64) {
+    pub(in crate::images) fn mark_finished(&self, id: u64) {
         if let Some(open) = self.0.lock().get_mut(&id) {
             open.is_finished = true;
         }

@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 use crate::images::indexes::collection::Indexes;
 use crate::images::schema_of;
 use crate::images::store::digest::{self, Digest};
-use crate::images::store::writes::dropped;
+use crate::images::store::writes::dropped_collection_entry;
 
 /// A live collection, that is, one that has not been dropped.
 struct Entry {
@@ -34,22 +34,24 @@ pub(in crate::images) struct Collections(RwLock<CollectionTable>);
 
 impl Collections {
     /// The schema, counts and digests of a collection, even a dropped one. `None` if this group has never seen it.
-    // RENAME: get
-    pub(in crate::images) fn stored(&self, uid: u64) -> Option<Arc<StoredCollection>> {
+    pub(in crate::images) fn get(&self, uid: u64) -> Option<Arc<StoredCollection>> {
         let table = self.0.read();
         let stored = table.entries.get(&uid).map(|entry| entry.stored.clone());
-        stored.or_else(|| table.dropped.contains(&uid).then(|| Arc::new(dropped(uid))))
+        stored.or_else(|| {
+            table
+                .dropped
+                .contains(&uid)
+                .then(|| Arc::new(dropped_collection_entry(uid)))
+        })
     }
 
     /// The indexes of a collection, or `None` if it is unknown, dropped, or has no indexes yet.
-    // RENAME: indexes
-    pub(in crate::images) fn live(&self, uid: u64) -> Option<Arc<Indexes>> {
+    pub(in crate::images) fn indexes(&self, uid: u64) -> Option<Arc<Indexes>> {
         self.0.read().entries.get(&uid).and_then(|entry| entry.indexes.clone())
     }
 
     /// The indexes of all live collections.
-    // RENAME: all_indexes
-    pub(in crate::images) fn all_live(&self) -> Vec<Arc<Indexes>> {
+    pub(in crate::images) fn all_indexes(&self) -> Vec<Arc<Indexes>> {
         self.0
             .read()
             .entries
@@ -59,8 +61,7 @@ impl Collections {
     }
 
     /// The schemas, counts and digests of all live collections, in UID order.
-    // RENAME: live_collections
-    pub(in crate::images) fn live_stored(&self) -> Vec<StoredCollection> {
+    pub(in crate::images) fn live_collections(&self) -> Vec<StoredCollection> {
         self.0
             .read()
             .entries
@@ -70,14 +71,14 @@ impl Collections {
     }
 
     /// All live collections in UID order, followed by all dropped collections.
-    // RENAME: all_collections
-    pub(in crate::images) fn all_stored(&self) -> Vec<StoredCollection> {
+    pub(in crate::images) fn all_collections(&self) -> Vec<StoredCollection> {
         let table = self.0.read();
         let live = table
             .entries
             .values()
             .map(|entry| StoredCollection::clone(&entry.stored));
-        live.chain(table.dropped.iter().map(|uid| dropped(*uid))).collect()
+        live.chain(table.dropped.iter().map(|uid| dropped_collection_entry(*uid)))
+            .collect()
     }
 
     /// The digest of all records and events. For a collection in `changed`, that pending state is used instead of the
@@ -98,9 +99,8 @@ impl Collections {
     ///
     /// This does not change the counts or the digest. These are updated only after the records are stored, so that a
     /// failed write does not look like divergence.
-    // RENAME: get_or_create_indexes
-    pub(in crate::images) fn live_or_new(&self, uid: u64) -> Arc<Indexes> {
-        if let Some(indexes) = self.live(uid) {
+    pub(in crate::images) fn get_or_create_indexes(&self, uid: u64) -> Arc<Indexes> {
+        if let Some(indexes) = self.indexes(uid) {
             return indexes;
         }
 
@@ -130,8 +130,7 @@ impl Collections {
     }
 
     /// Records that all data of a dropped collection has been removed from the table.
-    // RENAME: mark_cleaned_up
-    pub(in crate::images) fn cleared(&self, uid: u64) {
+    pub(in crate::images) fn mark_cleaned_up(&self, uid: u64) {
         self.0.write().awaiting_cleanup.remove(&uid);
     }
 

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use super::collections::Collections;
 use super::digest_history::DigestHistory;
 use super::generations::{checkpoint_dir, state_table};
-use super::preload::Preloaded;
+use super::preload::PreloadedIndexes;
 use super::recent_events::RecentEvents;
 use crate::format::{read_message, read_u64, with_checksum};
 use crate::group::state_machine::StateError;
@@ -34,15 +34,14 @@ pub(in crate::images) struct ReplicaData {
     /// Holds the documents, collections, request outcomes and Raft state.
     pub(in crate::images) table: Table,
     /// The directory of this generation's checkpoints.
-    // RENAME: checkpoint_dir
-    pub(in crate::images) checkpoints: PathBuf,
+    pub(in crate::images) checkpoint_dir: PathBuf,
     pub(in crate::images) collections: Collections,
     /// Held while a batch of entries is applied, from computing its changes until they are published.
     pub(in crate::images) apply_lock: Mutex<()>,
     /// The state that new reads see.
-    pub(super) published: Mutex<Published>,
+    pub(super) published: Mutex<PublishedState>,
     /// Removed embeddings that running reads may still need, oldest first.
-    pub(super) retired: Mutex<VecDeque<Retired>>,
+    pub(super) retired: Mutex<VecDeque<RetiredValues>>,
     /// The replica's digests at recent log indexes.
     pub(in crate::images) digest_history: Mutex<DigestHistory>,
     /// The subscriptions that have recently received events.
@@ -53,15 +52,12 @@ pub(in crate::images) struct ReplicaData {
     pub(in crate::images) removed_bytes: AtomicU64,
     /// The saved outcomes of requests at or before this log index are past their retry window, and are treated as
     /// deleted.
-    // RENAME: forgotten_index
-    pub(in crate::images) forgotten: AtomicU64,
+    pub(in crate::images) forgotten_index: AtomicU64,
 }
 
 /// The state as of the last published batch.
-// RENAME: PublishedState
-pub(super) struct Published {
-    // RENAME: applied_index
-    pub(super) applied: u64,
+pub(super) struct PublishedState {
+    pub(super) applied_index: u64,
     pub(super) slots: Arc<Slots>,
     /// A snapshot of the published table while the next batch is being written. `None` if the live table is current.
     pub(super) table: Option<TableView>,
@@ -71,8 +67,7 @@ pub(super) struct Published {
 }
 
 /// Removed values that stay in their vector indexes until all reads that hold `lease` have finished.
-// RENAME: RetiredValues
-pub(super) struct Retired {
+pub(super) struct RetiredValues {
     pub(super) lease: Weak<()>,
     pub(super) values: Vec<(Weak<VectorIndex>, ValueKey)>,
 }
@@ -85,28 +80,28 @@ impl ReplicaData {
         group: GroupId,
         generation: u64,
         config: &ImagesConfig,
-        mut preloaded: Preloaded,
+        mut preloaded: PreloadedIndexes,
     ) -> Result<Self, StateError> {
         let table = state_table(store, group, generation)?;
         let applied_index = table
-            .get(keys::APPLIED)?
+            .get(keys::APPLIED_INDEX)?
             .map_or(Ok(0), |value| read_u64("index", &value))?;
         let slots = table
             .get(keys::SLOTS)?
             .map_or(Ok(StoredSlots::default()), |value| read_message("slots", &value))?;
         let removed_bytes = table
-            .get(keys::REMOVED)?
+            .get(keys::REMOVED_BYTES)?
             .map_or(Ok(0), |value| read_u64("size of removed data", &value))?;
         let slots = Arc::new(Slots::from_stored(slots));
 
         let data = Self {
             generation,
             config: config.clone(),
-            checkpoints: checkpoint_dir(store.path(), group, generation),
+            checkpoint_dir: checkpoint_dir(store.path(), group, generation),
             collections: Collections::default(),
             apply_lock: Mutex::default(),
-            published: Mutex::new(Published {
-                applied: applied_index,
+            published: Mutex::new(PublishedState {
+                applied_index,
                 slots,
                 table: None,
                 lease: Arc::default(),
@@ -114,14 +109,14 @@ impl ReplicaData {
             retired: Mutex::default(),
             digest_history: Mutex::default(),
             recent_events: Mutex::new(RecentEvents::new(applied_index)),
-            cache: config.record_cache.part(),
+            cache: config.record_cache.new_namespace(),
             removed_bytes: AtomicU64::new(removed_bytes),
-            forgotten: AtomicU64::new(outcomes::open_table(&table)?),
+            forgotten_index: AtomicU64::new(outcomes::initialize(&table)?),
             table,
         };
 
-        checkpoint::remove_leftovers(&data.checkpoints)?;
-        for entry in data.table.prefix(keys::COLLECTIONS) {
+        checkpoint::remove_leftovers(&data.checkpoint_dir)?;
+        for entry in data.table.scan_prefix(keys::COLLECTIONS) {
             let stored: StoredCollection = read_message("collection", &entry?.1)?;
             if stored.dropped {
                 drop(data.collections.update([stored]));
@@ -131,8 +126,8 @@ impl ReplicaData {
                 data.collections.insert(stored, Arc::new(indexes));
             }
         }
-        for entry in data.table.prefix(keys::CLEARED) {
-            data.collections.cleared(keys::trailing_key(&entry?.0)?);
+        for entry in data.table.scan_prefix(keys::CLEARED_COLLECTIONS) {
+            data.collections.mark_cleaned_up(keys::trailing_u64(&entry?.0)?);
         }
         Ok(data)
     }
@@ -140,11 +135,10 @@ impl ReplicaData {
     /// Writes a batch, and adds `removed_bytes` to the count of removed data that triggers compaction. The caller holds
     /// the
     /// apply lock.
-    // RENAME: write_batch
-    pub(in crate::images) fn apply_removing(&self, mut batch: Batch, removed_bytes: u64) -> Result<(), StateError> {
+    pub(in crate::images) fn write_batch(&self, mut batch: Batch, removed_bytes: u64) -> Result<(), StateError> {
         if removed_bytes > 0 {
             let total = self.removed_bytes.fetch_add(removed_bytes, Ordering::Relaxed) + removed_bytes;
-            batch.insert(keys::REMOVED, with_checksum(&total.to_be_bytes()));
+            batch.insert(keys::REMOVED_BYTES, with_checksum(&total.to_be_bytes()));
         }
         Ok(self.table.apply(batch)?)
     }

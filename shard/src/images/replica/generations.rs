@@ -19,8 +19,7 @@ const MAX_STALE_GENERATIONS: u64 = 16;
 /// Name of the table that maps each group to its current generation.
 const CATALOG_TABLE: &str = "catalog";
 /// Name of the directory in the store that holds all checkpoints.
-// RENAME: CHECKPOINTS_DIR
-pub(in crate::images) const CHECKPOINTS: &str = "checkpoints";
+pub(in crate::images) const CHECKPOINTS_DIR: &str = "checkpoints";
 
 fn table_name(group: GroupId, generation: u64) -> String {
     format!("state.{group}.{generation}")
@@ -28,7 +27,7 @@ fn table_name(group: GroupId, generation: u64) -> String {
 
 /// The directory of a generation's checkpoints, inside the directory `store`.
 pub(in crate::images) fn checkpoint_dir(store: &Path, group: GroupId, generation: u64) -> PathBuf {
-    store.join(CHECKPOINTS).join(format!("{group}.{generation}"))
+    store.join(CHECKPOINTS_DIR).join(format!("{group}.{generation}"))
 }
 
 /// The current generation of `group`, which is 0 until a snapshot has been installed.

@@ -25,7 +25,7 @@ use self::data::ReplicaData;
 use self::generations::{
     current_generation, remove_generation, remove_other_generations, state_table, switch_generation,
 };
-use self::preload::Preloaded;
+use self::preload::PreloadedIndexes;
 use super::ImagesConfig;
 use crate::group::state_machine::StateError;
 use crate::store::{Store, Table};
@@ -42,8 +42,7 @@ pub(super) struct Replica {
     /// When this process last wrote a checkpoint, if it has written one.
     pub(super) last_checkpoint_time: Mutex<Option<Instant>>,
     /// Number of records received so far from the snapshot that is being installed; 0 if there is none.
-    // RENAME: snapshot_records_received
-    pub(super) received: AtomicU64,
+    pub(super) snapshot_records_received: AtomicU64,
     pub(super) backups: Backups,
 }
 
@@ -53,7 +52,7 @@ impl Replica {
         store: Store,
         group: GroupId,
         config: &ImagesConfig,
-        preloaded: Preloaded,
+        preloaded: PreloadedIndexes,
     ) -> Result<Self, StateError> {
         let generation = current_generation(&store, group)?;
         remove_other_generations(&store, group, generation)?;
@@ -64,7 +63,7 @@ impl Replica {
             store,
             data: RwLock::new(Arc::new(data)),
             last_checkpoint_time: Mutex::default(),
-            received: AtomicU64::new(0),
+            snapshot_records_received: AtomicU64::new(0),
             backups: Backups::default(),
         })
     }
@@ -77,8 +76,7 @@ impl Replica {
     /// Builds the next generation and switches to it. Reads use the old generation until the switch.
     ///
     /// `fill` writes the new table, and reports the number of records written so far in its second argument.
-    // RENAME: install_generation
-    pub(super) fn install(
+    pub(super) fn install_generation(
         &self,
         fill: impl FnOnce(&Table, &AtomicU64) -> Result<(), StateError>,
     ) -> Result<(), StateError> {
@@ -88,13 +86,16 @@ impl Replica {
 
         // An earlier installation may have been interrupted.
         remove_generation(store, *group, generation)?;
-        self.received.store(0, Ordering::Relaxed);
-        let fill_result = fill(&state_table(store, *group, generation)?, &self.received);
-        self.received.store(0, Ordering::Relaxed);
+        self.snapshot_records_received.store(0, Ordering::Relaxed);
+        let fill_result = fill(
+            &state_table(store, *group, generation)?,
+            &self.snapshot_records_received,
+        );
+        self.snapshot_records_received.store(0, Ordering::Relaxed);
         fill_result?;
 
         switch_generation(store, *group, generation)?;
-        let installed = ReplicaData::open(store, *group, generation, &config, Preloaded::new())?;
+        let installed = ReplicaData::open(store, *group, generation, &config, PreloadedIndexes::new())?;
         let old = std::mem::replace(&mut *data.write(), Arc::new(installed));
 
         // Wait for the readers of the old generation. If one takes too long, the next restart removes the generation.

@@ -15,9 +15,9 @@ use super::data::ReplicaData;
 use crate::format::{damaged, read_message, read_u64};
 use crate::group::state_machine::StateError;
 use crate::images::indexes::checkpoint;
-use crate::images::indexes::collection::{Indexes, inserted};
+use crate::images::indexes::collection::{Indexes, insertion_position};
 use crate::images::indexes::vector::VectorIndex;
-use crate::images::store::documents::{Images, open_embeddings, schema_of, values_from};
+use crate::images::store::documents::{DocumentReader, decode_embeddings, scan_field_values, schema_of};
 use crate::images::store::keys::{self, Version};
 use crate::images::{DocId, Document};
 use crate::metrics::REPLAYED_IMAGES;
@@ -40,30 +40,30 @@ impl ReplicaData {
             Ok(restored) => restored,
             Err(error) => {
                 tracing::warn!(collection_uid = uid, %error, "checkpoint unusable: building the graph again from records");
-                checkpoint::remove(&self.checkpoints, uid)?;
+                checkpoint::remove(&self.checkpoint_dir, uid)?;
                 Indexes::new(uid)
             }
         };
 
-        let images = Images {
+        let images = DocumentReader {
             table: &*self.table,
             collection: stored,
         };
         for &field in images.schema().fields.keys() {
-            let Some(config) = self.config.index(stored, field) else {
+            let Some(config) = self.config.index_config(stored, field) else {
                 continue;
             };
-            let vector = indexes.vector_or_new(field, config)?;
+            let vector = indexes.get_or_create_vector_index(field, config)?;
             // Replay the watermark version itself too: the checkpoint may hold only some of that image's embeddings.
             self.catch_up_vector(&images, field, &vector, vector.index.stats().watermark)?;
         }
 
         // Rebuild the attribute index if it contains a field that was dropped after the checkpoint.
         let is_dropped = |id| !images.schema().fields.contains_key(&id);
-        if stored::filterable(schema_of(&indexes.restored)).any(is_dropped) {
+        if stored::filterable_field_ids(schema_of(&indexes.collection_at_checkpoint)).any(is_dropped) {
             *indexes.attributes.get_mut() = AttributeIndex::default();
         }
-        indexes.changed = catch_up_attributes(&images, indexes.attributes.get_mut())?.into();
+        indexes.changes_since_checkpoint = catch_up_attributes(&images, indexes.attributes.get_mut())?.into();
         Ok(indexes)
     }
 
@@ -74,13 +74,13 @@ impl ReplicaData {
             let vectors = indexes.vectors.read();
             vectors
                 .iter()
-                .all(|(field, vector)| Some(vector.index.config()) == self.config.index(stored, *field).as_ref())
+                .all(|(field, vector)| Some(vector.index.config()) == self.config.index_config(stored, *field).as_ref())
         };
         if let Some(indexes) = preloaded.filter(has_current_config) {
             return Ok(indexes);
         }
 
-        match checkpoint::read(&self.checkpoints, stored.uid)? {
+        match checkpoint::read(&self.checkpoint_dir, stored.uid)? {
             Some(checkpoint) => Ok(Indexes::restore(stored, &self.config, checkpoint)?),
             None => Ok(Indexes::new(stored.uid)),
         }
@@ -93,7 +93,7 @@ impl ReplicaData {
     /// are listed separately by version. This function merges the two sequences.
     fn catch_up_vector(
         &self,
-        images: &Images<TableView>,
+        images: &DocumentReader<TableView>,
         field: FieldId,
         vector: &VectorIndex,
         watermark: Version,
@@ -101,23 +101,23 @@ impl ReplicaData {
         let table = images.table;
         let uid = images.collection.uid;
         for entry in table.range(keys::tombstone(uid, field, 0)..=keys::tombstone(uid, field, Version::MAX)) {
-            vector.remove(keys::trailing_key(&entry?.0)?);
+            vector.remove(keys::trailing_u64(&entry?.0)?);
         }
 
         let mut later_versions = VecDeque::new();
         for entry in table.range(keys::later_version(uid, field, 0)..=keys::later_version(uid, field, Version::MAX)) {
             let (key, value) = entry?;
-            let version = keys::trailing_key(&key)?;
+            let version = keys::trailing_u64(&key)?;
             let doc = read_u64("document of a version", &value)?;
-            vector.note(doc, version);
+            vector.register_version(doc, version);
             if version >= watermark {
                 later_versions.push_back((version, doc));
             }
         }
 
         let insert = |doc, value: StoredValue| {
-            vector.insert(doc, value.version, &open_embeddings(&value.bytes)?);
-            vector.shorten_if_due(&self.config.memory);
+            vector.insert(doc, value.version, &decode_embeddings(&value.bytes)?);
+            vector.quantize_if_due(&self.config.memory);
             if value.version > watermark {
                 REPLAYED_IMAGES.inc();
             }
@@ -133,7 +133,7 @@ impl ReplicaData {
             Ok::<_, StateError>(())
         };
 
-        for entry in values_from(table, uid, field, watermark) {
+        for entry in scan_field_values(table, uid, field, watermark) {
             let (doc, value) = entry?;
             if value.version == doc {
                 insert_later_versions_before(doc)?;
@@ -146,7 +146,7 @@ impl ReplicaData {
 
 /// Brings an attribute index from a checkpoint up to date. Returns the number of updates and removals logged in the
 /// table.
-fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -> Result<u64, StateError> {
+fn catch_up_attributes(images: &DocumentReader<TableView>, index: &mut AttributeIndex) -> Result<u64, StateError> {
     let uid = images.collection.uid;
     let schema = images.schema();
 
@@ -171,19 +171,24 @@ fn catch_up_attributes(images: &Images<TableView>, index: &mut AttributeIndex) -
         *index = AttributeIndex::default();
         updated.clear();
     }
-    index.clear(updated.iter().copied());
+    index.clear_attributes(updated.iter().copied());
     for doc in updated {
         index.update(doc, &BTreeMap::new(), &images.attributes(doc)?);
     }
 
     // Add the documents that are newer than the index.
     let first_new = index.last_key().map_or(0, |last| last + 1);
-    let fields: Vec<_> = stored::filterable(schema).collect();
+    let fields: Vec<_> = stored::filterable_field_ids(schema).collect();
     for document in images.scan(first_new, &fields) {
         let Document {
             doc, record, values, ..
         } = document?;
-        index.insert_image(doc, &record.id, inserted(&record), &values::filterable(schema, &values));
+        index.insert_image(
+            doc,
+            &record.id,
+            insertion_position(&record),
+            &values::filterable_attributes(schema, &values),
+        );
     }
     Ok(change_count)
 }

@@ -10,7 +10,7 @@ use omma_common::ids::GroupId;
 use parking_lot::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::generations::{CHECKPOINTS, checkpoint_dir};
+use super::generations::{CHECKPOINTS_DIR, checkpoint_dir};
 use crate::images::ImagesConfig;
 use crate::images::indexes::checkpoint::{self, numbered_folders};
 use crate::images::indexes::collection::Indexes;
@@ -19,18 +19,15 @@ use crate::images::indexes::collection::Indexes;
 const GROUP_ID_RADIX: u32 = 10;
 
 /// Indexes loaded from checkpoints, by generation and collection UID.
-// RENAME: PreloadedIndexes
-pub(crate) type Preloaded = HashMap<(u64, u64), Indexes>;
+pub(crate) type PreloadedIndexes = HashMap<(u64, u64), Indexes>;
 
 /// The background tasks that load checkpoints, by group.
-// RENAME: CheckpointPreloader
-pub(crate) struct Preloads(Mutex<HashMap<GroupId, JoinHandle<Preloaded>>>);
+pub(crate) struct CheckpointPreloader(Mutex<HashMap<GroupId, JoinHandle<PreloadedIndexes>>>);
 
-impl Preloads {
+impl CheckpointPreloader {
     /// Starts to load the checkpoints in the directory `store`, for at most `max_groups` groups.
-    // RENAME: start
-    pub(crate) fn begin(store: &Path, config: &ImagesConfig, max_groups: usize) -> Self {
-        let mut groups = numbered_folders(&store.join(CHECKPOINTS), GROUP_ID_RADIX).unwrap_or_default();
+    pub(crate) fn start(store: &Path, config: &ImagesConfig, max_groups: usize) -> Self {
+        let mut groups = numbered_folders(&store.join(CHECKPOINTS_DIR), GROUP_ID_RADIX).unwrap_or_default();
         groups.dedup_by_key(|(group, _)| *group);
 
         let mut tasks = HashMap::new();
@@ -38,16 +35,19 @@ impl Preloads {
             let group = group as GroupId;
             let folder = checkpoint_dir(store, group, generation);
             let config = config.clone();
-            tasks.insert(group, spawn_blocking(move || read(&folder, generation, &config)));
+            tasks.insert(
+                group,
+                spawn_blocking(move || load_checkpoints(&folder, generation, &config)),
+            );
         }
         Self(Mutex::new(tasks))
     }
 
     /// Waits for the preload of `group`, if there is one. Call this before anything else touches the group's
     /// checkpoints.
-    pub(crate) async fn take(&self, group: GroupId) -> Preloaded {
+    pub(crate) async fn take(&self, group: GroupId) -> PreloadedIndexes {
         let Some(preload) = self.0.lock().remove(&group) else {
-            return Preloaded::new();
+            return PreloadedIndexes::new();
         };
         preload.await.unwrap_or_default()
     }
@@ -61,8 +61,7 @@ impl Preloads {
 
 /// Loads the checkpoints in `folder`. Unusable checkpoints are skipped silently; the replica reports them when it
 /// opens.
-// RENAME: load_checkpoints
-pub(in crate::images) fn read(folder: &Path, generation: u64, config: &ImagesConfig) -> Preloaded {
+pub(in crate::images) fn load_checkpoints(folder: &Path, generation: u64, config: &ImagesConfig) -> PreloadedIndexes {
     let mut uids = numbered_folders(folder, checkpoint::UID_RADIX).unwrap_or_default();
     uids.dedup_by_key(|(uid, _)| *uid);
     let restore = |(uid, _)| {

@@ -18,13 +18,13 @@ use omma_index::attributes::AttributeIndex;
 use omma_proto::internal::v1::StoredCollection;
 use parking_lot::RwLockWriteGuard;
 
-use super::data::{ReplicaData, Retired};
+use super::data::{ReplicaData, RetiredValues};
 use crate::group::state_machine::StateError;
 use crate::images::indexes::cache::ValueKey;
 use crate::images::indexes::changes::IndexChange;
 use crate::images::indexes::collection::Indexes;
 use crate::images::indexes::vector::VectorIndex;
-use crate::images::store::documents::open_embeddings;
+use crate::images::store::documents::decode_embeddings;
 use crate::images::store::slots::Slots;
 use crate::store::{Batch, TableView};
 
@@ -33,8 +33,7 @@ const ATTRIBUTE_LOCK_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A consistent view of one collection at one applied index.
 pub(in crate::images) struct CollectionView {
-    // RENAME: applied_index
-    pub(in crate::images) applied: u64,
+    pub(in crate::images) applied_index: u64,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) table: TableView,
     /// Has no schema if this group has never seen the collection.
@@ -49,8 +48,7 @@ pub(in crate::images) struct CollectionView {
 
 /// The effects of a batch of log entries, ready to be published.
 pub(in crate::images) struct PreparedBatch {
-    // RENAME: applied_index
-    pub(in crate::images) applied: u64,
+    pub(in crate::images) applied_index: u64,
     pub(in crate::images) slots: Arc<Slots>,
     pub(in crate::images) batch: Batch,
     /// Approximate size in bytes of the data that the batch removes.
@@ -68,9 +66,8 @@ impl ReplicaData {
     }
 
     /// The log index of the last published entry.
-    // RENAME: applied_index
-    pub(in crate::images) fn applied(&self) -> u64 {
-        self.published.lock().applied
+    pub(in crate::images) fn applied_index(&self) -> u64 {
+        self.published.lock().applied_index
     }
 
     /// Returns a view of a collection at the last published index.
@@ -80,21 +77,21 @@ impl ReplicaData {
     /// not know that.
     pub(in crate::images) fn view(&self, uid: u64) -> Result<CollectionView, StateError> {
         let published = self.published.lock();
-        let collection = self.collections.stored(uid).unwrap_or_else(|| {
+        let collection = self.collections.get(uid).unwrap_or_else(|| {
             Arc::new(StoredCollection {
                 uid,
                 ..Default::default()
             })
         });
         if collection.dropped {
-            return Err(StateError::Dropped);
+            return Err(StateError::CollectionDropped);
         }
 
-        let indexes = self.collections.live(uid);
+        let indexes = self.collections.indexes(uid);
         Ok(CollectionView {
-            applied: published.applied,
+            applied_index: published.applied_index,
             slots: published.slots.clone(),
-            table: published.table.clone().unwrap_or_else(|| self.table.view()),
+            table: published.table.clone().unwrap_or_else(|| self.table.snapshot_view()),
             vectors: indexes
                 .as_ref()
                 .map(|indexes| indexes.vectors.read().clone())
@@ -108,13 +105,12 @@ impl ReplicaData {
     /// Returns a view like [`Self::view`], and the result of running `select` on the attribute index as of that view.
     ///
     /// The attribute index is read-locked while `select` runs, which delays or defers updates to it.
-    // RENAME: view_and_select
-    pub(in crate::images) fn view_with<T>(
+    pub(in crate::images) fn view_and_select<T>(
         &self,
         uid: u64,
         select: impl FnOnce(&CollectionView, &AttributeIndex) -> T,
     ) -> Result<(CollectionView, T), StateError> {
-        let indexes = match self.collections.live(uid) {
+        let indexes = match self.collections.indexes(uid) {
             Some(indexes) => indexes,
             None => {
                 let view = self.view(uid)?;
@@ -129,13 +125,13 @@ impl ReplicaData {
 
         let mut attributes = indexes.attributes.read();
         let mut view = self.view(uid)?;
-        if indexes.is_behind(view.applied) {
+        if indexes.has_deferred_updates(view.applied_index) {
             // Apply the deferred updates first, which needs the write lock.
             drop(attributes);
             drop(view);
             let mut locked = indexes.attributes.write();
             view = self.view(uid)?;
-            indexes.catch_up(&mut locked, view.applied)?;
+            indexes.apply_deferred(&mut locked, view.applied_index)?;
             attributes = RwLockWriteGuard::downgrade(locked);
         }
 
@@ -146,7 +142,7 @@ impl ReplicaData {
     /// Writes a batch to the table and the indexes, and makes it visible to new reads. The caller holds the apply lock.
     pub(in crate::images) fn publish(&self, next: PreparedBatch) -> Result<(), StateError> {
         let PreparedBatch {
-            applied: applied_index,
+            applied_index,
             slots,
             batch,
             removed_bytes,
@@ -157,7 +153,7 @@ impl ReplicaData {
         index_changes.retain(|uid, _| collections.get(uid).is_some_and(|stored| !stored.dropped));
         let indexes: Vec<_> = index_changes
             .keys()
-            .map(|uid| self.collections.live_or_new(*uid))
+            .map(|uid| self.collections.get_or_create_indexes(*uid))
             .collect();
 
         let mut retired = Vec::new();
@@ -172,24 +168,24 @@ impl ReplicaData {
         }
 
         // Reads keep using a snapshot of the old table until the batch is published.
-        self.published.lock().table = Some(self.table.view());
-        self.apply_removing(batch, removed_bytes)?;
+        self.published.lock().table = Some(self.table.snapshot_view());
+        self.write_batch(batch, removed_bytes)?;
 
         // Updated attribute indexes stay locked until the batch is published, so that no read sees them early.
         let mut attribute_locks = Vec::new();
         let deadline = Instant::now() + ATTRIBUTE_LOCK_TIMEOUT;
         for (indexes, changes) in indexes.iter().zip(index_changes.into_values()) {
-            if indexes.defer(applied_index, changes, &self.table)
+            if indexes.enqueue_updates(applied_index, changes, &self.table)
                 && let Some(mut attributes) = indexes.attributes.try_write_until(deadline)
             {
-                indexes.catch_up(&mut attributes, applied_index)?;
+                indexes.apply_deferred(&mut attributes, applied_index)?;
                 attribute_locks.push(attributes);
             }
         }
 
         let mut published = self.published.lock();
         let dropped_indexes = self.collections.update(collections.into_values());
-        published.applied = applied_index;
+        published.applied_index = applied_index;
         published.slots = slots;
         published.table = None;
         // New reads get a new lease, so the old one expires when the last earlier read finishes.
@@ -204,7 +200,7 @@ impl ReplicaData {
         drop(dropped_indexes);
 
         if let Some(lease) = old_lease {
-            self.retired.lock().push_back(Retired { lease, values: retired });
+            self.retired.lock().push_back(RetiredValues { lease, values: retired });
         }
         self.remove_retired();
         Ok(())
@@ -224,13 +220,15 @@ impl ReplicaData {
             match *change {
                 // The same batch may have dropped the field.
                 IndexChange::AddEmbeddings { field, doc, ref value }
-                    if let Some(config) = self.config.index(stored, field) =>
+                    if let Some(config) = self.config.index_config(stored, field) =>
                 {
-                    indexes
-                        .vector_or_new(field, config)?
-                        .insert(doc, value.version, &open_embeddings(&value.bytes)?);
+                    indexes.get_or_create_vector_index(field, config)?.insert(
+                        doc,
+                        value.version,
+                        &decode_embeddings(&value.bytes)?,
+                    );
                 }
-                IndexChange::RemoveEmbeddings { field, version } if let Some(vector) = indexes.vector(field) => {
+                IndexChange::RemoveEmbeddings { field, version } if let Some(vector) = indexes.vector_index(field) => {
                     vector.retire(version, applied_index);
                     retired.push((Arc::downgrade(&vector), (indexes.uid, field, version)));
                 }
@@ -243,7 +241,7 @@ impl ReplicaData {
     /// Removes retired values from the vector indexes once no read can see them.
     pub(in crate::images) fn remove_retired(&self) {
         let mut retired = self.retired.lock();
-        while let Some(Retired { values, .. }) = retired.pop_front_if(|oldest| oldest.lease.strong_count() == 0) {
+        while let Some(RetiredValues { values, .. }) = retired.pop_front_if(|oldest| oldest.lease.strong_count() == 0) {
             for (vector, cache_key) in values {
                 let (_, _, version) = cache_key;
                 // Evict the value from the cache first. Removing it from the index also clears its retired mark, after

@@ -28,8 +28,7 @@ impl RecentEvents {
 
     /// Records that `subscriptions` received events in the batch that ends at log `index`. Call this before publishing
     /// it.
-    // RENAME: record
-    pub(in crate::images) fn note(&mut self, index: u64, subscriptions: impl IntoIterator<Item = SubscriptionKey>) {
+    pub(in crate::images) fn record(&mut self, index: u64, subscriptions: impl IntoIterator<Item = SubscriptionKey>) {
         self.last_event_index
             .extend(subscriptions.into_iter().map(|key| (key, index)));
         if self.last_event_index.len() > MAX_SUBSCRIPTIONS {
@@ -38,8 +37,7 @@ impl RecentEvents {
     }
 
     /// Lists the subscriptions with events after log `index`. `applied_index` must already be visible to reads.
-    // RENAME: poll_after
-    pub(in crate::images) fn after(&self, index: u64, applied_index: u64) -> PollEventsResponse {
+    pub(in crate::images) fn poll_after(&self, index: u64, applied_index: u64) -> PollEventsResponse {
         let subscriptions = self
             .last_event_index
             .iter()
@@ -65,16 +63,16 @@ mod tests {
             subscription_id,
         };
         let mut recent = RecentEvents::new(10);
-        recent.note(11, [key(1), key(2)]);
-        recent.note(12, [key(2)]);
-        assert_eq!(recent.after(11, 12).subscriptions, [key(2)]);
-        assert!(recent.after(9, 12).is_incomplete && !recent.after(10, 12).is_incomplete);
+        recent.record(11, [key(1), key(2)]);
+        recent.record(12, [key(2)]);
+        assert_eq!(recent.poll_after(11, 12).subscriptions, [key(2)]);
+        assert!(recent.poll_after(9, 12).is_incomplete && !recent.poll_after(10, 12).is_incomplete);
 
-        recent.note(13, (0..=MAX_SUBSCRIPTIONS as u64).map(key));
+        recent.record(13, (0..=MAX_SUBSCRIPTIONS as u64).map(key));
         assert!(
             recent.last_event_index.is_empty()
-                && recent.after(12, 13).is_incomplete
-                && !recent.after(13, 13).is_incomplete
+                && recent.poll_after(12, 13).is_incomplete
+                && !recent.poll_after(13, 13).is_incomplete
         );
     }
 }

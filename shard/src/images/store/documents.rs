@@ -11,7 +11,7 @@ use bytes::Bytes;
 use omma_common::embeddings::Embeddings;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
-use omma_common::schema::inheritance::Predecessor;
+use omma_common::schema::inheritance::ImageBeforeWrite;
 use omma_common::schema::stored;
 use omma_common::schema::values::{self, Values};
 use omma_proto::internal::v1::{StoredCollection, StoredRecord, StoredSchema, StoredValue, UpsertMode, UpsertRecord};
@@ -39,8 +39,8 @@ impl Document {
     }
 
     /// Borrows the document as the existing state that a write replaces or updates.
-    pub(crate) fn as_predecessor(&self) -> Predecessor<'_> {
-        Predecessor {
+    pub(crate) fn as_predecessor(&self) -> ImageBeforeWrite<'_> {
+        ImageBeforeWrite {
             record: &self.record,
             values: &self.values,
         }
@@ -61,7 +61,8 @@ impl Document {
     ///
     /// A delete by filter uses it to skip images that changed after they matched. All filterable values must be loaded.
     pub(in crate::images) fn versions_digest(&self, schema: &StoredSchema) -> u64 {
-        let versions = stored::filterable(schema).filter_map(|field| Some([field.into(), *self.versions.get(&field)?]));
+        let versions =
+            stored::filterable_field_ids(schema).filter_map(|field| Some([field.into(), *self.versions.get(&field)?]));
         let bytes: Vec<u8> = versions
             .flatten()
             .chain([self.doc])
@@ -91,7 +92,7 @@ impl Document {
 /// The schema of a collection. A dropped collection has an empty schema.
 pub(crate) fn schema_of(collection: &StoredCollection) -> &StoredSchema {
     static EMPTY: StoredSchema = StoredSchema {
-        last_id: 0,
+        last_field_id: 0,
         fields: BTreeMap::new(),
         quantization: 0,
     };
@@ -99,20 +100,18 @@ pub(crate) fn schema_of(collection: &StoredCollection) -> &StoredSchema {
 }
 
 /// Number of images that have a value for `field`.
-// RENAME: count_images_with_field
-pub(crate) fn image_count_of(collection: &StoredCollection, field: FieldId) -> u64 {
+pub(crate) fn count_images_with_field(collection: &StoredCollection, field: FieldId) -> u64 {
     collection.totals.get(&field).map_or(0, |totals| totals.image_count)
 }
 
 /// A reader for the images of one collection. `table` may be a snapshot, or a table with staged changes.
-// RENAME: DocumentReader
-pub(in crate::images) struct Images<'a, T> {
+pub(in crate::images) struct DocumentReader<'a, T> {
     pub(in crate::images) table: &'a T,
     /// Must be from the same point in time as `table`, so that the schema and counts describe its contents.
     pub(in crate::images) collection: &'a StoredCollection,
 }
 
-impl<'a, T: Lookup> Images<'a, T> {
+impl<'a, T: Lookup> DocumentReader<'a, T> {
     pub(in crate::images) fn schema(&self) -> &'a StoredSchema {
         schema_of(self.collection)
     }
@@ -123,8 +122,7 @@ impl<'a, T: Lookup> Images<'a, T> {
     }
 
     /// Looks up the document ID of an image ID.
-    // RENAME: find_doc_id
-    pub(in crate::images) fn doc_of(&self, id: &str) -> Result<Option<DocId>, StateError> {
+    pub(in crate::images) fn find_doc_id(&self, id: &str) -> Result<Option<DocId>, StateError> {
         // Each replica removes the records of a dropped collection at its own pace, so they must not affect any result.
         if self.collection.dropped {
             return Ok(None);
@@ -147,8 +145,7 @@ impl<'a, T: Lookup> Images<'a, T> {
     ///
     /// # Errors
     /// A missing record is reported as corruption.
-    // RENAME: existing_record
-    pub(in crate::images) fn known_record(&self, doc: DocId) -> Result<StoredRecord, StateError> {
+    pub(in crate::images) fn existing_record(&self, doc: DocId) -> Result<StoredRecord, StateError> {
         self.record(doc)?.ok_or_else(|| {
             damaged(
                 "record",
@@ -164,13 +161,12 @@ impl<'a, T: Lookup> Images<'a, T> {
         }
         self.table
             .look_up(&keys::value(self.collection.uid, field, doc))?
-            .map(|value| open_value(doc, &value))
+            .map(|value| decode_value(doc, &value))
             .transpose()
     }
 
     /// Builds a document from its record, and loads its values for `fields`.
-    // RENAME: load_document
-    pub(in crate::images) fn with_values(
+    pub(in crate::images) fn load_document(
         &self,
         doc: DocId,
         record: StoredRecord,
@@ -197,35 +193,39 @@ impl<'a, T: Lookup> Images<'a, T> {
         id: &str,
         fields: impl IntoIterator<Item = FieldId>,
     ) -> Result<Option<Document>, StateError> {
-        self.doc_of(id)?
-            .map(|doc| self.with_values(doc, self.known_record(doc)?, fields))
+        self.find_doc_id(id)?
+            .map(|doc| self.load_document(doc, self.existing_record(doc)?, fields))
             .transpose()
     }
 
     /// Reads the filterable attributes of a document.
     pub(in crate::images) fn attributes(&self, doc: DocId) -> Result<Attributes, StateError> {
-        let document = self.with_values(doc, StoredRecord::default(), stored::filterable(self.schema()))?;
-        Ok(values::filterable(self.schema(), &document.values))
+        let document = self.load_document(
+            doc,
+            StoredRecord::default(),
+            stored::filterable_field_ids(self.schema()),
+        )?;
+        Ok(values::filterable_attributes(self.schema(), &document.values))
     }
 }
 
-impl Images<'_, TableView> {
+impl DocumentReader<'_, TableView> {
     /// Iterates over the documents from `first` on, in ascending order, with their values for `fields`.
     ///
     /// This is a merge join of one range scan per field, so it needs no point lookups.
-    pub(in crate::images) fn scan(&self, first: DocId, fields: &[FieldId]) -> Documents {
+    pub(in crate::images) fn scan(&self, first: DocId, fields: &[FieldId]) -> DocumentIter {
         let table = self.table;
         let uid = self.collection.uid;
         let mut columns: Vec<_> = fields
             .iter()
             .filter(|field| self.collection.totals.contains_key(field))
-            .map(|&field| (field, values_from(table, uid, field, first).peekable()))
+            .map(|&field| (field, scan_field_values(table, uid, field, first).peekable()))
             .collect();
 
         let records = table.range(keys::record(uid, first)..=keys::record(uid, DocId::MAX));
         Box::new(records.map(move |entry| {
             let (key, record) = entry?;
-            let doc = keys::trailing_key(&key)?;
+            let doc = keys::trailing_u64(&key)?;
             let record = read_message("record", &record)?;
             let mut document = Document {
                 doc,
@@ -246,18 +246,17 @@ impl Images<'_, TableView> {
     }
 
     /// Iterates over the documents from `first` on, in ascending order, without loading their values.
-    pub(in crate::images) fn scan_without_values(&self, first: DocId) -> Documents {
+    pub(in crate::images) fn scan_without_values(&self, first: DocId) -> DocumentIter {
         self.scan(first, &[])
     }
 
     /// Iterates over the documents before `end`, newest first, without loading their values.
-    // RENAME: scan_reverse
-    pub(in crate::images) fn scan_back(&self, end: DocId) -> Documents {
+    pub(in crate::images) fn scan_reverse(&self, end: DocId) -> DocumentIter {
         let range = keys::record(self.collection.uid, 0)..keys::record(self.collection.uid, end);
         Box::new(self.table.range_descending(range).map(|entry| {
             let (key, record) = entry?;
             Ok(Document {
-                doc: keys::trailing_key(&key)?,
+                doc: keys::trailing_u64(&key)?,
                 record: read_message("record", &record)?,
                 ..Document::default()
             })
@@ -266,12 +265,10 @@ impl Images<'_, TableView> {
 }
 
 /// The iterator returned by [`DocumentReader::scan`] and [`DocumentReader::scan_reverse`].
-// RENAME: DocumentIter
-pub(in crate::images) type Documents = Box<dyn Iterator<Item = Result<Document, StateError>> + Send>;
+pub(in crate::images) type DocumentIter = Box<dyn Iterator<Item = Result<Document, StateError>> + Send>;
 
 /// Iterates over the values of one field with their document IDs, from document `first` on.
-// RENAME: scan_field_values
-pub(in crate::images) fn values_from(
+pub(in crate::images) fn scan_field_values(
     table: &TableView,
     uid: u64,
     field: FieldId,
@@ -281,14 +278,13 @@ pub(in crate::images) fn values_from(
         .range(keys::value(uid, field, first)..=keys::value(uid, field, DocId::MAX))
         .map(|entry| {
             let (key, value) = entry?;
-            let doc = keys::trailing_key(&key)?;
-            Ok((doc, open_value(doc, &value)?))
+            let doc = keys::trailing_u64(&key)?;
+            Ok((doc, decode_value(doc, &value)?))
         })
 }
 
 /// Verifies and decodes a stored value: a varint with the offset of its version from `doc`, followed by its bytes.
-// RENAME: decode_value
-pub(in crate::images) fn open_value(doc: DocId, stored: &[u8]) -> Result<StoredValue, StateError> {
+pub(in crate::images) fn decode_value(doc: DocId, stored: &[u8]) -> Result<StoredValue, StateError> {
     let mut rest = read_payload("value", stored)?;
     let version = decode_varint(&mut rest).ok().and_then(|offset| doc.checked_add(offset));
     Ok(StoredValue {
@@ -298,15 +294,17 @@ pub(in crate::images) fn open_value(doc: DocId, stored: &[u8]) -> Result<StoredV
 }
 
 /// Decodes the embeddings in a field value.
-// RENAME: decode_embeddings
-pub(in crate::images) fn open_embeddings(value: &Bytes) -> Result<Embeddings, StateError> {
+pub(in crate::images) fn decode_embeddings(value: &Bytes) -> Result<Embeddings, StateError> {
     Embeddings::from_value(value).map_err(|error| damaged("embedding", error.to_string()))
 }
 
 /// Reads the entry at `key`, verifies its checksum and returns its payload. `entry_name` names the entry in error
 /// messages.
-// RENAME: read_entry_payload
-pub(in crate::images) fn payload(table: &TableView, key: &[u8], entry_name: &str) -> Result<Option<Bytes>, StateError> {
+pub(in crate::images) fn read_entry_payload(
+    table: &TableView,
+    key: &[u8],
+    entry_name: &str,
+) -> Result<Option<Bytes>, StateError> {
     table
         .get(key)?
         .map(|value| read_payload(entry_name, &value).map(Bytes::copy_from_slice))

@@ -17,16 +17,14 @@ use crate::store::{Batch, Lookup, TableView};
 pub(in crate::images) const HEAD_KEY: u64 = 0;
 
 /// The greatest possible event position, for use as an upper bound.
-// RENAME: MAX_EVENT_POSITION
-pub(in crate::images) const END: EventPosition = EventPosition {
+pub(in crate::images) const MAX_EVENT_POSITION: EventPosition = EventPosition {
     subscription_id: u64::MAX,
-    origin: u32::MAX,
+    origin_group_id: u32::MAX,
     key: u64::MAX,
 };
 
 /// The position of an event in its log.
-// RENAME: event_position
-pub(in crate::images) fn place_of(event: &StoredEvent) -> EventPosition {
+pub(in crate::images) fn event_position(event: &StoredEvent) -> EventPosition {
     event.position.unwrap_or_default()
 }
 
@@ -39,7 +37,7 @@ fn stored_size(event: &StoredEvent) -> u64 {
 /// unused.
 pub(in crate::images) fn write_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
     batch.insert(
-        keys::event(collection.uid, place_of(event)),
+        keys::event(collection.uid, event_position(event)),
         message_with_checksum(event),
     );
     collection.event_bytes += stored_size(event);
@@ -48,7 +46,7 @@ pub(in crate::images) fn write_event(batch: &mut Batch, collection: &mut StoredC
 
 /// Removes an event or a log head in `batch`, and updates the size and digest of `collection`.
 pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut StoredCollection, event: &StoredEvent) {
-    batch.remove(keys::event(collection.uid, place_of(event)));
+    batch.remove(keys::event(collection.uid, event_position(event)));
     collection.event_bytes = collection.event_bytes.saturating_sub(stored_size(event));
     digest::add(
         &mut collection.events_digest,
@@ -57,8 +55,7 @@ pub(in crate::images) fn remove_event(batch: &mut Batch, collection: &mut Stored
 }
 
 /// Reads the event or log head at `position`.
-// RENAME: read_event
-pub(in crate::images) fn event(
+pub(in crate::images) fn read_event(
     table: &impl Lookup,
     uid: u64,
     position: EventPosition,

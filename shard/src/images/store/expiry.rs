@@ -19,8 +19,7 @@ pub struct Expiry {
     /// The attribute that holds an image's expiry time. If empty, no image expires.
     pub attribute: String,
     /// An image has expired if its expiry time is at or before this time.
-    // RENAME: cutoff
-    pub until: Timestamp,
+    pub cutoff: Timestamp,
 }
 
 impl Expiry {
@@ -29,14 +28,14 @@ impl Expiry {
         let cutoff = header.now.filter(|_| !header.expiry_attribute.is_empty())?;
         Some(Self {
             attribute: header.expiry_attribute.clone(),
-            until: cutoff,
+            cutoff,
         })
     }
 
     /// A filter that matches the expired images.
     pub fn filter(&self) -> Filter {
         let cutoff = AttributeValue {
-            kind: Some(Kind::TimestampValue(self.until)),
+            kind: Some(Kind::TimestampValue(self.cutoff)),
         };
         let range = RangeCondition {
             attribute: self.attribute.clone(),
@@ -47,13 +46,12 @@ impl Expiry {
     }
 
     /// Whether the image with these `values` has expired. `values` must include its attributes.
-    // RENAME: is_expired
-    pub fn includes(&self, values: &Values) -> bool {
+    pub fn is_expired(&self, values: &Values) -> bool {
         if self.attribute.is_empty() {
             return false;
         }
 
-        let attributes = values::attributes_value(values, ATTRIBUTES).attributes;
+        let attributes = values::decode_attributes(values, ATTRIBUTES).attributes;
         // The filter does not test the image ID, so an empty one will do.
         matches(&self.filter(), "", &attributes)
     }

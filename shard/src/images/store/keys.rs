@@ -37,8 +37,7 @@ pub(crate) type Version = u64;
 pub(crate) type DocId = Version;
 
 /// Maximum number of records in one command.
-// RENAME: MAX_RECORDS_PER_COMMAND
-pub const RECORDS_PER_COMMAND: usize = 1 << POSITION_BITS;
+pub const MAX_RECORDS_PER_COMMAND: usize = 1 << POSITION_BITS;
 /// Number of low bits of a [`Version`] that hold the position within the command.
 const POSITION_BITS: u32 = 12;
 /// Length in bytes of the one-byte prefix and the 64-bit number with which most keys start.
@@ -46,38 +45,31 @@ const HEADER_BYTES: usize = 1 + size_of::<u64>();
 
 /// The version of the record at `position` of the command at log `index`.
 pub(in crate::images) fn version(index: u64, position: usize) -> Version {
-    assert!(position < RECORDS_PER_COMMAND);
+    assert!(position < MAX_RECORDS_PER_COMMAND);
     (index << POSITION_BITS) | position as u64
 }
 
 /// The log index of the command that wrote a version.
-// RENAME: log_index_of
-pub(in crate::images) fn index_of(version: Version) -> u64 {
+pub(in crate::images) fn log_index_of(version: Version) -> u64 {
     version >> POSITION_BITS
 }
 
 /// Key of the Raft layer's state.
-// RENAME: RAFT_STATE
-pub(in crate::images) const RAFT: &[u8] = b"mraft";
+pub(in crate::images) const RAFT_STATE: &[u8] = b"mraft";
 /// Key of the newest applied log index.
-// RENAME: APPLIED_INDEX
-pub(in crate::images) const APPLIED: &[u8] = b"mapplied";
+pub(in crate::images) const APPLIED_INDEX: &[u8] = b"mapplied";
 /// Key of the slot states. Absent until a slot moves for the first time.
 pub(in crate::images) const SLOTS: &[u8] = b"mslots";
 /// Key of the approximate number of bytes that were removed since the last compaction.
-// RENAME: REMOVED_BYTES
-pub(in crate::images) const REMOVED: &[u8] = b"mremoved";
+pub(in crate::images) const REMOVED_BYTES: &[u8] = b"mremoved";
 /// Key of the log index up to which request outcomes have expired.
-// RENAME: FORGOTTEN_INDEX
-pub(in crate::images) const FORGOTTEN: &[u8] = b"mforgotten";
+pub(in crate::images) const FORGOTTEN_INDEX: &[u8] = b"mforgotten";
 /// Prefix of all [`move_log_entry`] keys.
-// RENAME: MOVE_LOG_PREFIX
-pub(in crate::images) const MOVING_CHANGES: &[u8] = b"d";
+pub(in crate::images) const MOVE_LOG_PREFIX: &[u8] = b"d";
 /// Prefix of all collections.
 pub(in crate::images) const COLLECTIONS: &[u8] = b"c";
 /// Prefix of all [`cleared_collection`] keys.
-// RENAME: CLEARED_COLLECTIONS
-pub(in crate::images) const CLEARED: &[u8] = b"e";
+pub(in crate::images) const CLEARED_COLLECTIONS: &[u8] = b"e";
 /// Prefix of all [`dropped_field`] keys.
 pub(in crate::images) const DROPPED_FIELDS: &[u8] = b"x";
 
@@ -96,8 +88,7 @@ pub(in crate::images) fn collection(uid: u64) -> Vec<u8> {
 }
 
 /// Key that marks a dropped collection whose records have all been removed.
-// RENAME: cleared_collection
-pub(in crate::images) fn cleared(uid: u64) -> Vec<u8> {
+pub(in crate::images) fn cleared_collection(uid: u64) -> Vec<u8> {
     build_key(b'e', uid, &[])
 }
 
@@ -107,8 +98,7 @@ pub(in crate::images) fn id(uid: u64, id: impl AsRef<[u8]>) -> Vec<u8> {
 }
 
 /// Decodes an entry stored under an [`id`] key into the image ID and its document ID.
-// RENAME: decode_id_entry
-pub(in crate::images) fn open_id(table_key: &[u8], value: &[u8]) -> Result<(String, DocId), StateError> {
+pub(in crate::images) fn decode_id_entry(table_key: &[u8], value: &[u8]) -> Result<(String, DocId), StateError> {
     let image_id = table_key
         .get(HEADER_BYTES..)
         .and_then(|bytes| std::str::from_utf8(bytes).ok())
@@ -153,12 +143,11 @@ pub(in crate::images) fn dropped_field(uid: u64, field: FieldId) -> Vec<u8> {
 }
 
 /// Decodes a [`dropped_field`] key into the collection UID and the field ID.
-// RENAME: decode_dropped_field
-pub(in crate::images) fn open_dropped_field(table_key: &[u8]) -> Result<(u64, FieldId), StateError> {
+pub(in crate::images) fn decode_dropped_field(table_key: &[u8]) -> Result<(u64, FieldId), StateError> {
     let (rest, field) = table_key
         .split_last_chunk()
         .ok_or_else(|| damaged("table", "a key is truncated"))?;
-    Ok((trailing_key(rest)?, FieldId::from_be_bytes(*field)))
+    Ok((trailing_u64(rest)?, FieldId::from_be_bytes(*field)))
 }
 
 /// Key of a request outcome. `position` is 0 unless the outcome was imported by a slot move.
@@ -176,8 +165,7 @@ pub(in crate::images) fn request(uid: u64, request_id: &str) -> Vec<u8> {
 }
 
 /// Key of a change to an image whose slot is being exported.
-// RENAME: move_log_entry
-pub(in crate::images) fn moving_change(move_id: u64, uid: u64, version: Version) -> Vec<u8> {
+pub(in crate::images) fn move_log_entry(move_id: u64, uid: u64, version: Version) -> Vec<u8> {
     build_key(b'd', move_id, &[uid.to_be_bytes(), version.to_be_bytes()].concat())
 }
 
@@ -185,33 +173,29 @@ pub(in crate::images) fn moving_change(move_id: u64, uid: u64, version: Version)
 pub(in crate::images) fn event(uid: u64, position: EventPosition) -> Vec<u8> {
     let suffix = [
         &position.subscription_id.to_be_bytes()[..],
-        &position.origin.to_be_bytes(),
+        &position.origin_group_id.to_be_bytes(),
         &position.key.to_be_bytes(),
     ];
     build_key(b's', uid, &suffix.concat())
 }
 
 /// Prefix of all changes during one slot move.
-// RENAME: move_log_prefix
-pub(in crate::images) fn moving_changes(move_id: u64) -> Vec<u8> {
+pub(in crate::images) fn move_log_prefix(move_id: u64) -> Vec<u8> {
     build_key(b'd', move_id, &[])
 }
 
 /// Prefixes of everything that belongs to a collection, except its own entry.
-// RENAME: collection_data_prefixes
-pub(in crate::images) fn contents(uid: u64) -> [Vec<u8>; 7] {
+pub(in crate::images) fn collection_data_prefixes(uid: u64) -> [Vec<u8>; 7] {
     [b'i', b'r', b'v', b'l', b't', b'n', b's'].map(|prefix| build_key(prefix, uid, &[]))
 }
 
 /// Prefixes of everything that belongs to a field.
-// RENAME: field_data_prefixes
-pub(in crate::images) fn field_contents(uid: u64, field: FieldId) -> [Vec<u8>; 3] {
+pub(in crate::images) fn field_data_prefixes(uid: u64, field: FieldId) -> [Vec<u8>; 3] {
     [b'v', b'l', b't'].map(|prefix| field_key(prefix, uid, field, &[]))
 }
 
 /// The document ID, version or log index at the end of a table key.
-// RENAME: trailing_u64
-pub(in crate::images) fn trailing_key(table_key: &[u8]) -> Result<DocId, StateError> {
+pub(in crate::images) fn trailing_u64(table_key: &[u8]) -> Result<DocId, StateError> {
     let key = table_key
         .last_chunk()
         .ok_or_else(|| damaged("table", "a key is truncated"))?;
@@ -225,17 +209,17 @@ mod tests {
     #[test]
     fn id_entries_round_trip_and_invalid_utf8_is_rejected() {
         assert_eq!(
-            open_id(&id(7, "ä/b"), &crate::format::with_checksum(&3u64.to_be_bytes())).unwrap(),
+            decode_id_entry(&id(7, "ä/b"), &crate::format::with_checksum(&3u64.to_be_bytes())).unwrap(),
             ("ä/b".to_owned(), 3)
         );
-        assert!(open_id(&id(7, [0xff_u8]), &crate::format::with_checksum(&3u64.to_be_bytes())).is_err());
+        assert!(decode_id_entry(&id(7, [0xff_u8]), &crate::format::with_checksum(&3u64.to_be_bytes())).is_err());
     }
 
     #[test]
     fn versions_and_record_keys_sort_in_log_order() {
         assert!(version(7, 4095) < version(8, 0));
-        assert_eq!(index_of(version(8, 4095)), 8);
+        assert_eq!(log_index_of(version(8, 4095)), 8);
         assert!(record(1, version(1, 0)) < record(1, version(256, 0)));
-        assert_eq!(trailing_key(&record(3, 77)).unwrap(), 77);
+        assert_eq!(trailing_u64(&record(3, 77)).unwrap(), 77);
     }
 }

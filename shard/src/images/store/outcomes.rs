@@ -66,25 +66,24 @@ pub(in crate::images) fn find_by_request(
 pub(in crate::images) fn add(batch: &mut Batch, mut request_outcomes: Vec<StoredOutcome>, outcome: StoredOutcome) {
     let request_key = keys::request(scope_of(&outcome), &outcome.request_id);
     batch.insert(
-        keys::outcome(outcome.index, outcome.position),
+        keys::outcome(outcome.log_index, outcome.position),
         message_with_checksum(&outcome),
     );
 
-    request_outcomes.retain(|other| (other.index, other.position) != (outcome.index, outcome.position));
+    request_outcomes.retain(|other| (other.log_index, other.position) != (outcome.log_index, outcome.position));
     request_outcomes.push(outcome);
 
     // The entry lists the log index and the position of each outcome, as big-endian 64-bit integers.
     let locations: Vec<u8> = request_outcomes
         .iter()
-        .flat_map(|outcome| [outcome.index, outcome.position.into()])
+        .flat_map(|outcome| [outcome.log_index, outcome.position.into()])
         .flat_map(u64::to_be_bytes)
         .collect();
     batch.insert(request_key, with_checksum(&locations));
 }
 
 /// Iterates over the outcomes with a log index in `(after, until]`, oldest first.
-// RENAME: outcomes_between
-pub(in crate::images) fn between(
+pub(in crate::images) fn outcomes_between(
     table: &TableView,
     after: u64,
     until: u64,
@@ -99,14 +98,13 @@ pub(in crate::images) fn between(
 ///
 /// If the table does not record that log index, the table is new or was installed from a snapshot. Snapshots omit the
 /// entries keyed by request ID, so these entries are rebuilt here.
-// RENAME: initialize
-pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
-    if let Some(value) = table.get(keys::FORGOTTEN)? {
+pub(in crate::images) fn initialize(table: &Table) -> Result<u64, StateError> {
+    if let Some(value) = table.get(keys::FORGOTTEN_INDEX)? {
         return read_u64("index", &value);
     }
 
     let forgotten_index: u64 = 0;
-    for outcome in between(&table.view(), forgotten_index, u64::MAX) {
+    for outcome in outcomes_between(&table.snapshot_view(), forgotten_index, u64::MAX) {
         let outcome = outcome?;
         let request_outcomes = find_by_request(&**table, forgotten_index, scope_of(&outcome), &outcome.request_id)?;
         let mut batch = Batch::default();
@@ -114,6 +112,6 @@ pub(in crate::images) fn open_table(table: &Table) -> Result<u64, StateError> {
         table.apply(batch)?;
     }
 
-    table.insert(keys::FORGOTTEN, with_checksum(&forgotten_index.to_be_bytes()))?;
+    table.insert(keys::FORGOTTEN_INDEX, with_checksum(&forgotten_index.to_be_bytes()))?;
     Ok(forgotten_index)
 }

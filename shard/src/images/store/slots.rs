@@ -18,7 +18,7 @@
 //!
 //! Steps that are repeated or out of order are rejected.
 
-use omma_common::slot::{SLOTS, SlotSet};
+use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_proto::internal::v1::{
     AdvanceSlotMove, SlotAction, SlotCursor, SlotOwnership, SlotRange, SlotState, StoredSlotMove, StoredSlots,
 };
@@ -41,7 +41,7 @@ pub fn slot_set(ranges: &[SlotRange]) -> SlotSet {
     let saturate = |slot: u32| u16::try_from(slot).unwrap_or(u16::MAX);
     let mut set = SlotSet::default();
     for range in ranges {
-        set.insert_all(saturate(range.first)..=saturate(range.last));
+        set.insert_range(saturate(range.first)..=saturate(range.last));
     }
     set
 }
@@ -64,7 +64,7 @@ impl Slots {
             last_move_id: stored.last_move_id,
             ..Self::default()
         };
-        for run in &stored.holds {
+        for run in &stored.ownerships {
             slots.set(&slot_set(run.slots.as_slice()), run.state());
         }
         slots
@@ -91,7 +91,7 @@ impl Slots {
         }
         runs.retain(|run| run.state() != SlotState::Unspecified);
         StoredSlots {
-            holds: runs,
+            ownerships: runs,
             r#move: self.current_move.clone(),
             last_move_id: self.last_move_id,
         }
@@ -125,7 +125,7 @@ impl Slots {
 
     /// All slots that may be read.
     pub(in crate::images) fn readable_slots(&self) -> SlotSet {
-        (0..SLOTS).filter(|slot| self.is_readable(*slot)).collect()
+        (0..SLOT_COUNT).filter(|slot| self.is_readable(*slot)).collect()
     }
 
     /// Whether the group may hold records of slots outside `requested`.
@@ -139,14 +139,12 @@ impl Slots {
     ///
     /// - The slot has moved here, so the earlier attempt may have sent the image to the slot's previous owner.
     /// - The slot is not writable here. A later check then rejects the write.
-    // RENAME: allows_new_image_in_retry
-    pub(in crate::images) fn may_be_new(&self, slot: u16) -> bool {
+    pub(in crate::images) fn allows_new_image_in_retry(&self, slot: u16) -> bool {
         self.state(slot) == SlotState::Owned || !self.is_writable(slot)
     }
 
     /// Applies the step at log `index`. Returns `None`, and changes nothing, if the step is out of order.
-    // RENAME: apply_step
-    pub(in crate::images) fn step(&mut self, index: u64, step: &AdvanceSlotMove) -> Option<()> {
+    pub(in crate::images) fn apply_step(&mut self, index: u64, step: &AdvanceSlotMove) -> Option<()> {
         let (required_state, next_state) = match step.action() {
             SlotAction::Leave | SlotAction::Arrive => return self.begin_move(index, step),
             SlotAction::Freeze => (SlotState::Leaving, SlotState::Frozen),
@@ -164,7 +162,7 @@ impl Slots {
         if step.action() == SlotAction::Accept {
             let cursor = current_move.cursor.unwrap_or_default();
             // `until` is 0 when no export pass is in progress.
-            let is_import_complete = cursor.until == 0 && cursor.index >= step.imported_index;
+            let is_import_complete = cursor.pass_end_index == 0 && cursor.imported_index >= step.imported_index;
             if !is_import_complete {
                 return None;
             }
@@ -209,7 +207,7 @@ impl Slots {
             state: state.into(),
             step_index: index,
             cursor: (!is_source).then(SlotCursor::default),
-            copied: 0,
+            copied_count: 0,
         });
         self.set(&slots, state);
         Some(())
@@ -219,8 +217,7 @@ impl Slots {
     /// slots.
     ///
     /// Returns `None`, and changes nothing, unless this is the next batch of the current move.
-    // RENAME: advance_import
-    pub(in crate::images) fn import(
+    pub(in crate::images) fn advance_import(
         &mut self,
         move_id: u64,
         from: SlotCursor,
@@ -236,7 +233,7 @@ impl Slots {
         }
 
         current_move.cursor = Some(to);
-        current_move.copied += record_count as u64;
+        current_move.copied_count += record_count as u64;
         Some(slot_set(&current_move.slots))
     }
 
@@ -244,7 +241,7 @@ impl Slots {
     fn set(&mut self, slots: &SlotSet, state: SlotState) {
         let states = self
             .states
-            .get_or_insert_with(|| vec![SlotState::Unspecified; SLOTS.into()].into());
+            .get_or_insert_with(|| vec![SlotState::Unspecified; SLOT_COUNT.into()].into());
         for slot in slots.iter() {
             states[usize::from(slot)] = state;
         }
@@ -261,7 +258,7 @@ impl Slots {
             SlotState::Gone => moving_slots.contains(*slot),
             _ => true,
         };
-        self.moved_slots_with_records = (0..SLOTS).filter(may_have_records).collect();
+        self.moved_slots_with_records = (0..SLOT_COUNT).filter(may_have_records).collect();
     }
 }
 
@@ -275,7 +272,7 @@ mod tests {
     fn step(slots: &mut Slots, move_id: u64, action: SlotAction) -> bool {
         let ranges = vec![SlotRange { first: 10, last: 19 }];
         slots
-            .step(
+            .apply_step(
                 7,
                 &AdvanceSlotMove {
                     move_id,
@@ -289,8 +286,8 @@ mod tests {
 
     fn cursor(index: u64, until: u64) -> SlotCursor {
         SlotCursor {
-            index,
-            until,
+            imported_index: index,
+            pass_end_index: until,
             ..SlotCursor::default()
         }
     }
@@ -323,22 +320,29 @@ mod tests {
         let mut slots = Slots::default();
         assert!(step(&mut slots, 3, Arrive) && !slots.is_readable(10) && !slots.is_writable(10));
         assert!(!step(&mut slots, 3, Accept), "nothing was imported");
-        assert!(slots.import(3, cursor(0, 0), cursor(0, 5), 2).is_some() && !step(&mut slots, 3, Accept));
+        assert!(slots.advance_import(3, cursor(0, 0), cursor(0, 5), 2).is_some() && !step(&mut slots, 3, Accept));
         assert_eq!(
-            slots.import(3, cursor(0, 0), cursor(0, 5), 2),
+            slots.advance_import(3, cursor(0, 0), cursor(0, 5), 2),
             None,
             "a repeated batch is rejected"
         );
         assert!(
-            slots.import(3, cursor(0, 5), cursor(5, 0), 2).is_some()
+            slots.advance_import(3, cursor(0, 5), cursor(5, 0), 2).is_some()
                 && !step(&mut slots, 3, Open)
                 && step(&mut slots, 3, Accept)
         );
         assert!(
-            slots.is_readable(10) && !slots.is_writable(10) && slots.import(3, cursor(5, 0), cursor(6, 0), 1).is_none()
+            slots.is_readable(10)
+                && !slots.is_writable(10)
+                && slots.advance_import(3, cursor(5, 0), cursor(6, 0), 1).is_none()
         );
         assert_eq!(Slots::from_stored(slots.to_stored()), slots);
-        assert!(step(&mut slots, 3, Open) && slots.is_writable(10) && slots.may_be_new(10) && !slots.may_be_new(9));
+        assert!(
+            step(&mut slots, 3, Open)
+                && slots.is_writable(10)
+                && slots.allows_new_image_in_retry(10)
+                && !slots.allows_new_image_in_retry(9)
+        );
 
         // Move the slots away, and then start to move them back.
         assert!(
@@ -347,13 +351,13 @@ mod tests {
                 && step(&mut slots, 4, Release)
                 && step(&mut slots, 4, Forget)
         );
-        assert!(step(&mut slots, 5, Arrive) && slots.current_move.as_ref().unwrap().copied == 0);
+        assert!(step(&mut slots, 5, Arrive) && slots.current_move.as_ref().unwrap().copied_count == 0);
     }
 
     #[test]
     fn requested_slots_must_be_readable() {
         let mut slots = Slots::default();
-        let all: SlotSet = (0..SLOTS).collect();
+        let all: SlotSet = (0..SLOT_COUNT).collect();
         assert!(
             slots.are_readable(&all)
                 && slots.readable_slots() == all
@@ -362,6 +366,6 @@ mod tests {
         step(&mut slots, 1, Arrive);
         assert!(!slots.are_readable(&all) && slots.are_readable(&(20..30).collect()));
         assert!(slots.holds_records_outside(&(20..30).collect()) && !slots.holds_records_outside(&(5..30).collect()));
-        assert_eq!(slots.readable_slots().len(), usize::from(SLOTS) - 10);
+        assert_eq!(slots.readable_slots().len(), usize::from(SLOT_COUNT) - 10);
     }
 }

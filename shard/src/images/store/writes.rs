@@ -75,7 +75,9 @@ pub(in crate::images) fn write_value(
         .get(&field)
         .is_some_and(stored::is_filterable)
     {
-        collection.max_indexing_cost = collection.max_indexing_cost.max(stored::cost(&value.bytes) as u64);
+        collection.max_indexing_cost = collection
+            .max_indexing_cost
+            .max(stored::indexing_cost(&value.bytes) as u64);
     }
 
     update_totals(collection, field, doc, value, ValueChange::Added);
@@ -146,8 +148,7 @@ pub(in crate::images) fn data_bytes(collection: &StoredCollection) -> u64 {
 }
 
 /// The entry that remains of a collection after it is dropped.
-// RENAME: dropped_collection_entry
-pub(in crate::images) fn dropped(uid: u64) -> StoredCollection {
+pub(in crate::images) fn dropped_collection_entry(uid: u64) -> StoredCollection {
     StoredCollection {
         uid,
         dropped: true,

@@ -15,8 +15,8 @@ fn random_vector(rng: &mut StdRng) -> Vec<f32> {
 
 fn wait_until_quantized(state: &ImageState) {
     until("the index is quantized", || {
-        let indexes = state.data().collections.live(UID).unwrap();
-        indexes.vector(FIRST).unwrap().index.has_codes()
+        let indexes = state.data().collections.indexes(UID).unwrap();
+        indexes.vector_index(FIRST).unwrap().index.has_codes()
     });
 }
 
@@ -31,8 +31,8 @@ fn recall_is_high_for_image_and_text_queries() {
         .collect();
     // Disable the graph. Other tests measure the hits that it misses.
     let config = ImagesConfig {
-        codes_above_bytes: 0,
-        exact_below: usize::MAX,
+        quantize_above_bytes: 0,
+        full_scan_threshold: usize::MAX,
         ..ImagesConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
@@ -71,7 +71,7 @@ fn an_image_among_thousands_of_nearly_equal_ones_is_found_by_its_embedding() {
     let scene = [random_vector(rng)];
     let others: Vec<_> = (0..200).map(|_| random_vector(rng)).collect();
     let config = ImagesConfig {
-        codes_above_bytes: 0,
+        quantize_above_bytes: 0,
         ..ImagesConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
@@ -109,13 +109,21 @@ fn write_during_dequantization(segment_rows: usize) {
     let rng = &mut StdRng::seed_from_u64(seed());
     let center = [random_vector(rng)];
     let config = ImagesConfig {
-        codes_above_bytes: 10_000 * WIDE_DIMENSION,
+        quantize_above_bytes: 10_000 * WIDE_DIMENSION,
         segment_rows,
-        exact_below: usize::MAX,
+        full_scan_threshold: usize::MAX,
         ..ImagesConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
-    let vector = || state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
+    let vector = || {
+        state
+            .data()
+            .collections
+            .indexes(UID)
+            .unwrap()
+            .vector_index(FIRST)
+            .unwrap()
+    };
     let mut items: Vec<_> = (0..1_500)
         .map(|i| (format!("i{i}"), near(rng, &center, 1.0, |x, _| x)))
         .collect();

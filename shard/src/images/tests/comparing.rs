@@ -81,7 +81,7 @@ fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
         query: unit(&mut rng),
         k: 1,
         hits: Vec::new(),
-        applied: 1,
+        applied_index: 1,
     };
     let pause = || {
         for _ in 0..8 {
@@ -94,7 +94,7 @@ fn measuring_recall_retains_no_old_versions_of_the_store_while_paused() {
         true
     };
     assert_eq!(
-        state.recall(&sample, pause).unwrap(),
+        state.measure_recall(&sample, pause).unwrap(),
         Some(Recall { expected: 1, found: 0 })
     );
 }
@@ -111,13 +111,19 @@ fn measure_recall(has_codes: bool) {
     let mut rng = StdRng::seed_from_u64(seed());
     let codes_above_bytes = if has_codes { 0 } else { usize::MAX };
     let config = ImagesConfig {
-        codes_above_bytes,
+        quantize_above_bytes: codes_above_bytes,
         ..ImagesConfig::default()
     };
     let state = ImageState::open(Store::open(dir.path(), 64 << 20).unwrap(), 1, &config).unwrap();
     let items: Vec<_> = (0..600).map(|i| (format!("i{i}"), unit(&mut rng))).collect();
     apply(&state, 1, upsert(&items));
-    let vector = state.data().collections.live(UID).unwrap().vector(FIRST).unwrap();
+    let vector = state
+        .data()
+        .collections
+        .indexes(UID)
+        .unwrap()
+        .vector_index(FIRST)
+        .unwrap();
     until("the index has the expected quantization", || {
         vector.index.has_codes() == has_codes
     });
@@ -134,9 +140,9 @@ fn measure_recall(has_codes: bool) {
         query,
         k: 10,
         hits,
-        applied: 1,
+        applied_index: 1,
     };
-    let measured = |sample: &RecallSample| state.recall(sample, || true).unwrap().unwrap();
+    let measured = |sample: &RecallSample| state.measure_recall(sample, || true).unwrap().unwrap();
     assert_eq!(
         measured(&sample),
         Recall {
@@ -147,7 +153,7 @@ fn measure_recall(has_codes: bool) {
     let mut worse = sample.clone();
     worse.hits.remove(3);
     assert_eq!(measured(&worse), Recall { expected: 10, found: 9 });
-    assert_eq!(state.recall(&sample, || false).unwrap(), None);
+    assert_eq!(state.measure_recall(&sample, || false).unwrap(), None);
 
     // Later deletes and writes do not count as misses.
     let ids = vec![sample.hits[0].id.clone()];

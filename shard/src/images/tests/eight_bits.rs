@@ -50,7 +50,7 @@ fn recall(spread: f32, transform: fn(f32, usize) -> f32) -> f64 {
     for (index, chunk) in (1..).zip(first.chunks(100)) {
         upsert_in_eight_bits(&state, index, chunk);
     }
-    until("the graph has all images", || state.stats().unindexed == 0);
+    until("the graph has all images", || state.stats().unindexed_count == 0);
     upsert_in_eight_bits(&state, 31, rest);
 
     let mut found = 0;

@@ -4,7 +4,7 @@
 use omma_common::ids::FieldId;
 use omma_common::schema::built_in::ATTRIBUTES;
 use omma_common::schema::values;
-use omma_common::slot::SLOTS;
+use omma_common::slot::SLOT_COUNT;
 use omma_proto::attributes::float;
 use omma_proto::internal::v1::{
     AdvanceSlotMove, ComputedValue, GroupImage, ImageRejection, SetFields, SlotAction, SlotRange, StoredSchema,
@@ -13,7 +13,7 @@ use omma_proto::internal::v1::{
 
 use super::support::{SECOND, SUPPLIED, delete, embedding_value, nearest, schema, update, with_attributes};
 use super::*;
-use crate::images::{Document, Scan, image_count_of, schema_of};
+use crate::images::{BackfillScan, Document, count_images_with_field, schema_of};
 
 /// The schema with the fields [`FIRST`] and [`SECOND`].
 fn both_fields() -> Option<StoredSchema> {
@@ -61,8 +61,8 @@ fn computed(state: &ImageState, limit: usize) -> Vec<(String, ComputedValue)> {
         )
     };
     let fields = vec![THUMBNAIL];
-    let slots = (0..SLOTS).collect();
-    let scan = Scan {
+    let slots = (0..SLOT_COUNT).collect();
+    let scan = BackfillScan {
         missing_field: SECOND,
         required_field: Some(THUMBNAIL),
         fields,
@@ -72,9 +72,9 @@ fn computed(state: &ImageState, limit: usize) -> Vec<(String, ComputedValue)> {
         limit,
     };
     state
-        .snapshot_of(UID)
+        .collection_snapshot(UID)
         .unwrap()
-        .scan(&scan)
+        .scan_for_backfill(&scan)
         .unwrap()
         .documents
         .into_iter()
@@ -101,7 +101,7 @@ fn image(state: &ImageState, id: &str) -> GroupImage {
 fn check(state: &ImageState, contents: &BTreeMap<String, u64>, fields: &[FieldId]) {
     for &field in fields {
         assert_eq!(
-            image_count_of(&state.collection(UID).unwrap(), field),
+            count_images_with_field(&state.collection(UID).unwrap(), field),
             contents.len() as u64
         );
         let all = state
@@ -170,7 +170,7 @@ fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop
         run(&state, set_second(stale));
         if round % 8 == 0 {
             until("there is a checkpoint", || {
-                state.stats().unindexed == 0 && state.stats().checkpoint_age.is_some() || round > 8
+                state.stats().unindexed_count == 0 && state.stats().checkpoint_age.is_some() || round > 8
             });
             state.flush().unwrap();
             drop(state);
@@ -198,7 +198,7 @@ fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop
         state
             .data()
             .table
-            .prefix(&keys::field_contents(UID, FIRST)[0])
+            .scan_prefix(&keys::field_data_prefixes(UID, FIRST)[0])
             .next()
             .is_none()
     });
@@ -221,7 +221,16 @@ fn a_backfilled_field_survives_concurrent_writes_restarts_snapshots_and_the_drop
 fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
     let dir = tempfile::tempdir().unwrap();
     let state = open(&dir);
-    let written_at = |id| keys::index_of(state.snapshot_of(UID).unwrap().doc_of(id).unwrap().unwrap());
+    let written_at = |id| {
+        keys::log_index_of(
+            state
+                .collection_snapshot(UID)
+                .unwrap()
+                .find_doc_id(id)
+                .unwrap()
+                .unwrap(),
+        )
+    };
     apply(
         &state,
         1,
@@ -244,9 +253,9 @@ fn a_backfilled_embedding_keeps_its_document_and_is_exported_by_a_slot_move() {
         ..Default::default()
     };
     apply(&state, 3, Command::AdvanceSlotMove(leave));
-    let first_pass = state.export(1, Default::default()).unwrap().batch.unwrap();
+    let first_pass = state.export_slots(1, Default::default()).unwrap().batch.unwrap();
     apply(&state, 4, set_second(computed(&state, 1)));
-    let second_pass = state.export(1, first_pass.to.unwrap()).unwrap().batch.unwrap();
+    let second_pass = state.export_slots(1, first_pass.to.unwrap()).unwrap().batch.unwrap();
     let sent = |records: Vec<UpsertRecord>| records.into_iter().map(|record| record.values).collect::<Vec<_>>();
     assert_eq!(
         sent(first_pass.records),
@@ -281,7 +290,7 @@ fn a_stale_schema_rejects_an_upsert_and_never_restores_a_dropped_field() {
     let stored = state.collection(UID).unwrap();
     let added: Vec<_> = schema_of(&stored).fields.range(FIRST..).map(|(id, _)| *id).collect();
     assert_eq!(
-        (stored.image_count, added, image_count_of(&stored, FIRST)),
+        (stored.image_count, added, count_images_with_field(&stored, FIRST)),
         (2, vec![SECOND], 0)
     );
 }
@@ -296,7 +305,7 @@ fn an_image_keeps_its_embeddings_until_its_content_is_replaced() {
         apply(&state, index.next().unwrap(), upsert).effects().next().unwrap()
     };
     let fields = || image(&state, "a").values.into_keys().collect::<Vec<_>>();
-    let supplied = || values::whole_embedding(&image(&state, "a").values, SUPPLIED);
+    let supplied = || values::whole_image_embedding(&image(&state, "a").values, SUPPLIED);
     let supply = |id, n| update(id, SUPPLIED, embedding_value(&embed(SUPPLIED, n)));
     let without_thumbnail = |record| with_value(record, THUMBNAIL, Bytes::new());
     effect(without_thumbnail(upsert_record("a", 1, &[FIRST])));
@@ -377,7 +386,7 @@ fn repeatedly_updated_embeddings_are_found_once_across_restarts() {
         };
         apply(&state, round, write((0..15).map(change).collect()));
         until("there is a checkpoint", || {
-            state.stats().unindexed == 0 && state.stats().checkpoint > 0
+            state.stats().unindexed_count == 0 && state.stats().checkpoint_log_index > 0
         });
         check(&state, &contents, &[SUPPLIED]);
         state.flush().unwrap();

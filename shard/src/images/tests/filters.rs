@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use omma_common::schema::values;
-use omma_common::topk::rank;
+use omma_common::topk::compare_by_rank;
 use omma_index::attributes::matches;
 use omma_index::dot;
 use omma_proto::internal::v1::image_command::Command;
@@ -119,7 +119,7 @@ impl History {
             let mut expected: Vec<(f32, &String)> = satisfying
                 .map(|(id, (embedding, _))| (dot(&query, embedding), id))
                 .collect();
-            expected.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
+            expected.sort_by(|a, b| compare_by_rank(a.0, a.1, b.0, b.1));
             expected.truncate(K);
             let hits = state.search_where(&query, K, Some(&filter));
             let actual: Vec<_> = hits.iter().map(|hit| (hit.score, &hit.id)).collect();
@@ -141,7 +141,7 @@ fn filtered_searches_match_brute_force_across_restarts() {
         history.check(&state);
         history.run(&state, 150);
         history.check(&state);
-        until("the graph has all images", || state.stats().unindexed == 0);
+        until("the graph has all images", || state.stats().unindexed_count == 0);
         history.check(&state);
         state.flush().unwrap();
     }
@@ -201,8 +201,8 @@ fn filters_work_after_restarting_from_an_intact_or_corrupt_checkpoint() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk, 0));
     }
-    until("a checkpoint is written", || state.stats().checkpoint > 0);
-    until("the graph has all images", || state.stats().unindexed == 0);
+    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("the graph has all images", || state.stats().unindexed_count == 0);
 
     // After the checkpoint, one image is deleted, one changes and one is new.
     apply(

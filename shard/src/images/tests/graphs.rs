@@ -15,7 +15,7 @@ use crate::group::state_machine::StateMachine;
 use crate::images::indexes::checkpoint;
 use crate::images::replica::Replica;
 use crate::images::store::keys;
-use crate::images::{ImageState, ImagesConfig, Preloads, offline};
+use crate::images::{CheckpointPreloader, ImageState, ImagesConfig, offline};
 use crate::store::Store;
 
 /// Nearly equal images produce a graph that is not connected.
@@ -35,7 +35,7 @@ fn a_search_of_nearly_equal_images_finds_k_hits() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk));
     }
-    until("the graph has all images", || state.stats().unindexed == 0);
+    until("the graph has all images", || state.stats().unindexed_count == 0);
     for k in [10, 1_000, IMAGES] {
         for filter in [None, Some(&Filter::default())] {
             let hits = state.search_where(&embedding(700), k, filter);
@@ -53,8 +53,8 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk));
     }
-    until("a checkpoint is written", || state.stats().checkpoint > 0);
-    until("the graph has all images", || state.stats().unindexed == 0);
+    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("the graph has all images", || state.stats().unindexed_count == 0);
     apply(
         &state,
         41,
@@ -64,7 +64,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
         }),
     );
     state.flush().unwrap();
-    let covered = state.stats().checkpoint;
+    let covered = state.stats().checkpoint_log_index;
     let digest = state.stats().digest;
     drop(state);
 
@@ -76,18 +76,21 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
         assert_eq!(state.stats().digest, digest);
     };
     let state = open(&dir);
-    assert!(state.stats().checkpoint >= covered);
-    assert!(state.stats().graph > 0, "the graph is loaded from the checkpoint");
+    assert!(state.stats().checkpoint_log_index >= covered);
+    assert!(
+        state.stats().graph_image_count > 0,
+        "the graph is loaded from the checkpoint"
+    );
     assert_all_found(&state);
     drop(state);
 
     checkpoint::tests::corrupt(&dir.path().join("checkpoints/1.0"), UID);
     let state = open(&dir);
     until("the graph is built again", || {
-        (state.stats().unindexed, state.stats().graph) == (0, 3_999)
+        (state.stats().unindexed_count, state.stats().graph_image_count) == (0, 3_999)
     });
     assert_all_found(&state);
-    until("a new checkpoint is written", || state.stats().checkpoint > 0);
+    until("a new checkpoint is written", || state.stats().checkpoint_log_index > 0);
     drop(state);
 
     let store = Store::open(dir.path(), 64 << 20).unwrap();
@@ -98,7 +101,7 @@ fn restarts_from_a_checkpoint_and_from_a_damaged_one() {
     let state = open(&dir);
     assert_all_found(&state);
     until("the graph is rebuilt without a checkpoint", || {
-        (state.stats().unindexed, state.stats().graph) == (0, 3_999)
+        (state.stats().unindexed_count, state.stats().graph_image_count) == (0, 3_999)
     });
 }
 
@@ -111,7 +114,7 @@ async fn a_preloaded_checkpoint_is_used_only_if_its_configuration_matches() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk));
     }
-    until("a checkpoint is written", || state.stats().checkpoint > 0);
+    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
     apply(
         &state,
         30,
@@ -125,17 +128,17 @@ async fn a_preloaded_checkpoint_is_used_only_if_its_configuration_matches() {
 
     let [config_i16, config_i8] =
         [omma_index::Quantization::I16, omma_index::Quantization::I8].map(|precision| ImagesConfig {
-            precision: Some(precision),
+            default_quantization: Some(precision),
             ..Default::default()
         });
-    let preload = async || Preloads::begin(dir.path(), &config_i16, 1).take(1).await;
+    let preload = async || CheckpointPreloader::start(dir.path(), &config_i16, 1).take(1).await;
     let matching = preload().await;
     let other = preload().await;
     std::fs::remove_dir_all(dir.path().join("checkpoints")).unwrap();
     for (config, preloaded, is_used) in [(&config_i8, other, false), (&config_i16, matching, true)] {
         let store = Store::open(dir.path(), 64 << 20).unwrap();
         let data = Replica::open(store.clone(), 1, config, preloaded).unwrap().data();
-        let collection = data.collections.live(UID).unwrap();
+        let collection = data.collections.indexes(UID).unwrap();
         let stats = collection.stats();
         assert_eq!((stats.graph >= 2_000, stats.removed), (is_used, usize::from(is_used)));
         assert_eq!(
@@ -167,7 +170,10 @@ fn reopen(state: ImageState, dir: &TempDir, items: &[(String, Vec<f32>)], left: 
     let state = open(dir);
     let stats = state.stats();
     assert_eq!(
-        [stats.images, stats.graph + stats.unindexed - stats.tombstones],
+        [
+            stats.image_count,
+            stats.graph_image_count + stats.unindexed_count - stats.tombstone_count
+        ],
         [left as u64; 2]
     );
     for (i, (id, embedding)) in items.iter().enumerate().step_by(37) {
@@ -193,13 +199,13 @@ fn deleted_images_are_removed_from_the_checkpoint() {
     for (index, chunk) in (1..).zip(items.chunks(100)) {
         apply(&state, index, upsert(chunk));
     }
-    until("a checkpoint is written", || state.stats().checkpoint > 0);
-    until("the graph has all images", || state.stats().unindexed == 0);
+    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    until("the graph has all images", || state.stats().unindexed_count == 0);
     // The checkpoint has at least the first 2,000 images, so it covers all images that remain.
     apply(&state, 40, delete(2_000..3_900));
     let first = dir.path().join(format!("checkpoints/1.0/{UID:016x}.1"));
     until("a smaller checkpoint replaces it", || {
-        !first.exists() && state.stats().checkpoint > 0
+        !first.exists() && state.stats().checkpoint_log_index > 0
     });
     let state = reopen(state, &dir, &items, 2_000);
 
@@ -241,7 +247,7 @@ fn graphs_use_the_quantization_of_the_collection() {
         other => other,
     };
     let precision = |state: &ImageState| {
-        state.data().collections.live(UID).unwrap().all_vectors()[0]
+        state.data().collections.indexes(UID).unwrap().vector_indexes()[0]
             .index
             .config()
             .quantization
@@ -251,13 +257,13 @@ fn graphs_use_the_quantization_of_the_collection() {
         apply(&state, index, quantized(chunk, Quantization::I8));
     }
     assert_eq!(precision(&state), omma_index::Quantization::I8);
-    until("a checkpoint is written", || state.stats().checkpoint > 0);
-    let covered = state.stats().checkpoint;
+    until("a checkpoint is written", || state.stats().checkpoint_log_index > 0);
+    let covered = state.stats().checkpoint_log_index;
     state.flush().unwrap();
     drop(state);
 
     let state = open(&dir);
-    assert!(precision(&state) == omma_index::Quantization::I8 && state.stats().checkpoint >= covered);
+    assert!(precision(&state) == omma_index::Quantization::I8 && state.stats().checkpoint_log_index >= covered);
     // The collection keeps its quantization, whatever a later command says.
     apply(&state, 25, quantized(&items[2_400..], Quantization::Unspecified));
     assert_eq!(precision(&state), omma_index::Quantization::I8);

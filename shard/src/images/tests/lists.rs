@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use omma_common::plan::Collapser;
 use omma_common::schema::built_in::ATTRIBUTES;
-use omma_common::slot::{SLOTS, SlotSet};
-use omma_common::topk::rank;
+use omma_common::slot::{SLOT_COUNT, SlotSet};
+use omma_common::topk::compare_by_rank;
 use omma_index::attributes::matches;
 use omma_index::dot;
 use omma_proto::internal::v1::image_command::Command;
@@ -198,12 +198,12 @@ fn check_collapse(history: &mut History, state: &ImageState, filter: &Filter, na
     let mut all: Vec<(f32, &String)> = satisfying
         .map(|(id, (stored, _))| (dot(embedding, stored), id))
         .collect();
-    all.sort_by(|a, b| rank(a.0, a.1, b.0, b.1));
+    all.sort_by(|a, b| compare_by_rank(a.0, a.1, b.0, b.1));
     let excluded: Vec<String> = all.first().map(|(_, id)| (*id).clone()).into_iter().collect();
     let mut values = Collapser::new(max_hits);
     all.retain(|(_, id)| {
         !excluded.contains(id)
-            && values.try_admit_partial(&omma_common::plan::value_fingerprints(history.model[*id].1.get(name)))
+            && values.try_admit_in_shard(&omma_common::plan::value_fingerprints(history.model[*id].1.get(name)))
     });
 
     let grouping = Collapse {
@@ -292,16 +292,22 @@ fn a_delete_keeps_images_that_were_replaced_since() {
     let mut rng = StdRng::seed_from_u64(seed());
     let state = open(&dir);
     apply(&state, 1, upsert(0..3, 0, &mut rng));
-    let all: SlotSet = (0..SLOTS).collect();
-    let found = state.matching(UID, &Filter::default(), &all).unwrap();
+    let all: SlotSet = (0..SLOT_COUNT).collect();
+    let found = state.prepare_delete_by_filter(UID, &Filter::default(), &all).unwrap();
     assert_eq!(found.ids, ["i000", "i001", "i002"]);
     apply(&state, 2, upsert(1..2, 1, &mut rng));
     let outcome = apply(&state, 3, Command::Delete(found));
     assert_eq!((outcome.deleted_count, outcome.existed), (2, vec![true, false, true]));
-    assert_eq!(state.matching(UID, &Filter::default(), &all).unwrap().ids, ["i001"]);
+    assert_eq!(
+        state
+            .prepare_delete_by_filter(UID, &Filter::default(), &all)
+            .unwrap()
+            .ids,
+        ["i001"]
+    );
 
     // An update keeps the document, but the image may no longer satisfy the filter.
-    let found = state.matching(UID, &Filter::default(), &all).unwrap();
+    let found = state.prepare_delete_by_filter(UID, &Filter::default(), &all).unwrap();
     apply(
         &state,
         4,

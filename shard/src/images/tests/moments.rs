@@ -7,7 +7,7 @@ use omma_proto::internal::v1::UpsertRecord;
 use super::filters::numbered;
 use super::support::{SUPPLIED, attributes_value, delete, embedding_value, nearest, schema, update, with_attributes};
 use super::*;
-use crate::images::{Nearest, Scope, Snapshot};
+use crate::images::{KnnQuery, SearchScope, Snapshot};
 
 const IMAGES: usize = 200;
 const K: usize = 10;
@@ -24,8 +24,8 @@ fn image(id: &str, embedding: &[f32]) -> UpsertRecord {
 }
 
 /// The IDs and scores of the [`K`] nearest neighbors.
-fn top_hits(snapshot: &Snapshot, embedding: &[f32], scope: &Scope) -> Vec<(String, f32)> {
-    let query = Nearest {
+fn top_hits(snapshot: &Snapshot, embedding: &[f32], scope: &SearchScope) -> Vec<(String, f32)> {
+    let query = KnnQuery {
         field: SUPPLIED,
         embedding,
         k: K,
@@ -33,7 +33,7 @@ fn top_hits(snapshot: &Snapshot, embedding: &[f32], scope: &Scope) -> Vec<(Strin
         accuracy: 1.0,
     };
     snapshot
-        .nearest(query, scope)
+        .search_nearest(query, scope)
         .unwrap()
         .iter()
         .map(|hit| (hit.record.id.clone(), hit.score.value))
@@ -59,7 +59,7 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
         .collect();
     expected.sort_by(|a, b| b.1.total_cmp(&a.1));
     let (snapshot, allowed) = state
-        .snapshot_with(UID, None, |selector| selector.index.select(&parse("n = 0").unwrap()))
+        .snapshot_and_select(UID, None, |selector| selector.index.select(&parse("n = 0").unwrap()))
         .unwrap();
 
     // Delete, replace or update the best hits. Make the worst image and some new images the best hits.
@@ -77,18 +77,21 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
     run(write((0..IMAGES).map(|n| image(&format!("new{n}"), &query)).collect()));
 
     for scope in [
-        Scope::default(),
-        Scope {
+        SearchScope::default(),
+        SearchScope {
             allowed: Some(allowed),
-            ..Scope::default()
+            ..SearchScope::default()
         },
     ] {
         assert_eq!(top_hits(&snapshot, &query, &scope), expected[..K]);
     }
     for (id, score) in &expected {
-        let doc = snapshot.doc_of(id).unwrap().unwrap();
+        let doc = snapshot.find_doc_id(id).unwrap().unwrap();
         assert_eq!(
-            snapshot.score(SUPPLIED, &query, doc).unwrap().map(|score| score.value),
+            snapshot
+                .score_document(SUPPLIED, &query, doc)
+                .unwrap()
+                .map(|score| score.value),
             Some(*score),
             "{id}"
         );
@@ -96,14 +99,14 @@ fn a_search_of_a_snapshot_is_unaffected_by_later_writes() {
     }
 
     // A new search sees all of these changes, although the index still has the old embeddings.
-    assert_eq!(state.stats().tombstones, 0);
+    assert_eq!(state.stats().tombstone_count, 0);
     let hits = state.find(nearest(SUPPLIED, &query, IMAGES + 3), None).unwrap();
     assert_eq!(
         [0, IMAGES + 1, IMAGES + 2].map(|rank| hits[rank].id.as_str()),
         [id(IMAGES - 1), id(3), id(4)]
     );
     drop(snapshot);
-    until("the old embeddings are removed", || state.stats().tombstones == 4);
+    until("the old embeddings are removed", || state.stats().tombstone_count == 4);
 }
 
 #[test]
@@ -136,13 +139,16 @@ fn entries_are_applied_during_a_slow_filter_and_the_next_read_sees_them() {
         )
     };
     write(1, "old");
-    let during = state.snapshot_with(UID, None, |selector| {
+    let during = state.snapshot_and_select(UID, None, |selector| {
         write(2, "new");
         write(3, "newer");
         apply(&state, 4, delete(vec!["old".to_owned()]));
-        (selector.index.select(&filter).len(), state.has_deferred(UID))
+        (
+            selector.index.select(&filter).len(),
+            state.has_blocked_index_updates(UID),
+        )
     });
     assert_eq!(during.unwrap().1, (1, true));
     assert_eq!(state.count(UID, Some(&filter), &[], None).unwrap().image_count, 2);
-    assert!(!state.has_deferred(UID));
+    assert!(!state.has_blocked_index_updates(UID));
 }

@@ -43,14 +43,14 @@ fn a_retry_takes_effect_once_after_any_number_of_other_requests() {
 }
 
 fn forget(until_index: u64) -> (&'static str, Command) {
-    ("", Command::Forget(ForgetOutcomes { until_index }))
+    ("", Command::ForgetOutcomes(ForgetOutcomes { until_index }))
 }
 
 /// Whether the table has any outcome or request ID entry.
 fn stores_outcomes(state: &ImageState) -> bool {
     [b"q", b"u"]
         .iter()
-        .any(|prefix| state.data().table.prefix(*prefix).next().is_some())
+        .any(|prefix| state.data().table.scan_prefix(*prefix).next().is_some())
 }
 
 /// The result must not depend on batch sizes, restarts, or whether a replica started from a snapshot.
@@ -119,8 +119,10 @@ fn forgotten_outcomes_are_removed_from_the_table() {
     apply_all(&state, 1, &ids.iter().map(|id| (&**id, set_x(1))).collect::<Vec<_>>());
     // The first request ID is used again, before its old outcome is removed.
     apply_all(&state, 1_001, &[forget(1_000), ("0", set_x(2)), ("", set_x(3))]);
-    assert!(!state.remembers_outcomes(1_001).unwrap() && state.remembers_outcomes(1_002).unwrap());
-    until("one outcome is left", || state.data().table.prefix(b"q").count() == 1);
+    assert!(!state.has_outcomes_up_to(1_001).unwrap() && state.has_outcomes_up_to(1_002).unwrap());
+    until("one outcome is left", || {
+        state.data().table.scan_prefix(b"q").count() == 1
+    });
     apply_all(&state, 1_004, &[("0", set_x(2)), forget(1_004)]);
     assert_eq!(axis_of_x(&state), Some(3));
     until("no outcome is left", || !stores_outcomes(&state));

@@ -103,7 +103,7 @@ impl Replica {
     pub(super) fn open(folder: PathBuf) -> Self {
         let store = Store::open(&folder, 16 << 20).unwrap();
         let config = ImagesConfig {
-            precision: Some(Quantization::I16),
+            default_quantization: Some(Quantization::I16),
             index_threads: 1,
             ..ImagesConfig::default()
         };
@@ -114,7 +114,7 @@ impl Replica {
     }
 
     pub(super) fn applied(&self) -> u64 {
-        self.state.stats().applied
+        self.state.stats().applied_index
     }
 
     /// Simulates `kill -9`: copies the files on disk to `into` without flushing, and restarts from the copy.
@@ -283,7 +283,7 @@ impl Simulation {
             let state = &self.replica(i).state;
             let stats = state.stats();
             assert_eq!(
-                (stats.images, &stats.digest),
+                (stats.image_count, &stats.digest),
                 (self.log.model.len() as u64, &digest),
                 "replica {i}"
             );

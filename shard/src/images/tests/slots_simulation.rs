@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use group::Group;
-use omma_common::slot::{SLOTS, SlotSet, slot_of};
+use omma_common::slot::{SLOT_COUNT, SlotSet, slot_of};
 use omma_proto::internal::v1::image_command::Command;
 use omma_proto::internal::v1::*;
 use omma_proto::v1::WriteEffect;
@@ -252,7 +252,7 @@ impl Simulation {
         let moved = self.moving.switched && !stale_map;
         let mut found = Vec::new();
         for g in 0..2 {
-            let requested: SlotSet = (0..SLOTS)
+            let requested: SlotSet = (0..SLOT_COUNT)
                 .filter(|slot| usize::from(moved && self.slots.contains(*slot)) == g)
                 .collect();
             if requested.is_empty() {
@@ -306,7 +306,7 @@ impl Simulation {
         let next = next_action(&self.moving, false, caught_up, self.purged, &source, &target);
         let (g, uid, command) = match next {
             MoveAction::Wait => return,
-            MoveAction::Switch(_) => {
+            MoveAction::UpdateClusterMap(_) => {
                 self.moving.switched = true;
                 return;
             }
@@ -326,7 +326,7 @@ impl Simulation {
                 (usize::from(side == MoveSide::Target), 0, Command::AdvanceSlotMove(step))
             }
             MoveAction::Copy(cursor) => {
-                let Ok(read) = self.groups[0].leader().state.export(1, cursor) else {
+                let Ok(read) = self.groups[0].leader().state.export_slots(1, cursor) else {
                     return;
                 };
                 (1, read.collection_uid, Command::Import(read.batch.unwrap()))
@@ -335,13 +335,13 @@ impl Simulation {
                 let Some(found) = self.groups[0]
                     .leader()
                     .state
-                    .next_purge(1, self.purge_cursor.0, self.purge_cursor.1)
+                    .next_purge_batch(1, self.purge_cursor.0, self.purge_cursor.1)
                     .unwrap()
                 else {
                     self.purged = true;
                     return;
                 };
-                self.purge_cursor = found.next;
+                self.purge_cursor = found.resume_at;
                 (0, found.uid, Command::Purge(PurgeRecords { ids: found.ids }))
             }
         };
@@ -429,12 +429,12 @@ impl Simulation {
             let stats = [0, 1].map(|i| group.replica(i).state.stats());
             assert!(!stats[0].digest.is_empty());
             assert_eq!(
-                (stats[0].images, &stats[0].digest),
-                (stats[1].images, &stats[1].digest),
+                (stats[0].image_count, &stats[0].digest),
+                (stats[1].image_count, &stats[1].digest),
                 "group {g}"
             );
             assert_eq!(
-                stats[0].images,
+                stats[0].image_count,
                 count(g == 1),
                 "group {g} holds exactly the images that the map assigns to it"
             );

@@ -83,10 +83,10 @@ fn images_that_change_while_a_snapshot_is_read_are_in_it_once() {
     for (index, command) in (91..).zip(later) {
         apply(&follower, index, command);
     }
-    assert_eq!(leader.stats().images, 9_000 - 20);
+    assert_eq!(leader.stats().image_count, 9_000 - 20);
     assert_eq!(
-        (follower.stats().images, follower.stats().digest),
-        (leader.stats().images, leader.stats().digest)
+        (follower.stats().image_count, follower.stats().digest),
+        (leader.stats().image_count, leader.stats().digest)
     );
     for (id, old) in [&items[0], &items[8_900]] {
         let hit = &follower.search(old, 1).unwrap()[0];
@@ -159,7 +159,7 @@ fn a_state_serves_status_reads_while_it_installs_a_snapshot() {
             let stats = state.stats();
             let digests = state.digest_history();
             assert!(state.index_memory_bytes() > 0 && state.slot_move().0.is_none());
-            (stats.images, digests.last().unwrap().applied_index)
+            (stats.image_count, digests.last().unwrap().applied_index)
         })
     };
 

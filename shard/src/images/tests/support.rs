@@ -5,7 +5,7 @@ use omma_common::embeddings::Embeddings;
 use omma_common::file_attributes::Attributes;
 use omma_common::ids::FieldId;
 use omma_common::plan;
-use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED};
+use omma_common::schema::built_in::{ATTRIBUTES, LAST_RESERVED_ID};
 use omma_common::schema::{source, stored, values};
 use omma_common::vector::to_bytes;
 use omma_proto::internal::v1::image_command::Command;
@@ -20,7 +20,7 @@ use crate::images::ImageState;
 use crate::search::{SearchOptions, execute};
 
 /// An embedding field that a model computes. Most tests use only this field.
-pub(crate) const FIRST: FieldId = LAST_RESERVED + 1;
+pub(crate) const FIRST: FieldId = LAST_RESERVED_ID + 1;
 /// An embedding field that a second model computes.
 pub(crate) const SECOND: FieldId = FIRST + 1;
 /// An embedding field whose values the client supplies.
@@ -35,7 +35,7 @@ fn field(id: FieldId, dimension: usize) -> Field {
     let (name, kind, source, input) = match id {
         FIRST => ("first", FieldKind::Vector, source::MODEL, ""),
         SECOND => ("second", FieldKind::Vector, source::MODEL, ""),
-        SUPPLIED => ("supplied", FieldKind::Vector, source::SUPPLIED, ""),
+        SUPPLIED => ("supplied", FieldKind::Vector, source::CLIENT_SUPPLIED, ""),
         PARTS => ("parts", FieldKind::MultiVector, source::REGIONS, "first"),
         SHARPNESS => ("sharpness", FieldKind::Number, "sharpness", ""),
         _ => panic!("there is no field {id}"),
@@ -133,7 +133,7 @@ pub(crate) fn delete(ids: Vec<String>) -> Command {
 
 /// A query for the `k` nearest neighbors in `field`.
 pub(crate) fn nearest(field: FieldId, embedding: &[f32], k: usize) -> GroupQuery {
-    plan::single(plan::knn(field, to_bytes(embedding)), k)
+    plan::single_retriever_query(plan::knn_retriever(field, to_bytes(embedding)), k)
 }
 
 impl ImageState {
@@ -180,6 +180,6 @@ impl ImageState {
     /// The embedding of an image in [`FIRST`], or `None` if the image does not exist.
     pub(crate) fn embedding_of(&self, id: &str) -> Option<Vec<f32>> {
         let image = self.get(UID, id, &[FIRST]).unwrap()?;
-        Some(values::whole_embedding(&image.values, FIRST).unwrap())
+        Some(values::whole_image_embedding(&image.values, FIRST).unwrap())
     }
 }

@@ -47,7 +47,9 @@ impl Photos {
                 schema(SECOND, &[FIRST, SECOND]),
                 (first..count.min(first + 1_000)).map(record).collect(),
             ));
-            until("the graphs have all images", || photos.state.stats().unindexed == 0);
+            until("the graphs have all images", || {
+                photos.state.stats().unindexed_count == 0
+            });
         }
         photos
     }
@@ -61,9 +63,9 @@ impl Photos {
     }
 
     fn docs(&self, images: Range<usize>) -> Vec<DocId> {
-        let snapshot = self.state.snapshot_of(UID).unwrap();
+        let snapshot = self.state.collection_snapshot(UID).unwrap();
         images
-            .map(|n| snapshot.doc_of(&format!("i{n}")).unwrap().unwrap())
+            .map(|n| snapshot.find_doc_id(&format!("i{n}")).unwrap().unwrap())
             .collect()
     }
 
@@ -108,7 +110,7 @@ impl Photos {
         self.state
             .data()
             .table
-            .view()
+            .snapshot_view()
             .range(vec![0u8]..)
             .map(Result::unwrap)
             .collect()
@@ -116,7 +118,7 @@ impl Photos {
 
     /// For each vector index: its number of graph rows, unindexed rows and removed rows, and its watermark.
     fn vector_indexes(&self) -> Vec<(usize, usize, usize, u64)> {
-        let all = self.state.data().collections.live(UID).unwrap().all_vectors();
+        let all = self.state.data().collections.indexes(UID).unwrap().vector_indexes();
         all.iter()
             .map(|vector| vector.index.stats())
             .map(|stats| (stats.graph, stats.unindexed, stats.removed, stats.watermark))
@@ -164,7 +166,7 @@ fn set_a_field_and_an_attribute(count: usize) {
     assert!(photos.docs(0..count) == docs, "the document id of an image changed");
     assert_eq!(photos.vector_indexes(), indexes);
     let stats = photos.state.stats();
-    assert_eq!((stats.tombstones, stats.unindexed), (0, 0));
+    assert_eq!((stats.tombstone_count, stats.unindexed_count), (0, 0));
 }
 
 #[test]
@@ -210,7 +212,14 @@ fn a_restart_from_a_checkpoint_sees_later_updates() {
     let filters = ["n = 0", "n = 1", "n = 2", "not (n >= 0)", "sharpness >= 0"];
     for _ in 0..2 {
         photos = photos.restart();
-        let restored = photos.state.data().collections.live(UID).unwrap().restored.uid;
+        let restored = photos
+            .state
+            .data()
+            .collections
+            .indexes(UID)
+            .unwrap()
+            .collection_at_checkpoint
+            .uid;
         assert_eq!(restored, UID, "the checkpoint is used");
         assert_eq!(photos.counts(filters), [IMAGES - 42, 19, 20, 1, 15]);
     }

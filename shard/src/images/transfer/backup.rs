@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use omma_common::ids::FieldId;
 use omma_common::schema::Schema;
-use omma_common::schema::image::timestamp;
+use omma_common::schema::image::micros_to_timestamp;
 use omma_proto::internal::v1::{BeginGroupBackupResponse, GroupRequestHeader, ReadGroupBackupResponse, StoredRecord};
 use omma_proto::v1::{BackupImage, BackupValue};
 use prost::Message;
@@ -13,7 +13,7 @@ use crate::group::state_machine::StateError;
 use crate::images::replica::backups::BackupSnapshot;
 use crate::images::replica::published::CollectionView;
 use crate::images::state::ImageState;
-use crate::images::store::documents::Images;
+use crate::images::store::documents::DocumentReader;
 use crate::images::{Document, schema_of};
 
 impl ImageState {
@@ -23,35 +23,34 @@ impl ImageState {
     /// - [`StateError::CollectionDropped`] if the collection is dropped.
     /// - [`StateError::FieldDropped`] if the group has seen a schema change that `header` lacks.
     /// - [`StateError::TooManyBackups`] if `tenant` has too many open snapshots.
-    // RENAME: begin_backup
-    pub fn backup_snapshot(
+    pub fn begin_backup(
         &self,
         header: &GroupRequestHeader,
         tenant: u64,
     ) -> Result<BeginGroupBackupResponse, StateError> {
         let CollectionView {
-            applied: applied_index,
+            applied_index,
             table,
             collection,
             ..
         } = self.data().view(header.collection_uid)?;
         let names: BTreeMap<_, _> = Schema::from(header)
-            .all()
+            .all_fields()
             .map(|field| (field.id, field.name.clone()))
             .collect();
 
         let schema = schema_of(&collection);
-        let lacks_new_field = schema.last_id > header.last_field_id;
+        let lacks_new_field = schema.last_field_id > header.last_field_id;
         let has_dropped_field = names
             .keys()
-            .any(|id| *id <= schema.last_id && !schema.fields.contains_key(id));
+            .any(|id| *id <= schema.last_field_id && !schema.fields.contains_key(id));
         if lacks_new_field || has_dropped_field {
             return Err(StateError::FieldDropped);
         }
 
         let image_count = collection.image_count;
         let snapshot = BackupSnapshot {
-            table: table.pinned(),
+            table: table.into_pinned(),
             collection,
             names,
         };
@@ -87,7 +86,7 @@ impl ImageState {
             collection,
             names,
         } = &*self.replica.backups.get(id, uid)?;
-        let images = Images { table, collection };
+        let images = DocumentReader { table, collection };
         let fields: Vec<_> = names.keys().copied().collect();
 
         let mut page = ReadGroupBackupResponse::default();
@@ -104,19 +103,18 @@ impl ImageState {
             page.last_doc = doc;
         }
 
-        self.replica.backups.finish(id);
+        self.replica.backups.mark_finished(id);
         Ok(ReadGroupBackupResponse { last_doc: 0, ..page })
     }
 
     /// The disk space in bytes that ending the running backups of a collection would free.
     pub(crate) fn backup_disk_bytes(&self, uid: u64) -> u64 {
-        self.replica.backups.replaced_bytes(uid)
+        self.replica.backups.retained_disk_bytes(uid)
     }
 
     /// Drops the snapshots of a collection's running backups, whose next read then fails as expired.
-    // RENAME: abort_backups
-    pub(crate) fn end_backups(&self, uid: u64) {
-        self.replica.backups.end(uid);
+    pub(crate) fn abort_backups(&self, uid: u64) {
+        self.replica.backups.drop_for_collection(uid);
     }
 }
 
@@ -138,7 +136,7 @@ fn backup_image(document: Document, names: &BTreeMap<FieldId, String>) -> Backup
     BackupImage {
         id,
         content_digest: content_digest.into(),
-        create_time: Some(timestamp(create_micros)),
+        create_time: Some(micros_to_timestamp(create_micros)),
         values,
     }
 }
@@ -162,7 +160,7 @@ mod tests {
     }
 
     fn begin(state: &ImageState) -> Result<BeginGroupBackupResponse, StateError> {
-        state.backup_snapshot(&header(DIMENSION, FIRST, &[FIRST]), 0)
+        state.begin_backup(&header(DIMENSION, FIRST, &[FIRST]), 0)
     }
 
     /// Reads all pages of a backup.
@@ -278,14 +276,14 @@ mod tests {
         );
         assert_eq!(read_all(&state, &backup_snapshots[1], 10).unwrap().len(), 1);
 
-        state.replica.backups.let_all_expire();
+        state.replica.backups.expire_all();
         assert_eq!(begin(&state).unwrap().image_count, 0);
         assert!(matches!(
             read_all(&state, &backup_snapshots[0], 10),
             Err(StateError::BackupExpired)
         ));
         apply(&state, 3, Command::Drop(omma_proto::internal::v1::DropRecords {}));
-        assert!(matches!(begin(&state), Err(StateError::Dropped)));
+        assert!(matches!(begin(&state), Err(StateError::CollectionDropped)));
     }
 
     #[test]
@@ -304,7 +302,7 @@ mod tests {
         assert_eq!(state.backup_disk_bytes(UID), 0);
         write_all(51);
         assert!(state.backup_disk_bytes(UID) > 50 * DIMENSION as u64 && state.backup_disk_bytes(UID + 1) == 0);
-        state.end_backups(UID);
+        state.abort_backups(UID);
         assert!(matches!(
             read_all(&state, &snapshot, 10),
             Err(StateError::BackupExpired)

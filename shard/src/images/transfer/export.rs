@@ -20,7 +20,7 @@ use crate::group::state_machine::StateError;
 use crate::images::apply::command::slot_of_fingerprint;
 use crate::images::replica::data::ReplicaData;
 use crate::images::state::ImageState;
-use crate::images::store::documents::Images;
+use crate::images::store::documents::DocumentReader;
 use crate::images::store::slots::slot_set;
 use crate::images::store::{keys, outcomes};
 use crate::images::{DocId, Document};
@@ -43,8 +43,7 @@ impl ImageState {
     /// # Errors
     /// Returns [`StateError::SlotsMoved`] if this group is not exporting slots in that move. Fails if the table cannot
     /// be read.
-    // RENAME: export_slots
-    pub fn export(&self, move_id: u64, cursor: SlotCursor) -> Result<ExportSlotsResponse, StateError> {
+    pub fn export_slots(&self, move_id: u64, cursor: SlotCursor) -> Result<ExportSlotsResponse, StateError> {
         let data = self.data();
         let leaving_slots = moving_slots(&data, move_id, &[SlotState::Leaving, SlotState::Frozen])?;
         let batch = ImportRecords {
@@ -79,28 +78,32 @@ impl ImageState {
     /// # Errors
     /// Returns [`StateError::SlotsMoved`] if the slots of that move are not released. Fails if the table cannot be
     /// read.
-    // RENAME: next_purge_batch
-    pub fn next_purge(&self, move_id: u64, uid: u64, start_doc: DocId) -> Result<Option<Purge>, StateError> {
+    pub fn next_purge_batch(&self, move_id: u64, uid: u64, start_doc: DocId) -> Result<Option<PurgeBatch>, StateError> {
         let data = self.data();
         let released_slots = moving_slots(&data, move_id, &[SlotState::Gone])?;
-        let Some(collection) = data.collections.live_stored().into_iter().find(|live| live.uid >= uid) else {
+        let Some(collection) = data
+            .collections
+            .live_collections()
+            .into_iter()
+            .find(|live| live.uid >= uid)
+        else {
             return Ok(None);
         };
 
-        let images = Images {
+        let images = DocumentReader {
             table: &*data.table,
             collection: &collection,
         };
-        let mut purge = Purge {
+        let mut purge = PurgeBatch {
             uid: collection.uid,
             ids: Vec::new(),
-            next: (collection.uid + 1, 0),
+            resume_at: (collection.uid + 1, 0),
         };
         let first_doc = if collection.uid == uid { start_doc } else { 0 };
         for (scanned, document) in images.scan_without_values(first_doc).enumerate() {
             let Document { doc, record, .. } = document?;
             if scanned == MAX_SCANNED || purge.ids.len() == MAX_BATCH_ENTRIES {
-                purge.next = (collection.uid, doc);
+                purge.resume_at = (collection.uid, doc);
                 break;
             }
             if released_slots.contains(slot_of(&record.id)) {
@@ -124,15 +127,13 @@ fn moving_slots(data: &ReplicaData, move_id: u64, states: &[SlotState]) -> Resul
 
 /// A batch of images to delete from the source group after their slots have moved.
 #[derive(Debug)]
-// RENAME: PurgeBatch
-pub struct Purge {
+pub struct PurgeBatch {
     /// The collection of the images.
     pub uid: u64,
     /// The IDs of the images. May be empty even if the scan is not finished.
     pub ids: Vec<String>,
     /// The collection UID and document ID at which to continue.
-    // RENAME: resume_at
-    pub next: (u64, DocId),
+    pub resume_at: (u64, DocId),
 }
 
 /// Fills one export batch.
@@ -153,16 +154,16 @@ impl ChangeReader<'_> {
     /// Fills the batch until it is full or the pass ends. Starts a new pass if none is in progress.
     fn read(&mut self) -> Result<(), StateError> {
         // Read the index before the collections, so that they include everything applied up to this index.
-        let until = self.data.applied();
-        let collections = self.data.collections.all_stored();
+        let until = self.data.applied_index();
+        let collections = self.data.collections.all_collections();
         // A cursor's `until` is the log index at which its pass ends, or 0 if no pass is in progress.
-        if self.cursor.until == 0 {
-            if until <= self.cursor.index {
+        if self.cursor.pass_end_index == 0 {
+            if until <= self.cursor.imported_index {
                 return Ok(());
             }
             self.cursor = SlotCursor {
-                index: self.cursor.index,
-                until,
+                imported_index: self.cursor.imported_index,
+                pass_end_index: until,
                 ..SlotCursor::default()
             };
             self.batch.dropped_uids = collections
@@ -184,12 +185,12 @@ impl ChangeReader<'_> {
 
         if self.cursor.collection_uid != OUTCOMES_UID {
             self.cursor.collection_uid = OUTCOMES_UID;
-            self.cursor.records = false;
-            self.cursor.key = self.cursor.index;
+            self.cursor.is_copying_new_images = false;
+            self.cursor.key = self.cursor.imported_index;
         }
         if self.read_outcomes()? {
             self.cursor = SlotCursor {
-                index: self.cursor.until,
+                imported_index: self.cursor.pass_end_index,
                 ..SlotCursor::default()
             };
         }
@@ -213,29 +214,29 @@ impl ChangeReader<'_> {
         if self.uid != 0 && self.uid != uid {
             return Ok(false);
         }
-        let start = first_version_after(self.cursor.index) - 1;
+        let start = first_version_after(self.cursor.imported_index) - 1;
         if self.cursor.collection_uid != uid {
             self.cursor.collection_uid = uid;
-            self.cursor.records = false;
+            self.cursor.is_copying_new_images = false;
             self.cursor.key = start;
         }
 
         let view = match self.data.view(uid) {
             // The next pass reports the drop to the target.
-            Err(StateError::Dropped) => None,
+            Err(StateError::CollectionDropped) => None,
             view => Some(view?),
         };
-        let images = view.as_ref().map(|view| Images {
+        let images = view.as_ref().map(|view| DocumentReader {
             table: &view.table,
             collection: &view.collection,
         });
 
         // The cursor points into the change log until its `records` flag is set.
-        if !self.cursor.records {
+        if !self.cursor.is_copying_new_images {
             if !images.as_ref().map_or(Ok(true), |images| self.read_changes(images))? {
                 return Ok(false);
             }
-            self.cursor.records = true;
+            self.cursor.is_copying_new_images = true;
             self.cursor.key = start;
         }
 
@@ -243,7 +244,7 @@ impl ChangeReader<'_> {
         if is_complete {
             self.cursor = SlotCursor {
                 collection_uid: uid + 1,
-                records: false,
+                is_copying_new_images: false,
                 key: start,
                 ..self.cursor
             };
@@ -254,13 +255,13 @@ impl ChangeReader<'_> {
     /// Reads the change log, and returns whether it was read to the end.
     ///
     /// Each changed image is sent as a removal, followed by its current state if it still exists.
-    fn read_changes(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
+    fn read_changes(&mut self, images: &DocumentReader<TableView>) -> Result<bool, StateError> {
         let uid = images.collection.uid;
         let move_id = self.batch.move_id;
-        let bound = |key| keys::moving_change(move_id, uid, key);
+        let bound = |key| keys::move_log_entry(move_id, uid, key);
         for entry in images
             .table
-            .range(bound(self.cursor.key + 1)..bound(first_version_after(self.cursor.until)))
+            .range(bound(self.cursor.key + 1)..bound(first_version_after(self.cursor.pass_end_index)))
         {
             if self.is_full() {
                 return Ok(false);
@@ -273,30 +274,30 @@ impl ChangeReader<'_> {
             self.bytes += id.len();
             self.uid = uid;
             self.batch.removed_ids.push(id);
-            self.cursor.key = keys::trailing_key(&table_key)?;
+            self.cursor.key = keys::trailing_u64(&table_key)?;
         }
         Ok(true)
     }
 
     /// Reads the documents created during the pass, and returns whether they were read to the end.
-    fn read_documents(&mut self, images: &Images<TableView>) -> Result<bool, StateError> {
+    fn read_documents(&mut self, images: &DocumentReader<TableView>) -> Result<bool, StateError> {
         for (scanned, document) in images.scan_without_values(self.cursor.key + 1).enumerate() {
             let Document { doc, record, .. } = document?;
-            if keys::index_of(doc) > self.cursor.until {
+            if keys::log_index_of(doc) > self.cursor.pass_end_index {
                 break;
             }
             if self.is_full() || scanned == MAX_SCANNED {
                 return Ok(false);
             }
             if self.leaving_slots.contains(slot_of(&record.id)) {
-                self.add_document(images, images.with_values(doc, record, images.all_fields())?);
+                self.add_document(images, images.load_document(doc, record, images.all_fields())?);
             }
             self.cursor.key = doc;
         }
         Ok(true)
     }
 
-    fn add_document(&mut self, images: &Images<TableView>, document: Document) {
+    fn add_document(&mut self, images: &DocumentReader<TableView>, document: Document) {
         let record = document.into_upsert();
         self.bytes += record.encoded_len();
         self.uid = images.collection.uid;
@@ -307,14 +308,16 @@ impl ChangeReader<'_> {
     /// Reads the request outcomes, and returns whether they were read to the end. All outcomes of one log entry go into
     /// the same batch.
     fn read_outcomes(&mut self) -> Result<bool, StateError> {
-        for (scanned, stored) in outcomes::between(&self.data.table, self.cursor.key, self.cursor.until).enumerate() {
+        for (scanned, stored) in
+            outcomes::outcomes_between(&self.data.table, self.cursor.key, self.cursor.pass_end_index).enumerate()
+        {
             let stored = stored?;
-            if stored.index != self.cursor.key && (self.is_full() || scanned >= MAX_SCANNED) {
+            if stored.log_index != self.cursor.key && (self.is_full() || scanned >= MAX_SCANNED) {
                 return Ok(false);
             }
-            self.cursor.key = stored.index;
+            self.cursor.key = stored.log_index;
             if stored
-                .parts
+                .image_fingerprints
                 .iter()
                 .any(|fingerprint| self.leaving_slots.contains(slot_of_fingerprint(*fingerprint)))
             {

@@ -22,8 +22,7 @@ pub(crate) enum MoveAction {
     /// Copy the next batch of changes, starting at this cursor.
     Copy(SlotCursor),
     /// Assign the slots to the target in the cluster map. Holds the log index at which the target accepted them.
-    // RENAME: UpdateClusterMap
-    Switch(u64),
+    UpdateClusterMap(u64),
     /// Delete the moved images from the source.
     Purge,
     /// Both groups have finished the move.
@@ -81,11 +80,11 @@ pub(crate) fn next_action(
         (Some(Leaving), Some(Arriving)) if is_caught_up => MoveAction::Step(MoveSide::Source, SlotAction::Freeze),
         (Some(Leaving), Some(Arriving)) => MoveAction::Copy(cursor),
         // The target has finished a copy pass (`until` is 0) that includes every write before the freeze.
-        (Some(Frozen), Some(Arriving)) if cursor.until == 0 && cursor.index >= step_index(source) => {
+        (Some(Frozen), Some(Arriving)) if cursor.pass_end_index == 0 && cursor.imported_index >= step_index(source) => {
             MoveAction::Step(MoveSide::Target, SlotAction::Accept)
         }
         (Some(Frozen), Some(Arriving)) => MoveAction::Copy(cursor),
-        (Some(Frozen), Some(Accepted)) if !slot_move.switched => MoveAction::Switch(step_index(target)),
+        (Some(Frozen), Some(Accepted)) if !slot_move.switched => MoveAction::UpdateClusterMap(step_index(target)),
         (Some(Frozen), Some(Accepted)) => MoveAction::Step(MoveSide::Source, SlotAction::Release),
         (Some(Gone), Some(Accepted)) => MoveAction::Step(MoveSide::Target, SlotAction::Open),
         (Some(Gone), Some(Owned)) if source_finished => MoveAction::End,
@@ -105,7 +104,7 @@ mod tests {
     /// The report of a group that entered `state` at `step_index`, and has imported up to the source's log `index`.
     fn report(state: SlotState, step_index: u64, index: u64) -> AdvanceSlotMoveResponse {
         let cursor = Some(SlotCursor {
-            index,
+            imported_index: index,
             ..SlotCursor::default()
         });
         let current = StoredSlotMove {
@@ -156,7 +155,7 @@ mod tests {
         );
         let copy = |index| {
             MoveAction::Copy(SlotCursor {
-                index,
+                imported_index: index,
                 ..SlotCursor::default()
             })
         };
@@ -177,7 +176,7 @@ mod tests {
         );
         assert_eq!(
             next(false, &report(Frozen, 12, 0), &report(Accepted, 5, 12)),
-            MoveAction::Switch(5)
+            MoveAction::UpdateClusterMap(5)
         );
         assert_eq!(
             next(true, &report(Frozen, 12, 0), &report(Accepted, 5, 12)),

@@ -28,8 +28,8 @@ use crate::format::{message_with_checksum, read_payload, with_checksum};
 use crate::group::state_machine::{SnapshotChunks, StateError};
 use crate::images::replica::data::ReplicaData;
 use crate::images::schema_of;
-use crate::images::store::documents::Images;
-use crate::images::store::events::{END, events_between, write_event};
+use crate::images::store::documents::DocumentReader;
+use crate::images::store::events::{MAX_EVENT_POSITION, events_between, write_event};
 use crate::images::store::writes::{write_record, write_value};
 use crate::images::store::{keys, outcomes};
 use crate::store::{Batch, Table, TableView};
@@ -49,10 +49,9 @@ fn damaged(reason: impl Into<String>) -> StateError {
 /// Takes a snapshot, and returns it as lazily encoded chunks.
 ///
 /// No entries may be applied during this call. They may be applied while the chunks are read.
-// RENAME: create
-pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
-    let table = data.table.view().pinned();
-    let collections = data.collections.all_stored();
+pub(in crate::images) fn create(data: &ReplicaData) -> SnapshotChunks {
+    let table = data.table.snapshot_view().into_pinned();
+    let collections = data.collections.all_collections();
     let slots = data.slots();
     let live: Vec<_> = collections
         .iter()
@@ -60,7 +59,7 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
         .cloned()
         .collect();
 
-    let unexpired = outcomes::between(&table, data.forgotten.load(Ordering::Relaxed), u64::MAX);
+    let unexpired = outcomes::outcomes_between(&table, data.forgotten_index.load(Ordering::Relaxed), u64::MAX);
     let outcomes = unexpired.map(|outcome| outcome.map(Item::Outcome));
     let changes = slots
         .current_move
@@ -70,7 +69,7 @@ pub(in crate::images) fn read(data: &ReplicaData) -> SnapshotChunks {
         .flatten();
     let start = Item::Start(SnapshotStart {
         format: FORMAT_VERSION,
-        applied_index: data.applied(),
+        applied_index: data.applied_index(),
         collections,
         slots: Some(slots.to_stored()),
     });
@@ -99,7 +98,7 @@ fn encode_chunks(mut items: impl Iterator<Item = Result<Item, StateError>> + Sen
                 Some(Err(error)) => return Some(Err(error)),
                 None => {
                     has_ended = true;
-                    Item::End(SnapshotEnd { records: record_count })
+                    Item::End(SnapshotEnd { record_count })
                 }
             };
             if matches!(item, Item::Record(_)) {
@@ -118,7 +117,7 @@ fn records(
     collection: &StoredCollection,
 ) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
     let collection_uid = collection.uid;
-    let images = Images { table, collection };
+    let images = DocumentReader { table, collection };
     let fields: Vec<_> = images.all_fields().collect();
     images.scan(0, &fields).map(move |document| {
         let document = document?;
@@ -140,12 +139,13 @@ fn events(table: &TableView, collection_uid: u64) -> impl Iterator<Item = Result
             event: Some(event),
         })
     };
-    events_between(table, collection_uid, EventPosition::default(), END).map(move |event| event.map(item))
+    events_between(table, collection_uid, EventPosition::default(), MAX_EVENT_POSITION)
+        .map(move |event| event.map(item))
 }
 
 /// The change log of a slot move, as snapshot items: the images that were changed or removed during the export.
 fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item, StateError>> + Send + use<> {
-    table.prefix(&keys::moving_changes(move_id)).map(|entry| {
+    table.scan_prefix(&keys::move_log_prefix(move_id)).map(|entry| {
         let (table_key, value) = entry?;
         // After its prefix, the key holds the move ID, the collection UID and the version.
         let ([_, uid, key], []) = table_key[1..].as_chunks::<8>() else {
@@ -165,8 +165,7 @@ fn changes(table: &TableView, move_id: u64) -> impl Iterator<Item = Result<Item,
 /// Writes a received snapshot into an empty table, and stores the number of records so far in `progress`.
 ///
 /// On success the table is complete, but not flushed.
-// RENAME: install
-pub(in crate::images) fn write(
+pub(in crate::images) fn install(
     table: &Table,
     raft_state: &Bytes,
     chunks: SnapshotChunks,
@@ -197,7 +196,7 @@ pub(in crate::images) fn write(
     for collection in collections.into_values() {
         batch.insert(keys::collection(collection.uid), message_with_checksum(&collection));
     }
-    batch.insert(keys::RAFT, with_checksum(raft_state));
+    batch.insert(keys::RAFT_STATE, with_checksum(raft_state));
     Ok(table.apply(batch)?)
 }
 
@@ -222,7 +221,7 @@ impl Receiver {
             Item::Start(start) => return self.receive_start(start),
             Item::Outcome(outcome) => {
                 self.batch.insert(
-                    keys::outcome(outcome.index, outcome.position),
+                    keys::outcome(outcome.log_index, outcome.position),
                     message_with_checksum(&outcome),
                 );
             }
@@ -232,7 +231,7 @@ impl Receiver {
                 id,
             }) => {
                 self.batch.insert(
-                    keys::moving_change(self.move_id, collection_uid, key),
+                    keys::move_log_entry(self.move_id, collection_uid, key),
                     with_checksum(id.as_bytes()),
                 );
             }
@@ -244,11 +243,11 @@ impl Receiver {
                 write_event(&mut self.batch, collection, &event);
             }
             Item::Record(record) => return self.receive_record(record),
-            Item::End(end) if end.records == self.record_count => self.has_ended = true,
+            Item::End(end) if end.record_count == self.record_count => self.has_ended = true,
             Item::End(end) => {
                 return Err(damaged(format!(
                     "received {} records, but expected {}",
-                    self.record_count, end.records
+                    self.record_count, end.record_count
                 )));
             }
         }
@@ -264,7 +263,7 @@ impl Receiver {
         }
 
         self.batch
-            .insert(keys::APPLIED, with_checksum(&start.applied_index.to_be_bytes()));
+            .insert(keys::APPLIED_INDEX, with_checksum(&start.applied_index.to_be_bytes()));
         if let Some(slots) = &start.slots {
             self.move_id = slots.r#move.as_ref().map_or(0, |current| current.move_id);
             self.batch.insert(keys::SLOTS, message_with_checksum(slots));

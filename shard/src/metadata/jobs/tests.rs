@@ -10,7 +10,9 @@ use omma_proto::v1::{Field, FieldKind, FieldState, Model};
 
 use super::history::MAX_ENDED_JOBS;
 use super::*;
-use crate::metadata::testing::{apply_at, collection_of, create, empty_cluster, supplied};
+use crate::metadata::testing::{
+    apply_at, client_supplied_field, collection_with_fields, create_collection_command, empty_cluster,
+};
 
 const ALL_SLOTS: (u32, u32) = (0, 4095);
 
@@ -22,7 +24,7 @@ fn model_field(model: &str) -> Field {
     Field {
         source: source::MODEL.into(),
         model: model.into(),
-        ..supplied(model)
+        ..client_supplied_field(model)
     }
 }
 
@@ -47,8 +49,8 @@ impl Cluster {
             };
             cluster.run(Command::PutModel(model)).unwrap();
         }
-        let collection = collection_of("c", vec![model_field("old")]);
-        cluster.run(create(collection)).unwrap();
+        let collection = collection_with_fields("c", vec![model_field("old")]);
+        cluster.run(create_collection_command(collection)).unwrap();
         cluster
     }
 
@@ -182,7 +184,10 @@ fn a_field_that_was_restored_while_backfilling_does_not_become_the_default() {
         ..model_field("new")
     };
     cluster
-        .run(create(collection_of("c", vec![model_field("old"), unfinished])))
+        .run(create_collection_command(collection_with_fields(
+            "c",
+            vec![model_field("old"), unfinished],
+        )))
         .unwrap();
     let job = cluster.add_field(model_field("new")).unwrap();
     assert_eq!(cluster.drop_field("old"), Err(MetadataRejection::FieldInUse));
@@ -280,7 +285,10 @@ fn the_job_of_a_background_field_stays_open_until_the_field_is_dropped() {
 fn the_job_history_is_bounded_and_removed_with_its_collection() {
     let mut cluster = Cluster::new();
     cluster
-        .run(create(collection_of("quiet", vec![model_field("old")])))
+        .run(create_collection_command(collection_with_fields(
+            "quiet",
+            vec![model_field("old")],
+        )))
         .unwrap();
     let filter = Some(omma_common::filter::exists("a"));
     let quiet = cluster

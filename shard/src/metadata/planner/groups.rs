@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use omma_common::ids::GroupId;
-use omma_common::slot::{SLOTS, SlotSet};
+use omma_common::slot::{SLOT_COUNT, SlotSet};
 use omma_proto::internal::v1::{Group, Metadata, SlotRange};
 
 use super::spread::Placement;
@@ -20,8 +20,7 @@ const MAX_SLOT_MOVES: usize = 2;
 
 /// Returns the next steps. One round either adds a group, retires a group, or starts slot moves. It never combines
 /// these, because each changes the state from which the others are planned.
-// RENAME: plan_resharding
-pub(super) fn next(view: &ClusterView) -> Vec<Step> {
+pub(super) fn plan_resharding(view: &ClusterView) -> Vec<Step> {
     let metadata = view.metadata;
     if metadata.moves_paused || metadata.target_groups == 0 {
         return Vec::new();
@@ -39,7 +38,7 @@ pub(super) fn next(view: &ClusterView) -> Vec<Step> {
     for group in &metadata.groups {
         let should_be_empty = targets.get(&group.group_id) == Some(&0);
         if should_be_empty && group.slots.is_empty() && !has_slot_move(metadata, group.group_id) {
-            return vec![Step::Retire { group: group.group_id }];
+            return vec![Step::RetireGroup { group: group.group_id }];
         }
     }
     start_slot_moves(view, &targets)
@@ -54,8 +53,8 @@ fn target_slot_counts(metadata: &Metadata) -> BTreeMap<GroupId, i64> {
     remaining.sort_by_key(|group| (Reverse(slot_count_after_moves(metadata, group)), group.group_id));
 
     let group_count = remaining.len().max(1) as i64;
-    let slots_per_group = i64::from(SLOTS) / group_count;
-    let extra_slots = i64::from(SLOTS) % group_count;
+    let slots_per_group = i64::from(SLOT_COUNT) / group_count;
+    let extra_slots = i64::from(SLOT_COUNT) % group_count;
 
     let mut targets = BTreeMap::new();
     for (rank, group) in (0..).zip(remaining) {

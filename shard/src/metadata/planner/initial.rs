@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use omma_common::slot::SLOTS;
+use omma_common::slot::SLOT_COUNT;
 use omma_proto::internal::v1::{Group, Node, SlotRange};
 
 use super::spread::{Placement, better_preferred_leader};
@@ -15,8 +15,7 @@ const NO_IMAGES: u64 = 0;
 ///
 /// Five or more nodes normally get five voters. They get three if only that survives the loss of any one zone. For
 /// example, with nodes in the zones a, a, a, b and c, zone a would hold three of five voters, but only one of three.
-// RENAME: metadata_voter_count
-pub(super) fn metadata_size<'a>(node_count: usize, zones: impl Iterator<Item = &'a str>) -> usize {
+pub(super) fn metadata_voter_count<'a>(node_count: usize, zones: impl Iterator<Item = &'a str>) -> usize {
     if node_count < 5 {
         return match node_count {
             0 => 0,
@@ -53,9 +52,8 @@ pub(super) fn spread_over_zones(mut candidates: Vec<&Node>, count: usize) -> Vec
 }
 
 /// Chooses the initial voters of the metadata group, spread over zones.
-// RENAME: initial_metadata_voters
-pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
-    let size = metadata_size(nodes.len(), nodes.iter().map(|node| node.zone.as_str()));
+pub(crate) fn initial_metadata_voters(nodes: &[Node]) -> Vec<&Node> {
+    let size = metadata_voter_count(nodes.len(), nodes.iter().map(|node| node.zone.as_str()));
     let mut candidates: Vec<&Node> = nodes.iter().collect();
     candidates.sort_by_key(|node| node.node_id);
     spread_over_zones(candidates, size)
@@ -68,9 +66,8 @@ pub(crate) fn metadata_members(nodes: &[Node]) -> Vec<&Node> {
 ///
 /// # Errors
 /// Returns a message for the operator if a count is out of range, or if there are fewer nodes than `replication`.
-// RENAME: initial_placement
-pub(crate) fn first_placement(nodes: &[Node], group_count: u32, replication: u32) -> Result<Vec<Group>, String> {
-    let slot_count = u32::from(SLOTS);
+pub(crate) fn initial_placement(nodes: &[Node], group_count: u32, replication: u32) -> Result<Vec<Group>, String> {
+    let slot_count = u32::from(SLOT_COUNT);
     if group_count == 0 || group_count > slot_count {
         return Err(format!(
             "{group_count} shard groups are not possible, only 1 to {slot_count}"
@@ -151,7 +148,7 @@ mod tests {
             zones in prop::collection::vec(0u8..4, 1..8), groups in 1u32..20, replication in 1u32..5,
         ) {
             let nodes = nodes(&zones);
-            let plan = first_placement(&nodes, groups, replication);
+            let plan = initial_placement(&nodes, groups, replication);
             if replication as usize > nodes.len() {
                 prop_assert!(plan.unwrap_err().contains("but there are only"));
                 return Ok(());
@@ -171,13 +168,13 @@ mod tests {
                 let all_zones: BTreeSet<_> = zones.iter().collect();
                 prop_assert_eq!(used_zones.len(), all_zones.len().min(replication as usize));
             }
-            prop_assert_eq!(next_slot, u32::from(SLOTS));
+            prop_assert_eq!(next_slot, u32::from(SLOT_COUNT));
         }
 
         #[test]
         fn the_number_of_metadata_voters_is_odd(zones in prop::collection::vec(0u8..3, 1..9)) {
             let nodes = nodes(&zones);
-            let members = metadata_members(&nodes);
+            let members = initial_metadata_voters(&nodes);
             prop_assert!(members.len() % 2 == 1 && members.len() <= 5);
         }
     }
@@ -185,7 +182,7 @@ mod tests {
     #[test]
     fn groups_keep_a_majority_without_any_one_zone() {
         let zones = [0u8, 0, 0, 1, 1, 1, 2, 2, 2];
-        for group in first_placement(&nodes(&zones), 12, 5).unwrap() {
+        for group in initial_placement(&nodes(&zones), 12, 5).unwrap() {
             let in_zone = |zone: u8| {
                 group
                     .replicas
@@ -199,7 +196,7 @@ mod tests {
 
     #[test]
     fn preferred_leaders_are_spread_over_nodes() {
-        let plan = first_placement(&nodes(&[0, 0, 0]), 3, 3).unwrap();
+        let plan = initial_placement(&nodes(&[0, 0, 0]), 3, 3).unwrap();
         assert_eq!(
             plan.iter().map(|group| group.replicas[0]).collect::<Vec<_>>(),
             [1, 2, 3]

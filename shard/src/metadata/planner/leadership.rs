@@ -15,7 +15,7 @@ pub(super) fn return_to_preferred(view: &ClusterView) -> Option<Step> {
     view.metadata.groups.iter().find_map(|group| {
         let members = view.groups.get(&group.group_id)?;
         let preferred = *group.replicas.first()?;
-        if members.leader == preferred || !members.stable_leader || !may_lead(view, group, members, preferred) {
+        if members.leader == preferred || !members.has_stable_leader || !may_lead(view, group, members, preferred) {
             return None;
         }
         Some(members.change_step(group.group_id, Change::TransferTo(preferred)))
@@ -31,7 +31,7 @@ pub(super) fn transfer_from_unwritable_node(view: &ClusterView) -> Option<Step> 
 
     view.metadata.groups.iter().find_map(|group| {
         let members = view.groups.get(&group.group_id)?;
-        let is_disk_full = view.disk_space(members.leader) == DiskSpaceLevel::None;
+        let is_disk_full = view.disk_space(members.leader) == DiskSpaceLevel::Exhausted;
         if !is_disk_full && !has_wrong_model(view, members.leader) {
             return None;
         }
@@ -60,12 +60,14 @@ fn shard_groups_led(view: &ClusterView, node: NodeId) -> usize {
 /// under the same load, the next leader would soon lag too.
 fn has_wrong_model(view: &ClusterView, node: NodeId) -> bool {
     let metadata_group = view.groups.get(&METADATA_GROUP);
-    metadata_group.is_some_and(|members| members.ready.contains(&node) && !members.fit_to_lead.contains(&node))
+    metadata_group
+        .is_some_and(|members| members.caught_up_members.contains(&node) && !members.eligible_leaders.contains(&node))
 }
 
 /// Whether the leadership of `group` may be transferred to `node` now.
 fn may_lead(view: &ClusterView, group: &Group, members: &GroupView, node: NodeId) -> bool {
-    let is_membership_stable = group.r#move.is_none() && members.committed && !members.joint;
-    let is_eligible = view.is_usable(node) && members.fit_to_lead.contains(&node) && members.voters.contains(&node);
+    let is_membership_stable = group.r#move.is_none() && members.is_membership_committed && !members.is_joint_consensus;
+    let is_eligible =
+        view.is_usable(node) && members.eligible_leaders.contains(&node) && members.voters.contains(&node);
     is_membership_stable && is_eligible && view.disk_space(node) == DiskSpaceLevel::Ample
 }

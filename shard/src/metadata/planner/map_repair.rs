@@ -6,14 +6,13 @@
 use omma_proto::internal::v1::Group;
 use omma_proto::v1::MoveReason;
 
-use super::{ClusterView, MAX_MOVES, Step};
+use super::{ClusterView, MAX_CONCURRENT_MOVES, Step};
 
 /// Starts a move that a group has already completed, so that the next round can finish it and thereby update the map.
-// RENAME: plan_repair
-pub(super) fn begin(view: &ClusterView) -> Option<Step> {
+pub(super) fn plan_repair(view: &ClusterView) -> Option<Step> {
     let groups = &view.metadata.groups;
     let active_moves = groups.iter().filter(|group| group.r#move.is_some()).count();
-    if active_moves >= MAX_MOVES {
+    if active_moves >= MAX_CONCURRENT_MOVES {
         return None;
     }
 
@@ -26,7 +25,7 @@ pub(super) fn begin(view: &ClusterView) -> Option<Step> {
 /// Returns the move that explains a difference between a group's replicas in the map and its committed voters.
 fn unrecorded_move(view: &ClusterView, group: &Group) -> Option<Step> {
     let members = view.groups.get(&group.group_id)?;
-    if !members.committed || members.joint {
+    if !members.is_membership_committed || members.is_joint_consensus {
         return None;
     }
 
@@ -75,15 +74,15 @@ mod tests {
         };
         let members = GroupView {
             leader: 1,
-            stable_leader: true,
+            has_stable_leader: true,
             membership_log_index: 7,
-            committed: true,
-            joint: false,
+            is_membership_committed: true,
+            is_joint_consensus: false,
             voters: voters.iter().copied().collect(),
             learners: BTreeSet::new(),
-            ready: voters.iter().copied().collect(),
-            fit_to_lead: voters.iter().copied().collect(),
-            images: 0,
+            caught_up_members: voters.iter().copied().collect(),
+            eligible_leaders: voters.iter().copied().collect(),
+            image_count: 0,
         };
         let groups = BTreeMap::from([(1, members.clone())]);
         let view = ClusterView {
@@ -92,7 +91,7 @@ mod tests {
             groups: &groups,
             may_transfer: true,
         };
-        (begin(&view), move_step::next(&view, &group, &members))
+        (plan_repair(&view), move_step::plan_move_step(&view, &group, &members))
     }
 
     #[test]

@@ -7,18 +7,17 @@ use omma_proto::internal::v1::change_members_request::Change;
 use omma_proto::internal::v1::{Node, NodeSet, RaftNode};
 use omma_proto::v1::{MoveReason, NodeState};
 
-use super::initial::{metadata_size, spread_over_zones};
+use super::initial::{metadata_voter_count, spread_over_zones};
 use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
 
 /// The next change of the metadata group's members, or `None` if nothing needs to be done now.
-// RENAME: plan_membership_change
-pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
+pub(super) fn plan_membership_change(view: &ClusterView, members: &GroupView) -> Option<Step> {
     let change = |change| Some(members.change_step(METADATA_GROUP, change));
-    if !members.committed {
+    if !members.is_membership_committed {
         return None;
     }
-    if members.joint {
+    if members.is_joint_consensus {
         return change(Change::LeaveJoint(true));
     }
 
@@ -40,7 +39,7 @@ pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
 
     let voters = target_voters(view, members);
     // A majority of the new voters must respond. Otherwise the change would never be committed, nor anything after it.
-    let has_quorum = voters.intersection(&members.ready).count() * 2 > voters.len();
+    let has_quorum = voters.intersection(&members.caught_up_members).count() * 2 > voters.len();
     if voters == members.voters || !has_quorum {
         return None;
     }
@@ -48,7 +47,7 @@ pub(super) fn next(view: &ClusterView, members: &GroupView) -> Option<Step> {
     if !voters.contains(&members.leader)
         && let Some(next_leader) = voters
             .iter()
-            .find(|id| members.voters.contains(id) && members.ready.contains(id))
+            .find(|id| members.voters.contains(id) && members.caught_up_members.contains(id))
     {
         return change(Change::TransferTo(*next_leader));
     }
@@ -63,11 +62,11 @@ fn target_voters(view: &ClusterView, members: &GroupView) -> BTreeSet<NodeId> {
     let active: Vec<&Node> = view.metadata.nodes.iter().filter(|node| is_active(node)).collect();
     let mut candidates = active.clone();
     candidates.retain(|node| view.health(node.node_id) != Health::Lost);
-    let size = metadata_size(active.len(), candidates.iter().map(|node| node.zone.as_str()));
+    let size = metadata_voter_count(active.len(), candidates.iter().map(|node| node.zone.as_str()));
 
     // A voter that is briefly offline remains a candidate. A learner must have caught up before it can vote.
     let is_voter = |id: NodeId| members.voters.contains(&id);
-    let is_ready = |id: NodeId| view.is_usable(id) && members.ready.contains(&id);
+    let is_ready = |id: NodeId| view.is_usable(id) && members.caught_up_members.contains(&id);
     candidates.retain(|node| is_voter(node.node_id) || is_ready(node.node_id));
     // Prefer the leader, to avoid a leadership transfer.
     candidates.sort_by_key(|node| {
@@ -119,15 +118,15 @@ mod tests {
         let node_views: BTreeMap<_, _> = (1..=3).map(|id| (id, node_view(id))).collect();
         let members = GroupView {
             leader: 2,
-            stable_leader: true,
+            has_stable_leader: true,
             membership_log_index: 7,
-            committed: true,
-            joint: false,
+            is_membership_committed: true,
+            is_joint_consensus: false,
             voters: (1..=3).collect(),
             learners: BTreeSet::new(),
-            ready: (1..=3).filter(|id| health(*id) == Health::Up).collect(),
-            fit_to_lead: BTreeSet::new(),
-            images: 0,
+            caught_up_members: (1..=3).filter(|id| health(*id) == Health::Up).collect(),
+            eligible_leaders: BTreeSet::new(),
+            image_count: 0,
         };
         let view = ClusterView {
             metadata: &metadata,
@@ -135,7 +134,7 @@ mod tests {
             groups: &BTreeMap::new(),
             may_transfer: true,
         };
-        next(&view, &members)
+        plan_membership_change(&view, &members)
     }
 
     #[test]
@@ -149,7 +148,7 @@ mod tests {
             }))
         };
         assert_eq!(next_step(Health::Up), transfer(3));
-        assert_eq!(next_step(Health::Away), None, "it may come back");
+        assert_eq!(next_step(Health::Offline), None, "it may come back");
         assert_eq!(next_step(Health::Lost), transfer(1), "a majority must respond");
     }
 }

@@ -36,13 +36,12 @@ use omma_proto::internal::v1::{
 };
 use omma_proto::v1::{MoveReason, NodeState};
 
-pub(crate) use initial::{first_placement, metadata_members};
+pub(crate) use initial::{initial_metadata_voters, initial_placement};
 
 use super::nodes::{is_active, is_placed_on};
 
 /// Maximum number of concurrent replica moves in the cluster. Each node receives one replica at a time.
-// RENAME: MAX_CONCURRENT_MOVES
-const MAX_MOVES: usize = 4;
+const MAX_CONCURRENT_MOVES: usize = 4;
 
 /// Whether a node responds to the metadata leader, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,8 +49,7 @@ pub(crate) enum Health {
     /// The node responds.
     Up,
     /// The node has been unreachable for a short time. Its replicas stay where they are.
-    // RENAME: Offline
-    Away,
+    Offline,
     /// The node has been unreachable for so long that its replicas are rebuilt elsewhere.
     Lost,
 }
@@ -73,30 +71,23 @@ pub(crate) struct NodeView {
 pub(crate) struct GroupView {
     pub(crate) leader: NodeId,
     /// Whether the leader has been unchanged for a few seconds.
-    // RENAME: has_stable_leader
-    pub(crate) stable_leader: bool,
+    pub(crate) has_stable_leader: bool,
     /// The log index of the latest membership.
-    // RENAME: membership_log_index
     pub(crate) membership_log_index: u64,
     /// Whether the latest membership is committed.
-    // RENAME: is_membership_committed
-    pub(crate) committed: bool,
+    pub(crate) is_membership_committed: bool,
     /// Whether the group is in joint consensus, because a membership change is in progress or was interrupted.
-    // RENAME: is_joint_consensus
-    pub(crate) joint: bool,
+    pub(crate) is_joint_consensus: bool,
     /// Members that vote.
     pub(crate) voters: BTreeSet<NodeId>,
     /// Members that only replicate.
     pub(crate) learners: BTreeSet<NodeId>,
     /// Members that respond and have caught up.
-    // RENAME: caught_up_members
-    pub(crate) ready: BTreeSet<NodeId>,
+    pub(crate) caught_up_members: BTreeSet<NodeId>,
     /// The caught-up members that could accept new images as the leader: they have the cluster's model, and their
     /// indexing backlog is small. In the metadata group, only the model matters.
-    // RENAME: eligible_leaders
-    pub(crate) fit_to_lead: BTreeSet<NodeId>,
-    // RENAME: image_count
-    pub(crate) images: u64,
+    pub(crate) eligible_leaders: BTreeSet<NodeId>,
+    pub(crate) image_count: u64,
 }
 
 impl GroupView {
@@ -141,14 +132,11 @@ pub(crate) enum Step {
     /// Changes a group's members, or moves its leadership.
     ChangeMembers(ChangeMembersRequest),
     /// Makes the node's replica the preferred leader: it becomes the first in the map.
-    // RENAME: PreferLeader
-    Prefer { group: GroupId, node: NodeId },
+    PreferLeader { group: GroupId, node: NodeId },
     /// Marks a node without replicas as drained.
-    // RENAME: MarkDrained
-    Drained { node: NodeId },
+    MarkDrained { node: NodeId },
     /// Removes the node from the metadata.
-    // RENAME: RemoveNode
-    Remove { node: NodeId },
+    RemoveNode { node: NodeId },
     /// Adds a group without slots.
     AddGroup { replicas: Vec<NodeId> },
     /// Begins to move slots.
@@ -158,8 +146,7 @@ pub(crate) enum Step {
         slots: Vec<SlotRange>,
     },
     /// Removes a group without slots.
-    // RENAME: RetireGroup
-    Retire { group: GroupId },
+    RetireGroup { group: GroupId },
     /// Raises the cluster's feature level.
     RaiseFeatureLevel { feature_level: u32 },
 }
@@ -169,11 +156,11 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     for group in &view.metadata.groups {
         if let Some(members) = view.groups.get(&group.group_id) {
-            steps.extend(move_step::next(view, group, members));
+            steps.extend(move_step::plan_move_step(view, group, members));
         }
     }
     if let Some(members) = view.groups.get(&METADATA_GROUP) {
-        steps.extend(members::next(view, members));
+        steps.extend(members::plan_membership_change(view, members));
     }
     for node in &view.metadata.nodes {
         steps.extend(next_for_leaving_node(view, node));
@@ -182,7 +169,7 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
     // This runs even while moves are paused: it copies no data, and writes are blocked until it happens.
     steps.extend(leadership::transfer_from_unwritable_node(view));
 
-    if let Some(repair) = map_repair::begin(view) {
+    if let Some(repair) = map_repair::plan_repair(view) {
         steps.push(repair);
     } else if !view.metadata.moves_paused {
         steps.extend(spread::start_moves(view));
@@ -192,14 +179,14 @@ pub(crate) fn plan(view: &ClusterView) -> Vec<Step> {
         .iter()
         .any(|step| matches!(step, Step::StartMove { .. } | Step::FinishMove { .. }));
     if !starts_or_ends_move {
-        steps.extend(groups::next(view));
+        steps.extend(groups::plan_resharding(view));
     }
     if steps.is_empty() && !view.metadata.moves_paused {
         steps.extend(spread::balance_preferred_leaders(view).or_else(|| leadership::return_to_preferred(view)));
     }
 
     // This step must be last. The executor assumes that each command increments the map's epoch, but this one does not.
-    steps.extend(upgrade::next(view));
+    steps.extend(upgrade::plan_upgrade(view));
     steps
 }
 
@@ -209,7 +196,7 @@ fn next_for_leaving_node(view: &ClusterView, node: &Node) -> Option<Step> {
     let metadata_voters_are_known = view
         .groups
         .get(&METADATA_GROUP)
-        .is_some_and(|members| members.committed);
+        .is_some_and(|members| members.is_membership_committed);
     let is_voter = view.groups.values().any(|members| members.voters.contains(&node_id));
     let has_replicas = view.metadata.groups.iter().any(|group| is_placed_on(group, node_id));
     if !metadata_voters_are_known || is_voter || has_replicas {
@@ -220,9 +207,9 @@ fn next_for_leaving_node(view: &ClusterView, node: &Node) -> Option<Step> {
     match node.state() {
         // An unreachable node cannot report what is on its disk, but none of that is needed anymore.
         NodeState::Draining if observed.groups_on_disk.is_empty() || observed.health != Health::Up => {
-            Some(Step::Drained { node: node_id })
+            Some(Step::MarkDrained { node: node_id })
         }
-        NodeState::Replaced => Some(Step::Remove { node: node_id }),
+        NodeState::Replaced => Some(Step::RemoveNode { node: node_id }),
         _ => None,
     }
 }
@@ -233,7 +220,7 @@ impl ClusterView<'_> {
     }
 
     fn health(&self, node_id: NodeId) -> Health {
-        self.nodes.get(&node_id).map_or(Health::Away, |node| node.health)
+        self.nodes.get(&node_id).map_or(Health::Offline, |node| node.health)
     }
 
     /// Returns the node's free disk space, or `Ample` if it has never reported any.
@@ -263,8 +250,7 @@ impl ClusterView<'_> {
 impl Step {
     /// Returns the metadata command that executes this step, or `None` if the step changes a group's membership
     /// instead. `epoch` is the epoch of the map that the step was planned for.
-    // RENAME: to_command
-    pub(crate) fn command(&self, epoch: u64, now: Option<prost_types::Timestamp>) -> Option<Command> {
+    pub(crate) fn to_command(&self, epoch: u64, now: Option<prost_types::Timestamp>) -> Option<Command> {
         let command = match *self {
             Self::AddGroup { ref replicas } => Command::AddGroup(AddGroup {
                 replicas: replicas.clone(),
@@ -277,7 +263,7 @@ impl Step {
                 begin_time: now,
                 epoch,
             }),
-            Self::Retire { group } => Command::RetireGroup(RetireGroup { group_id: group, epoch }),
+            Self::RetireGroup { group } => Command::RetireGroup(RetireGroup { group_id: group, epoch }),
             Self::StartMove {
                 group,
                 from,
@@ -302,19 +288,19 @@ impl Step {
                 done,
                 epoch,
             }),
-            Self::Prefer { group, node } => Command::PreferLeader(PreferLeader {
+            Self::PreferLeader { group, node } => Command::PreferLeader(PreferLeader {
                 group_id: group,
                 node_id: node,
                 epoch,
             }),
-            Self::Drained { node } => Command::SetNodeState(SetNodeState {
+            Self::MarkDrained { node } => Command::SetNodeState(SetNodeState {
                 node_id: node,
                 state: NodeState::Drained.into(),
             }),
             Self::RaiseFeatureLevel { feature_level } => {
                 Command::RaiseFeatureLevel(RaiseFeatureLevel { feature_level })
             }
-            Self::Remove { node } => Command::RemoveNode(RemoveNode { node_id: node }),
+            Self::RemoveNode { node } => Command::RemoveNode(RemoveNode { node_id: node }),
             Self::ChangeMembers(_) => return None,
         };
         Some(command)

@@ -10,14 +10,13 @@ use super::{ClusterView, GroupView, Health, Step};
 use crate::metadata::nodes::is_active;
 
 /// Returns the next step for a group, or `None` if there is nothing to do or the move has to wait.
-// RENAME: plan_move_step
-pub(super) fn next(view: &ClusterView, group: &Group, members: &GroupView) -> Option<Step> {
+pub(super) fn plan_move_step(view: &ClusterView, group: &Group, members: &GroupView) -> Option<Step> {
     let group_id = group.group_id;
     let change = |change| Some(members.change_step(group_id, change));
-    if !members.committed {
+    if !members.is_membership_committed {
         return None;
     }
-    if members.joint {
+    if members.is_joint_consensus {
         return change(Change::LeaveJoint(true));
     }
 
@@ -75,22 +74,23 @@ fn promote_target(
 
     // The next leader should be eligible, which includes having a small indexing backlog. This is not required if the
     // source is ineligible itself. All replicas are under the same load, so the wait might then never end.
-    let needs_eligible_leader = members.fit_to_lead.contains(&from);
+    let needs_eligible_leader = members.eligible_leaders.contains(&from);
     // If the group has a single replica, the target becomes the leader at once.
     let acceptable_targets = if voters.is_empty() && needs_eligible_leader {
-        &members.fit_to_lead
+        &members.eligible_leaders
     } else {
-        &members.ready
+        &members.caught_up_members
     };
     if !acceptable_targets.contains(&to) {
         return None;
     }
 
     if members.leader == from && !voters.is_empty() {
-        let can_lead =
-            |id: &&NodeId| voters.contains(*id) && members.ready.contains(*id) && view.health(**id) == Health::Up;
+        let can_lead = |id: &&NodeId| {
+            voters.contains(*id) && members.caught_up_members.contains(*id) && view.health(**id) == Health::Up
+        };
         let mut candidates = group.replicas.iter().filter(can_lead);
-        let next_leader = match candidates.clone().find(|id| members.fit_to_lead.contains(*id)) {
+        let next_leader = match candidates.clone().find(|id| members.eligible_leaders.contains(*id)) {
             Some(eligible_candidate) => eligible_candidate,
             None if needs_eligible_leader => return None,
             None => candidates.next()?,
@@ -114,7 +114,7 @@ fn should_continue(view: &ClusterView, replica_move: &ReplicaMove) -> bool {
     match replica_move.reason() {
         // The source may have come back, or its drain may have been canceled.
         MoveReason::Offline | MoveReason::Drain => {
-            view.eviction_reason(from).is_some() || view.health(from) == Health::Away
+            view.eviction_reason(from).is_some() || view.health(from) == Health::Offline
         }
         _ => true,
     }
@@ -154,15 +154,15 @@ mod tests {
         };
         let members = GroupView {
             leader: 1,
-            stable_leader: true,
+            has_stable_leader: true,
             membership_log_index: 7,
-            committed: true,
-            joint: false,
+            is_membership_committed: true,
+            is_joint_consensus: false,
             voters: replicas.iter().copied().collect(),
             learners: BTreeSet::from([4]),
-            ready: replicas.iter().copied().chain([4]).collect(),
-            fit_to_lead: eligible_leaders.iter().copied().collect(),
-            images: 0,
+            caught_up_members: replicas.iter().copied().chain([4]).collect(),
+            eligible_leaders: eligible_leaders.iter().copied().collect(),
+            image_count: 0,
         };
         let healthy = NodeView {
             health: Health::Up,
@@ -178,7 +178,7 @@ mod tests {
             groups: &groups,
             may_transfer: true,
         };
-        next(&view, &group, &members)
+        plan_move_step(&view, &group, &members)
     }
 
     #[test]

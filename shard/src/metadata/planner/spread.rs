@@ -8,7 +8,7 @@ use omma_common::ids::{GroupId, NodeId};
 use omma_proto::internal::v1::{Group, Node};
 use omma_proto::v1::MoveReason;
 
-use super::{ClusterView, GroupView, Health, MAX_MOVES, Step};
+use super::{ClusterView, GroupView, Health, MAX_CONCURRENT_MOVES, Step};
 use crate::metadata::nodes::is_active;
 
 /// Two nodes are rebalanced only if their numbers of replicas or leaders differ by at least this much. With a
@@ -230,7 +230,7 @@ pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
             continue;
         };
         // If the best target is receiving another replica, the move waits for it.
-        if move_count < MAX_MOVES && busy_targets.insert(eviction.to) {
+        if move_count < MAX_CONCURRENT_MOVES && busy_targets.insert(eviction.to) {
             placement.apply(eviction, image_count(view, group.group_id));
             steps.push(eviction.start(reason));
             move_count += 1;
@@ -241,7 +241,7 @@ pub(super) fn start_moves(view: &ClusterView) -> Vec<Step> {
         .metadata
         .nodes
         .iter()
-        .any(|node| is_active(node) && view.health(node.node_id) == Health::Away);
+        .any(|node| is_active(node) && view.health(node.node_id) == Health::Offline);
     if needs_eviction || move_count > 0 || is_any_node_offline {
         return steps;
     }
@@ -260,7 +260,7 @@ fn balancing_moves(view: &ClusterView, mut placement: Placement) -> Vec<Step> {
     let mut busy_targets = BTreeSet::new();
 
     let mut steps = Vec::new();
-    while steps.len() < MAX_MOVES
+    while steps.len() < MAX_CONCURRENT_MOVES
         && let Some(best) = placement.best_move(|id| movable.contains(&id))
         && busy_targets.insert(best.to)
     {
@@ -272,14 +272,17 @@ fn balancing_moves(view: &ClusterView, mut placement: Placement) -> Vec<Step> {
 }
 
 fn image_count(view: &ClusterView, group: GroupId) -> u64 {
-    view.groups.get(&group).map_or(0, |members| members.images)
+    view.groups.get(&group).map_or(0, |members| members.image_count)
 }
 
 /// Whether the group has no move, and its committed membership matches the map.
 fn is_stable(view: &ClusterView, group: &Group) -> bool {
     let replicas: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
     let matches_map = |members: &GroupView| {
-        members.committed && !members.joint && members.learners.is_empty() && members.voters == replicas
+        members.is_membership_committed
+            && !members.is_joint_consensus
+            && members.learners.is_empty()
+            && members.voters == replicas
     };
     group.r#move.is_none() && view.groups.get(&group.group_id).is_some_and(matches_map)
 }
@@ -290,7 +293,7 @@ pub(super) fn balance_preferred_leaders(view: &ClusterView) -> Option<Step> {
         return None;
     }
     let (group, node) = better_preferred_leader(&view.metadata.groups, |id| view.is_usable(id))?;
-    Some(Step::Prefer { group, node })
+    Some(Step::PreferLeader { group, node })
 }
 
 /// Finds a group that should get a different preferred leader, and returns the group and the new node. The new node

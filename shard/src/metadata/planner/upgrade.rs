@@ -8,8 +8,7 @@ use super::{ClusterView, Health, Step};
 
 /// Raises the level to the highest one that every node supports. An unreachable node blocks this, because it may come
 /// back with an older version.
-// RENAME: plan_upgrade
-pub(super) fn next(view: &ClusterView) -> Option<Step> {
+pub(super) fn plan_upgrade(view: &ClusterView) -> Option<Step> {
     let supported_level = |node: &Node| match view.nodes.get(&node.node_id) {
         Some(observed) if observed.health == Health::Up => observed.feature_level,
         _ => 0,
@@ -60,7 +59,7 @@ mod tests {
                 feature_level,
             };
             let nodes: BTreeMap<_, _> = (1..).zip(observed.map(view)).collect();
-            next(&ClusterView {
+            plan_upgrade(&ClusterView {
                 metadata: &metadata,
                 nodes: &nodes,
                 groups: &BTreeMap::new(),
@@ -75,6 +74,6 @@ mod tests {
         );
         assert_eq!(next_step([up(5), up(3), up(5)]), None);
         assert_eq!(next_step([up(5), up(5), up(0)]), None, "an older version");
-        assert_eq!(next_step([up(5), up(5), (Health::Away, 5)]), None);
+        assert_eq!(next_step([up(5), up(5), (Health::Offline, 5)]), None);
     }
 }

@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::metadata::state_machine::MAX_SNAPSHOT_BYTES;
-use crate::metadata::testing::{collection, create, empty_cluster};
+use crate::metadata::testing::{collection, create_collection_command, empty_cluster};
 
 fn small_quotas() -> Quotas {
     Quotas {
@@ -36,7 +36,7 @@ fn run(metadata: &mut Metadata, quotas: &Quotas, command: Command) -> Result<(),
 }
 
 fn create_for(tenant: &str, name: &str) -> Command {
-    create(Collection {
+    create_collection_command(Collection {
         tenant: tenant.into(),
         ..collection(name)
     })
@@ -190,7 +190,7 @@ fn the_quota_on_weights_also_bounds_the_words_in_the_metadata() {
         ..Field::default()
     };
     let metadata_bytes = field.encoded_len();
-    let holdings = Holdings {
+    let resources = CollectionResources {
         collection: &Collection {
             fields: vec![field],
             ..Collection::default()
@@ -200,6 +200,6 @@ fn the_quota_on_weights_also_bounds_the_words_in_the_metadata() {
         subscriptions: &[],
     };
 
-    let max_fields = MAX_PROJECTION_BYTES as usize / holdings.projection_bytes();
+    let max_fields = MAX_PROJECTION_BYTES as usize / resources.projection_bytes();
     assert!(max_fields * metadata_bytes < MAX_SNAPSHOT_BYTES / 7);
 }

@@ -45,7 +45,7 @@ fn rejection(reason: MetadataRejection) -> Outcome {
 }
 
 fn create(name: &str) -> Command {
-    testing::create(testing::collection(name))
+    testing::create_collection_command(testing::collection(name))
 }
 
 /// Creates a collection with a request ID, so that the command can be retried.
@@ -166,7 +166,7 @@ fn the_feature_level_is_never_lowered() {
 fn an_update_is_idempotent_and_affects_only_its_collection() {
     let mut metadata = formed_cluster();
     let expiring = |name| {
-        testing::create(Collection {
+        testing::create_collection_command(Collection {
             expiry_attribute: "until".into(),
             ..testing::collection(name)
         })
@@ -231,19 +231,19 @@ fn invalid_commands_are_rejected() {
         ..Collection::default()
     };
     assert_eq!(
-        run(&mut metadata, 3, testing::create(no_field)),
+        run(&mut metadata, 3, testing::create_collection_command(no_field)),
         rejection(MetadataRejection::Invalid)
     );
 
-    let no_space = testing::collection_of(
+    let no_space = testing::collection_with_fields(
         "a",
         vec![omma_proto::v1::Field {
             vector_space: None,
-            ..testing::supplied("v")
+            ..testing::client_supplied_field("v")
         }],
     );
     assert_eq!(
-        run(&mut metadata, 3, testing::create(no_space)),
+        run(&mut metadata, 3, testing::create_collection_command(no_space)),
         rejection(MetadataRejection::Invalid)
     );
     assert_eq!(

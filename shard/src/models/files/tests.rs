@@ -128,7 +128,7 @@ fn files_of_deleted_models_are_removed_at_once_and_unused_files_after_an_hour() 
 
     let [stay, dropped, prepared, _] = contents.map(|content| digest(content));
     let now = Instant::now();
-    let remaining = || contents.map(|content| files.has(digest(content), 4));
+    let remaining = || contents.map(|content| files.contains(digest(content), 4));
     files.sweep(&[stay, dropped].into(), &[prepared].into(), now);
     assert_eq!(remaining(), [true; 4]);
     files.sweep(&[stay].into(), &[prepared].into(), now);
@@ -150,14 +150,14 @@ fn a_file_that_arrives_just_before_its_model_is_deleted_is_removed_at_once() {
     files.sweep(&[digest(b"late")].into(), &none, now);
     files.store(&part(b"late", 0..4)).unwrap();
     files.sweep(&none, &none, now);
-    assert!(!files.has(digest(b"late"), 4));
+    assert!(!files.contains(digest(b"late"), 4));
 }
 
 #[test]
 fn a_client_that_leaves_projections_behind_only_locks_itself_out() {
     let directory = tempfile::tempdir().unwrap();
     let files = ModelFiles::open(directory.path(), DiskSpace::unchecked());
-    let send = |client: u8, n: u8, bytes| files.store_for(Some(client.into()), &part(&[client, n], 0..bytes));
+    let send = |client: u8, n: u8, bytes| files.store_for_client(Some(client.into()), &part(&[client, n], 0..bytes));
     let accepted_count = |client, bytes| (0..99).take_while(|n| send(client, *n, bytes).is_ok()).count();
     assert_eq!(accepted_count(1, 2), MAX_FILES_PER_CLIENT);
     assert_eq!(accepted_count(2, 1), MAX_PARTIAL_FILES_PER_CLIENT);

@@ -57,7 +57,7 @@ pub(super) fn open_and_read(dir: &Path) -> Result<Entries, StoreError> {
 fn read_entries(store: &Store) -> Result<Entries, StoreError> {
     let mut entries = Entries::new();
     for name in ["a", "b"] {
-        for entry in store.table(name)?.prefix(b"") {
+        for entry in store.table(name)?.scan_prefix(b"") {
             let (key, value) = entry?;
             entries.push((key.to_vec(), value.to_vec()));
         }
@@ -319,7 +319,7 @@ fn scan_ends_after_its_first_error() {
     let dir = tempfile::tempdir().unwrap();
     let table = open_store_with_damaged_sstables(dir.path()).table("a").unwrap();
 
-    let results: Vec<_> = table.prefix(b"").take(1000).collect();
+    let results: Vec<_> = table.scan_prefix(b"").take(1000).collect();
     assert!(
         matches!(results.last(), Some(Err(StoreError::Damaged { .. }))),
         "{:?}",

@@ -88,7 +88,7 @@ fn expected_contents(seed: u64, step_count: u64) -> BTreeMap<u32, Vec<u8>> {
 
 fn read_contents(table: &Table) -> BTreeMap<u32, Vec<u8>> {
     table
-        .prefix(b"")
+        .scan_prefix(b"")
         .map(|entry| entry.unwrap())
         .map(|(key, value)| (u32::from_be_bytes(*key.first_chunk().unwrap()), value.to_vec()))
         .collect()

@@ -28,7 +28,7 @@ fn check_movable(
 
     let image = file_checker.snapshot(&fixture.path(image)).unwrap();
     let kept = file_checker.snapshot(&fixture.path(kept)).unwrap();
-    file_checker.clear(&image, &kept, &|path| path.ends_with("shoe_small.jpg"))
+    file_checker.check_movable(&image, &kept, &|path| path.ends_with("shoe_small.jpg"))
 }
 
 fn skip_reason(fixture: &Fixture, root: &str, image: &str) -> Option<SkipReason> {

@@ -143,7 +143,7 @@ impl<'a> Sample<'a> {
                 .take(MAX_ATTRIBUTES + 2)
                 .collect();
             attributes.insert("archive".to_owned(), string(self.archive));
-            let candidates = sidecars::candidates(Path::new(&name));
+            let candidates = sidecars::candidate_paths(Path::new(&name));
             let file_metadata =
                 sidecars::merge_all(candidates.iter().filter_map(|path| self.sidecars.get(path)).cloned());
             self.emit(Item::Part(Part {

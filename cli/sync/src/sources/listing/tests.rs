@@ -41,8 +41,8 @@ fn images_are_found_by_name_or_content() {
         (12, true)
     );
     assert_eq!(
-        listing.unreadable,
-        [Unreadable {
+        listing.unsupported_files,
+        [UnsupportedFile {
             id: "p/sub/IMG_1.PSD".into(),
             format: "Photoshop"
         }]

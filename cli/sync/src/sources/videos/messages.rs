@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use omma_common::file_attributes::{SOURCE, TAKEN, UTC};
+use omma_common::file_attributes::{SOURCE_UTC, TAKEN_ATTRIBUTE, TAKEN_SOURCE};
 use omma_decode::{FileMetadata, Transfer, location_metadata};
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
@@ -74,11 +74,14 @@ fn parse_metadata(metadata: &mut FileMetadata, line: &str) {
     let time = omma_decode::parse_time(value).filter(|_| value > "1970-01-02");
     match (name.trim(), time) {
         ("com.apple.quicktime.creationdate", Some(local_time)) => {
-            metadata.remove(SOURCE);
-            metadata.insert(TAKEN.to_owned(), local_time);
+            metadata.remove(TAKEN_SOURCE);
+            metadata.insert(TAKEN_ATTRIBUTE.to_owned(), local_time);
         }
-        ("creation_time", Some(time)) if !metadata.contains_key(TAKEN) => {
-            metadata.extend([(TAKEN.to_owned(), time), (SOURCE.to_owned(), UTC.into())]);
+        ("creation_time", Some(time)) if !metadata.contains_key(TAKEN_ATTRIBUTE) => {
+            metadata.extend([
+                (TAKEN_ATTRIBUTE.to_owned(), time),
+                (TAKEN_SOURCE.to_owned(), SOURCE_UTC.into()),
+            ]);
         }
         // The format is ISO 6709, such as "+48.1400+011.5800+520.0/".
         ("location" | "com.apple.quicktime.location.ISO6709", _) => {
@@ -150,8 +153,8 @@ mod tests {
             "[info]     creation_time   : 2019-07-15T02:00:00.000000Z\n",
         );
         assert_eq!(
-            [&metadata[TAKEN], &metadata[SOURCE]],
-            ["2019-07-15T02:00:00.000000Z", UTC]
+            [&metadata[TAKEN_ATTRIBUTE], &metadata[TAKEN_SOURCE]],
+            ["2019-07-15T02:00:00.000000Z", SOURCE_UTC]
         );
         parse_metadata(
             &mut metadata,

@@ -13,7 +13,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use omma_cli_common::text::duration;
+use omma_cli_common::text::format_duration;
 use tokio::io::BufReader;
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
@@ -39,8 +39,7 @@ const FILTER: &str = "select='isnan(prev_selected_t)+gt(floor(t*8),floor(prev_se
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Ffmpeg {
     /// Whether the version is older than 5.1, which replaced `-vsync` with `-fps_mode`.
-    // RENAME: needs_vsync_flag
-    is_old: bool,
+    needs_vsync_flag: bool,
     /// The timeout for one video, excluding time spent waiting for the server.
     video_timeout: Duration,
 }
@@ -54,8 +53,7 @@ pub(crate) struct Frame {
 
 impl Ffmpeg {
     /// Detects the installed ffmpeg version. Returns `None` if ffmpeg is not installed.
-    // RENAME: detect
-    pub(crate) async fn find(video_timeout: Duration) -> Option<Self> {
+    pub(crate) async fn detect(video_timeout: Duration) -> Option<Self> {
         let command = Command::new("ffmpeg")
             .arg("-version")
             .stdin(Stdio::null())
@@ -64,7 +62,7 @@ impl Ffmpeg {
         let output = timeout(FRAME_TIMEOUT, command).await.ok()?.ok()?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         output.status.success().then(|| Self {
-            is_old: is_before_5_1(&text),
+            needs_vsync_flag: is_before_5_1(&text),
             video_timeout,
         })
     }
@@ -85,7 +83,7 @@ impl Ffmpeg {
             .arg(url);
         // The capital V excludes cover art.
         command.args(["-map", "0:V:0", "-an", "-sn", "-dn", "-vf", FILTER]);
-        command.args(if self.is_old {
+        command.args(if self.needs_vsync_flag {
             ["-vsync", "passthrough"]
         } else {
             ["-fps_mode", "passthrough"]
@@ -103,8 +101,8 @@ impl Ffmpeg {
         Ok(Video {
             process,
             frames: BufReader::with_capacity(64 << 10, frames),
-            messages: FfmpegLog::spawn(log),
-            last: None,
+            log: FfmpegLog::spawn(log),
+            previous_frame: None,
             time_left: self.video_timeout,
         })
     }
@@ -130,11 +128,9 @@ fn is_before_5_1(text: &str) -> bool {
 pub(crate) struct Video {
     process: Child,
     frames: BufReader<ChildStdout>,
-    // RENAME: log
-    messages: FfmpegLog,
+    log: FfmpegLog,
     /// The time and signature of the previous frame.
-    // RENAME: previous_frame
-    last: Option<(f64, FrameSignature)>,
+    previous_frame: Option<(f64, FrameSignature)>,
     time_left: Duration,
 }
 
@@ -143,7 +139,7 @@ impl Video {
     /// cannot be read.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, String> {
         while let Some((raw, second)) = self.read_with_timeout().await? {
-            let last = self.last.take();
+            let last = self.previous_frame.take();
             let encode = move || {
                 let signature = raw.signature();
                 match last {
@@ -159,7 +155,7 @@ impl Video {
                 .await
                 .map_err(|_| "a frame could not be encoded")?;
             let (second, signature, jpeg) = encoded?;
-            self.last = Some((second, signature));
+            self.previous_frame = Some((second, signature));
             if let Some(jpeg) = jpeg {
                 return Ok(Some(Frame { second, jpeg }));
             }
@@ -169,7 +165,7 @@ impl Video {
 
     /// Returns the capture time and location, which are available after the first frame.
     pub(crate) fn metadata(&self) -> omma_decode::FileMetadata {
-        self.messages.metadata.lock().clone()
+        self.log.metadata.lock().clone()
     }
 
     async fn read_with_timeout(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
@@ -182,7 +178,7 @@ impl Video {
             _ if limit < FRAME_TIMEOUT => Err("takes too long to decode (--video-timeout allows more time)".into()),
             _ => Err(format!(
                 "makes ffmpeg hang: there was no frame for {}",
-                duration(FRAME_TIMEOUT)
+                format_duration(FRAME_TIMEOUT)
             )),
         }
     }
@@ -191,7 +187,7 @@ impl Video {
     async fn read(&mut self) -> Result<Option<(RawFrame, f64)>, String> {
         if let Some(mut raw) = RawFrame::read(&mut self.frames).await? {
             let (second, transfer) = self
-                .messages
+                .log
                 .times
                 .recv()
                 .await
@@ -201,8 +197,8 @@ impl Video {
         }
 
         let status = self.process.wait().await.map_err(|e| e.to_string())?;
-        let error = self.messages.first_error().await.unwrap_or_else(|| status.to_string());
-        match self.last {
+        let error = self.log.first_error().await.unwrap_or_else(|| status.to_string());
+        match self.previous_frame {
             Some(_) if status.success() => Ok(None),
             Some(_) => Err(format!("can only be read in part: {error}")),
             None if error.contains(DISALLOWED_FORMAT_MESSAGE) => Err("is not a video of a known format".into()),

@@ -26,7 +26,7 @@ async fn read(ffmpeg: Ffmpeg, path: &Path) -> (Vec<f64>, Result<(), String>) {
 
 #[tokio::test]
 async fn extracts_a_frame_every_two_seconds_and_at_each_cut() {
-    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else {
+    let Some(ffmpeg) = Ffmpeg::detect(HOUR).await else {
         return omma_test_support::skip("ffmpeg");
     };
     let folder = tempfile::tempdir().unwrap();
@@ -47,7 +47,7 @@ async fn extracts_a_frame_every_two_seconds_and_at_each_cut() {
 
 #[tokio::test]
 async fn reads_allowed_formats_and_rejects_playlists() {
-    let Some(ffmpeg) = Ffmpeg::find(HOUR).await else {
+    let Some(ffmpeg) = Ffmpeg::detect(HOUR).await else {
         return omma_test_support::skip("ffmpeg");
     };
     let folder = tempfile::tempdir().unwrap();
@@ -87,7 +87,7 @@ async fn reads_allowed_formats_and_rejects_playlists() {
 #[tokio::test]
 async fn a_video_that_never_ends_fails() {
     let limit = Duration::from_millis(200);
-    let Some(ffmpeg) = Ffmpeg::find(limit).await else {
+    let Some(ffmpeg) = Ffmpeg::detect(limit).await else {
         return omma_test_support::skip("ffmpeg");
     };
     let folder = tempfile::tempdir().unwrap();

@@ -28,7 +28,7 @@ fn digest_is_reused_only_for_an_unchanged_stamp() {
     };
     let digest = blake3::hash(b"1");
     let future = u64::MAX / 2;
-    sync_state.apply_results(&mut Tally {
+    sync_state.apply_results(&mut PassResults {
         indexed: vec![
             indexed("a b.jpg", 7),
             indexed("new", future),
@@ -40,16 +40,23 @@ fn digest_is_reused_only_for_an_unchanged_stamp() {
             id: "failed".into(),
             reason: String::new(),
         }],
-        ..Tally::default()
+        ..PassResults::default()
     });
     sync_state.forget(&["gone".to_owned()]);
-    sync_state.write(vec![1, 255]).unwrap();
+    sync_state.save(vec![1, 255]).unwrap();
     assert_eq!(Journal::open(Some(&file)).unacknowledged, [indexed("sent", 7)]);
 
     let text = std::fs::read_to_string(file).unwrap();
     let sync_state = parse(&text).unwrap();
-    assert!(sync_state.is_current(&[1, 255]) && !sync_state.is_current(&[]) && !sync_state.is_current(&[2]));
-    assert_eq!(sync_state.digest(&source_file("a b.jpg", 5, 7)), Some(digest));
+    assert!(
+        sync_state.matches_collection_digest(&[1, 255])
+            && !sync_state.matches_collection_digest(&[])
+            && !sync_state.matches_collection_digest(&[2])
+    );
+    assert_eq!(
+        sync_state.digest_if_unchanged(&source_file("a b.jpg", 5, 7)),
+        Some(digest)
+    );
     let others = [
         ("a b.jpg", 6, 7),
         ("a b.jpg", 5, 8),
@@ -58,7 +65,11 @@ fn digest_is_reused_only_for_an_unchanged_stamp() {
         ("failed", 5, 7),
     ];
     for (id, bytes, mtime_nanos) in others {
-        assert_eq!(sync_state.digest(&source_file(id, bytes, mtime_nanos)), None, "{id}");
+        assert_eq!(
+            sync_state.digest_if_unchanged(&source_file(id, bytes, mtime_nanos)),
+            None,
+            "{id}"
+        );
     }
     assert_eq!(
         ["new", "gone", "sent"].map(|id| sync_state.has_digest(id, digest.as_bytes())),
@@ -84,20 +95,20 @@ fn concurrent_runs_merge_their_changes() {
         sync_state
     };
     let mut first = open();
-    first.set(["edited", "gone", "ours"].map(|id| indexed(id, 7)));
-    first.write(vec![1]).unwrap();
+    first.insert_entries(["edited", "gone", "ours"].map(|id| indexed(id, 7)));
+    first.save(vec![1]).unwrap();
     let mut second = open();
-    second.set([indexed("edited", 8), indexed("theirs", 8)]);
+    second.insert_entries([indexed("edited", 8), indexed("theirs", 8)]);
     second.forget(&["gone".to_owned()]);
-    second.write(vec![2]).unwrap();
-    first.set([indexed("ours", 9)]);
-    first.write(vec![3]).unwrap();
+    second.save(vec![2]).unwrap();
+    first.insert_entries([indexed("ours", 9)]);
+    first.save(vec![3]).unwrap();
     assert_eq!(
         open().indexed,
         [indexed("edited", 8), indexed("theirs", 8), indexed("ours", 9)].into()
     );
     assert!(
-        !first.is_current(&[3]),
+        !first.matches_collection_digest(&[3]),
         "it has not looked up the files of the other run"
     );
 }
@@ -110,7 +121,7 @@ fn video_is_complete_only_with_all_its_frames() {
             "a.mp4".to_owned(),
             ContainerOutcome {
                 kind: crate::ContainerKind::Video,
-                parts: frames,
+                part_count: frames,
                 stat_when_decoded: Some(video.stat),
             },
         )]
@@ -118,19 +129,22 @@ fn video_is_complete_only_with_all_its_frames() {
     };
     let mut sync_state = SyncState::default();
     let frames = vec![indexed("a.mp4#t=0.0", 7), indexed("a.mp4#t=2.0", 7)];
-    sync_state.apply_results(&mut Tally {
+    sync_state.apply_results(&mut PassResults {
         indexed: frames,
         containers: videos(2),
-        ..Tally::default()
+        ..PassResults::default()
     });
     let mut sync_state = parse(&sync_state.serialize()).unwrap();
-    assert!(sync_state.has_container(&video) && sync_state.parts()["a.mp4"].len() == 2);
-    assert!(!sync_state.has_container(&source_file("a.mp4", 6, 7)));
-    sync_state.apply_results(&mut Tally {
+    assert!(sync_state.is_container_unchanged(&video) && sync_state.parts_by_container()["a.mp4"].len() == 2);
+    assert!(!sync_state.is_container_unchanged(&source_file("a.mp4", 6, 7)));
+    sync_state.apply_results(&mut PassResults {
         containers: videos(3),
-        ..Tally::default()
+        ..PassResults::default()
     });
-    assert!(sync_state.parts().is_empty(), "the third frame was never sent");
+    assert!(
+        sync_state.parts_by_container().is_empty(),
+        "the third frame was never sent"
+    );
     sync_state.forget(["a.mp4#t=2.0".to_owned()].iter());
-    assert!(!sync_state.has_container(&video));
+    assert!(!sync_state.is_container_unchanged(&video));
 }

@@ -44,7 +44,7 @@ pub(super) fn validate_request(request: &pb::LearnProjectionRequest) -> Result<(
     match (request.labels.is_empty(), request.label_attribute.is_empty()) {
         (true, false) => validate::attribute_name("label_attribute", &request.label_attribute),
         (false, true) => Ok(()),
-        _ => Err(ApiError::field(
+        _ => Err(ApiError::invalid_field(
             "labels",
             "or label_attribute must be given, but not both",
         )),
@@ -86,7 +86,7 @@ pub(super) async fn read_classes(
         ..Default::default()
     };
     if let Some(problem) = describe_shortage(&response) {
-        return Err(ApiError::field(path, problem));
+        return Err(ApiError::invalid_field(path, problem));
     }
     Ok((classes, response))
 }
@@ -144,14 +144,14 @@ async fn read_labels(reader: GroupReader<'_>, attribute: &str) -> Result<Labels,
     list::scan(
         reader,
         exists(attribute),
-        vec![built_in::ATTRIBUTES, built_in::FILE],
+        vec![built_in::ATTRIBUTES, built_in::FILE_ATTRIBUTES],
         visit,
     )
     .await?;
 
     if labels.is_empty() {
         let problem = format!("is {attribute:?}, which no image has as a string, an integer or a bool");
-        return Err(ApiError::field("label_attribute", problem));
+        return Err(ApiError::invalid_field("label_attribute", problem));
     }
     Ok(labels)
 }

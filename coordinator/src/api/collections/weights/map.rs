@@ -117,19 +117,19 @@ async fn sample_embeddings(reader: GroupReader<'_>, input: FieldView<'_>) -> Res
             context: &reader.context.for_step(),
             ..reader
         };
-        let (images, next) = list::read(page_reader, &request).await?;
+        let (images, next) = list::read_merged_page(page_reader, &request).await?;
         listed_count += images.len();
         sample.extend(
             images
                 .iter()
-                .filter_map(|image| values::whole_embedding(&image.values, input.id)),
+                .filter_map(|image| values::whole_image_embedding(&image.values, input.id)),
         );
         let Some(after) = next else { break };
         request.after = after;
     }
 
     if sample.is_empty() {
-        return Err(ApiError::field(
+        return Err(ApiError::invalid_field(
             "field.input",
             format!("is {:?}, which no image has: store some images first", input.name),
         ));

@@ -113,8 +113,7 @@ impl FileName {
     }
 
     /// Whether the names seem to denote different items, as `Boot A` and `Boot B` do, but `Boot` and `Boot 2` do not.
-    // RENAME: denotes_different_item
-    pub(super) fn names_other_item_than(&self, other: &Self) -> bool {
+    pub(super) fn denotes_different_item(&self, other: &Self) -> bool {
         self.terms == other.terms
             && !self.variant_labels.is_subset(&other.variant_labels)
             && !other.variant_labels.is_subset(&self.variant_labels)

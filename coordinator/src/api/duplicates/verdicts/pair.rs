@@ -1,8 +1,8 @@
 //! Compares a copy with an image that is being kept, where the two differ at most in size and compression. The copy is
 //! redundant if deleting it would lose nothing. Otherwise, it needs a manual review.
 
-use omma_common::duplicates::{File, description_count, extras};
-use omma_common::file_attributes::{BOXES, FILE_DIGEST, LINK, MISSING};
+use omma_common::duplicates::{FileAttributesView, find_extra_data, metadata_item_count};
+use omma_common::file_attributes::{BOXES, FILE_DIGEST, MISSING_FLAG, SYMLINK_FLAG};
 use omma_proto::v1::{Decision, DuplicateImage, KeepReason, ReviewReason, Verdict};
 
 use super::Candidate;
@@ -11,8 +11,7 @@ use super::Candidate;
 const LOCATOR_ATTRIBUTES: [&str; 3] = ["video", "second", "archive"];
 
 /// Returns the verdict that a copy of `kept` needs a review.
-// RENAME: review_verdict
-pub(super) fn review(kept: &Candidate<'_>, reason: ReviewReason) -> DuplicateImage {
+pub(super) fn review_verdict(kept: &Candidate<'_>, reason: ReviewReason) -> DuplicateImage {
     DuplicateImage {
         verdict: Verdict::Review.into(),
         review_reason: reason.into(),
@@ -27,22 +26,22 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
     let has_same_pixels = is_identical || kept.quality.has_same_pixels(&copy.quality);
     let losses = losses(copy, kept, is_identical);
 
-    let is_link = copy.shares_file || copy.file().flag(LINK);
-    let mut image = if is_link && !copy.file().flag(MISSING) {
-        review(kept, ReviewReason::SameFile)
+    let is_link = copy.shares_file || copy.file().flag(SYMLINK_FLAG);
+    let mut image = if is_link && !copy.file().flag(MISSING_FLAG) {
+        review_verdict(kept, ReviewReason::SameFile)
     } else if !has_same_pixels && may_be_edited(copy, kept) {
-        review(kept, ReviewReason::Edited)
+        review_verdict(kept, ReviewReason::Edited)
     } else if !losses.is_empty() {
         DuplicateImage {
             extras: losses,
-            ..review(kept, ReviewReason::ExtraData)
+            ..review_verdict(kept, ReviewReason::ExtraData)
         }
     } else if !has_same_pixels && (has_fine_detail(copy.file()) || has_fine_detail(kept.file())) {
-        review(kept, ReviewReason::FineDetail)
+        review_verdict(kept, ReviewReason::FineDetail)
     } else if !is_identical && !kept.quality.is_intact {
-        review(kept, ReviewReason::LastCopy)
-    } else if !is_identical && !kept.quality.replaces(&copy.quality) {
-        review(kept, ReviewReason::Ambiguous)
+        review_verdict(kept, ReviewReason::LastCopy)
+    } else if !is_identical && !kept.quality.makes_redundant(&copy.quality) {
+        review_verdict(kept, ReviewReason::Ambiguous)
     } else {
         DuplicateImage {
             verdict: Verdict::Redundant.into(),
@@ -65,16 +64,16 @@ pub(super) fn compare(copy: &Candidate<'_>, kept: &Candidate<'_>) -> DuplicateIm
 /// still has its capture time. Any software that the copy names counts, because the list of known editors is
 /// incomplete.
 fn may_be_edited(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
-    let software = copy.file().text("software");
+    let software = copy.file().string("software");
     let has_other_software =
-        software != kept.file().text("software") && (software.is_some() || kept.file().names_editor());
+        software != kept.file().string("software") && (software.is_some() || kept.file().was_saved_by_editor());
 
-    (copy.file().has_date() && has_other_software) || copy.quality.has_different_colors(&kept.quality)
+    (copy.file().has_recorded_date() && has_other_software) || copy.quality.has_different_colors(&kept.quality)
 }
 
 /// Returns whether the image may have important details, such as text, that a comparison of thumbnails cannot see.
-fn has_fine_detail(file: File<'_>) -> bool {
-    file.has_trait("text") || file.text("format") == Some("DICOM")
+fn has_fine_detail(file: FileAttributesView<'_>) -> bool {
+    file.has_trait("text") || file.string("format") == Some("DICOM")
 }
 
 /// Returns whether both images come from byte-identical files, and from the same page or frame of them.
@@ -84,21 +83,21 @@ fn has_identical_content(copy: &Candidate<'_>, kept: &Candidate<'_>) -> bool {
         |candidate: &Candidate<'_>| candidate.file().is_later_page() || candidate.member.id.contains("#t=");
     // The digest of a frame or a page does not cover the rest of its file.
     let is_whole_file_covered =
-        copy.file().text(FILE_DIGEST).is_some() || !(is_page_or_frame(copy) || is_page_or_frame(kept));
+        copy.file().string(FILE_DIGEST).is_some() || !(is_page_or_frame(copy) || is_page_or_frame(kept));
 
-    copy.content_id() == kept.content_id()
-        && copy.member.digest == kept.member.digest
+    copy.content_key() == kept.content_key()
+        && copy.member.content_digest == kept.member.content_digest
         && [FILE_DIGEST, "bytes", "page"].into_iter().all(is_equal)
         && is_whole_file_covered
 }
 
 /// Returns why `kept` is preferred to a copy with the same pixels.
 fn preference_among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepReason {
-    if copy.file().flag(MISSING) {
+    if copy.file().flag(MISSING_FLAG) {
         KeepReason::NotMissing
     } else if kept.decision == Decision::Kept {
         KeepReason::Decided
-    } else if description_count(kept.file()) > description_count(copy.file())
+    } else if metadata_item_count(kept.file()) > metadata_item_count(copy.file())
         || kept.name.has_terms_missing_from(&copy.name)
     {
         KeepReason::MoreMetadata
@@ -109,27 +108,30 @@ fn preference_among_equals(copy: &Candidate<'_>, kept: &Candidate<'_>) -> KeepRe
 
 /// Returns the sorted names of everything that `copy` has and `kept` lacks.
 fn losses(copy: &Candidate<'_>, kept: &Candidate<'_>, is_identical: bool) -> Vec<String> {
-    let mut losses = extras(copy.file(), kept.file(), is_identical);
+    let mut losses = find_extra_data(copy.file(), kept.file(), is_identical);
 
     // Names such as `Boot A` and `Boot B` suggest different items. This only counts if the files are identical, because
     // resizing tools add similar suffixes, such as `_s` and `_l`.
-    let denotes_different_item = is_identical && copy.name.names_other_item_than(&kept.name);
-    let boxes = copy.file().texts(BOXES);
+    let denotes_different_item = is_identical && copy.name.denotes_different_item(&kept.name);
+    let boxes = copy.file().string_list(BOXES);
 
     let checks = [
-        (BOXES, !boxes.is_empty() && boxes != kept.file().texts(BOXES)),
+        (BOXES, !boxes.is_empty() && boxes != kept.file().string_list(BOXES)),
         // Extra pixels count even if the copy seems to be upscaled. That estimate is too unreliable to delete a file.
-        ("pixels", !is_identical && copy.quality.pixels > kept.quality.pixels),
+        (
+            "pixels",
+            !is_identical && copy.quality.pixel_count > kept.quality.pixel_count,
+        ),
         ("pages", !is_identical && !copy.quality.is_whole_file),
         (
             "sensor_data",
-            !is_identical && copy.file().text("format") == Some("RAW"),
+            !is_identical && copy.file().string("format") == Some("RAW"),
         ),
         // Ignore the name if the copy's file is missing from disk. It has usually been renamed, so the name is
         // obsolete.
         (
             "name",
-            !copy.file().flag(MISSING) && (denotes_different_item || copy.name.has_terms_missing_from(&kept.name)),
+            !copy.file().flag(MISSING_FLAG) && (denotes_different_item || copy.name.has_terms_missing_from(&kept.name)),
         ),
         ("lifetime", copy.expiry_seconds() > kept.expiry_seconds()),
     ];

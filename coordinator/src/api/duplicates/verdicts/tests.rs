@@ -43,7 +43,7 @@ fn member(id: &str, content_id: i64, changes: Value) -> Member {
 
     Member {
         id: id.into(),
-        digest: content_id.to_string().into(),
+        content_digest: content_id.to_string().into(),
         state: DuplicateState {
             membership: Some(membership),
             ..Default::default()
@@ -256,7 +256,7 @@ fn choosing_a_copy_does_not_make_the_original_redundant() {
 
     members[0].state.set_decision(Decision::Hidden);
     for (kept_content_id, expected) in [(2, (false, "b")), (9, (true, ""))] {
-        members[0].state.kept_copy = kept_content_id;
+        members[0].state.kept_copy_key = kept_content_id;
         let original = group(&members).images.remove(0);
         assert_eq!((original.keep, original.kept_copy_id.as_str()), expected);
     }
@@ -283,19 +283,19 @@ proptest! {
             let changes = json!({ "missing": is_missing, "keywords": has_keyword.then_some(["x"]) });
             let mut copy = member(&index.to_string(), content_id, changes);
             copy.state.decision = decision;
-            copy.state.kept_copy = 1;
+            copy.state.kept_copy_key = 1;
             members.push(copy);
         }
 
         let images = group(&members).images;
-        let file = |id: &str| File(&members.iter().find(|member| member.id == id).unwrap().file_attributes);
+        let file = |id: &str| FileAttributesView(&members.iter().find(|member| member.id == id).unwrap().file_attributes);
         for redundant in images.iter().filter(|image| image.verdict() == Verdict::Redundant) {
             let copy = file(&redundant.id);
             let kept = file(&redundant.preferred_id);
             prop_assert!(images.iter().any(|image| image.id == redundant.preferred_id && image.keep));
-            prop_assert!(!kept.flag(MISSING));
+            prop_assert!(!kept.flag(MISSING_FLAG));
             prop_assert!(kept.integer("width") >= copy.integer("width"));
-            prop_assert!(kept.texts("keywords").len() >= copy.texts("keywords").len());
+            prop_assert!(kept.string_list("keywords").len() >= copy.string_list("keywords").len());
         }
 
         members.reverse();

@@ -38,8 +38,7 @@ pub(crate) struct Destination {
 
 impl Destination {
     /// Returns the destination of `message` if it differs from this one.
-    // RENAME: new_if_changed
-    pub(super) fn changed_by(&self, message: &pb::IngestImagesRequest) -> Option<Self> {
+    pub(super) fn new_if_changed(&self, message: &pb::IngestImagesRequest) -> Option<Self> {
         let name = if message.collection.is_empty() {
             &self.name
         } else {

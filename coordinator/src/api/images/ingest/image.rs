@@ -22,8 +22,7 @@ use crate::error::with_field_path;
 use crate::validate;
 
 /// Returns the error that ends the stream if an image was rejected because its collection does not exist.
-// RENAME: missing_collection_error
-pub(super) fn missing_collection(error: &RpcStatus, collection: &str) -> Option<ApiError> {
+pub(super) fn missing_collection_error(error: &RpcStatus, collection: &str) -> Option<ApiError> {
     (reason(error) == Some(Reason::CollectionNotFound)).then(|| unknown_collection(collection))
 }
 
@@ -77,12 +76,12 @@ pub(super) async fn write_image(
         let image = message
             .image
             .as_ref()
-            .ok_or_else(|| ApiError::field("image", "must be set"))?;
+            .ok_or_else(|| ApiError::invalid_field("image", "must be set"))?;
         let is_read = false;
         let _permit = context
             .coordinator
             .limiters
-            .admit_fields(context.client, is_read, write_cost(image))
+            .acquire_field_permits(context.client, is_read, write_cost(image))
             .await;
 
         let mut collection = destination.collection(context).await?;
@@ -217,10 +216,10 @@ mod tests {
             assert_eq!((response.sequence, result.id.as_str()), (7, "a"));
             result.error.unwrap()
         };
-        let invalid_id = error(ApiError::field("image.id", "is odd"));
+        let invalid_id = error(ApiError::invalid_field("image.id", "is odd"));
         assert_eq!(invalid_id.code, tonic::Code::InvalidArgument as i32);
-        assert!(missing_collection(&invalid_id, "c").is_none() && unknown_outcome_reason(&invalid_id).is_none());
-        let not_found = missing_collection(&error(unknown_collection("c")), "c").unwrap();
+        assert!(missing_collection_error(&invalid_id, "c").is_none() && unknown_outcome_reason(&invalid_id).is_none());
+        let not_found = missing_collection_error(&error(unknown_collection("c")), "c").unwrap();
         assert_eq!(not_found.reason, Reason::CollectionNotFound);
         let unknown_outcome = error(ApiError::new(Reason::OutcomeUnknown, "its leader is gone"));
         assert_eq!(unknown_outcome_reason(&unknown_outcome), Some(Reason::OutcomeUnknown));

@@ -4,7 +4,7 @@ use omma_proto::v1 as pb;
 use tower::service_fn;
 
 use crate::access::Role;
-use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc};
+use crate::api::rpc::table::{RpcEntryBuilder, RpcTable, ServeFn, grpc_server};
 
 /// Adds the `IngestImages` RPC, whose handler checks access to each collection itself.
 pub(crate) fn add_stream(
@@ -12,7 +12,7 @@ pub(crate) fn add_stream(
     role: Role,
 ) -> RpcEntryBuilder<'_, pb::IngestImagesRequest, pb::IngestImagesResponse> {
     let serve: Box<ServeFn> = Box::new(|api, _, request| {
-        let mut grpc = grpc(&api);
+        let mut grpc = grpc_server(&api);
         let service = service_fn(move |request| std::future::ready(super::open(&api, request)));
         Box::pin(async move { grpc.streaming(service, request).await })
     });

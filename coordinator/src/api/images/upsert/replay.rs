@@ -12,7 +12,7 @@ use omma_common::schema::image::replay_record;
 use omma_proto::internal::v1 as node;
 use omma_proto::v1::{self as pb, NewImage, WriteResult};
 
-use super::{GroupBatch, merge_upsert, part_id, split_into_batches};
+use super::{GroupBatch, merge_batch_results, request_id_for_part, split_into_batches};
 use crate::api::rpc::request_id::WriteId;
 use crate::cluster_map::{ClusterMap, Collection, send_to_leader};
 use crate::context::Context;
@@ -33,7 +33,7 @@ pub(crate) async fn replay_or_reject(
     rejection: ApiError,
 ) -> Result<pb::UpsertImagesResponse, ApiError> {
     // There can be no saved results if the request has no request ID, or if an image ID is invalid.
-    let has_digests = write_id.intents.len() == images.len();
+    let has_digests = write_id.image_digests.len() == images.len();
     if !has_digests || images.iter().any(|image| validate::image_id("id", &image.id).is_err()) {
         return Err(rejection);
     }
@@ -41,17 +41,17 @@ pub(crate) async fn replay_or_reject(
     let context = &context.with_deadline(
         context
             .deadline
-            .within(REPLAY_TIMEOUT.min(context.deadline.remaining() / 2)),
+            .capped_at(REPLAY_TIMEOUT.min(context.deadline.remaining() / 2)),
     );
     let replay_batch = |batch: GroupBatch| async move {
         let request = node::ReplayUpsertRequest {
-            header: Some(write_id.header(collection, batch.group)),
+            header: Some(write_id.request_header(collection, batch.group)),
             records: batch
                 .positions
                 .iter()
-                .map(|position| replay_record(&images[*position], &write_id.intents[*position]))
+                .map(|position| replay_record(&images[*position], &write_id.image_digests[*position]))
                 .collect(),
-            request_id: part_id(&write_id.request_id, batch.part),
+            request_id: request_id_for_part(&write_id.request_id, batch.part),
             client: context.client.0,
         };
         send_to_leader(context.cluster(), batch.group, context.deadline, request)
@@ -97,5 +97,5 @@ pub(crate) async fn replay_or_reject(
             }),
         )
     };
-    merge_upsert(images, responses.into_iter().map(fill_in_rejections).collect(), epoch)
+    merge_batch_results(images, responses.into_iter().map(fill_in_rejections).collect(), epoch)
 }

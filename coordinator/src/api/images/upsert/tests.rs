@@ -60,7 +60,7 @@ proptest! {
         for batch in &batches {
             prop_assert!(batch.positions.len() <= MAX_BATCH_IMAGES);
             prop_assert!(batch.positions.windows(2).all(|pair| pair[0] < pair[1]));
-            prop_assert!(batch.positions.iter().all(|position| map.group_of(&images[*position].id) == batch.group));
+            prop_assert!(batch.positions.iter().all(|position| map.group_for_image(&images[*position].id) == batch.group));
         }
     }
 }
@@ -90,10 +90,10 @@ fn large_images_are_split_into_several_batches() {
 #[test]
 fn part_ids_are_distinct_and_deterministic() {
     let id = "x".repeat(64);
-    assert_eq!(part_id(&id, 0), id);
-    assert_eq!(part_id(&id, 3), part_id(&id, 3));
-    assert_ne!(part_id(&id, 1), part_id(&id, 2));
-    assert!(omma_common::ids::check_request_id(&part_id(&id, 9)).is_ok());
+    assert_eq!(request_id_for_part(&id, 0), id);
+    assert_eq!(request_id_for_part(&id, 3), request_id_for_part(&id, 3));
+    assert_ne!(request_id_for_part(&id, 1), request_id_for_part(&id, 2));
+    assert!(omma_common::ids::check_request_id(&request_id_for_part(&id, 9)).is_ok());
     assert_eq!(request_id_or_new("mine"), "mine");
     assert_ne!(request_id_or_new(""), request_id_or_new(""));
 }
@@ -107,7 +107,7 @@ fn results_are_merged_in_request_order() {
             part: 0,
             positions,
         });
-        merge_upsert(&images, batches.into_iter().zip(responses).collect(), 4)
+        merge_batch_results(&images, batches.into_iter().zip(responses).collect(), 4)
     };
     let success = |effects: &[WriteEffect], index| {
         let results = effects
@@ -136,7 +136,7 @@ fn results_are_merged_in_request_order() {
     );
     assert_eq!(response.results[2].id, "i2");
     let session = Session::from_tokens(&[response.session_token.unwrap()]).unwrap();
-    assert_eq!([0, 1, 2].map(|group| session.required(group)), [4, 8, 0]);
+    assert_eq!([0, 1, 2].map(|group| session.min_applied_index(group)), [4, 8, 0]);
 
     for (responses, reason) in [
         ([unavailable(), unavailable()], Reason::GroupUnavailable),

@@ -21,8 +21,7 @@ const BATCH_SIZE: usize = 100;
 const MAX_PAGE_BYTES: usize = 3 << 20;
 
 /// Adds attributes to the events of `page`. If the page gets too large, truncates it and moves its cursor back.
-// RENAME: add_to_events
-pub(super) async fn add(
+pub(super) async fn add_to_events(
     context: &Context,
     collection: &Collection,
     page: &mut pb::ListEventsResponse,
@@ -42,7 +41,7 @@ pub(super) async fn add(
         for event in events {
             let attributes = images
                 .get(&event.image_id)
-                .map(|image_values| values::attributes_value(image_values, ATTRIBUTES).attributes);
+                .map(|image_values| values::decode_attributes(image_values, ATTRIBUTES).attributes);
             let full_event = pb::Event {
                 image_deleted: attributes.is_none(),
                 attributes: attributes.unwrap_or_default(),

@@ -11,7 +11,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use omma_common::error::ApiError;
 use omma_common::ids::GroupId;
 use omma_common::limits::MAX_PAGE_BYTES;
-use omma_common::schema::image::timestamp;
+use omma_common::schema::image::micros_to_timestamp;
 use omma_proto::internal::v1::{EventCursor, ListGroupEventsResponse, StoredEvent};
 use omma_proto::v1 as pb;
 use prost::Message;
@@ -44,7 +44,7 @@ pub(super) fn decode_cursor(text: &str) -> Result<Option<EventCursor>, ApiError>
     let cursor = bytes.and_then(|bytes| EventCursor::decode(&bytes[..]).ok());
     cursor
         .map(Some)
-        .ok_or_else(|| ApiError::field("cursor", "is not from an earlier response or event"))
+        .ok_or_else(|| ApiError::invalid_field("cursor", "is not from an earlier response or event"))
 }
 
 fn encode_cursor(cursor: &EventCursor) -> String {
@@ -66,9 +66,11 @@ pub(super) fn merge(
         .collect();
     for event in responses.into_iter().flat_map(|(_, response)| response.events) {
         let position = event.position.unwrap_or_default();
-        let cursor_key = cursor.keys.entry(position.origin).or_default();
+        let cursor_key = cursor.keys.entry(position.origin_group_id).or_default();
         if position.key != 0 {
-            logs.entry(position.origin).or_default().insert(position.key, event);
+            logs.entry(position.origin_group_id)
+                .or_default()
+                .insert(position.key, event);
         } else if event.last_removed_key > *cursor_key {
             // Key 0 is a marker that reports up to which key the origin's events have expired.
             *cursor_key = event.last_removed_key;
@@ -106,13 +108,13 @@ pub(super) fn merge(
         && let Some(event) = pop_oldest(&mut logs)
     {
         if let Some(position) = event.position {
-            cursor.keys.insert(position.origin, position.key);
+            cursor.keys.insert(position.origin_group_id, position.key);
         }
         events.push(pb::Event {
             image_id: event.image_id,
             score: event.score,
             r#box: event.r#box,
-            time: Some(timestamp(event.write_micros)),
+            time: Some(micros_to_timestamp(event.write_micros)),
             cursor: encode_cursor(&cursor),
             ..Default::default()
         });
@@ -138,7 +140,7 @@ mod tests {
         let event = |origin, key: u64, last_removed_key| StoredEvent {
             position: Some(EventPosition {
                 subscription_id: 1,
-                origin,
+                origin_group_id: origin,
                 key,
             }),
             image_id: format!("{origin}.{key}"),

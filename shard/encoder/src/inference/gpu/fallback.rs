@@ -77,7 +77,7 @@ impl Infer for FallbackSession {
     }
 
     fn is_fallback(&self) -> bool {
-        self.gpu.failure().is_some()
+        self.gpu.failure_reason().is_some()
     }
 }
 
@@ -105,8 +105,7 @@ impl SharedGpu {
     }
 
     /// Returns the reason why inference has fallen back to the CPU, if it has.
-    // RENAME: failure_reason
-    pub(crate) fn failure(&self) -> Option<String> {
+    pub(crate) fn failure_reason(&self) -> Option<String> {
         self.failure
             .lock()
             .clone()

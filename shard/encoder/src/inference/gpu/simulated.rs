@@ -15,20 +15,19 @@ use crate::pipeline::Infer;
 /// The number of runs that a node needs to test and time a GPU.
 const SELF_TEST_RUNS: usize = 6;
 
-// RENAME: GpuSimulation
-pub(crate) struct Simulation {
+pub(crate) struct GpuSimulation {
     batch_time: Duration,
     fault: String,
 }
 
 struct SimulatedGpu {
-    simulation: Simulation,
+    simulation: GpuSimulation,
     cpu: Box<dyn Infer>,
     cache: HashMap<u64, Vec<f32>>,
     runs: usize,
 }
 
-impl Simulation {
+impl GpuSimulation {
     pub(crate) fn from_env() -> Option<Self> {
         let text = std::env::var("OMMA_SIMULATED_GPU")
             .ok()

@@ -48,7 +48,7 @@ fn fake(memory: Option<usize>, corrupt: Option<fn(&mut Vec<Vec<f32>>)>) -> FakeS
 }
 
 /// Runs the self-test on a GPU with the given sessions for 16-bit and 32-bit floats.
-fn test(half: Option<&FakeSession>, float: Option<&FakeSession>) -> Result<GpuTest, String> {
+fn test(half: Option<&FakeSession>, float: Option<&FakeSession>) -> Result<GpuSelfTest, String> {
     let open = |device, precision| -> Result<Box<dyn Infer>, BoxError> {
         let on_gpu = if precision == Some(Precision::Float16) {
             half
@@ -63,7 +63,7 @@ fn test(half: Option<&FakeSession>, float: Option<&FakeSession>) -> Result<GpuTe
     };
     let candidate = GpuCandidate {
         open: &open,
-        precisions: precisions(true, None).unwrap(),
+        precisions: candidate_precisions(true, None).unwrap(),
         shape: SHAPE,
         max_batch: BATCH,
     };
@@ -77,7 +77,7 @@ fn test(half: Option<&FakeSession>, float: Option<&FakeSession>) -> Result<GpuTe
 fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
     let good = test(Some(&FakeSession::default()), None).unwrap();
     assert!(
-        good.precision == Some(Precision::Float16) && good.batch == BATCH && good.min_similarity > 0.9999,
+        good.precision == Some(Precision::Float16) && good.max_batch_size == BATCH && good.min_similarity > 0.9999,
         "{good:?}"
     );
     for (gpu, expected) in [
@@ -107,7 +107,7 @@ fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
         assert!(error.contains(expected), "{error}");
     }
     assert!(
-        precisions(true, Some(Precision::Int8))
+        candidate_precisions(true, Some(Precision::Int8))
             .unwrap_err()
             .to_string()
             .contains("--model-precision")
@@ -118,7 +118,7 @@ fn a_gpu_passes_only_with_the_embeddings_of_the_cpu() {
 fn a_weaker_gpu_gets_more_bits_or_smaller_batches() {
     let overflows = fake(None, Some(|embeddings| embeddings[0].fill(f32::INFINITY)));
     let result = test(Some(&overflows), Some(&fake(Some(20), None))).unwrap();
-    assert_eq!((result.precision, result.batch), (Some(Precision::Float), 16));
+    assert_eq!((result.precision, result.max_batch_size), (Some(Precision::Float), 16));
 }
 
 /// Runs `count` images, and checks that each gets its own embedding. Returns the batch sizes that ran on the GPU and on
@@ -169,10 +169,11 @@ fn no_image_is_lost_when_a_gpu_fails_and_it_is_used_again_when_it_works() {
     assert_eq!(run(&mut session, [&gpu, &cpu], 3), [vec![4, 1], vec![1; 3]]);
     gpu.0.lock().memory = None;
     assert!(
-        run(&mut session, [&gpu, &cpu], 2) == [vec![], vec![1; 2]] && session.gpu.failure().unwrap() == "out of memory"
+        run(&mut session, [&gpu, &cpu], 2) == [vec![], vec![1; 2]]
+            && session.gpu.failure_reason().unwrap() == "out of memory"
     );
     session.gpu.retry_now();
-    assert!(run(&mut session, [&gpu, &cpu], 2) == [vec![4], vec![]] && session.gpu.failure().is_none());
+    assert!(run(&mut session, [&gpu, &cpu], 2) == [vec![4], vec![]] && session.gpu.failure_reason().is_none());
     assert_eq!(run(&mut session, [&gpu, &cpu], 20), [vec![32], vec![]]);
 }
 
@@ -180,7 +181,7 @@ fn no_image_is_lost_when_a_gpu_fails_and_it_is_used_again_when_it_works() {
 fn an_image_that_overflows_goes_to_the_cpu() {
     let (mut session, gpu, cpu) = fallback_session();
     gpu.0.lock().corrupt = Some(|embeddings| embeddings[1][7] = f32::INFINITY);
-    assert!(run(&mut session, [&gpu, &cpu], 4) == [vec![4], vec![1]] && session.gpu.failure().is_none());
+    assert!(run(&mut session, [&gpu, &cpu], 4) == [vec![4], vec![1]] && session.gpu.failure_reason().is_none());
 }
 
 #[test]
@@ -188,7 +189,7 @@ fn a_gpu_that_gives_no_finite_embedding_has_failed() {
     let (mut session, gpu, cpu) = fallback_session();
     gpu.0.lock().corrupt = Some(|embeddings| embeddings.iter_mut().for_each(|embedding| embedding.fill(f32::NAN)));
     assert_eq!(run(&mut session, [&gpu, &cpu], BATCH), [vec![BATCH], vec![1; BATCH]]);
-    assert!(run(&mut session, [&gpu, &cpu], 1) == [vec![], vec![1]] && session.gpu.failure().is_some());
+    assert!(run(&mut session, [&gpu, &cpu], 1) == [vec![], vec![1]] && session.gpu.failure_reason().is_some());
 }
 
 #[test]

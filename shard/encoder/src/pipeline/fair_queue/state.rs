@@ -12,8 +12,7 @@ use super::Lane;
 use crate::pipeline::virtual_time::VirtualTime;
 
 /// How long a tenant counts as active after it was served.
-// RENAME: ACTIVITY_WINDOW
-pub(super) const ACTIVE_TIME: Duration = Duration::from_secs(1);
+pub(super) const ACTIVITY_WINDOW: Duration = Duration::from_secs(1);
 
 pub(super) struct State<T> {
     /// The non-empty lanes. Ties are broken in this order.
@@ -21,8 +20,7 @@ pub(super) struct State<T> {
     /// The lane of each entry that a thread of this queue works on.
     running: Vec<Lane>,
     /// The lane of each entry that has moved on to a later stage, but still counts toward its tenant's limit.
-    // RENAME: running_elsewhere
-    pub(super) held: Vec<Lane>,
+    pub(super) running_elsewhere: Vec<Lane>,
     usage: VirtualTime,
     last_served: LastServed,
     pub(super) closed: bool,
@@ -38,8 +36,7 @@ pub(super) struct LastServed {
 }
 
 impl LastServed {
-    // RENAME: record
-    pub(super) fn mark(&mut self, tenant: u64, now: Instant) {
+    pub(super) fn record(&mut self, tenant: u64, now: Instant) {
         if let Some((other, served_at)) = self.last
             && other != tenant
         {
@@ -54,7 +51,7 @@ impl LastServed {
             Some((other, served_at)) if other != tenant => Some(served_at),
             _ => self.last_other,
         };
-        last.is_some_and(|served_at| now.saturating_duration_since(served_at) < ACTIVE_TIME)
+        last.is_some_and(|served_at| now.saturating_duration_since(served_at) < ACTIVITY_WINDOW)
     }
 }
 
@@ -63,7 +60,7 @@ impl<T> State<T> {
         Self {
             lanes: VecDeque::new(),
             running: Vec::new(),
-            held: Vec::new(),
+            running_elsewhere: Vec::new(),
             usage: VirtualTime::default(),
             last_served: LastServed::default(),
             closed: false,
@@ -71,16 +68,15 @@ impl<T> State<T> {
     }
 
     /// Returns how many entries of `lane` would be served before a new entry with `deadline`.
-    // RENAME: entries_ahead
-    pub(super) fn ahead(&self, lane: Lane, deadline: Deadline) -> usize {
+    pub(super) fn entries_ahead(&self, lane: Lane, deadline: Deadline) -> usize {
         let existing = self.lanes.iter().find(|(other, _)| *other == lane);
         existing.map_or(0, |(_, entries)| {
-            entries.partition_point(|(entry_deadline, _)| !lane.flow.urgent || *entry_deadline <= deadline)
+            entries.partition_point(|(entry_deadline, _)| !lane.flow.is_urgent || *entry_deadline <= deadline)
         })
     }
 
     pub(super) fn push(&mut self, lane: Lane, deadline: Deadline, entry: T) {
-        let index = self.ahead(lane, deadline);
+        let index = self.entries_ahead(lane, deadline);
         match self.lanes.iter_mut().find(|(other, _)| *other == lane) {
             Some((_, entries)) => entries.insert(index, (deadline, entry)),
             None => self.lanes.push_back((lane, VecDeque::from([(deadline, entry)]))),
@@ -99,7 +95,7 @@ impl<T> State<T> {
         });
         // Work is only charged when it finishes, so rank by the number of entries in progress first.
         let rank = |tenant| (self.in_progress(tenant).count(), self.usage.get(tenant));
-        let (index, _) = candidates.min_by_key(|(_, (lane, _))| rank(lane.flow.client))?;
+        let (index, _) = candidates.min_by_key(|(_, (lane, _))| rank(lane.flow.tenant))?;
 
         let (lane, mut entries) = self.lanes.remove(index)?;
         let (_, entry) = entries.pop_front()?;
@@ -108,8 +104,8 @@ impl<T> State<T> {
         }
 
         self.running.push(lane);
-        self.usage.start(lane.flow.client);
-        self.last_served.mark(lane.flow.client, now);
+        self.usage.advance_to(lane.flow.tenant);
+        self.last_served.record(lane.flow.tenant, now);
         Some((lane, entry))
     }
 
@@ -123,7 +119,7 @@ impl<T> State<T> {
     ///    query need not wait for writes that use a slow model.
     fn may_start(&self, lane: Lane, max_per_tenant: usize, now: Instant) -> bool {
         let flow = lane.flow;
-        let is_only_tenant = !self.last_served.others_active(flow.client, now);
+        let is_only_tenant = !self.last_served.others_active(flow.tenant, now);
         let limit = if is_only_tenant {
             max_per_tenant
         } else {
@@ -133,17 +129,17 @@ impl<T> State<T> {
         let threads = self
             .running
             .iter()
-            .filter(|other| other.flow.client == flow.client)
+            .filter(|other| other.flow.tenant == flow.tenant)
             .count();
         if threads >= limit {
             return false;
         }
 
-        let is_only_query = flow.urgent && !self.in_progress(flow.client).any(|other| other.flow.urgent);
+        let is_only_query = flow.is_urgent && !self.in_progress(flow.tenant).any(|other| other.flow.is_urgent);
         let is_limit_per_model = is_only_tenant || is_only_query;
         let entries = self
-            .in_progress(flow.client)
-            .filter(|other| other.models == lane.models || !is_limit_per_model)
+            .in_progress(flow.tenant)
+            .filter(|other| other.model_set_id == lane.model_set_id || !is_limit_per_model)
             .count();
         entries < limit
     }
@@ -151,20 +147,19 @@ impl<T> State<T> {
     fn in_progress(&self, tenant: u64) -> impl Iterator<Item = &Lane> {
         self.running
             .iter()
-            .chain(&self.held)
-            .filter(move |lane| lane.flow.client == tenant)
+            .chain(&self.running_elsewhere)
+            .filter(move |lane| lane.flow.tenant == tenant)
     }
 
-    // RENAME: finish
-    pub(super) fn done(&mut self, lane: Lane, elapsed: Duration, now: Instant) {
+    pub(super) fn finish(&mut self, lane: Lane, elapsed: Duration, now: Instant) {
         remove_one(&mut self.running, lane);
-        self.usage.charge(lane.flow.client, elapsed);
-        self.last_served.mark(lane.flow.client, now);
+        self.usage.charge(lane.flow.tenant, elapsed);
+        self.last_served.record(lane.flow.tenant, now);
     }
 
     pub(super) fn release(&mut self, lane: Lane, now: Instant) {
-        remove_one(&mut self.held, lane);
-        self.last_served.mark(lane.flow.client, now);
+        remove_one(&mut self.running_elsewhere, lane);
+        self.last_served.record(lane.flow.tenant, now);
     }
 }
 

@@ -6,7 +6,11 @@ use super::*;
 const UNLIMITED: usize = usize::MAX;
 
 fn flow(client: u64) -> Lane {
-    Flow { client, urgent: true }.into()
+    Flow {
+        tenant: client,
+        is_urgent: true,
+    }
+    .into()
 }
 
 fn in_seconds(seconds: u64) -> Deadline {
@@ -20,12 +24,12 @@ fn pop_one<T>(queue: &FairQueue<T>) -> (Lane, T) {
 /// Takes an entry and marks it as done.
 fn serve_next<T>(queue: &FairQueue<T>) -> T {
     let (flow, entry) = pop_one(queue);
-    queue.done(flow, Duration::ZERO);
+    queue.finish(flow, Duration::ZERO);
     entry
 }
 
 fn ahead<T>(queue: &FairQueue<T>, client: u64) -> usize {
-    queue.ahead(flow(client), in_seconds(60))
+    queue.entries_ahead(flow(client), in_seconds(60))
 }
 
 #[test]
@@ -35,7 +39,7 @@ fn flows_are_served_in_turn() {
         queue.push(flow(1), in_seconds(60), (1, n));
     }
     assert_eq!((ahead(&queue, 1), ahead(&queue, 2)), (4, 0));
-    assert_eq!(queue.sum(|_, length| length), 4);
+    assert_eq!(queue.sum_over_lanes(|_, length| length), 4);
     queue.push(flow(2), in_seconds(60), (2, 0));
     queue.push(flow(3), in_seconds(60), (3, 0));
     assert_eq!((ahead(&queue, 1), ahead(&queue, 2), ahead(&queue, 4)), (4, 1, 0));
@@ -66,8 +70,8 @@ fn one_client_never_occupies_all_threads() {
     }
     queue.push(
         Flow {
-            client: 1,
-            urgent: false,
+            tenant: 1,
+            is_urgent: false,
         }
         .into(),
         in_seconds(60),
@@ -85,14 +89,14 @@ fn one_client_never_occupies_all_threads() {
     let waiting = std::thread::spawn(move || pop_one(&other).1);
     std::thread::sleep(Duration::from_millis(20));
     assert!(!waiting.is_finished());
-    queue.done(flow(1), Duration::ZERO);
+    queue.finish(flow(1), Duration::ZERO);
     assert!(waiting.join().unwrap() < 5);
 }
 
 /// Takes all entries that may be taken at `now`, and returns their clients.
 fn take_all(state: &mut State<u32>, max_per_client: usize, now: Instant) -> Vec<u64> {
     std::iter::from_fn(|| state.take(max_per_client, now, &|_| true))
-        .map(|(lane, _)| lane.flow.client)
+        .map(|(lane, _)| lane.flow.tenant)
         .collect()
 }
 
@@ -130,11 +134,11 @@ fn serving_one_client_does_not_hide_the_others() {
     let start = Instant::now();
     let after = |millis| start + Duration::from_millis(millis);
     assert!(!served.others_active(1, start));
-    served.mark(1, start);
+    served.record(1, start);
     assert!(!served.others_active(1, start) && served.others_active(2, start));
-    served.mark(2, after(100));
+    served.record(2, after(100));
     for millis in (200..900).step_by(100) {
-        served.mark(1, after(millis));
+        served.record(1, after(millis));
     }
     assert!(served.others_active(1, after(1099)) && !served.others_active(1, after(1100)));
     assert!(served.others_active(2, after(1799)) && !served.others_active(2, after(1800)));
@@ -157,15 +161,15 @@ fn the_free_thread_is_used_once_the_others_are_inactive() {
         (0, 1),
         "nothing is done meanwhile"
     );
-    assert!(start.elapsed() >= ACTIVE_TIME, "{:?}", start.elapsed());
+    assert!(start.elapsed() >= ACTIVITY_WINDOW, "{:?}", start.elapsed());
 }
 
 #[test]
 fn a_clients_queries_do_not_wait_for_its_writes() {
     let queue = FairQueue::new(UNLIMITED);
     let writes = Flow {
-        client: 1,
-        urgent: false,
+        tenant: 1,
+        is_urgent: false,
     }
     .into();
     for n in 0..3 {
@@ -184,7 +188,7 @@ fn tenants_get_equal_time_and_no_credit_for_idle_periods() {
         for n in 0..200 {
             queue.push(
                 Lane {
-                    models: n % lanes,
+                    model_set_id: n % lanes,
                     ..flow(tenant as u64)
                 },
                 in_seconds(60),
@@ -195,7 +199,7 @@ fn tenants_get_equal_time_and_no_credit_for_idle_periods() {
     let serve = |entries| {
         let mut millis = [0; 2];
         for (lane, tenant) in (0..entries).map(|_| pop_one(&queue)) {
-            queue.done(lane, Duration::from_millis(costs[tenant]));
+            queue.finish(lane, Duration::from_millis(costs[tenant]));
             millis[tenant] += costs[tenant];
         }
         millis
@@ -212,18 +216,18 @@ fn many_models_give_a_tenant_no_more_threads_or_cores() {
     let now = Instant::now();
     let lane = |models| Lane {
         flow: Flow {
-            client: 1,
-            urgent: false,
+            tenant: 1,
+            is_urgent: false,
         },
-        models,
+        model_set_id: models,
     };
     for models in 0..9 {
         state.push(lane(models), in_seconds(60), 0);
     }
     assert_eq!(take_all(&mut state, 3, now), [1; 3]);
     for models in 0..3 {
-        state.held.push(lane(models));
-        state.done(lane(models), Duration::ZERO, now);
+        state.running_elsewhere.push(lane(models));
+        state.finish(lane(models), Duration::ZERO, now);
     }
     state.push(flow(2), in_seconds(60), 0);
     assert_eq!(take_all(&mut state, 3, now), [2]);
@@ -238,7 +242,15 @@ fn within_a_tenant_queries_are_ordered_by_deadline_and_writes_by_arrival() {
     for (urgent, order) in [(true, [10, 99, 20, 30]), (false, [30, 99, 10, 20])] {
         let queue = FairQueue::new(UNLIMITED);
         for (client, seconds) in [(1, 30), (1, 10), (1, 15), (1, 20), (2, 99), (3, 15)] {
-            queue.push(Flow { client, urgent }.into(), in_seconds(seconds), seconds);
+            queue.push(
+                Flow {
+                    tenant: client,
+                    is_urgent: urgent,
+                }
+                .into(),
+                in_seconds(seconds),
+                seconds,
+            );
         }
         queue.remove_cancelled(|seconds| *seconds == 15);
         assert_eq!(order.map(|_| serve_next(&queue)), order);
@@ -323,7 +335,7 @@ fn concurrent_consumers_neither_lose_nor_duplicate_entries() {
                     let max_entries = (n % 3 + 1).min(250 - taken.len());
                     for (flow, n) in queue.pop(max_entries, Duration::from_micros(50)).unwrap() {
                         taken.push(n);
-                        queue.done(flow, Duration::ZERO);
+                        queue.finish(flow, Duration::ZERO);
                     }
                 }
                 taken

@@ -15,9 +15,9 @@ fn add_remote_encoder(
     let load = Load {
         speed: Speed {
             latency,
-            interval: latency / 32.0,
+            seconds_per_image: latency / 32.0,
         },
-        ahead: 0,
+        queue_length: 0,
     };
     (
         RemoteEncoderHandle::new(&pipeline.model.queue, load, Box::new(move |task| drop(send.send(task)))),
@@ -41,9 +41,9 @@ fn encode(pipeline: &Arc<TestPipeline>, time: Duration) -> tokio::task::JoinHand
     RgbImage::new(8, 8).write_to(&mut png, ImageFormat::Png).unwrap();
     tokio::spawn(async move {
         let encoded = pipeline
-            .encode(png.into_inner().into(), Flow::COMMON, Deadline::after(time))
+            .encode(png.into_inner().into(), Flow::DEFAULT, Deadline::after(time))
             .await;
-        encoded.unwrap().embeddings.remove(0).whole
+        encoded.unwrap().embeddings.remove(0).whole_image
     })
 }
 
@@ -55,7 +55,7 @@ async fn the_fastest_remote_encoder_is_used_and_the_next_takes_over_on_failure()
     let request = encode(&pipeline, TIMEOUT);
     drop(fast_tasks.recv().await);
     let task = slow_tasks.recv().await.unwrap();
-    assert_eq!(task.inference.pixels.len(), 8 * 8 * 3);
+    assert_eq!(task.request.pixels.len(), 8 * 8 * 3);
     task.finish(vec![2.0, 0.0], Duration::ZERO, 0);
     assert_eq!(
         (request.await.unwrap(), pipeline.counters().images),
@@ -95,7 +95,7 @@ async fn a_rejected_task_does_not_disable_the_remote_encoder() {
     let pipeline = start();
     let (remote, mut tasks) = add_remote_encoder(&pipeline, 0.001);
     for _ in 0..3 {
-        remote.report(Load::default());
+        remote.record_load(Load::default());
         let request = encode(&pipeline, TIMEOUT);
         tokio::time::timeout(TIMEOUT, tasks.recv())
             .await

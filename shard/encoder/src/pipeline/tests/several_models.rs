@@ -15,14 +15,14 @@ async fn each_model_gets_its_own_input_and_results_keep_the_model_order() {
         let spec = standard_spec(models.len(), true);
         let encoded = pipeline
             .pipeline
-            .encode(image(50), models, Flow::COMMON, soon(), spec)
+            .encode(image(50), models, Flow::DEFAULT, soon(), spec)
             .await
             .unwrap();
         assert_eq!(
             encoded
                 .embeddings
                 .iter()
-                .map(|vector| (vector.whole[0] / vector.whole[1]).round())
+                .map(|vector| (vector.whole_image[0] / vector.whole_image[1]).round())
                 .collect::<Vec<f32>>(),
             means
         );
@@ -51,13 +51,16 @@ async fn images_for_a_fast_model_overtake_images_for_a_slow_one() {
         let slow = model(&pipeline, 1.0, vec![Box::new(Blocked(blocker))]);
         slow.queue
             .wait_estimate
-            .record_inference(Flow::COMMON, Duration::from_secs(8 * 3600));
+            .record_inference(Flow::DEFAULT, Duration::from_secs(8 * 3600));
         let mut writes = JoinSet::new();
         // Use more clients than decode threads. The first client also sends the queries.
         for client in (0..40).map(|n| n % 5) {
             let pipeline = pipeline.clone();
             let both = vec![pipeline.model.queue.clone(), slow.queue.clone()];
-            let flow = Flow { client, urgent: false };
+            let flow = Flow {
+                tenant: client,
+                is_urgent: false,
+            };
             writes.spawn(async move {
                 pipeline
                     .pipeline
@@ -69,14 +72,17 @@ async fn images_for_a_fast_model_overtake_images_for_a_slow_one() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         let query = Flow {
-            client: 0,
-            urgent: true,
+            tenant: 0,
+            is_urgent: true,
         };
         // The queries only wait for each other, so the fast model can meet their deadlines.
         futures::future::try_join_all((0..20).map(|_| pipeline.encode(image(2), query, soon())))
             .await
             .unwrap();
-        assert!(pipeline.backlog(Flow::COMMON) > Duration::from_secs(3600) && pipeline.backlog(query).is_zero());
+        assert!(
+            pipeline.estimate_backlog_time(Flow::DEFAULT) > Duration::from_secs(3600)
+                && pipeline.estimate_backlog_time(query).is_zero()
+        );
         assert!(pipeline.undecoded() >= 20 && writes.try_join_next().is_none());
         drop(release);
         assert!(writes.join_all().await.iter().all(Result::is_ok));
@@ -113,7 +119,7 @@ async fn only_jobs_run_at_a_lower_priority_and_sessions_are_dropped_with_their_m
             .encode(
                 image(1),
                 vec![model.queue.clone()],
-                Flow::COMMON,
+                Flow::DEFAULT,
                 soon(),
                 standard_spec(1, false),
             )

@@ -4,12 +4,12 @@ use futures::future::try_join_all;
 use super::*;
 
 const FLOOD: Flow = Flow {
-    client: 1,
-    urgent: true,
+    tenant: 1,
+    is_urgent: true,
 };
 const OTHER_TENANT: Flow = Flow {
-    client: 2,
-    urgent: true,
+    tenant: 2,
+    is_urgent: true,
 };
 
 /// Returns a pipeline that starts no image of [`FLOOD`] until the permit is dropped.
@@ -25,7 +25,7 @@ fn stalled(config: EncoderConfig) -> (Arc<TestPipeline>, task::TenantPermit) {
         &pipeline.shared,
         Lane {
             flow: FLOOD,
-            models: pipeline.model.queue.lane,
+            model_set_id: pipeline.model.queue.id,
         },
     );
     (pipeline, permit)
@@ -41,10 +41,16 @@ fn enqueue<F: Future>(request: F) -> std::pin::Pin<Box<F>> {
 #[tokio::test]
 async fn a_tenant_at_its_image_or_byte_limit_does_not_block_others() {
     for (config, flag) in [
-        (EncoderConfig { queue: 16, ..config() }, "--max-encoder-queue"),
         (
             EncoderConfig {
-                waiting_bytes: 16 * image(1).len(),
+                max_queued_images: 16,
+                ..config()
+            },
+            "--max-encoder-queue",
+        ),
+        (
+            EncoderConfig {
+                max_queued_bytes: 16 * image(1).len(),
                 ..config()
             },
             "--memory-limit-mib",
@@ -90,7 +96,13 @@ async fn a_query_is_only_rejected_if_it_cannot_meet_its_deadline() {
         [
             encode(FLOOD, 200),
             encode(FLOOD, 50),
-            encode(Flow { urgent: false, ..FLOOD }, 100),
+            encode(
+                Flow {
+                    is_urgent: false,
+                    ..FLOOD
+                },
+                100,
+            ),
         ]
         .map(enqueue),
     );
@@ -124,7 +136,9 @@ async fn an_image_overtakes_the_decoded_backlog_of_another_tenant() {
         )
     };
     let wait_until_decoded = async |count| {
-        while pipeline.waiting_bytes.occupancy().0 > 0 || first_model.waiting.sum(|_, length| length) != count {
+        while pipeline.waiting_bytes.occupancy().0 > 0
+            || first_model.waiting.sum_over_lanes(|_, length| length) != count
+        {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
@@ -144,10 +158,10 @@ async fn only_jobs_wait_for_the_core_budget() {
         .map(|workload| Pipeline::start(config(), workload, Arc::new(Budget::new(1 << 20))).unwrap());
     let decode = async |pipeline: &Pipeline| {
         pipeline
-            .encode(image(1), vec![], Flow::COMMON, soon(), standard_spec(0, true))
+            .encode(image(1), vec![], Flow::DEFAULT, soon(), standard_spec(0, true))
             .await
     };
-    let all_cores = job_share::take_cores(9, crate::cores(), soon()).unwrap();
+    let all_cores = job_share::acquire_cores(9, crate::core_count(), soon()).unwrap();
     let mut job = enqueue(decode(&jobs));
     try_join_all((0..20).map(|_| decode(&requests))).await.unwrap();
     assert!(job.as_mut().now_or_never().is_none());

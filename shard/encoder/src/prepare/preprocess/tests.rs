@@ -7,7 +7,7 @@ use super::*;
 impl Preprocessing {
     fn apply(&self, image: &DecodedImage, resizer: &mut Resizer) -> Result<Vec<f32>, String> {
         let mut values = Vec::new();
-        self.normalize(&self.pixels(image, View::Standard, resizer)?, &mut values);
+        self.normalize(&self.render_view(image, View::ModelDefault, resizer)?, &mut values);
         Ok(values)
     }
 }
@@ -87,9 +87,9 @@ fn normalizes_each_channel() {
 #[test]
 fn the_shorter_side_determines_the_size() {
     let config = unnormalized(Some(Resize::ShortestEdge(256)), Some((224, 224)));
-    assert_eq!(config.resized(640, 480), (341, 256));
-    assert_eq!(config.resized(480, 640), (256, 341));
-    assert_eq!(config.resized(1, 20_000), (256, 5_120_000));
+    assert_eq!(config.resized_size(640, 480), (341, 256));
+    assert_eq!(config.resized_size(480, 640), (256, 341));
+    assert_eq!(config.resized_size(1, 20_000), (256, 5_120_000));
 }
 
 #[test]
@@ -97,8 +97,8 @@ fn spaces_differ_if_any_setting_differs() {
     let base = unnormalized(Some(Resize::ShortestEdge(256)), Some((224, 224)));
     let mut other = base.clone();
     other.std[2] = 1.0000001;
-    assert_ne!(base.canonical(), other.canonical());
-    assert_eq!(base.canonical(), base.clone().canonical());
+    assert_ne!(base.canonical_string(), other.canonical_string());
+    assert_eq!(base.canonical_string(), base.clone().canonical_string());
 }
 
 #[test]
@@ -108,13 +108,13 @@ fn a_region_is_stretched_to_the_output_size() {
         filter: Filter::Box,
         ..unnormalized(Some(Resize::ShortestEdge(4)), Some((2, 2)))
     };
-    let pixels = |view| config.pixels(&image, view, &mut Resizer::new()).unwrap();
+    let pixels = |view| config.render_view(&image, view, &mut Resizer::new()).unwrap();
     assert_eq!(
         pixels(View::Stretched),
         [58, 45, 0, 178, 45, 0, 58, 145, 0, 178, 145, 0]
     );
     assert_eq!(
-        pixels(View::Part([0.75, 0.0, 0.25, 0.5]))[..6],
+        pixels(View::Region([0.75, 0.0, 0.25, 0.5]))[..6],
         [193, 20, 0, 223, 20, 0]
     );
 }
@@ -130,11 +130,11 @@ proptest! {
         let divisor = if is_reduced { 4 } else { 1 };
         let orientation = Orientation::from_exif(orientation).unwrap();
         let extent = Extent::new((width, height), divisor, orientation);
-        let pixels = RgbImage::new(extent.size.0.div_ceil(divisor), extent.size.1.div_ceil(divisor));
+        let pixels = RgbImage::new(extent.full_size.0.div_ceil(divisor), extent.full_size.1.div_ceil(divisor));
         let image = DecodedImage { extent: is_reduced.then_some(extent), ..at_full_size(pixels) };
         let config = unnormalized(None, Some((8, 8)));
-        let part = View::Part([left, top, side(left), side(top)]);
-        prop_assert_eq!(config.pixels(&image, part, &mut Resizer::new()).map(|pixels| pixels.len()), Ok(192));
+        let part = View::Region([left, top, side(left), side(top)]);
+        prop_assert_eq!(config.render_view(&image, part, &mut Resizer::new()).map(|pixels| pixels.len()), Ok(192));
     }
 
     /// For any size of image, resize and crop, the output has the right length, and its values lie between black

@@ -89,13 +89,13 @@ impl TextQueue {
 
         self.waiting.remove_cancelled(|request| request.sender.is_closed());
         let flow = Flow {
-            client: tenant,
-            urgent: true,
+            tenant,
+            is_urgent: true,
         };
         let (sender, receiver) = oneshot::channel();
         // There are no estimates of the queue time and the processing time for texts.
         let latest_start = LatestStart::admit(deadline, Duration::ZERO, Duration::ZERO)?;
-        let _reservation = self.capacity.take(flow, 1)?;
+        let _reservation = self.capacity.try_reserve(flow, 1)?;
         self.waiting.push(
             flow.into(),
             deadline,

@@ -6,21 +6,20 @@ use ort::value::{Tensor, TensorElementType};
 use super::settings::TokenPooling;
 use super::tokens::Tokens;
 use crate::error::BoxError;
-use crate::inference::embedding_output::{Pooling, Readout, TEXT_NAMES};
-use crate::inference::session::{float_outputs, floats, integers, is_integer, shape};
+use crate::inference::embedding_output::{EmbeddingOutput, Pooling, TEXT_OUTPUT_NAMES};
+use crate::inference::session::{extract_floats, float_outputs, integer_tensor, is_integer, shape};
 use crate::transformer::TokenTable;
 
 /// A text encoder on its device.
 pub(super) struct TextSession {
     session: Session,
     inputs: Vec<Input>,
-    embedding_output: Readout,
+    embedding_output: EmbeddingOutput,
     pooling: TokenPooling,
     /// The token embedding table, for a graph that takes token embeddings instead of token IDs.
     table: Option<TokenTable>,
     /// Number of tokens that the graph needs, if it is fixed.
-    // RENAME: fixed_length
-    pub length: Option<usize>,
+    pub fixed_length: Option<usize>,
 }
 
 struct Input {
@@ -89,7 +88,7 @@ impl TextSession {
         }
 
         let outputs = float_outputs(&session);
-        let embedding_output = Readout::choose(&TEXT_NAMES, &outputs)
+        let embedding_output = EmbeddingOutput::choose(&TEXT_OUTPUT_NAMES, &outputs)
             .ok_or_else(|| format!("none of its outputs is an embedding: {outputs:?}"))?;
         Ok(Self {
             session,
@@ -97,7 +96,7 @@ impl TextSession {
             embedding_output,
             pooling,
             table,
-            length: fixed_length,
+            fixed_length,
         })
     }
 
@@ -112,13 +111,13 @@ impl TextSession {
     pub(super) fn run(&mut self, tokens: &Tokens) -> Result<Vec<f32>, BoxError> {
         let value = |input: &Input| -> Result<SessionInputValue<'static>, BoxError> {
             match input.role {
-                InputRole::TokenIds => integers(input.kind, &tokens.ids),
+                InputRole::TokenIds => integer_tensor(input.kind, &tokens.ids),
                 InputRole::TokenEmbeddings => {
                     let table = self.table.as_ref().ok_or("it has no token embedding table")?;
-                    Ok(Tensor::from_array(table.input(&tokens.ids, &tokens.mask)?)?.into())
+                    Ok(Tensor::from_array(table.input_tensor(&tokens.ids, &tokens.mask)?)?.into())
                 }
-                InputRole::AttentionMask => integers(input.kind, &tokens.mask),
-                InputRole::TokenTypeIds => integers(input.kind, &vec![0; tokens.ids.len()]),
+                InputRole::AttentionMask => integer_tensor(input.kind, &tokens.mask),
+                InputRole::TokenTypeIds => integer_tensor(input.kind, &vec![0; tokens.ids.len()]),
                 InputRole::Images([channels, height, width]) => {
                     Ok(Tensor::from_array(([0, channels, height, width], Vec::<f32>::new()))?.into())
                 }
@@ -131,7 +130,7 @@ impl TextSession {
             .collect();
 
         let outputs = self.session.run(inputs?)?;
-        let (shape, values) = floats(
+        let (shape, values) = extract_floats(
             outputs
                 .get(&self.embedding_output.name)
                 .ok_or("the output is missing")?,
@@ -141,7 +140,7 @@ impl TextSession {
             return masked_sum(&values, &tokens.mask);
         }
         self.embedding_output
-            .read(shape, &values, 1)?
+            .extract_embeddings(shape, &values, 1)?
             .pop()
             .ok_or_else(|| "the output is empty".into())
     }

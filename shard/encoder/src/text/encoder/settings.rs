@@ -95,8 +95,7 @@ impl TextSettings {
 
     /// Returns a canonical description, which is part of the encoder's ID. `length` is the number of tokens that the
     /// graph requires, if it is fixed.
-    // RENAME: canonical_string
-    pub(super) fn canonical(&self, length: Option<usize>) -> String {
+    pub(super) fn canonical_string(&self, length: Option<usize>) -> String {
         let Self {
             max_tokens,
             is_fixed_length,

@@ -11,7 +11,7 @@ use serde_json::Value;
 use omma_common::error::Reason;
 
 use super::*;
-use crate::model::layout::TextFiles;
+use crate::model::layout::TextEncoderFiles;
 use crate::tests::{config, deadline};
 use crate::text::TextEmbedder;
 use crate::{Device, Encoder, EncoderConfig, ModelSource};
@@ -67,7 +67,7 @@ async fn each_kind_of_model_embeds_texts_as_its_reference() {
         let folder = folder(&case);
         let encoder = start(&folder).unwrap();
         assert!(
-            encoder.default_model().info().text_encoder.starts_with("omma-text-"),
+            encoder.default_model().info().text_encoder_id.starts_with("omma-text-"),
             "{}",
             case["name"]
         );
@@ -92,7 +92,7 @@ async fn a_text_encoder_may_not_name_weights_outside_its_folder() {
     let mut graph = std::fs::read(fixtures().join("../external.onnx")).unwrap();
     let index = memchr::memmem::find(&graph, b"weights.bin").unwrap();
     graph[index..index + 3].copy_from_slice(b"../");
-    std::fs::write(TextFiles::find(folder.path()).unwrap().graph, graph).unwrap();
+    std::fs::write(TextEncoderFiles::find(folder.path()).unwrap().graph, graph).unwrap();
     let error = start(&folder)
         .unwrap()
         .default_model()
@@ -109,8 +109,9 @@ async fn a_text_encoder_may_not_name_weights_outside_its_folder() {
 fn tokens_match_the_reference() {
     for case in cases() {
         let folder = folder(&case);
-        let files = TextFiles::find(folder.path());
-        let files = files.unwrap_or_else(|| TextFiles::for_graph(folder.path(), folder.path().join("onnx/model.onnx")));
+        let files = TextEncoderFiles::find(folder.path());
+        let files =
+            files.unwrap_or_else(|| TextEncoderFiles::for_graph(folder.path(), folder.path().join("onnx/model.onnx")));
         let json = std::fs::read(files.tokenizer.unwrap()).unwrap();
         let tokenizer = TextTokenizer::new(
             super::tokens::parse(&json).unwrap(),
@@ -120,7 +121,7 @@ fn tokens_match_the_reference() {
         .unwrap();
         for expected in case["texts"].as_array().unwrap() {
             let tokens = tokenizer
-                .tokens(
+                .tokenize(
                     &tokenizer
                         .settings
                         .normalization
@@ -145,7 +146,7 @@ async fn a_text_encoder_does_not_change_the_vector_space() {
     let changed = start(&folder).unwrap().default_model().info().clone();
     std::fs::remove_file(folder.path().join("onnx/text_model.onnx")).unwrap();
     let without = start(&folder).unwrap();
-    assert_ne!(original.text_encoder, changed.text_encoder);
+    assert_ne!(original.text_encoder_id, changed.text_encoder_id);
     assert_eq!(
         (&original.space_id, &changed.space_id),
         (

@@ -25,8 +25,7 @@ pub(super) struct Tokens {
 }
 
 /// Adds context to a tokenizer error.
-// RENAME: invalid_tokenizer_error
-pub(super) fn unusable(error: BoxError) -> BoxError {
+pub(super) fn invalid_tokenizer_error(error: BoxError) -> BoxError {
     format!("its tokenizer.json cannot be used: {error}").into()
 }
 
@@ -73,7 +72,7 @@ impl TextTokenizer {
             .get_post_processor()
             .map_or(0, |processor| processor.added_tokens(is_pair));
         if special_tokens == 0 {
-            return Err(unusable(
+            return Err(invalid_tokenizer_error(
                 "it does not mark the end of a text with a special token".into(),
             ));
         }
@@ -111,13 +110,14 @@ impl TextTokenizer {
             max_length: max_tokens,
             ..TruncationParams::default()
         };
-        tokenizer.with_truncation(Some(truncation)).map_err(unusable)?;
+        tokenizer
+            .with_truncation(Some(truncation))
+            .map_err(invalid_tokenizer_error)?;
         Ok(Self { tokenizer, settings })
     }
 
     /// Tokenizes a text that has already been normalized.
-    // RENAME: tokenize
-    pub(super) fn tokens(&self, text: &str) -> Result<Tokens, BoxError> {
+    pub(super) fn tokenize(&self, text: &str) -> Result<Tokens, BoxError> {
         let prefixed = format!("{}{text}", self.settings.prefix);
         let add_special_tokens = true;
         let encoding = self

@@ -66,8 +66,7 @@ impl Table {
     }
 
     /// Normalizes the vector of `word`, scales it by its confidence, and adds it to `sum`.
-    // RENAME: accumulate
-    pub(super) fn add(&self, word: WordVector, sum: &mut [f32]) {
+    pub(super) fn accumulate(&self, word: WordVector, sum: &mut [f32]) {
         let mut vector = vec![0.0_f32; self.dimension];
         for component in word.components {
             let packed = self

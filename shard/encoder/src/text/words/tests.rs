@@ -5,11 +5,12 @@ use sha2::{Digest, Sha256};
 
 use super::*;
 
-static WORDS: LazyLock<Words> = LazyLock::new(|| Words::built_in(None).expect("words.bin is damaged"));
+static WORDS: LazyLock<BagOfWordsEmbedder> =
+    LazyLock::new(|| BagOfWordsEmbedder::built_in(None).expect("words.bin is damaged"));
 
 fn embed(text: &str) -> Vec<f32> {
     let result = WORDS.embed(text).unwrap();
-    assert_eq!(result.unknown, Vec::<String>::new(), "{text}");
+    assert_eq!(result.unknown_words, Vec::<String>::new(), "{text}");
     result.embedding.unwrap()
 }
 
@@ -30,8 +31,8 @@ fn small_table() -> Vec<u8> {
     file
 }
 
-fn read(file: Vec<u8>) -> Option<Words> {
-    Table::read(file.leak()).map(|table| Words {
+fn read(file: Vec<u8>) -> Option<BagOfWordsEmbedder> {
+    Table::read(file.leak()).map(|table| BagOfWordsEmbedder {
         table,
         projection: None,
     })
@@ -106,16 +107,16 @@ fn case_plurals_punctuation_and_articles_have_no_effect() {
 #[test]
 fn unknown_words_are_returned() {
     let result = WORDS.embed("a dog, a Blorple and a cat").unwrap();
-    assert_eq!(result.unknown, ["blorple"]);
-    assert_eq!(WORDS.embed("a dog and a Blörple").unwrap().unknown, ["blörple"]);
+    assert_eq!(result.unknown_words, ["blorple"]);
+    assert_eq!(WORDS.embed("a dog and a Blörple").unwrap().unknown_words, ["blörple"]);
     assert_eq!(result.embedding, Some(embed("dog cat")));
     // The model has no class that distinguishes a carrot from a pepper.
     assert_eq!(
-        WORDS.embed("carrots and an astronaut").unwrap().unknown,
+        WORDS.embed("carrots and an astronaut").unwrap().unknown_words,
         ["carrots", "astronaut"]
     );
     let all_unknown = WORDS.embed("the blorple's frobnitz").unwrap();
-    assert_eq!(all_unknown.unknown, ["blorple", "frobnitz"]);
+    assert_eq!(all_unknown.unknown_words, ["blorple", "frobnitz"]);
     assert_eq!(all_unknown.embedding, None);
 }
 
@@ -123,7 +124,7 @@ fn unknown_words_are_returned() {
 fn colors_are_not_part_of_the_embedding() {
     let colors = |text: &str| {
         let result = WORDS.embed(text).unwrap();
-        assert_eq!(result.unknown, Vec::<String>::new(), "{text}");
+        assert_eq!(result.unknown_words, Vec::<String>::new(), "{text}");
         result.colors.concat()
     };
     assert_eq!(colors("a red dress"), ["red"]);
@@ -161,7 +162,7 @@ proptest! {
         if let Ok(result) = WORDS.embed(&text) {
             match result.embedding {
                 Some(embedding) => prop_assert!((embedding.iter().map(|x| x * x).sum::<f32>() - 1.0).abs() < 1e-4),
-                None => prop_assert!(!(result.colors.is_empty() && result.unknown.is_empty())),
+                None => prop_assert!(!(result.colors.is_empty() && result.unknown_words.is_empty())),
             }
         }
     }

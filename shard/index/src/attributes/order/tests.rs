@@ -18,8 +18,8 @@ fn values() -> impl Strategy<Value = Kind> {
 
 fn options(after: &[u8], count: usize) -> PageOptions<'_> {
     PageOptions {
-        among: None,
-        is_wanted: &|_| true,
+        selection: None,
+        id_filter: &|_| true,
         after,
         count,
     }
@@ -37,7 +37,7 @@ proptest! {
             let mut index = AttributeIndex::default();
             for (key, i) in (1..).zip(images) {
                 let attributes = BTreeMap::from([("a".to_owned(), value(i))]);
-                index.insert_image(key, &i.to_string(), Inserted::default(), &attributes);
+                index.insert_image(key, &i.to_string(), InsertionPosition::default(), &attributes);
                 if removed.contains(&i) {
                     index.remove(key);
                 }
@@ -51,7 +51,7 @@ proptest! {
         let mut listed = Vec::new();
         let mut after = Vec::new();
         for index in indexes.iter().cycle() {
-            let page = index.page(Order { attribute: "a", descending }, options(&after, count));
+            let page = index.page_by_attribute(Order { attribute: "a", descending }, options(&after, count));
             prop_assert!(page.len() <= count);
             let Some((last, _)) = page.last() else { break };
             after.clone_from(last);
@@ -69,7 +69,7 @@ proptest! {
     ) {
         let no_attributes = BTreeMap::new();
         let mut index = AttributeIndex::default();
-        let inserted = |i: usize| Inserted { at: times[i], tie_break: (i as u32).wrapping_mul(0x9e37_79b9) >> 1 };
+        let inserted = |i: usize| InsertionPosition { time: times[i], tie_break: (i as u32).wrapping_mul(0x9e37_79b9) >> 1 };
         let mut keys = Vec::new();
         let mut next_key = 1;
         for i in 0..times.len() {
@@ -85,7 +85,7 @@ proptest! {
         let mut listed = Vec::new();
         let mut after = Vec::new();
         loop {
-            let page = index.page(Order { attribute: INSERTION, descending }, options(&after, count));
+            let page = index.page_by_attribute(Order { attribute: INSERTION_TIME_ATTRIBUTE, descending }, options(&after, count));
             let Some((last, _)) = page.last() else { break };
             after.clone_from(last);
             listed.extend(page.iter().filter_map(|(_, key)| keys.iter().position(|k| k == key)));
@@ -104,13 +104,13 @@ proptest! {
         let mut shuffled: Vec<&String> = ids.iter().collect();
         shuffled.sort_by_key(|id| blake3::hash(id.as_bytes()).to_hex());
         for (key, id) in (1..).zip(&shuffled) {
-            index.insert_image(key, id, Inserted::default(), &BTreeMap::new());
+            index.insert_image(key, id, InsertionPosition::default(), &BTreeMap::new());
         }
         let mut listed = Vec::new();
         let mut after = Vec::new();
         loop {
             let is_wanted = &|id: &str| id.starts_with('a') && !id.ends_with("bb");
-            let page = index.page_by_id(PageOptions { is_wanted, ..options(&after, count) });
+            let page = index.page_by_id(PageOptions { id_filter: is_wanted, ..options(&after, count) });
             prop_assert!(page.len() <= count);
             let Some((last, _)) = page.last() else { break };
             after.clone_from(last);

@@ -91,7 +91,7 @@ fn nightly_measure_the_index() {
             });
         }
         let index_lock = RwLock::new(std::mem::take(&mut index));
-        let bytes = timed("export", 1, || crate::attributes::fuzzing::exported(&index_lock));
+        let bytes = timed("export", 1, || crate::attributes::fuzzing::export_to_bytes(&index_lock));
         println!("  exported: {:.0} bytes/record", bytes.len() as f64 / count as f64);
         let mut index = timed("restore", 1, || AttributeIndex::restore(&bytes[..]).unwrap());
         for i in 0..=count / 2 {

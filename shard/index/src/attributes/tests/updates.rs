@@ -16,7 +16,7 @@ fn random_index(rng: &mut StdRng) -> (AttributeIndex, Records) {
 
 /// Exports and restores an index, which moves all numbers and timestamps from the buffers to the main lists.
 fn exported_and_restored(index: AttributeIndex) -> AttributeIndex {
-    AttributeIndex::restore(&fuzzing::exported(&RwLock::new(index))[..]).unwrap()
+    AttributeIndex::restore(&fuzzing::export_to_bytes(&RwLock::new(index))[..]).unwrap()
 }
 
 /// Gives random records new attributes, and keeps one of their old ones. Returns the keys with the old and the new attributes.
@@ -56,7 +56,7 @@ proptest! {
                     }
                 }
                 1 => {
-                    index.clear(records.keys().copied().step_by(7));
+                    index.clear_attributes(records.keys().copied().step_by(7));
                     records.values_mut().step_by(7).for_each(BTreeMap::clear);
                 }
                 2 => {
@@ -97,16 +97,16 @@ fn counts_and_orders_have_only_the_new_values() {
     index.update(2, &n(2), &BTreeMap::new());
     index.update(4, &n(3), &n(4));
     let all = index.select(&Filter::default());
-    assert_eq!(index.integers("n", &all), [3]);
-    let (counts, _) = index.counts("n", &all, Default::default(), 10);
+    assert_eq!(index.distinct_integers("n", &all), [3]);
+    let (counts, _) = index.facet_counts("n", &all, Default::default(), 10);
     assert_eq!(counts.into_iter().map(|(_, count)| count).collect::<Vec<_>>(), [2]);
     let options = PageOptions {
-        among: None,
-        is_wanted: &|_: &str| true,
+        selection: None,
+        id_filter: &|_: &str| true,
         after: &[],
         count: 10,
     };
-    let page = index.page(
+    let page = index.page_by_attribute(
         Order {
             attribute: "n",
             descending: false,
@@ -130,7 +130,7 @@ fn has_time_until_sees_only_the_updated_timestamp() {
     for (old, new) in [(5, 9), (9, 2), (2, 5)] {
         index.update(1, &until(old), &until(new));
         assert_eq!(
-            [new - 1, new].map(|now| index.has_time_until("until", &time(now))),
+            [new - 1, new].map(|now| index.has_timestamp_at_or_before("until", &time(now))),
             [false, true],
             "{new}"
         );

@@ -9,7 +9,7 @@ pub(crate) fn decode(file: &[u8], max_pixels: u64) -> Result<RgbImage, DecodeErr
         max_pixels,
         min_short_side: u32::MAX,
         page: 0,
-        reserve: &mut |_| Ok(()),
+        reserve_memory: &mut |_| Ok(()),
     }
     .run(file)
     .map(|image| image.pixels)
@@ -140,7 +140,7 @@ fn reserved_bytes(file: &[u8]) -> Result<u64, String> {
         max_pixels: MAX_PIXELS,
         min_short_side: u32::MAX,
         page: 0,
-        reserve,
+        reserve_memory: reserve,
     }
     .run(file)
     .err()
@@ -315,7 +315,7 @@ fn a_large_jpeg_is_decoded_at_a_reduced_size() {
             max_pixels: 1_000_000,
             min_short_side,
             page: 0,
-            reserve: &mut |_| Ok(()),
+            reserve_memory: &mut |_| Ok(()),
         };
         decode.run(jpeg).map(|image| image.pixels).ok()
     };

@@ -12,7 +12,7 @@ use image::RgbImage;
 use crate::color::ycbcr_to_rgb;
 use crate::decode::{DecodeRequest, DecoderOutput, area};
 use crate::error::{DecodeError, unreadable, unsupported};
-use crate::format::{Format, has_preamble};
+use crate::format::{Format, has_dicom_preamble};
 use crate::metadata::{MAX_TEXT_BYTES, page_metadata};
 
 /// The only tags that are copied into the metadata. This allowlist keeps patient names, dates and IDs from leaking.
@@ -51,7 +51,7 @@ impl DecodeRequest<'_> {
             .zip(number(ROWS))
             .ok_or_else(|| unreadable("DICOM", "the file has no image"))?;
         self.check_size(Format::Dicom, size)?;
-        (self.reserve)(area(size) * BYTES_PER_PIXEL + file.len() as u64)?;
+        (self.reserve_memory)(area(size) * BYTES_PER_PIXEL + file.len() as u64)?;
 
         let is_subsampled = || text(&object, PHOTOMETRIC_INTERPRETATION).is_some_and(|name| name == "YBR_FULL_422");
         let rgb = match object.get(PIXEL_DATA).and_then(|pixels| pixels.value().primitive()) {
@@ -89,7 +89,7 @@ impl DecodeRequest<'_> {
 ///
 /// Older scanners and archives write only the data set. The missing parts are then synthesized.
 fn with_file_meta(file: &[u8]) -> Cow<'_, [u8]> {
-    if has_preamble(file) {
+    if has_dicom_preamble(file) {
         return Cow::Borrowed(&file[PREAMBLE_BYTES..]);
     }
     // The file meta information is group 2.
@@ -390,7 +390,7 @@ mod tests {
                 max_pixels: 4,
                 min_short_side: 1,
                 page: 1,
-                reserve: &mut |_| Ok(()),
+                reserve_memory: &mut |_| Ok(()),
             }
             .run(&file)
             .unwrap();
@@ -416,7 +416,7 @@ mod tests {
                 max_pixels: 4,
                 min_short_side: 1,
                 page: 1,
-                reserve: &mut |_| Ok(()),
+                reserve_memory: &mut |_| Ok(()),
             }
             .run(file)
             .unwrap()

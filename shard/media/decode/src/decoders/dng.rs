@@ -52,25 +52,25 @@ impl<'a> SensorData<'a> {
     pub(crate) fn from_file(file: &'a [u8]) -> Option<Self> {
         let tiff = Tiff::new(file)?;
         let directories = tiff.directories();
-        let root = *directories.first().filter(|root| root.number(DNG_VERSION).is_some())?;
+        let root = *directories.first().filter(|root| root.integer(DNG_VERSION).is_some())?;
         let directory = *directories
             .iter()
-            .find(|directory| matches!(directory.number(PHOTOMETRIC), Some(COLOR_FILTER_ARRAY | LINEAR_RAW)))?;
+            .find(|directory| matches!(directory.integer(PHOTOMETRIC), Some(COLOR_FILTER_ARRAY | LINEAR_RAW)))?;
 
-        let samples_per_pixel = directory.number(SAMPLES_PER_PIXEL).unwrap_or(1) as usize;
-        let bits_per_sample = directory.number(BITS_PER_SAMPLE)? as usize;
-        let cfa_pattern = match directory.number(PHOTOMETRIC) {
+        let samples_per_pixel = directory.integer(SAMPLES_PER_PIXEL).unwrap_or(1) as usize;
+        let bits_per_sample = directory.integer(BITS_PER_SAMPLE)? as usize;
+        let cfa_pattern = match directory.integer(PHOTOMETRIC) {
             Some(COLOR_FILTER_ARRAY) => Some(<[u8; 4]>::try_from(directory.bytes(CFA_PATTERN)?).ok()?),
             _ => None,
         };
-        let size = (directory.number(IMAGE_WIDTH)?, directory.number(IMAGE_LENGTH)?);
+        let size = (directory.integer(IMAGE_WIDTH)?, directory.integer(IMAGE_LENGTH)?);
 
         let has_known_channels = match cfa_pattern {
             Some(pattern) => samples_per_pixel == 1 && pattern.iter().all(|channel| *channel < 3),
             None => matches!(samples_per_pixel, 1 | 3),
         };
         let is_supported = has_known_channels
-            && directory.number(COMPRESSION) == Some(UNCOMPRESSED)
+            && directory.integer(COMPRESSION) == Some(UNCOMPRESSED)
             && (8..=16).contains(&bits_per_sample)
             && size.0.min(size.1) >= 2;
         is_supported.then_some(Self {
@@ -91,12 +91,12 @@ impl<'a> SensorData<'a> {
         let (width, height) = self.size;
 
         // A strip is treated as a tile that is as wide as the image.
-        let tile_width = directory.number(TILE_WIDTH).unwrap_or(width).max(1) as usize;
-        let tile_height = directory.number(TILE_LENGTH).or(directory.number(ROWS_PER_STRIP));
+        let tile_width = directory.integer(TILE_WIDTH).unwrap_or(width).max(1) as usize;
+        let tile_height = directory.integer(TILE_LENGTH).or(directory.integer(ROWS_PER_STRIP));
         let tile_height = tile_height.unwrap_or(height).max(1) as usize;
         let tile_offsets: Vec<u32> = directory
-            .numbers(TILE_OFFSETS)
-            .chain(directory.numbers(STRIP_OFFSETS))
+            .integers(TILE_OFFSETS)
+            .chain(directory.integers(STRIP_OFFSETS))
             .collect();
         let tiles_across = (width as usize).div_ceil(tile_width);
         let row_bytes = (tile_width * self.samples_per_pixel * self.bits_per_sample).div_ceil(8);
@@ -151,13 +151,13 @@ impl<'a> SensorData<'a> {
     /// Returns a lookup table from stored samples to linear light, where 0 is the black level and 1 the white level.
     fn linear_levels(&self) -> Vec<f32> {
         let level = |tag| {
-            let integer = self.directory.number(tag).map(f64::from);
+            let integer = self.directory.integer(tag).map(f64::from);
             integer.or_else(|| self.directory.rationals(tag).next())
         };
         let black = level(BLACK_LEVEL).unwrap_or(0.0);
         let white = level(WHITE_LEVEL).unwrap_or(f64::from((1 << self.bits_per_sample) - 1));
 
-        let table: Vec<u32> = self.directory.numbers(LINEARIZATION_TABLE).take(1 << 16).collect();
+        let table: Vec<u32> = self.directory.integers(LINEARIZATION_TABLE).take(1 << 16).collect();
         let linearize = |stored: u32| f64::from(*table.get(stored as usize).or(table.last()).unwrap_or(&stored));
         (0..1 << self.bits_per_sample)
             .map(|stored| ((linearize(stored) - black) / (white - black).max(1.0)) as f32)

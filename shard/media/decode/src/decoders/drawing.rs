@@ -44,14 +44,13 @@ impl DecodeRequest<'_> {
         let canvas = (scaled(width), scaled(height));
 
         self.check_size(format, canvas)?;
-        (self.reserve)(parsing_bytes(file) + EMBEDDED_IMAGE_BYTES + area(canvas) * BYTES_PER_PIXEL)?;
+        (self.reserve_memory)(estimate_parser_memory(file) + EMBEDDED_IMAGE_BYTES + area(canvas) * BYTES_PER_PIXEL)?;
         Ok(canvas)
     }
 }
 
 /// Estimates the memory for the parsed structure of a file.
-// RENAME: estimate_parser_memory
-pub(crate) fn parsing_bytes(file: &[u8]) -> u64 {
+pub(crate) fn estimate_parser_memory(file: &[u8]) -> u64 {
     3 * file.len() as u64
 }
 

@@ -29,7 +29,7 @@ impl DecodeRequest<'_> {
         let file = hide_multi_item_references(file);
         let primary = PrimaryImage::open(&file).map_err(map_error)?;
         self.check_size(format, primary.size())?;
-        (self.reserve)(area(primary.size()) * BYTES_PER_PIXEL)?;
+        (self.reserve_memory)(area(primary.size()) * BYTES_PER_PIXEL)?;
 
         // libheif applies the container's rotation. The Exif orientation describes the same rotation, so it is ignored.
         let ((width, height), mut bytes) = primary.decode().map_err(map_error)?;

@@ -13,8 +13,8 @@ mod restarts;
 mod strip;
 
 pub(crate) use decoder::JpegDecoder;
-pub(crate) use end_marker::End;
-use end_marker::Scans;
+pub(crate) use end_marker::DataEnd;
+use end_marker::ScanCoverage;
 use quality::LumaSteps;
 pub use strip::strip_metadata;
 
@@ -67,7 +67,7 @@ const MAX_MCU_SIDE: u64 = 32;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Markers {
     /// Where the compressed data ends.
-    pub end: End,
+    pub end: DataEnd,
     /// The width and height from the frame header.
     pub size: (u32, u32),
     /// Whether the decoder keeps all coefficients: the JPEG is progressive, or its first scan lacks some components.
@@ -79,16 +79,16 @@ impl Markers {
         let Some(header) = Header::parse(jpeg) else {
             // The decoder will report what is wrong with the header.
             return Self {
-                end: End::Marked,
+                end: DataEnd::Marked,
                 size: (0, 0),
                 keeps_coefficients: true,
             };
         };
 
-        let mut scans = Scans::new(header.progressive, header.components);
+        let mut scans = ScanCoverage::new(header.progressive, header.components);
         let end = match scans.add(header.scan_header) {
             Some(()) => end_marker::find_end(jpeg, header.scan_data, scans),
-            None => End::Truncated,
+            None => DataEnd::Truncated,
         };
         Self {
             end,
@@ -98,14 +98,12 @@ impl Markers {
     }
 
     /// Returns the offset at which the data of the first scan begins, or 0 if the header is unreadable.
-    // RENAME: header_len
-    pub(crate) fn header_bytes(jpeg: &[u8]) -> usize {
+    pub(crate) fn header_len(jpeg: &[u8]) -> usize {
         Header::parse(jpeg).map_or(0, |header| jpeg.len() - header.scan_data.len())
     }
 
     /// Returns the memory that the decoder needs for DCT coefficients, in addition to the pixels.
-    // RENAME: coefficient_bytes
-    pub(crate) fn extra_bytes(&self, (width, height): (u32, u32)) -> u64 {
+    pub(crate) fn coefficient_bytes(&self, (width, height): (u32, u32)) -> u64 {
         let padded = |side: u32| u64::from(side).next_multiple_of(MAX_MCU_SIDE);
         if self.keeps_coefficients {
             padded(width) * padded(height) * MAX_COMPONENTS * COEFFICIENT_BYTES
@@ -269,9 +267,9 @@ pub(crate) mod tests {
     fn keeps_coefficients(parts: &[&[u8]]) -> bool {
         let jpeg = [&[0xFF, 0xD8][..], TABLES, &parts.concat(), &[7, 0xFF, 0, 7, 0xFF, 0xD9]].concat();
         let markers = Markers::parse(&jpeg);
-        assert_eq!(markers.end, End::Marked);
+        assert_eq!(markers.end, DataEnd::Marked);
         assert_eq!(
-            markers.extra_bytes((40, 30)),
+            markers.coefficient_bytes((40, 30)),
             if markers.keeps_coefficients { 64 * 32 * 8 } else { 0 }
         );
         markers.keeps_coefficients

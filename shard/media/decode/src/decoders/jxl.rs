@@ -24,7 +24,7 @@ impl DecodeRequest<'_> {
         if image.num_loaded_keyframes() == 0 {
             return Err(damaged(name, TRUNCATED));
         }
-        (self.reserve)(area((width, height)) * BYTES_PER_PIXEL)?;
+        (self.reserve_memory)(area((width, height)) * BYTES_PER_PIXEL)?;
 
         if image.hdr_type().is_some() {
             // Requesting sRGB makes the library do the tone mapping.

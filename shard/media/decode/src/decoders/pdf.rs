@@ -16,7 +16,7 @@ use hayro::vello_cpu::color::palette::css::WHITE;
 use hayro::{PixmapSettings, RenderCache, RenderSettings};
 use image::RgbImage;
 
-use super::drawing::{MAX_TEXT_BYTES, document_output, parsing_bytes};
+use super::drawing::{MAX_TEXT_BYTES, document_output, estimate_parser_memory};
 use crate::decode::{DecodeRequest, DecoderOutput};
 use crate::error::{DecodeError, damaged, unsupported};
 use crate::format::Format;
@@ -49,7 +49,7 @@ pub(crate) fn page_count(file: &[u8]) -> Option<u32> {
 
 impl DecodeRequest<'_> {
     pub(crate) fn decode_pdf(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
-        (self.reserve)(parsing_bytes(file))?;
+        (self.reserve_memory)(estimate_parser_memory(file))?;
         let pdf = open(file)?;
         let page = pdf
             .pages()

@@ -36,14 +36,14 @@ pub(crate) fn is_raw(file: &[u8]) -> bool {
 }
 
 fn has_sensor_data(directory: &Directory<'_>) -> bool {
-    let compression = directory.number(COMPRESSION);
+    let compression = directory.integer(COMPRESSION);
     has_raw_photometric(directory)
         || compression.is_some_and(|scheme| RAW_COMPRESSIONS.contains(&scheme))
-        || directory.number(DNG_VERSION).is_some()
+        || directory.integer(DNG_VERSION).is_some()
 }
 
 fn has_raw_photometric(directory: &Directory<'_>) -> bool {
-    matches!(directory.number(PHOTOMETRIC), Some(COLOR_FILTER_ARRAY | LINEAR_RAW))
+    matches!(directory.integer(PHOTOMETRIC), Some(COLOR_FILTER_ARRAY | LINEAR_RAW))
 }
 
 /// Returns the largest embedded JPEG, and the orientation that the raw file declares. JPEGs with a side shorter than
@@ -61,7 +61,7 @@ pub(crate) fn largest_preview(file: &[u8], min_side: u32, max_pixels: u64) -> Op
         .flat_map(Directory::jpegs);
     let may_have_raw_tiles = directories
         .iter()
-        .any(|directory| directory.number(PHOTOMETRIC) == Some(LINEAR_RAW));
+        .any(|directory| directory.integer(PHOTOMETRIC) == Some(LINEAR_RAW));
 
     let mut preview = largest_jpeg(listed_jpegs, min_side, max_pixels);
     if preview.is_none() && !may_have_raw_tiles {

@@ -7,7 +7,7 @@ use memchr::memmem;
 use resvg::tiny_skia::{Pixmap, Transform};
 use resvg::usvg::{Font, FontData, FontKey, FontResolver, Group, ImageHrefResolver, Node, Options, Resolvers, Tree};
 
-use super::drawing::{MAX_TEXT_BYTES, document_output, parsing_bytes};
+use super::drawing::{MAX_TEXT_BYTES, document_output, estimate_parser_memory};
 use crate::decode::{DecodeRequest, DecoderOutput, flatten_to_rgb};
 use crate::error::{DecodeError, damaged, sanitize};
 use crate::format::Format;
@@ -49,7 +49,7 @@ impl FontResolver for BundledFont {
 
 impl DecodeRequest<'_> {
     pub(crate) fn decode_svg(&mut self, file: &[u8]) -> Result<DecoderOutput, DecodeError> {
-        (self.reserve)(parsing_bytes(file))?;
+        (self.reserve_memory)(estimate_parser_memory(file))?;
         let tree = parse(file)?;
         let width = tree.size().width();
         let height = tree.size().height();

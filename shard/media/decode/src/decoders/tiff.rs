@@ -9,7 +9,7 @@ use std::io::Cursor;
 use tiff::decoder::{ChunkType, Decoder};
 use tiff::tags::{CompressionMethod, Tag};
 
-use super::jpeg::{End, Markers};
+use super::jpeg::{DataEnd, Markers};
 use super::tiff_directory::{
     COMPRESSION, JPEG_COMPRESSION, OLD_JPEG_COMPRESSION, STRIP_BYTE_COUNTS, STRIP_OFFSETS, Tiff,
 };
@@ -120,10 +120,10 @@ fn check_jpegs(
         if total_bytes > 2 * file.len() + MAX_TABLE_BYTES {
             return Err(unsupported("a TIFF with too many embedded JPEGs"));
         }
-        if markers.end != End::Marked {
+        if markers.end != DataEnd::Marked {
             return Err(damaged("TIFF", "an embedded JPEG ends before its last pixels"));
         }
-        peak_memory = peak_memory.max(area * 4 + markers.extra_bytes(markers.size) + jpeg.len() as u64);
+        peak_memory = peak_memory.max(area * 4 + markers.coefficient_bytes(markers.size) + jpeg.len() as u64);
     }
     Ok(peak_memory)
 }
@@ -144,13 +144,13 @@ pub(crate) fn normalize_fill_order(file: &[u8]) -> Cow<'_, [u8]> {
     let Some(root) = Tiff::new(file).and_then(|tiff| tiff.directories().first().copied()) else {
         return Cow::Borrowed(file);
     };
-    let is_jpeg = matches!(root.number(COMPRESSION), Some(OLD_JPEG_COMPRESSION | JPEG_COMPRESSION));
-    if root.number(FILL_ORDER) != Some(LEAST_SIGNIFICANT_BIT_FIRST) || is_jpeg {
+    let is_jpeg = matches!(root.integer(COMPRESSION), Some(OLD_JPEG_COMPRESSION | JPEG_COMPRESSION));
+    if root.integer(FILL_ORDER) != Some(LEAST_SIGNIFICANT_BIT_FIRST) || is_jpeg {
         return Cow::Borrowed(file);
     }
 
     let mut normalized = file.to_vec();
-    for (start, length) in root.numbers(STRIP_OFFSETS).zip(root.numbers(STRIP_BYTE_COUNTS)) {
+    for (start, length) in root.integers(STRIP_OFFSETS).zip(root.integers(STRIP_BYTE_COUNTS)) {
         let strip = normalized
             .iter_mut()
             .zip(file)
@@ -166,7 +166,7 @@ pub(crate) fn normalize_fill_order(file: &[u8]) -> Cow<'_, [u8]> {
 /// Returns the JPEG in a TIFF with old-style JPEG compression, if it is stored contiguously (TIFF 6.0, section 22).
 pub(crate) fn old_style_jpeg(file: &[u8]) -> Option<&[u8]> {
     let root = *Tiff::new(file)?.directories().first()?;
-    if root.number(COMPRESSION) != Some(OLD_JPEG_COMPRESSION) {
+    if root.integer(COMPRESSION) != Some(OLD_JPEG_COMPRESSION) {
         return None;
     }
     root.jpegs().next()

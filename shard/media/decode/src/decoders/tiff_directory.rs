@@ -119,7 +119,7 @@ impl<'a> Tiff<'a> {
                 queue.push_back(successor);
             }
             let subdirectories = directory
-                .numbers(SUB_DIRECTORIES)
+                .integers(SUB_DIRECTORIES)
                 .filter_map(|offset| usize::try_from(offset).ok());
             queue.extend(subdirectories.take(MAX_DIRECTORIES));
             directories.push(directory);
@@ -167,8 +167,7 @@ impl<'a> Directory<'a> {
     }
 
     /// Iterates over the integer values of `tag`. It is empty if the tag is missing or has another type.
-    // RENAME: integers
-    pub(crate) fn numbers(&self, tag: u16) -> impl Iterator<Item = u32> + use<'a> {
+    pub(crate) fn integers(&self, tag: u16) -> impl Iterator<Item = u32> + use<'a> {
         let (values, size) = self.values(tag).unwrap_or((&[], 1));
         let file = Tiff {
             bytes: values,
@@ -183,14 +182,13 @@ impl<'a> Directory<'a> {
     }
 
     /// Returns the first integer value of `tag`.
-    // RENAME: integer
-    pub(crate) fn number(&self, tag: u16) -> Option<u32> {
-        self.numbers(tag).next()
+    pub(crate) fn integer(&self, tag: u16) -> Option<u32> {
+        self.integers(tag).next()
     }
 
     /// Returns the orientation, if the directory has a valid one.
     pub(crate) fn orientation(&self) -> Option<Orientation> {
-        Orientation::from_exif(self.number(ORIENTATION)?.try_into().ok()?)
+        Orientation::from_exif(self.integer(ORIENTATION)?.try_into().ok()?)
     }
 
     /// Returns the raw bytes of the values of `tag`.
@@ -224,7 +222,7 @@ impl<'a> Directory<'a> {
 
     /// Returns the directory whose offset is the value of `tag`.
     pub(crate) fn subdirectory(&self, tag: u16) -> Option<Self> {
-        let position = usize::try_from(self.number(tag)?).ok()?;
+        let position = usize::try_from(self.integer(tag)?).ok()?;
         Some(Self {
             file: self.file,
             position,
@@ -235,13 +233,13 @@ impl<'a> Directory<'a> {
     /// Iterates over the embedded JPEGs that this directory references and that are stored contiguously.
     pub(crate) fn jpegs(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let byte_range = |offset_tag: u16, length_tag: u16| {
-            let start = usize::try_from(self.number(offset_tag)?).ok()?;
-            let length = usize::try_from(self.number(length_tag)?).ok()?;
+            let start = usize::try_from(self.integer(offset_tag)?).ok()?;
+            let length = usize::try_from(self.integer(length_tag)?).ok()?;
             self.file.bytes.get(start..start.checked_add(length)?)
         };
 
-        let is_jpeg_compressed = matches!(self.number(COMPRESSION), Some(OLD_JPEG_COMPRESSION | JPEG_COMPRESSION));
-        let single_strip = if is_jpeg_compressed && self.numbers(STRIP_OFFSETS).nth(1).is_none() {
+        let is_jpeg_compressed = matches!(self.integer(COMPRESSION), Some(OLD_JPEG_COMPRESSION | JPEG_COMPRESSION));
+        let single_strip = if is_jpeg_compressed && self.integers(STRIP_OFFSETS).nth(1).is_none() {
             byte_range(STRIP_OFFSETS, STRIP_BYTE_COUNTS)
         } else {
             None
@@ -296,11 +294,15 @@ pub(crate) mod tests {
         );
         let found = Tiff::new(&file).unwrap().directories();
         assert_eq!(
-            (found.len(), found[0].number(ORIENTATION), found[2].number(PHOTOMETRIC)),
+            (
+                found.len(),
+                found[0].integer(ORIENTATION),
+                found[2].integer(PHOTOMETRIC)
+            ),
             (3, Some(6), Some(3))
         );
         assert_eq!(found[1].jpegs().collect::<Vec<_>>(), [b"\xFF\xD8\xFF\xC0"]);
-        assert_eq!((found[0].number(PHOTOMETRIC), found[0].jpegs().count()), (None, 0));
+        assert_eq!((found[0].integer(PHOTOMETRIC), found[0].jpegs().count()), (None, 0));
     }
 
     #[test]
@@ -317,7 +319,7 @@ pub(crate) mod tests {
             let file = [b"II*\0", &[first, 0, 0, 0][..], &bytes].concat();
             for directory in Tiff::new(&file).unwrap().directories() {
                 prop_assert!(directory.jpegs().count() <= 3);
-                prop_assert!(directory.numbers(SUB_DIRECTORIES).count() <= file.len());
+                prop_assert!(directory.integers(SUB_DIRECTORIES).count() <= file.len());
             }
         }
     }

@@ -61,8 +61,7 @@ fn animated_frame_size(content: &[u8]) -> Option<(u32, u32)> {
 /// Returns the size of a frame that is larger than `canvas`, if there is one.
 ///
 /// This checks the frame of a still image, and the first `max_frames` frames of an animation.
-// RENAME: find_oversized_frame
-pub(crate) fn oversized_frame(webp: &[u8], canvas: (u32, u32), max_frames: usize) -> Option<(u32, u32)> {
+pub(crate) fn find_oversized_frame(webp: &[u8], canvas: (u32, u32), max_frames: usize) -> Option<(u32, u32)> {
     let body = webp.get(HEADER_BYTES..).unwrap_or_default();
     let still_sizes = chunks(body).filter_map(frame_size);
     let animated_sizes = chunks(body)
@@ -130,9 +129,13 @@ pub(crate) mod tests {
     #[test]
     fn finds_oversized_frames() {
         for (i, bomb) in bombs().iter().enumerate() {
-            assert_eq!(oversized_frame(bomb, (1, 1), 1), Some((16383, 16383)), "{i}");
-            assert_eq!(oversized_frame(bomb, (16383, 16382), 1), Some((16383, 16383)), "{i}");
-            assert_eq!(oversized_frame(bomb, (16383, 16383), 1), None, "{i}");
+            assert_eq!(find_oversized_frame(bomb, (1, 1), 1), Some((16383, 16383)), "{i}");
+            assert_eq!(
+                find_oversized_frame(bomb, (16383, 16382), 1),
+                Some((16383, 16383)),
+                "{i}"
+            );
+            assert_eq!(find_oversized_frame(bomb, (16383, 16383), 1), None, "{i}");
         }
         let animation_frame = |side| {
             chunk(
@@ -143,19 +146,19 @@ pub(crate) mod tests {
         let second_is_oversized = file((9, 9), true, &[animation_frame(9), animation_frame(10)]);
         assert_eq!(
             (
-                oversized_frame(&second_is_oversized, (9, 9), 1),
-                oversized_frame(&second_is_oversized, (9, 9), 2)
+                find_oversized_frame(&second_is_oversized, (9, 9), 1),
+                find_oversized_frame(&second_is_oversized, (9, 9), 2)
             ),
             (None, Some((10, 1)))
         );
         // The bits above the size only scale the image when it is shown.
         let scaled = file((40, 30), false, &[chunk(b"VP8 ", &vp8(40 | 0x4000, 30 | 0xC000))]);
-        assert_eq!(oversized_frame(&scaled, (40, 30), 1), None);
+        assert_eq!(find_oversized_frame(&scaled, (40, 30), 1), None);
         let lossless = file((40, 30), false, &[chunk(b"VP8L", &vp8l(41, 30))]);
         assert_eq!(
             (
-                oversized_frame(&lossless, (40, 30), 1),
-                oversized_frame(&lossless, (41, 30), 1)
+                find_oversized_frame(&lossless, (40, 30), 1),
+                find_oversized_frame(&lossless, (41, 30), 1)
             ),
             (Some((41, 30)), None)
         );
@@ -165,11 +168,11 @@ pub(crate) mod tests {
     fn truncated_files_end_the_search() {
         for bomb in bombs() {
             for end in 0..bomb.len() {
-                let found = oversized_frame(&bomb[..end], (1, 1), 1);
+                let found = find_oversized_frame(&bomb[..end], (1, 1), 1);
                 assert!(found.is_none_or(|size| size == (16383, 16383)), "{end}");
             }
         }
         let oversized_chunk = [&[0; HEADER_BYTES][..], b"VP8X", &u32::MAX.to_le_bytes(), &[0; 40]].concat();
-        assert_eq!(oversized_frame(&oversized_chunk, (1, 1), 1), None);
+        assert_eq!(find_oversized_frame(&oversized_chunk, (1, 1), 1), None);
     }
 }

@@ -11,14 +11,13 @@ use omma_resize::{DecodedPixels, Pixels, decode_jpeg_region};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{FileMetadata, digests, from_entries};
-use crate::decode::{DecoderOutput, WORKING_MEMORY, area};
+use crate::decode::{DecoderOutput, WORKING_MEMORY_BYTES, area};
 use crate::decoders::jpeg::{self, Markers};
 use crate::format::Format;
 
 /// The attribute that is 1 if the image still has the dimensions that its camera recorded in Exif, and 0 if they
 /// differ.
-// RENAME: IS_NATIVE_SIZE_ATTRIBUTE
-pub(super) const NATIVE: &str = "evidence.native";
+pub(super) const IS_NATIVE_SIZE_ATTRIBUTE: &str = "evidence.native";
 /// The signatures (`ftyp` box type and brand) of the videos that phones append to motion photos.
 const VIDEO_SIGNATURES: [&[u8]; 3] = [b"ftypmp4", b"ftypisom", b"ftypqt  "];
 
@@ -33,9 +32,9 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
     let is_rotated = decoded.orientation != Orientation::NoTransforms;
 
     let spectrum = match decoded.reduction {
-        None => spectrum(view(&decoded.pixels), center(decoded.pixels.dimensions())),
+        None => spectrum(as_pixels(&decoded.pixels), center(decoded.pixels.dimensions())),
         // The spectrum serves to detect upscaling. Skip the extra decoding if the image has the camera's native size.
-        Some(_) if metadata.get(NATIVE) == Some(&1.into()) => None,
+        Some(_) if metadata.get(IS_NATIVE_SIZE_ATTRIBUTE) == Some(&1.into()) => None,
         Some(reduction) => large_jpeg_spectrum(file, reduction.full_size),
     };
     let spectrum_hex = spectrum.map(|levels| format!("{:032x}", u128::from_be_bytes(levels)));
@@ -53,8 +52,7 @@ pub(crate) fn collect(file: &[u8], format: Format, decoded: &DecoderOutput, meta
 }
 
 /// Borrows the pixels of an image.
-// RENAME: as_pixels
-pub(crate) fn view(image: &RgbImage) -> Pixels<'_> {
+pub(crate) fn as_pixels(image: &RgbImage) -> Pixels<'_> {
     Pixels {
         width: image.width(),
         height: image.height(),
@@ -66,7 +64,7 @@ pub(crate) fn view(image: &RgbImage) -> Pixels<'_> {
 /// instead.
 fn pixel_hash(file: &[u8], format: Format, decoded: &DecoderOutput) -> i64 {
     let content: &[u8] = match format {
-        Format::Jpeg => &file[Markers::header_bytes(file)..],
+        Format::Jpeg => &file[Markers::header_len(file)..],
         _ => decoded.pixels.as_raw(),
     };
     xxh3_64_with_seed(content, xxh3_64(format.name().as_bytes())) as i64
@@ -75,7 +73,7 @@ fn pixel_hash(file: &[u8], format: Format, decoded: &DecoderOutput) -> i64 {
 /// Returns the values of the attribute `traits`: content that a thumbnail does not show, such as an embedded video.
 fn traits(file: &[u8], format: Format, decoded: &DecoderOutput) -> Vec<&'static str> {
     let header_length = if format == Format::Jpeg {
-        Markers::header_bytes(file)
+        Markers::header_len(file)
     } else {
         file.len().min(64)
     };
@@ -94,7 +92,7 @@ fn traits(file: &[u8], format: Format, decoded: &DecoderOutput) -> Vec<&'static 
     if format == Format::Jpeg && header_contains(b"MPF\0") {
         traits.push("attachments");
     }
-    if is_page_of_text(view(&decoded.pixels)) {
+    if is_page_of_text(as_pixels(&decoded.pixels)) {
         traits.push("text");
     }
     traits
@@ -138,7 +136,7 @@ fn center((width, height): (u32, u32)) -> [u32; 4] {
 fn large_jpeg_spectrum(file: &[u8], size: (u32, u32)) -> Option<[u8; 16]> {
     let [left, top, width, height] = center(size);
     let decoded_size = (size.0, top + height);
-    if 4 * area(decoded_size) + Markers::parse(file).extra_bytes(decoded_size) > WORKING_MEMORY {
+    if 4 * area(decoded_size) + Markers::parse(file).coefficient_bytes(decoded_size) > WORKING_MEMORY_BYTES {
         return None;
     }
 

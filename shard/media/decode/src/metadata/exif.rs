@@ -1,6 +1,6 @@
 //! Parses Exif data, which has the structure of a TIFF (CIPA DC-008).
 
-use super::evidence::NATIVE;
+use super::evidence::IS_NATIVE_SIZE_ATTRIBUTE;
 use super::{
     FileMetadata, MAX_TEXT_BYTES, camera_name, decimal_degrees, decode_text, description_metadata, from_entries,
     location_metadata, parse_time, time_metadata,
@@ -66,7 +66,7 @@ pub(super) fn read_camera_data(file: &[u8], size: (u32, u32)) -> FileMetadata {
     let software = text(root, SOFTWARE).map(str::trim).filter(|name| !name.is_empty());
 
     // An image has its native size if its dimensions match those that the camera recorded, in either orientation.
-    let [width, height] = [PIXEL_X_DIMENSION, PIXEL_Y_DIMENSION].map(|tag| exif?.number(tag).filter(|side| *side > 0));
+    let [width, height] = [PIXEL_X_DIMENSION, PIXEL_Y_DIMENSION].map(|tag| exif?.integer(tag).filter(|side| *side > 0));
     let is_native = width
         .zip(height)
         .filter(|_| camera.is_some())
@@ -76,7 +76,10 @@ pub(super) fn read_camera_data(file: &[u8], size: (u32, u32)) -> FileMetadata {
         ("camera", camera),
         ("exposure", exif.and_then(format_exposure).map(Into::into)),
         ("software", software.map(Into::into)),
-        (NATIVE, is_native.map(|is_native| u8::from(is_native).into())),
+        (
+            IS_NATIVE_SIZE_ATTRIBUTE,
+            is_native.map(|is_native| u8::from(is_native).into()),
+        ),
     ]);
 
     let read_time = |tag, subsecond_tag| {
@@ -109,7 +112,7 @@ fn format_exposure(exif: Directory<'_>) -> Option<String> {
     if let Some(f_number) = rational(F_NUMBER) {
         parts.push(format!("f/{f_number:.1}"));
     }
-    if let Some(speed) = exif.number(ISO).filter(|speed| *speed > 0) {
+    if let Some(speed) = exif.integer(ISO).filter(|speed| *speed > 0) {
         parts.push(format!("ISO {speed}"));
     }
     if let Some(stops) = rational(EXPOSURE_BIAS) {
@@ -135,7 +138,7 @@ pub(super) fn read_description(file: &[u8]) -> FileMetadata {
         .map(decode_text);
     let caption = description.filter(|text| !text.trim().is_empty()).or(comment);
     let keywords = keywords.unwrap_or_default();
-    let rating = root.number(RATING).filter(|stars| *stars <= 5);
+    let rating = root.integer(RATING).filter(|stars| *stars <= 5);
 
     let mut metadata = description_metadata(title.as_deref(), caption.as_deref(), keywords.split(';'));
     metadata.extend(from_entries([("rating", rating.map(Into::into))]));

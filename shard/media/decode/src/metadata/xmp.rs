@@ -25,8 +25,7 @@ const MAX_ITEMS: usize = 1024;
 
 /// Reads an XMP sidecar file: its searchable values, and the digests of all its properties under
 /// [`super::DIGESTS_ATTRIBUTE`].
-// RENAME: read_xmp_sidecar
-pub fn read_xmp(sidecar: &[u8]) -> FileMetadata {
+pub fn read_xmp_sidecar(sidecar: &[u8]) -> FileMetadata {
     let mut sidecar_digests = MetadataDigests::default();
     digests::xmp::add_packet(&mut sidecar_digests, sidecar);
 
@@ -197,7 +196,7 @@ mod tests {
 
         // Truncation must not cause a panic.
         for end in 0..packet.len() {
-            read_xmp(&packet[..end]);
+            read_xmp_sidecar(&packet[..end]);
         }
     }
 

@@ -25,16 +25,15 @@ const SCALE_RANGE: RangeInclusive<f32> = 0.125..=8.0;
 
 /// An estimated transform, and the number of matches that are consistent with it.
 #[derive(Debug, Clone, Copy)]
-// RENAME: TransformEstimate
-pub(crate) struct Estimate {
+pub(crate) struct TransformEstimate {
     pub(crate) transform: Affine,
     pub(crate) inlier_count: usize,
 }
 
 /// Returns the similarity transform with the most inliers, or `None` if there is no plausible one.
 /// `matches` must be sorted with the most distinctive match first.
-pub(super) fn estimate_similarity(matches: &[Match]) -> Option<Estimate> {
-    let evaluate = |transform| Estimate {
+pub(super) fn estimate_similarity(matches: &[Match]) -> Option<TransformEstimate> {
+    let evaluate = |transform| TransformEstimate {
         transform,
         inlier_count: inliers(matches, transform).count(),
     };

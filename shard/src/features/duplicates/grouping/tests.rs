@@ -22,7 +22,7 @@ fn true_relation(a: ContentHash, b: ContentHash) -> Option<Relation> {
 
 fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>) -> MatchedImage {
     let to_match = |other| Match {
-        identity: vec![other; 16].into(),
+        content_hash: vec![other; 16].into(),
         relation: true_relation([point; 16], [other; 16]),
         ..Match::default()
     };
@@ -32,7 +32,7 @@ fn image(id: usize, point: u8, pixels: u64, neighbors: impl Iterator<Item = u8>)
         ..MatchedImage::default()
     };
     entry.quality.is_intact = true;
-    entry.quality.pixels = pixels;
+    entry.quality.pixel_count = pixels;
     entry.matches = Matches {
         matches: neighbors.map(to_match).collect(),
         ..Matches::default()

@@ -81,8 +81,8 @@ fn only_the_oldest_open_job_by_filter_of_a_collection_takes_steps() {
     for seed in 0..50 {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut cluster = Cluster::new();
-        let other = collection_of("other", vec![model_field("old")]);
-        cluster.run(create(other)).unwrap();
+        let other = collection_with_fields("other", vec![model_field("old")]);
+        cluster.run(create_collection_command(other)).unwrap();
 
         for _ in 0..60 {
             apply_random_command(&mut cluster, &mut rng);

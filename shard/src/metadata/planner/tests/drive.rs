@@ -11,7 +11,7 @@ use rand::RngExt;
 use super::LOST_AFTER_TICKS;
 use super::model::{GroupModel, SimNode};
 use super::world::World;
-use crate::metadata::feature_level::NEWEST;
+use crate::metadata::feature_level::MAX_FEATURE_LEVEL;
 use crate::metadata::planner::{ClusterView, GroupView, Health, NodeView, Step, plan};
 
 /// The number of ticks during which faults are injected.
@@ -44,14 +44,14 @@ enum StepFault {
 fn observe_node(node: &SimNode) -> NodeView {
     let health = match node.unreachable_ticks {
         0 => Health::Up,
-        1..LOST_AFTER_TICKS => Health::Away,
+        1..LOST_AFTER_TICKS => Health::Offline,
         _ => Health::Lost,
     };
     NodeView {
         health,
         groups_on_disk: node.groups_on_disk.clone(),
         disk_space: node.disk_space,
-        feature_level: NEWEST,
+        feature_level: MAX_FEATURE_LEVEL,
     }
 }
 
@@ -61,10 +61,10 @@ fn observe_group(group_id: GroupId, model: &GroupModel, up: &BTreeSet<NodeId>) -
     let ready: BTreeSet<NodeId> = members.filter(|node| model.is_ready(*node, up)).collect();
     Some(GroupView {
         leader: model.leader?,
-        stable_leader: model.leader_ticks > STABLE_LEADER_TICKS,
+        has_stable_leader: model.leader_ticks > STABLE_LEADER_TICKS,
         membership_log_index: model.membership_log_index,
-        committed: true,
-        joint: model.old_voters.is_some(),
+        is_membership_committed: true,
+        is_joint_consensus: model.old_voters.is_some(),
         voters: model
             .old_voters
             .iter()
@@ -73,9 +73,9 @@ fn observe_group(group_id: GroupId, model: &GroupModel, up: &BTreeSet<NodeId>) -
             .copied()
             .collect(),
         learners: model.learners.clone(),
-        fit_to_lead: ready.clone(),
-        ready,
-        images: u64::from(group_id),
+        eligible_leaders: ready.clone(),
+        caught_up_members: ready,
+        image_count: u64::from(group_id),
     })
 }
 
@@ -103,7 +103,7 @@ impl World {
             return;
         }
 
-        let command = step.command(epoch, None).unwrap();
+        let command = step.to_command(epoch, None).unwrap();
         if !self.apply(command) {
             return;
         }

@@ -84,8 +84,8 @@ impl World {
             }
             17 | 18 => {
                 let levels = [
-                    DiskSpaceLevel::None,
-                    DiskSpaceLevel::None,
+                    DiskSpaceLevel::Exhausted,
+                    DiskSpaceLevel::Exhausted,
                     DiskSpaceLevel::Low,
                     DiskSpaceLevel::Ample,
                 ];

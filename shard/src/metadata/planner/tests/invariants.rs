@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use omma_common::ids::{METADATA_GROUP, NodeId};
-use omma_common::slot::SLOTS;
+use omma_common::slot::SLOT_COUNT;
 use omma_proto::internal::v1::{DiskSpaceLevel, Group};
 use omma_proto::v1::NodeState;
 
@@ -11,7 +11,7 @@ use super::world::World;
 use crate::images::slots::slot_set;
 use crate::metadata::groups::target_group_count;
 use crate::metadata::nodes::is_active;
-use crate::metadata::planner::{MAX_MOVES, first};
+use crate::metadata::planner::{MAX_CONCURRENT_MOVES, initial};
 
 impl World {
     /// Checks that every slot has exactly one owner, and that no group takes part in two slot moves.
@@ -29,7 +29,7 @@ impl World {
             assert_eq!(*first, next_slot, "each slot has one owner: {ranges:?}");
             next_slot = last + 1;
         }
-        assert_eq!(next_slot, u32::from(SLOTS), "each slot has one owner: {ranges:?}");
+        assert_eq!(next_slot, u32::from(SLOT_COUNT), "each slot has one owner: {ranges:?}");
 
         let mut moving_groups = BTreeSet::new();
         for slot_move in &self.metadata.slot_moves {
@@ -58,7 +58,7 @@ impl World {
         assert!(!self.groups[&METADATA_GROUP].voters.is_empty());
 
         let moving_groups = self.metadata.groups.iter().filter(|group| group.r#move.is_some());
-        assert!(moving_groups.count() <= MAX_MOVES);
+        assert!(moving_groups.count() <= MAX_CONCURRENT_MOVES);
     }
 
     pub(super) fn active_nodes(&self) -> Vec<NodeId> {
@@ -122,7 +122,8 @@ impl World {
             self.check_resharded();
         }
 
-        let voter_count = initial::metadata_size(self.active_nodes().len(), usable.iter().map(|id| self.zone(*id)));
+        let voter_count =
+            initial::metadata_voter_count(self.active_nodes().len(), usable.iter().map(|id| self.zone(*id)));
         if usable.len() < voter_count {
             return;
         }
@@ -179,7 +180,7 @@ impl World {
             )
         };
 
-        if self.nodes[&leader].disk_space == DiskSpaceLevel::None {
+        if self.nodes[&leader].disk_space == DiskSpaceLevel::Exhausted {
             assert!(!group.replicas.iter().any(has_ample_space), "{leader} leads {group:?}");
         }
         let preferred = group.replicas[0];

@@ -185,7 +185,7 @@ fn leaders_with_full_disks_hand_over_and_return() {
     assert!(world.apply(Command::SetMovesPaused(SetMovesPaused { paused: true })));
     for (disk_space, expected) in [
         (DiskSpaceLevel::Low, [2, 2, 2]),
-        (DiskSpaceLevel::None, [0, 3, 3]),
+        (DiskSpaceLevel::Exhausted, [0, 3, 3]),
         (DiskSpaceLevel::Low, [0, 3, 3]),
     ] {
         world.nodes.get_mut(&1).unwrap().disk_space = disk_space;
@@ -194,7 +194,7 @@ fn leaders_with_full_disks_hand_over_and_return() {
     }
 
     // No node has free space, so leaders stay where they are.
-    set_disk_space_everywhere(&mut world, DiskSpaceLevel::None);
+    set_disk_space_everywhere(&mut world, DiskSpaceLevel::Exhausted);
     world.settle();
     assert_eq!(leader_counts(&world), [0, 3, 3]);
 

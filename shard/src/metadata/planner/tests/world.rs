@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::model::{GroupModel, SimNode};
 use crate::images::slots::slot_set;
-use crate::metadata::planner::{Step, first_placement, is_placed_on, metadata_members};
+use crate::metadata::planner::{Step, initial_metadata_voters, initial_placement, is_placed_on};
 use crate::metadata::testing::apply_at;
 
 pub(super) struct World {
@@ -45,7 +45,7 @@ impl World {
 
     /// Forms a cluster of `nodes`. Its groups elect their leaders in the first tick.
     pub(super) fn formed(rng: StdRng, nodes: Vec<Node>, group_count: u32, replication: usize) -> Self {
-        let groups = first_placement(&nodes, group_count, replication as u32).unwrap();
+        let groups = initial_placement(&nodes, group_count, replication as u32).unwrap();
         let mut sim_nodes: BTreeMap<NodeId, SimNode> =
             nodes.iter().map(|node| (node.node_id, SimNode::running())).collect();
 
@@ -58,7 +58,10 @@ impl World {
                 node.groups_on_disk.insert(group.group_id);
             }
         }
-        let voters: BTreeSet<NodeId> = metadata_members(&nodes).iter().map(|node| node.node_id).collect();
+        let voters: BTreeSet<NodeId> = initial_metadata_voters(&nodes)
+            .iter()
+            .map(|node| node.node_id)
+            .collect();
         let learners = sim_nodes.keys().copied().filter(|id| !voters.contains(id)).collect();
         models.insert(METADATA_GROUP, GroupModel::new(voters, learners));
 

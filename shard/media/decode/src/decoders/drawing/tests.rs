@@ -6,7 +6,7 @@ fn decode(file: &[u8], page: u32) -> Result<DecodedImage, DecodeError> {
         max_pixels: 40_000,
         min_short_side: 1,
         page,
-        reserve: &mut |_| Ok(()),
+        reserve_memory: &mut |_| Ok(()),
     }
     .run(file)
 }

@@ -20,8 +20,7 @@ const SYNTHETIC_END: &[u8] = b"\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\xFF\0\
 
 /// Where the compressed data ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-// RENAME: DataEnd
-pub(crate) enum End {
+pub(crate) enum DataEnd {
     /// At an end marker.
     Marked,
     /// At this offset, without an end marker. All scans are present, but the last one may be truncated.
@@ -30,11 +29,10 @@ pub(crate) enum End {
     Truncated,
 }
 
-impl End {
+impl DataEnd {
     /// Returns the JPEG with an end marker, and whether the marker had to be added. Returns `None` if scans are
     /// missing.
-    // RENAME: with_end_marker
-    pub(crate) fn terminated(self, jpeg: &[u8]) -> Option<(Cow<'_, [u8]>, bool)> {
+    pub(crate) fn with_end_marker(self, jpeg: &[u8]) -> Option<(Cow<'_, [u8]>, bool)> {
         match self {
             Self::Marked => Some((Cow::Borrowed(jpeg), false)),
             Self::Unmarked(offset) => Some((Cow::Owned([jpeg.get(..offset)?, SYNTHETIC_END].concat()), true)),
@@ -45,8 +43,7 @@ impl End {
 
 /// Tracks which coefficients the scans seen so far have delivered.
 #[derive(Debug, Default)]
-// RENAME: ScanCoverage
-pub(super) struct Scans {
+pub(super) struct ScanCoverage {
     /// Whether the JPEG is progressive: each scan has a part of the coefficients or of their bits.
     progressive: bool,
     /// Number of components in the frame.
@@ -57,7 +54,7 @@ pub(super) struct Scans {
     ends_with_raw_bits: bool,
 }
 
-impl Scans {
+impl ScanCoverage {
     pub(super) fn new(progressive: bool, components: u8) -> Self {
         Self {
             progressive,
@@ -107,7 +104,7 @@ impl Scans {
 }
 
 /// Finds the end of the compressed data in `jpeg`; `rest` is what follows the header of its first scan.
-pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: Scans) -> End {
+pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: ScanCoverage) -> DataEnd {
     // The offset of the first marker after the last scan, if it is not an end marker.
     let mut after_scans = None;
 
@@ -124,7 +121,7 @@ pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: Scans) -> End {
                 rest = &rest[1..];
                 continue;
             }
-            Some(&EOI) if after_scans.is_none() || !scans.progressive => return End::Marked,
+            Some(&EOI) if after_scans.is_none() || !scans.progressive => return DataEnd::Marked,
             Some(&EOI) => break,
             Some(_) => {}
         }
@@ -147,15 +144,15 @@ pub(super) fn find_end(jpeg: &[u8], mut rest: &[u8], mut scans: Scans) -> End {
             break;
         };
         if rest[0] == SOS && after_scans.is_none() && scans.add(&rest[1..]).is_none() {
-            return End::Truncated;
+            return DataEnd::Truncated;
         }
         rest = next;
     }
 
     match after_scans {
-        Some(offset) => End::Unmarked(offset),
-        None if scans.is_complete() => End::Unmarked(jpeg.len()),
-        None => End::Truncated,
+        Some(offset) => DataEnd::Unmarked(offset),
+        None if scans.is_complete() => DataEnd::Unmarked(jpeg.len()),
+        None => DataEnd::Truncated,
     }
 }
 

@@ -47,10 +47,10 @@ impl DecodeRequest<'_> {
         let markers = Markers::parse(file);
         let (terminated, lacked_end_marker) = markers
             .end
-            .terminated(file)
+            .with_end_marker(file)
             .ok_or_else(|| damaged(format.name(), TRUNCATED))?;
         let mut decoder = JpegDecoder::new(&terminated).map_err(|e| map_image_error(format, e))?;
-        let coefficient_bytes = markers.extra_bytes(decoder.dimensions());
+        let coefficient_bytes = markers.coefficient_bytes(decoder.dimensions());
 
         if !lacked_end_marker
             && let Some(output) = self.decode_reduced_jpeg(&terminated, &mut decoder, coefficient_bytes)?
@@ -78,7 +78,7 @@ impl DecodeRequest<'_> {
     fn decode_jpeg_leniently(&mut self, file: &[u8]) -> Result<Option<LenientOutput>, DecodeError> {
         let repaired = restarts::repair(file);
         let file = repaired.as_deref().unwrap_or(file);
-        let scan_data = &file[Markers::header_bytes(file)..];
+        let scan_data = &file[Markers::header_len(file)..];
         if memchr::memmem::rfind(scan_data, b"\xFF\xD9").is_none() {
             return Ok(None);
         }
@@ -87,7 +87,7 @@ impl DecodeRequest<'_> {
         let allow_size = |size| {
             limit_error = self
                 .check_size(Format::Jpeg, size)
-                .and_then(|()| (self.reserve)(area(size) * MAX_DECODE_BYTES_PER_PIXEL))
+                .and_then(|()| (self.reserve_memory)(area(size) * MAX_DECODE_BYTES_PER_PIXEL))
                 .err();
             limit_error.is_none()
         };
@@ -140,7 +140,7 @@ impl DecodeRequest<'_> {
 
         self.check_size(Format::Jpeg, (width, height))?;
         let pixel_count = area((width.div_ceil(divisor), height.div_ceil(divisor)));
-        (self.reserve)(extra_bytes + pixel_count * REDUCED_BYTES_PER_PIXEL)?;
+        (self.reserve_memory)(extra_bytes + pixel_count * REDUCED_BYTES_PER_PIXEL)?;
 
         let pixels = catch_panic(|| decode_jpeg_scaled(jpeg, divisor))
             .flatten()

@@ -9,7 +9,7 @@ const MAX_SKIPPED_RESTARTS: u8 = 5;
 
 /// Whether the header has a DRI segment, which announces restart markers.
 pub(super) fn has_restart_interval(jpeg: &[u8]) -> bool {
-    memchr::memmem::find(&jpeg[..Markers::header_bytes(jpeg)], b"\xFF\xDD\0\x04").is_some()
+    memchr::memmem::find(&jpeg[..Markers::header_len(jpeg)], b"\xFF\xDD\0\x04").is_some()
 }
 
 /// Removes the spurious markers that damage has created, and inserts the restart markers that it has destroyed.
@@ -89,7 +89,7 @@ mod tests {
         let header = [
             &plain[..2],
             b"\xFF\xDD\0\x04\0\x01",
-            &plain[2..Markers::header_bytes(&plain)],
+            &plain[2..Markers::header_len(&plain)],
         ]
         .concat();
         let repair = |data: &[u8]| repair(&[&header, data].concat()).map(|repaired| repaired[header.len()..].to_vec());

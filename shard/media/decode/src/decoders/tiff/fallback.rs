@@ -46,9 +46,9 @@ impl<'a> FallbackDecoder<'a> {
     /// Reads the first directory. Returns `None` if there is none, or if the file should go to the `image` crate.
     pub(crate) fn from_file(file: &'a [u8]) -> Option<ImageResult<Self>> {
         let directory = *Tiff::new(file)?.directories().first()?;
-        let bits = u8::try_from(directory.number(BITS_PER_SAMPLE).unwrap_or(1)).ok()?;
-        let photometric = directory.number(PHOTOMETRIC)?;
-        let samples_per_pixel = directory.number(SAMPLES_PER_PIXEL).unwrap_or(1);
+        let bits = u8::try_from(directory.integer(BITS_PER_SAMPLE).unwrap_or(1)).ok()?;
+        let photometric = directory.integer(PHOTOMETRIC)?;
+        let samples_per_pixel = directory.integer(SAMPLES_PER_PIXEL).unwrap_or(1);
         let kind = match (photometric, samples_per_pixel, bits) {
             (PALETTE, 1, 1 | 2 | 4 | 8) => PixelKind::Palette(Vec::new()),
             (WHITE_IS_ZERO | BLACK_IS_ZERO, 1, 2 | 4) => PixelKind::Gray,

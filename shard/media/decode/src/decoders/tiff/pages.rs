@@ -128,7 +128,7 @@ mod tests {
         let end = file.len() - 4;
         file[end] = 8;
         let width = |n| {
-            select_page(&file, n).map(|(page, count)| (Tiff::new(&page).unwrap().directories()[0].number(256), count))
+            select_page(&file, n).map(|(page, count)| (Tiff::new(&page).unwrap().directories()[0].integer(256), count))
         };
         assert_eq!([0, 1, 2].map(width), [Some((Some(10), 2)), Some((Some(12), 2)), None]);
     }

@@ -3,7 +3,7 @@
 
 use super::{FileDigests, xmp};
 use crate::decoders::tiff_directory::{Directory, Tiff};
-use crate::metadata::XMP;
+use crate::metadata::XMP_TAG;
 use crate::metadata::exif::{EXIF_DIRECTORY, GPS_DIRECTORY};
 use crate::metadata::named_digests::PLACE;
 
@@ -38,7 +38,7 @@ fn add_directory(digests: &mut FileDigests, directory: Directory<'_>, name: fn(u
         }
         seen.push(tag);
 
-        if tag == XMP {
+        if tag == XMP_TAG {
             xmp::add_packet(&mut digests.xmp, directory.bytes(tag)?);
         } else if !describes_encoding(tag) {
             digests

@@ -19,7 +19,7 @@ fn baseline() -> Vec<u8> {
 
 /// Decodes a JPEG. Returns `None` if it is incomplete.
 fn pixels(jpeg: &[u8]) -> Option<Vec<u8>> {
-    let (whole, _) = Markers::parse(jpeg).end.terminated(jpeg)?;
+    let (whole, _) = Markers::parse(jpeg).end.with_end_marker(jpeg)?;
     let decoder = JpegDecoder::new(&whole).ok()?;
     let mut pixels = vec![0; image::ImageDecoder::total_bytes(&decoder) as usize];
     image::ImageDecoder::read_image(decoder, &mut pixels).ok()?;
@@ -73,7 +73,7 @@ fn scans_are_complete_once_each_component_has_its_last_bits() {
         [&[0, 0, ids.len() as u8 / 2], &ids[..], &[first, last, bits]].concat()
     };
     let is_complete = |progressive, headers: &[Vec<u8>]| {
-        let mut scans = Scans::new(progressive, 2);
+        let mut scans = ScanCoverage::new(progressive, 2);
         for header in headers {
             scans.add(header).unwrap();
         }
