@@ -163,7 +163,7 @@ async fn check_api(site: &str) -> Result<()> {
 async fn check_web_ui(browser: &mut Browser, site: &str) -> Result<()> {
     // Without the slash, nginx redirects.
     browser
-        .open(&format!("{site}/omma?collection=posts&under=post"))
+        .open(&format!("{site}/omma?collection=posts&caption=post"))
         .await?;
     browser
         .wait("[...document.querySelectorAll('.hit img')].filter((image) => image.naturalWidth).length === 2")

@@ -1,6 +1,7 @@
 // A client of Omma's REST API. URLs are relative, so the web UI also works behind a proxy with a path prefix.
 
 const API_KEY_STORAGE_NAME = 'omma.key';
+const MAX_LISTED_COLLECTIONS = 1000;
 
 export class ApiError extends Error {
   /**
@@ -16,7 +17,7 @@ export class ApiError extends Error {
     this.retryAfter = retryAfter;
   }
 
-  /** Whether a retry may succeed. */
+  /** Whether a retry may succeed. Status 0 means that no response arrived. */
   get isRetryable() {
     return this.status === 0 || [429, 502, 503].includes(this.status);
   }
@@ -46,6 +47,7 @@ export class ApiError extends Error {
     return (
       this.fields.some(({ field }) => /(^|\.)filter/.test(field ?? '')) ||
       /FILTER/.test(this.reason) ||
+      // The message of a syntax error ends with a caret that points into the filter.
       /\n *\^\s*$/.test(this.message)
     );
   }
@@ -89,6 +91,7 @@ async function parseError(response) {
     error.fields?.[0]?.description ||
     PROXY_ERROR_MESSAGES[response.status] ||
     `The server returned status ${response.status}.`;
+  // Turn the message into a sentence: remove the field path, add a period, and capitalize it.
   const sentence = message.replace(/^targets\[\d+\]\./, '').replace(/\w$/, '$&.');
   return new ApiError(sentence[0].toUpperCase() + sentence.slice(1), {
     ...error,
@@ -122,6 +125,7 @@ export async function request(path, { noKeyPrompt = false, headers = {}, ...opti
       if (error.isOriginError) auth.showOriginError(error);
       throw error;
     }
+    // Another request has obtained a new key in the meantime.
     if (auth.key !== key) continue;
     pendingKeyPrompt ??= auth.promptForKey(key !== null).finally(() => {
       pendingKeyPrompt = null;
@@ -193,16 +197,16 @@ export async function listCollections() {
     const page = await fetchJson(`v1/collections?page_size=100${token && `&page_token=${encodeURIComponent(token)}`}`);
     collections.push(...(page.collections ?? []));
     token = page.next_page_token;
-    if (!token || collections.length >= 1000) return collections;
+    if (!token || collections.length >= MAX_LISTED_COLLECTIONS) return collections;
   }
 }
 
 /**
- * @param {string} name
+ * @param {string} collection
  * @param {RequestOptions} options
  * @returns {Promise<Rest.Collection>}
  */
-export const getCollection = (name, options) => fetchJson(collectionPath(name), options);
+export const getCollection = (collection, options) => fetchJson(collectionPath(collection), options);
 
 /**
  * @param {RequestOptions} options
@@ -217,13 +221,14 @@ export const getClusterStatus = (options) => fetchJson('v1/cluster', { ...option
 export const listMoves = (options) => fetchJson('v1/cluster/moves', options);
 
 /**
- * Lists the jobs of a collection, or of all collections if `name` is null.
- * @param {string | null} name
+ * Lists the jobs of a collection, or of all collections if `collection` is null.
+ * @param {string | null} collection
  * @param {RequestOptions} options
  */
-export const listJobs = async (name, options) =>
-  /** @type {Rest.Jobs} */ (await fetchJson(`v1/jobs${name ? `?collection=${encodeURIComponent(name)}` : ''}`, options))
-    .jobs;
+export const listJobs = async (collection, options) =>
+  /** @type {Rest.Jobs} */ (
+    await fetchJson(`v1/jobs${collection ? `?collection=${encodeURIComponent(collection)}` : ''}`, options)
+  ).jobs;
 
 /**
  * Changes a job's state. `action` is "pause", "resume" or "cancel".
@@ -235,10 +240,10 @@ export const controlJob = (id, action) => fetchJson(`v1/jobs/${id}/${action}`, {
 
 /**
  * Fetches stored images with their attributes and thumbnails.
- * @param {string} name
+ * @param {string} collection
  * @param {string[]} ids
  */
-export async function getImages(name, ids) {
+export async function getImages(collection, ids) {
   /**
    * @param {string[]} ids
    * @param {string} query
@@ -248,7 +253,7 @@ export async function getImages(name, ids) {
     if (!ids.length) return [];
     /** @type {Rest.Images & { remaining_ids: string[] }} */
     const response = await fetchJson(
-      collectionPath(name, `/get${query}`),
+      collectionPath(collection, `/get${query}`),
       jsonPost({ ids, include_thumbnail: true }, { noKeyPrompt: true }),
     );
     return [...response.images, ...(await fetchBatch(response.remaining_ids, query))];
@@ -266,16 +271,19 @@ export async function getImages(name, ids) {
   ];
 }
 
-/** @param {string} name */
-export const createCollection = (name) => request(collectionPath(name), { method: 'PUT' });
+/** @param {string} collection */
+export const createCollection = (collection) => request(collectionPath(collection), { method: 'PUT' });
 
 /**
- * @param {string} name
+ * @param {string} collection
  * @param {string} id
  * @param {Blob} file
  */
-export const upsertImage = (name, id, file) =>
-  fetchJson(collectionPath(name, `/images/${encodeURIComponent(id)}`), { method: 'PUT', body: toImageBody(file) });
+export const upsertImage = (collection, id, file) =>
+  fetchJson(collectionPath(collection, `/images/${encodeURIComponent(id)}`), {
+    method: 'PUT',
+    body: toImageBody(file),
+  });
 
 /**
  * Strips a content type that is not an image type, so that the server detects the format from the bytes.
@@ -303,7 +311,7 @@ const SEARCH_OPTIONS = { consistency: 'any', allow_partial: true };
 
 /**
  * Searches with one or more targets. Only the first target may be an image file.
- * @param {string} name
+ * @param {string} collection
  * @param {Target[]} targets
  * @param {{
  *   signal?: AbortSignal,
@@ -316,13 +324,13 @@ const SEARCH_OPTIONS = { consistency: 'any', allow_partial: true };
  * }} options
  * @returns {Promise<Rest.Search>}
  */
-export async function search(name, targets, { signal, models, ...options }) {
+export async function search(collection, targets, { signal, models, ...options }) {
   const [first, ...others] = targets;
 
   /** @param {Params} [extraParams] */
   const path = (extraParams) =>
     collectionPath(
-      name,
+      collection,
       `/search?${queryString([...Object.entries({ ...SEARCH_OPTIONS, ...extraParams }), ...repeatParameter('field', models)])}`,
     );
 
@@ -342,56 +350,59 @@ export async function search(name, targets, { signal, models, ...options }) {
 
 /**
  * Fetches recommendations for several liked images, in the format of a search response.
- * @param {string} name
+ * @param {string} collection
  * @param {object} body
  * @param {AbortSignal} [signal]
  */
-export async function recommend(name, body, signal) {
+export async function recommend(collection, body, signal) {
   /** @type {Rest.Recommendations} */
-  const response = await fetchJson(collectionPath(name, '/recommend?consistency=any'), jsonPost(body, { signal }));
+  const response = await fetchJson(
+    collectionPath(collection, '/recommend?consistency=any'),
+    jsonPost(body, { signal }),
+  );
   return { ...response, fields: [response.field] };
 }
 
 /**
  * Fetches one page of images, sorted by ID by default.
- * @param {string} name
+ * @param {string} collection
  * @param {Params} options
  * @param {AbortSignal} [signal]
  * @returns {Promise<Rest.Images & Rest.Paged>}
  */
-export const listImages = (name, options, signal) =>
-  fetchJson(collectionPath(name, `/images?${queryString(options)}`), { signal });
+export const listImages = (collection, options, signal) =>
+  fetchJson(collectionPath(collection, `/images?${queryString(options)}`), { signal });
 
 /**
  * Fetches one page of images with a POST request, which also accepts a filter object.
- * @param {string} name
+ * @param {string} collection
  * @param {object} body
  * @returns {Promise<Rest.Images & Rest.Paged>}
  */
-export const listImagesByBody = (name, body) => fetchJson(collectionPath(name, '/list'), jsonPost(body));
+export const listImagesWithPost = (collection, body) => fetchJson(collectionPath(collection, '/list'), jsonPost(body));
 
 /**
  * Counts images. Unless `exact` is set, the count may come from a lagging replica.
- * @param {string} name
+ * @param {string} collection
  * @param {object} body
  * @param {RequestOptions & { exact?: boolean }} [options]
  * @returns {Promise<Rest.Counts>}
  */
-export const countImages = (name, body, options) =>
-  fetchJson(collectionPath(name, options?.exact ? '/count' : '/count?consistency=any'), jsonPost(body, options));
+export const countImages = (collection, body, options) =>
+  fetchJson(collectionPath(collection, options?.exact ? '/count' : '/count?consistency=any'), jsonPost(body, options));
 
 /**
  * Returns the most frequent values of each attribute among the images that match `filter`. Timestamps are grouped by
  * month.
- * @param {string} name
+ * @param {string} collection
  * @param {string[]} attributes
  * @param {number} maxValues
  */
-export async function countValues(name, attributes, maxValues, filter = '') {
+export async function countValues(collection, attributes, maxValues, filter = '') {
   return (
     (
       await countImages(
-        name,
+        collection,
         { attributes, max_values: maxValues, period: 'month', filter: filter || undefined },
         { noKeyPrompt: true },
       )

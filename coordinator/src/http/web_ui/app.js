@@ -27,20 +27,33 @@ import { $, loadView, nonNull, withViewTransition } from './ui.js';
 import { uploadImages } from './upload.js';
 import { Viewer } from './viewer.js';
 
+const MAX_CACHED_STATES = 60;
+const MAX_RETRY_DELAY_MS = 15000;
+const REFRESH_TIMEOUT_MS = 3000;
+/** How long new results wait for their thumbnails while the user drags the crop frame. */
+const CROP_THUMBNAIL_TIMEOUT_MS = 60;
+const URL_UPDATE_DELAY_MS = 300;
+const SLOW_SERVER_NOTICE_DELAY_MS = 1500;
+/** The number of visible images whose attribute names are offered as filter suggestions. */
+const FACET_SAMPLE_SIZE = 50;
+
 const panel = $('#panel');
-/** @type {Map<number | undefined, LoadedState>} */
+/**
+ * The cached states, by the key that is stored in their browser history entry.
+ * @type {Map<number | undefined, LoadedState>}
+ */
 const states = new Map();
 /** @type {Rest.Collection[]} */
 let collections = [];
 /** @type {LoadedState | null} */
-let current = null;
+let currentState = null;
 /**
  * The state whose results are being loaded.
  * @type {State | null}
  */
 let pendingState = null;
 
-const latestState = () => nonNull(pendingState ?? current);
+const latestState = () => nonNull(pendingState ?? currentState);
 
 let navigationId = 0;
 /** @type {AbortController | null} */
@@ -56,7 +69,7 @@ const lazyViews = { duplicates: null, events: null, map: null };
  */
 let mapImages = [];
 
-const findCollection = (name = current?.collection) => collections.find((item) => item.name === name);
+const findCollection = (name = currentState?.collection) => collections.find((item) => item.name === name);
 
 const gallery = new Gallery(panel, {
   open: (hit) => openHit(hit.id),
@@ -64,8 +77,8 @@ const gallery = new Gallery(panel, {
 });
 
 const viewer = new Viewer($('#viewer'), {
-  close: closeHit,
-  step: stepHit,
+  close: closeViewer,
+  step: openAdjacentHit,
   runAction: (action, id) => runAction(action, id, viewer.image),
 });
 
@@ -73,7 +86,7 @@ const cluster = new ClusterView($('#cluster'), $('#status-link'));
 
 const jobBanner = new JobBanner($('#job'), async (name) => {
   await refreshCollection(name);
-  if (name === current?.collection) showCollectionPicker(collections, name, current.filteredCount);
+  if (name === currentState?.collection) showCollectionPicker(collections, name, currentState.filteredCount);
   return findCollection(name);
 });
 
@@ -97,7 +110,7 @@ function prefetch(state, signal) {
 async function navigate(
   changes,
   {
-    historyMode = history.state?.opened ? 'replace' : 'push',
+    historyMode = history.state?.isViewerEntry ? 'replace' : 'push',
     animateFrom = null,
     retryDelayMs = 1000,
     prefetched = null,
@@ -120,9 +133,9 @@ async function navigate(
       () => {},
     );
 
-    const isFreshFromStartup = current === null && findCollection(collection)?.image_count !== undefined;
-    if (collection !== current?.collection && !isFreshFromStartup) await refreshCollection(collection);
-    // The count is unknown while a shard group has no leader.
+    const isFreshFromStartup = currentState === null && findCollection(collection)?.image_count !== undefined;
+    if (collection !== currentState?.collection && !isFreshFromStartup) await refreshCollection(collection);
+    // The count is unknown while a shard group has no leader. Assume that the collection is not empty in that case.
     const total = findCollection(collection)?.image_count ?? (collection ? 1 : 0);
     next.image ??= await loadQueryImage(nonNull(collection), query);
     const pendingResults = Number(total) === 0 ? null : (earlyResults ?? fetchResults(next, searchController.signal));
@@ -136,7 +149,7 @@ async function navigate(
     // Update the URL before thumbnails load, because a history update takes 30 ms while they are loading.
     next.key = Math.random();
     states.set(next.key, next);
-    if (states.size > 60) states.delete(states.keys().next().value);
+    if (states.size > MAX_CACHED_STATES) states.delete(states.keys().next().value);
     history[`${historyMode}State`](historyEntry(next), '', buildUrl(next));
     await gallery.prepare(next);
   } catch (caught) {
@@ -155,13 +168,13 @@ async function navigate(
     }
     if (error.isImageError && query?.file && !text) {
       const imageError = `${query.name}: ${error.message}`;
-      if (current && hasQuery(current)) showImageError(imageError);
+      if (currentState && hasQuery(currentState)) showImageError(imageError);
       else await navigate({ collection, filter, imageError }, { historyMode: 'replace' });
       return;
     }
-    if (collection !== current?.collection && hasQuery(next) && error.isClientError && !error.isFilterError) {
+    if (collection !== currentState?.collection && hasQuery(next) && error.isClientError && !error.isFilterError) {
       await navigate({ collection, filter }, { historyMode });
-    } else if (!current) {
+    } else if (!currentState) {
       render({ ...createState({ collection, filter }), results: { hits: [] } });
     }
     if (text && error.isClientError && !error.isFilterError) {
@@ -171,7 +184,7 @@ async function navigate(
         error,
         () => {
           if (thisNavigationId === navigationId) {
-            navigate(next, { historyMode, animateFrom, retryDelayMs: Math.min(retryDelayMs * 2, 15000) });
+            navigate(next, { historyMode, animateFrom, retryDelayMs: Math.min(retryDelayMs * 2, MAX_RETRY_DELAY_MS) });
           }
         },
         retryDelayMs,
@@ -196,14 +209,15 @@ const historyEntry = (state) => ({ key: state?.key, upload: Boolean(state?.query
 
 /** @param {Maybe<string>} name */
 async function refreshCollection(name) {
-  const updated = name && (await getCollection(name, { signal: AbortSignal.timeout(3000) }).catch(() => null));
+  const updated =
+    name && (await getCollection(name, { signal: AbortSignal.timeout(REFRESH_TIMEOUT_MS) }).catch(() => null));
   if (updated) collections = collections.map((item) => (item.name === name ? { ...item, ...updated } : item));
 }
 
 /** @param {LoadedState} state */
 function render(state) {
   const { collection, filter, query, text, scroll = 0 } = state;
-  current = state;
+  currentState = state;
   pendingState = null;
   viewer.close();
   const focused = nonNull(document.activeElement);
@@ -211,11 +225,13 @@ function render(state) {
   showHeader(collections, state);
   jobBanner.track(collection);
   const total = findCollection()?.image_count;
-  $('#file').multiple = Number(total ?? (collections.length ? 1 : 0)) === 0;
+  const isCollectionEmpty = Number(total ?? (collections.length ? 1 : 0)) === 0;
+  // In an empty collection, the file picker uploads images instead of choosing one query image.
+  $('#file').multiple = isCollectionEmpty;
   const title = text || (query && `Similar to ${query.imageId ?? query.name}`);
   document.title = title ? `${title} – Omma` : 'Omma';
 
-  if ($('#file').multiple) {
+  if (isCollectionEmpty) {
     showEmpty(panel, collection);
   } else if (hasQuery(state)) {
     showQuery(panel, state, findCollection(), { onCropChange: setCrop, refine, clear: () => newSearch() });
@@ -227,7 +243,7 @@ function render(state) {
   if (collection && filter) {
     checkFilterAttributes(collection, filter).then(
       (message) => {
-        if (message && state === current) showFieldError('filter', message);
+        if (message && state === currentState) showFieldError('filter', message);
       },
       () => {},
     );
@@ -268,17 +284,21 @@ function showHits(state, scroll = null) {
 
 const searchWithCrop = coalesce(
   async () => {
-    const state = nonNull(current);
+    const state = nonNull(currentState);
     const results = await fetchResults(state);
-    if (!(await gallery.grid.prepare(results.hits, nonNull(state.collection), 60)) || state !== current) return;
+    if (
+      !(await gallery.grid.prepare(results.hits, nonNull(state.collection), CROP_THUMBNAIL_TIMEOUT_MS)) ||
+      state !== currentState
+    )
+      return;
     state.results = results;
     showNotice();
     showHits(state);
   },
   (error) => {
-    const state = current;
+    const state = currentState;
     showRequestError(error, () => {
-      if (state === current) {
+      if (state === currentState) {
         searchWithCrop();
       }
     });
@@ -289,15 +309,15 @@ let urlUpdateTimer = 0;
 
 /** @param {Maybe<Crop>} crop */
 function setCrop(crop) {
-  const state = nonNull(current);
+  const state = nonNull(currentState);
   state.crop = crop;
   searchWithCrop();
   clearTimeout(urlUpdateTimer);
   urlUpdateTimer = setTimeout(() => {
-    if (state === current && viewer.id === null && !parseRoute().view) {
+    if (state === currentState && viewer.id === null && !parseRoute().view) {
       history.replaceState(history.state, '', buildUrl(state));
     }
-  }, 300);
+  }, URL_UPDATE_DELAY_MS);
 }
 
 /**
@@ -343,7 +363,7 @@ function runAction(action, id, animateFrom) {
  * @param {string} text
  */
 const searchText = (text) => {
-  if (current && (pendingState || text !== current.text)) {
+  if (currentState && (pendingState || text !== currentState.text)) {
     newSearch({ text });
   }
 };
@@ -352,17 +372,17 @@ const searchText = (text) => {
 async function openHit(id, { updateUrl = true } = {}) {
   const show = () =>
     viewer.show(id, {
-      collection: nonNull(current?.collection),
-      state: nonNull(current),
+      collection: nonNull(currentState?.collection),
+      state: nonNull(currentState),
       neighbors: gallery.active.withNeighbors(id),
     });
 
   const isViewerOpen = viewer.id !== null;
   if (updateUrl) {
     history[isViewerOpen ? 'replaceState' : 'pushState'](
-      { ...historyEntry(current), opened: isViewerOpen ? history.state?.opened : true },
+      { ...historyEntry(currentState), isViewerEntry: isViewerOpen ? history.state?.isViewerEntry : true },
       '',
-      buildUrl(nonNull(current), id),
+      buildUrl(nonNull(currentState), id),
     );
   }
   await (isViewerOpen
@@ -370,14 +390,14 @@ async function openHit(id, { updateUrl = true } = {}) {
     : withViewTransition(gallery.active.tile(id)?.querySelector('img'), show, () => viewer.image));
 }
 
-function closeHit() {
-  if (history.state?.opened) return history.back();
-  history.replaceState(historyEntry(current), '', buildUrl(nonNull(current)));
+function closeViewer() {
+  if (history.state?.isViewerEntry) return history.back();
+  history.replaceState(historyEntry(currentState), '', buildUrl(nonNull(currentState)));
   return restoreFromUrl();
 }
 
 /** @param {number} direction */
-async function stepHit(direction) {
+async function openAdjacentHit(direction) {
   const currentId = nonNull(viewer.id);
   const next = (await gallery.active.withNeighbors(currentId))[1 + direction];
   if (next && viewer.id === currentId) openHit(next.id);
@@ -389,7 +409,7 @@ async function stepHit(direction) {
  */
 async function handleFiles(files) {
   if (parseRoute().view) await leaveView();
-  if (!current) return;
+  if (!currentState) return;
   if (!panel.classList.contains('empty')) {
     await newSearch({ query: { file: files[0], name: files[0].name } });
     return;
@@ -397,17 +417,21 @@ async function handleFiles(files) {
 
   const showProgress = (/** @type {number} */ done, /** @type {number} */ total) =>
     showNotice(`Uploading image ${done} of ${total}.`);
-  const errors = await uploadImages(current.collection ?? 'photos', collections.length > 0, files, showProgress).catch(
-    (error) => [error.message],
-  );
+  const errors = await uploadImages(
+    currentState.collection ?? 'photos',
+    collections.length > 0,
+    files,
+    showProgress,
+  ).catch((error) => [error.message]);
   if (errors.length < files.length) await start();
   showNotice(errors.slice(0, 3).join(' '));
 }
 
+/** Returns to the search view from the cluster, duplicates or alerts view. */
 function leaveView() {
   const { collection } = parseRoute().state;
   // The user may have switched collections in that view.
-  const state = current && (!collection || collection === current.collection) ? current : null;
+  const state = currentState && (!collection || collection === currentState.collection) ? currentState : null;
   history.pushState(historyEntry(state), '', buildUrl(state ?? createState({ collection })));
   return restoreFromUrl();
 }
@@ -417,12 +441,12 @@ function leaveView() {
  * @param {string} name
  * @param {ReturnType<typeof parseRoute>} route
  */
-async function updateLazyView(name, { view, map, kind, state }) {
+async function updateLazyView(name, { view, map, subpath, state }) {
   if ((map ? 'map' : view) !== name) return lazyViews[name]?.then((lazyView) => lazyView?.leave());
   // Cached results may contain images that are now hidden.
   const onChange = () =>
     states.forEach((cachedState) => {
-      cachedState.stale = hasQuery(cachedState);
+      cachedState.isStale = hasQuery(cachedState);
     });
 
   lazyViews[name] ??= /** @type {Promise<ViewModule<View>>} */ (loadView(name))
@@ -445,7 +469,7 @@ async function updateLazyView(name, { view, map, kind, state }) {
   const lazyView = await lazyViews[name];
   if ($(`#${name}`).hidden) return;
   if (!map) showCollectionPicker(collections, collection);
-  lazyView?.show(collection, kind, current?.collection === collection ? current : state);
+  lazyView?.show(collection, subpath, currentState?.collection === collection ? currentState : state);
 }
 
 /** Returns the first non-empty collection among the first ten, or else the first collection. */
@@ -489,9 +513,9 @@ async function restoreFromUrl(prefetched) {
       showNotice(`The collection ${requestedCollection} does not exist.`);
     }
     if (wasUpload) showNotice('Uploaded images are not saved in the URL. Drop the image again to repeat the search.');
-  } else if (state.stale) {
-    await navigate({ ...state, stale: false }, { historyMode: 'replace' });
-  } else if (state !== current || wasMapShown !== Boolean(route.map)) {
+  } else if (state.isStale) {
+    await navigate({ ...state, isStale: false }, { historyMode: 'replace' });
+  } else if (state !== currentState || wasMapShown !== Boolean(route.map)) {
     // Going back cancels a running search.
     navigationId += 1;
     searchController?.abort();
@@ -502,14 +526,14 @@ async function restoreFromUrl(prefetched) {
     showCollectionPicker(collections, state.collection, state.filteredCount);
     const close = () => {
       viewer.close();
-      scrollTo({ top: nonNull(current).scroll ?? 0, behavior: 'instant' });
+      scrollTo({ top: nonNull(currentState).scroll ?? 0, behavior: 'instant' });
       if (openImageId !== null) gallery.active.focus(openImageId);
     };
     await withViewTransition(openImageId === null ? null : viewer.image, close, () =>
       $('img', gallery.active.tile(openImageId) ?? $('#drop')),
     );
   }
-  if (route.openImageId !== null && route.openImageId !== viewer.id && current?.collection) {
+  if (route.openImageId !== null && route.openImageId !== viewer.id && currentState?.collection) {
     await openHit(route.openImageId, { updateUrl: false });
   }
 }
@@ -517,11 +541,11 @@ async function restoreFromUrl(prefetched) {
 async function start() {
   const slowServerTimer = setInterval(() => {
     // Waiting for the user to enter an API key does not mean that the server is slow.
-    if (current || $('#key').open) return;
+    if (currentState || $('#key').open) return;
     clearInterval(slowServerTimer);
     showDropPrompt(panel, { isLoading: true });
     showNotice('The server is taking a long time to respond.');
-  }, 1500);
+  }, SLOW_SERVER_NOTICE_DELAY_MS);
 
   const route = parseRoute();
   const prefetched = route.view ? null : prefetch(createState(route.state));
@@ -530,12 +554,12 @@ async function start() {
     collections.forEach(registerCollection);
   } catch (error) {
     clearInterval(slowServerTimer);
-    if (!current) showDropPrompt(panel, {});
+    if (!currentState) showDropPrompt(panel, {});
     showRequestError(/** @type {CaughtError} */ (error), start);
     return;
   }
 
-  current = null;
+  currentState = null;
   history.replaceState({ ...history.state, key: undefined }, '');
   await restoreFromUrl(prefetched);
   clearInterval(slowServerTimer);
@@ -548,7 +572,7 @@ addEventListener('popstate', () => restoreFromUrl());
 addEventListener(
   'scroll',
   () => {
-    if (current && viewer.id === null && !parseRoute().view) current.scroll = scrollY;
+    if (currentState && viewer.id === null && !parseRoute().view) currentState.scroll = scrollY;
   },
   { passive: true },
 );
@@ -557,7 +581,7 @@ for (const link of [$('#home'), $('#back')]) {
   link.addEventListener('click', (event) => {
     event.preventDefault();
     if (parseRoute().view) leaveView();
-    else if (current) navigate({ collection: current.collection });
+    else if (currentState) navigate({ collection: currentState.collection });
   });
 }
 
@@ -566,9 +590,9 @@ for (const link of [$('#to-map'), $('#to-grid')]) {
     event.preventDefault();
     // Unlike following the link, this preserves an uploaded query image.
     history.pushState(
-      historyEntry(current),
+      historyEntry(currentState),
       '',
-      buildUrl(current ?? parseRoute().state, null, link.id === 'to-map' ? '#/map' : ''),
+      buildUrl(currentState ?? parseRoute().state, null, link.id === 'to-map' ? '#/map' : ''),
     );
     restoreFromUrl();
   });
@@ -583,25 +607,27 @@ initHeader({
     return navigate({ collection, text, goodMatchesOnly, hideDuplicates, ...(query?.file && { query, image, crop }) });
   },
   searchText,
-  setFilter: (filter) => current && (pendingState || filter !== current.filter) && refine({ filter }),
+  setFilter: (filter) => currentState && (pendingState || filter !== currentState.filter) && refine({ filter }),
   setCaption: (captionAttribute) => refine({ captionAttribute }, { historyMode: 'replace' }),
   getFacetContext: () => ({
-    info: findCollection(),
-    filter: current?.filter ?? '',
-    captionAttribute: current?.captionAttribute,
-    ids: (parseRoute().map ? mapImages : gallery.active.hits).slice(0, 50).map(({ id }) => id),
+    collectionInfo: findCollection(),
+    filter: currentState?.filter ?? '',
+    captionAttribute: currentState?.captionAttribute,
+    ids: (parseRoute().map ? mapImages : gallery.active.hits).slice(0, FACET_SAMPLE_SIZE).map(({ id }) => id),
   }),
 });
 
 initSelectionBar({
   search: async (ids) => {
     if (parseRoute().view) await leaveView();
-    newSearch(ids[1] ? { feedback: ids.map((id) => ({ id, direction: 'more' })) } : { query: { imageId: ids[0] } });
+    newSearch(
+      ids.length > 1 ? { feedback: ids.map((id) => ({ id, direction: 'more' })) } : { query: { imageId: ids[0] } },
+    );
   },
   onChange: () => {
-    for (const state of states.values()) state.stale = true;
+    for (const state of states.values()) state.isStale = true;
     lazyViews.map?.then((map) => map?.invalidate?.());
-    if (current && !parseRoute().view) restoreFromUrl();
+    if (currentState && !parseRoute().view) restoreFromUrl();
   },
 });
 

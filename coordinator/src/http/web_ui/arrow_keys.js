@@ -1,5 +1,7 @@
 // Arrow key navigation in a grid whose rows have different numbers of tiles.
 
+const SAME_ROW_TOLERANCE_PIXELS = 2;
+
 /**
  * Returns the index of the tile that `key` moves the focus to, or null if it is not a navigation key.
  * @param {string} key
@@ -19,9 +21,9 @@ export function nextFocusIndex(key, index, tileCount, getRect) {
     let rowTop = null;
     for (let i = index + step; i >= 0 && i < tileCount; i += step) {
       const tileTop = getRect(i).top;
-      if (Math.abs(tileTop - top) < 2) continue;
+      if (Math.abs(tileTop - top) < SAME_ROW_TOLERANCE_PIXELS) continue;
       rowTop ??= tileTop;
-      if (Math.abs(tileTop - rowTop) > 2) break;
+      if (Math.abs(tileTop - rowTop) > SAME_ROW_TOLERANCE_PIXELS) break;
       if (best === index || Math.abs(centerX(i) - currentX) < Math.abs(centerX(best) - currentX)) best = i;
     }
     return best;

@@ -1,13 +1,16 @@
 // Draws a hit's bounding box, which shows where in the image the query matched.
 import { el } from './ui.js';
 
+/** A box that spans at least this fraction of an axis is treated as spanning all of it. */
+const FULL_SIZE_THRESHOLD = 0.99;
+
 /**
- * Returns the name of the third of an axis that contains the center of a range.
+ * Divides an axis of the image into thirds, and returns the label of the third in which the box's center lies.
  * @param {number} start
  * @param {number} size
- * @param {string[]} names
+ * @param {string[]} labels
  */
-const nameThird = (start, size, names) => names[Math.min(2, Math.floor((start + size / 2) * 3))];
+const positionLabel = (start, size, labels) => labels[Math.min(2, Math.floor((start + size / 2) * 3))];
 
 /**
  * Describes the position of a hit's box, such as "Found at the top left". Returns undefined if it has none.
@@ -15,8 +18,9 @@ const nameThird = (start, size, names) => names[Math.min(2, Math.floor((start + 
  */
 export function describeBox({ box, verified } = {}) {
   if (!box) return undefined;
-  const position =
-    `${nameThird(box.top, box.height, ['top', '', 'bottom'])} ${nameThird(box.left, box.width, ['left', '', 'right'])}`.trim();
+  const vertical = positionLabel(box.top, box.height, ['top', '', 'bottom']);
+  const horizontal = positionLabel(box.left, box.width, ['left', '', 'right']);
+  const position = `${vertical} ${horizontal}`.trim();
   return `${verified ? 'Found' : 'Best match'} at the ${position || 'center'}`;
 }
 
@@ -36,12 +40,12 @@ export function drawBox(container, hit, image) {
 
   const { left = 0, top = 0, width = 1, height = 1 } = hit?.box ?? {};
 
-  // If the tile crops its image, shift the image so that the box stays visible.
   /**
+   * Returns the CSS `object-position` on one axis that keeps the box visible if the tile crops its image.
    * @param {number} start
    * @param {number} size
    */
-  const objectPosition = (start, size) => (size < 0.99 ? Math.min(1, start / (1 - size)) : 0.5);
+  const objectPosition = (start, size) => (size < FULL_SIZE_THRESHOLD ? Math.min(1, start / (1 - size)) : 0.5);
   setCssVariables({ left, top, width, height, x: objectPosition(left, width), y: objectPosition(top, height) });
   if (!hit?.box) return;
 

@@ -1,8 +1,11 @@
 // The cluster status view: a health summary, followed by jobs, nodes and replicas.
+//
+// A group is a Raft group: either a shard group, which stores images, or the metadata group. Images are assigned to
+// shard groups by hash slot.
 import { getClusterStatus, listJobs, listMoves } from './api.js';
 import { groupName, requestStats, shortNames, summarizeHealth } from './health.js';
 import { JobList } from './jobs.js';
-import { $, compact, el, formatDuration, formatList, formatMegabytes, formatNumber, plural, setText } from './ui.js';
+import { $, compact, el, formatDuration, formatList, formatMegabytes, formatNumber, pluralize, setText } from './ui.js';
 
 const POLL_INTERVAL_MS = 2000;
 const IDLE_POLL_INTERVAL_MS = 30000;
@@ -10,6 +13,7 @@ const IDLE_POLL_INTERVAL_MS = 30000;
 const INITIAL_DELAY_MS = 1000;
 /** The time window for request rates and latencies. */
 const RATE_WINDOW_MS = 30000;
+const METADATA_GROUP_ID = 0;
 
 /** @typedef {Map<string, string>} NodeNames Maps node IDs to short display names. */
 
@@ -46,7 +50,7 @@ function nodeRow(node, name, { nodes, groups, version }) {
   const details = node.reachable
     ? [
         node.uptime && `up for ${formatDuration(node.uptime)}`,
-        leaderCount && nodes.length > 1 && `leader of ${plural(leaderCount, 'group')}`,
+        leaderCount && nodes.length > 1 && `leader of ${pluralize(leaderCount, 'group')}`,
         node.encoder?.device && `encodes on ${node.encoder.device}`,
         thumbnailBytes && `${formatMegabytes(thumbnailBytes)} of thumbnails`,
         node.zone && `zone ${node.zone}`,
@@ -112,7 +116,7 @@ function groupRow(group, nodes, names) {
     {},
     el('th', { scope: 'row' }, groupName(group)),
     ...cells,
-    el('td', { className: 'number' }, group.group_id === 0 ? '' : formatNumber(imageCount)),
+    el('td', { className: 'number' }, group.group_id === METADATA_GROUP_ID ? '' : formatNumber(imageCount)),
     el(
       'td',
       { className: syncState === 'diverged' ? 'alarm' : '' },
@@ -124,7 +128,7 @@ function groupRow(group, nodes, names) {
 }
 
 /**
- * Formats a latency. It is undefined for streams, which last longer than the largest histogram bucket.
+ * Formats a latency. `ms` is undefined if it exceeds the largest histogram bucket, as with long-lived streams.
  * @param {number} [ms]
  */
 const formatLatency = (ms) => (ms ? `${formatNumber(ms)} ms` : '–');
@@ -149,14 +153,14 @@ function moveRow(move, names) {
   const isReplicaMove = 'to_node_id' in move;
   const from = isReplicaMove ? names.get(move.from_node_id) : `group ${move.from_group_id}`;
   const to = isReplicaMove ? names.get(move.to_node_id) : `group ${move.to_group_id}`;
-  const subject = isReplicaMove ? groupName(move) : plural(move.slot_count, 'slot');
+  const title = isReplicaMove ? groupName(move) : pluralize(move.slot_count, 'slot');
   return el(
     'li',
     {},
-    el('b', {}, subject),
+    el('b', {}, title),
     `${from} → ${to}`,
-    el('small', {}, `${move.phase}, ${formatNumber(move.done)} of ${plural(move.total, 'image')}`),
-    el('progress', { max: move.total || 1, value: move.done, 'aria-label': subject }),
+    el('small', {}, `${move.phase}, ${formatNumber(move.done)} of ${pluralize(move.total, 'image')}`),
+    el('progress', { max: move.total || 1, value: move.done, 'aria-label': title }),
   );
 }
 
@@ -166,7 +170,7 @@ function moveRow(move, names) {
  * @param {Partial<Rest.Moves>} allMoves
  * @param {ReturnType<typeof requestStats>} requests
  */
-function renderDetails(status, names, { moves = [], slot_moves: slots = [] }, requests) {
+function renderDetails(status, names, { moves = [], slot_moves: slotMoves = [] }, requests) {
   const { nodes = [], groups = [] } = status;
 
   /** @param {string | undefined} text */
@@ -184,7 +188,7 @@ function renderDetails(status, names, { moves = [], slot_moves: slots = [] }, re
       el('table', {}, el('thead', {}, el('tr', {}, el('td'), ...headers)), el('tbody', {}, ...rows)),
     );
 
-  const activeMoves = [...moves, ...slots];
+  const activeMoves = [...moves, ...slotMoves];
   return el(
     'div',
     { className: 'cluster-details' },
@@ -233,7 +237,10 @@ function renderDetails(status, names, { moves = [], slot_moves: slots = [] }, re
 
 export class ClusterView {
   isVisible = false;
-  /** @type {{ status: Rest.Cluster, now: number }[]} */
+  /**
+   * Recent statuses, from which request rates are computed.
+   * @type {{ status: Rest.Cluster, receivedAt: number }[]}
+   */
   history = [];
 
   /**
@@ -287,11 +294,9 @@ export class ClusterView {
   }
 
   /**
-   * @param {string} title
-   * @param {string} text
-   * @param {boolean} isHealthy
+   * @param {{ title: string, text: string, isHealthy: boolean }} summary
    */
-  #showSummary(title, text, isHealthy) {
+  #showSummary({ title, text, isHealthy }) {
     setText(this.title, title);
     setText(this.text, text);
     this.root.classList.toggle('unhealthy', !isHealthy);
@@ -309,7 +314,7 @@ export class ClusterView {
     const labels = shortNames(nodes.map(({ address }) => address));
     const names = new Map(nodes.map((node, i) => [node.node_id, labels[i]]));
     const { title, text, isHealthy } = summarizeHealth(status, names, jobs);
-    this.#showSummary(title, text, isHealthy);
+    this.#showSummary({ title, text, isHealthy });
 
     const reachableCount = nodes.filter(({ reachable }) => reachable).length;
     $('span', this.link).textContent =
@@ -317,14 +322,14 @@ export class ClusterView {
     this.link.title = `${title}. View jobs and server status.`;
 
     const now = performance.now();
-    this.history.push({ status, now });
-    while (this.history.length > 2 && this.history[1].now < now - RATE_WINDOW_MS) this.history.shift();
+    this.history.push({ status, receivedAt: now });
+    while (this.history.length > 2 && this.history[1].receivedAt < now - RATE_WINDOW_MS) this.history.shift();
     const [oldest] = this.history;
     const details = renderDetails(
       status,
       names,
       moves,
-      requestStats(status, oldest.status, (now - oldest.now) / 1000 || 1),
+      requestStats(status, oldest.status, (now - oldest.receivedAt) / 1000 || 1),
     );
     if (!this.details.isEqualNode(details)) {
       this.details.replaceWith(details);
@@ -339,13 +344,13 @@ export class ClusterView {
     // Hide the link if the API key has no permission to view the cluster.
     this.link.hidden = error.status === 403;
     if (error.isRetryable) {
-      this.#showSummary(
-        'The server is not responding',
-        'Retrying every two seconds. The details below may be out of date.',
-        false,
-      );
+      this.#showSummary({
+        title: 'The server is not responding',
+        text: 'Retrying every two seconds. The details below may be out of date.',
+        isHealthy: false,
+      });
     } else {
-      this.#showSummary('Status unavailable', error.message, false);
+      this.#showSummary({ title: 'Status unavailable', text: error.message, isHealthy: false });
     }
     $('span', this.link).textContent = 'Status';
   }

@@ -1,8 +1,16 @@
 // The crop frame on the query image. Only the region inside it is searched for.
+//
+// Positions and sizes are fractions of the image's width and height, unless their names say pixels.
 import { $, el, eventTarget, nonNull } from './ui.js';
 
 const MIN_CROP_PIXELS = 28;
 const KEYBOARD_STEP = 0.02;
+const MIN_KEYBOARD_CROP_SIZE = 0.08;
+/** A frame that is larger than this on both axes counts as the entire image. */
+const FULL_IMAGE_THRESHOLD = 0.985;
+const JPEG_QUALITY = 0.9;
+const FULL_IMAGE = { x: 0, y: 0, w: 1, h: 1 };
+const INITIAL_KEYBOARD_CROP = { x: 0.2, y: 0.2, w: 0.6, h: 0.6 };
 
 /**
  * @param {number} value
@@ -18,7 +26,7 @@ const clamp = (value, min, max) => Math.max(min, Math.min(max, value));
  * @param {Maybe<Crop>} crop
  */
 export function cropToCanvas(image, crop) {
-  const { x, y, w, h } = crop ?? { x: 0, y: 0, w: 1, h: 1 };
+  const { x, y, w, h } = crop ?? FULL_IMAGE;
   const width = image.naturalWidth * w;
   const height = image.naturalHeight * h;
   const scale = Math.min(1, 512 / Math.min(width, height));
@@ -49,7 +57,7 @@ export function cropToCanvas(image, crop) {
  * @param {Maybe<Crop>} crop
  */
 export async function cropToJpeg(image, crop) {
-  const [, base64] = cropToCanvas(image, crop).toDataURL('image/jpeg', 0.9).split(',');
+  const [, base64] = cropToCanvas(image, crop).toDataURL('image/jpeg', JPEG_QUALITY).split(',');
   return new Blob([Uint8Array.from(atob(base64), (char) => char.charCodeAt(0))], { type: 'image/jpeg' });
 }
 
@@ -84,7 +92,7 @@ export class CropFrame {
   /** @param {Maybe<Crop>} crop */
   set(crop) {
     this.crop = crop;
-    const { x, y, w, h } = crop ?? { x: 0, y: 0, w: 1, h: 1 };
+    const { x, y, w, h } = crop ?? FULL_IMAGE;
     /** @param {number} value */
     const percent = (value) => `${value * 100}%`;
     Object.assign(this.frame.style, { left: percent(x), top: percent(y), width: percent(w), height: percent(h) });
@@ -93,7 +101,7 @@ export class CropFrame {
 
   /** @param {Crop} crop */
   #update(crop) {
-    const isFullImage = crop.w > 0.985 && crop.h > 0.985;
+    const isFullImage = crop.w > FULL_IMAGE_THRESHOLD && crop.h > FULL_IMAGE_THRESHOLD;
     this.set(isFullImage ? null : crop);
     this.onChange(this.crop);
   }
@@ -112,10 +120,10 @@ export class CropFrame {
     if (event.button || this.root.classList.contains('no-crop')) return;
 
     const position = this.#pointerPosition(event);
-    const crop = this.crop ?? { x: 0, y: 0, w: 1, h: 1 };
+    const crop = this.crop ?? FULL_IMAGE;
     const corner = eventTarget(event).dataset.corner;
     if (corner) {
-      // The opposite corner stays in place.
+      // Corners are named by compass direction, such as "nw". The opposite corner stays in place.
       this.drag = {
         anchor: {
           x: corner.includes('w') ? crop.x + crop.w : crop.x,
@@ -164,13 +172,13 @@ export class CropFrame {
     this.drag.isPending = false;
 
     /**
-     * @param {number} a
-     * @param {number} b
+     * @param {number} fixedEdge
+     * @param {number} draggedEdge
      * @param {number} minSize
      */
-    const resizeAxis = (a, b, minSize) => {
-      const size = Math.max(minSize, Math.abs(b - a));
-      const start = clamp(b < a ? a - size : a, 0, 1 - size);
+    const resizeAxis = (fixedEdge, draggedEdge, minSize) => {
+      const size = Math.max(minSize, Math.abs(draggedEdge - fixedEdge));
+      const start = clamp(draggedEdge < fixedEdge ? fixedEdge - size : fixedEdge, 0, 1 - size);
       return [start, size];
     };
 
@@ -191,16 +199,16 @@ export class CropFrame {
     if (!direction && !zoom && event.key !== 'Escape') return;
     event.preventDefault();
     if (event.key === 'Escape') {
-      if (this.crop) this.#update({ x: 0, y: 0, w: 1, h: 1 });
+      if (this.crop) this.#update(FULL_IMAGE);
       return;
     }
 
-    const crop = this.crop ?? { x: 0.2, y: 0.2, w: 0.6, h: 0.6 };
+    const crop = this.crop ?? INITIAL_KEYBOARD_CROP;
     let { x, y, w, h } = crop;
     if (zoom || event.shiftKey) {
       const [widthChange, heightChange] = zoom ? [zoom, zoom] : nonNull(direction);
-      w = clamp(w + widthChange * KEYBOARD_STEP * 2, 0.08, 1);
-      h = clamp(h + heightChange * KEYBOARD_STEP * 2, 0.08, 1);
+      w = clamp(w + widthChange * KEYBOARD_STEP * 2, MIN_KEYBOARD_CROP_SIZE, 1);
+      h = clamp(h + heightChange * KEYBOARD_STEP * 2, MIN_KEYBOARD_CROP_SIZE, 1);
       if (zoom) {
         x = x + (crop.w - w) / 2;
         y = y + (crop.h - h) / 2;

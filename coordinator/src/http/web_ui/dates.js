@@ -1,4 +1,6 @@
 // Calendar periods, in UTC like on the server. Times are Unix milliseconds.
+//
+// The attribute `taken` holds the time at which a photo was taken.
 import { countImages } from './api.js';
 
 const MONTHS = 'January February March April May June July August September October November December'.split(' ');
@@ -10,20 +12,20 @@ export const toIsoString = (time) => new Date(time).toISOString();
  * Returns a filter for images taken before `time`. Filters cannot express dates after the year 9999.
  * @param {number} time
  */
-export const takenBefore = (time) =>
+export const takenBeforeFilter = (time) =>
   time < Date.UTC(10000, 0) ? `taken < ${toIsoString(time)}` : 'taken <= 9999-12-31T23:59:59.999999999Z';
 
 /**
  * Formats a period, such as "2024" or "May 2024".
  * @param {number} time
- * @param {Unit} unit
+ * @param {PeriodUnit} unit
  */
 export const periodName = (time, unit) =>
   `${unit === 'year' ? '' : `${MONTHS[new Date(time).getUTCMonth()]} `}${new Date(time).getUTCFullYear()}`;
 
 /**
  * @param {number} time
- * @param {Unit} unit
+ * @param {PeriodUnit} unit
  */
 export function nextPeriodStart(time, unit) {
   const date = new Date(time);
@@ -34,7 +36,7 @@ export function nextPeriodStart(time, unit) {
 /**
  * Converts the server's value counts to periods, newest first.
  * @param {Rest.ValueCount[]} values
- * @param {Unit} unit
+ * @param {PeriodUnit} unit
  * @returns {Period[]}
  */
 export function toPeriods(values, unit) {
@@ -52,7 +54,7 @@ export function toPeriods(values, unit) {
  * Counts the images that match `filter` by the period in which they were taken. The total includes undated images.
  * @param {string} collection
  * @param {Rest.Filter} filter
- * @param {Unit} unit
+ * @param {PeriodUnit} unit
  * @param {RequestOptions} [options]
  */
 export async function fetchDateHistogram(collection, filter, unit, options) {
@@ -68,9 +70,9 @@ export async function fetchDateHistogram(collection, filter, unit, options) {
 /**
  * Returns a filter for images taken in the period that starts at `from`.
  * @param {number} from
- * @param {Unit} unit
+ * @param {PeriodUnit} unit
  */
-export const takenIn = (from, unit) =>
+export const takenInFilter = (from, unit) =>
   `taken between ${toIsoString(from).slice(0, 10)} and ${toIsoString(nextPeriodStart(from, unit) - 1).slice(0, 10)}`;
 
 /**
@@ -78,7 +80,8 @@ export const takenIn = (from, unit) =>
  * @param {string} filter
  */
 export const expandDateShorthand = (filter) =>
+  // The first alternative matches quoted strings, so that their contents are left unchanged.
   filter.replace(/(['"`])(?:\\.|.)*?\1|(?<![^\s(])taken *= *(\d{4})(-\d\d)?(?![^\s)])/g, (match, _, year, month) => {
     const from = year ? Date.parse(`${year}${month ?? '-01'}-01`) : NaN;
-    return Number.isNaN(from) ? match : takenIn(from, month ? 'month' : 'year');
+    return Number.isNaN(from) ? match : takenInFilter(from, month ? 'month' : 'year');
   });

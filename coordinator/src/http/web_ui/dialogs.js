@@ -2,6 +2,8 @@
 import { auth } from './api.js';
 import { $, copyToClipboard, eventTarget } from './ui.js';
 
+const HTTP_MISDIRECTED_REQUEST = 421;
+
 /** Prompts for an API key. Resolves to null if the user cancels. */
 auth.promptForKey = (wasRejected) =>
   new Promise((resolve) => {
@@ -22,7 +24,7 @@ auth.promptForKey = (wasRejected) =>
 auth.showOriginError = ({ status, message }) => {
   const dialog = $('#setup');
   const name = location.hostname;
-  const isUnknownHost = status === 421 && message.includes(`"${name}"`);
+  const isUnknownHost = status === HTTP_MISDIRECTED_REQUEST && message.includes(`"${name}"`);
   const help = isUnknownHost
     ? {
         title: 'Host name not allowed',

@@ -1,4 +1,8 @@
 // Shows the images of a duplicate group side by side, each with its status and its differences from the kept copy.
+//
+// The kept copy is the best image of a group. The representative is the group's first image, against which the server
+// reports each `relation`. They may be different images. `relation.is_whole` means that the representative is a crop of
+// the image.
 import { findKeptCopy, getRelation, isDecided, isHidden } from './duplicate_group.js';
 import { corners, loadPreview, svg, svgImage, transformBetween } from './duplicate_image.js';
 import { $, el, formatNumber, formatValue, nonNull } from './ui.js';
@@ -29,7 +33,7 @@ const REVIEW_REASONS = {
 };
 
 /** @type {Record<string, string>} */
-const DIFFERENCES = {
+const DIFFERENCE_LABELS = {
   grayscale: 'one is grayscale',
   brightness: 'brighter or darker',
   sharpness: 'different sharpness',
@@ -38,7 +42,16 @@ const DIFFERENCES = {
   content: 'different content',
 };
 
-const KINDS = { identical: 'Identical', same_image: 'Same image', part_of: 'Cropped', similar_shot: 'Similar shot' };
+const KIND_LABELS = {
+  identical: 'Identical',
+  same_image: 'Same image',
+  part_of: 'Cropped',
+  similar_shot: 'Similar shot',
+};
+const MIN_CARD_ASPECT_RATIO = 0.5;
+const MAX_CARD_ASPECT_RATIO = 3;
+const AWAITED_THUMBNAIL_COUNT = 30;
+const THUMBNAIL_TIMEOUT_MS = 1000;
 
 /** @param {string} id */
 const fileName = (id) => id.slice(id.lastIndexOf('/') + 1) || id;
@@ -55,7 +68,8 @@ export function formatBytes(bytes) {
  * @param {Rest.Duplicate} image
  */
 function describeReviewReason({ review_reason: reason, extras, relation }) {
-  if (`${extras}` === 'pixels') return 'Its higher resolution may hold more detail.';
+  // `extras` lists what this image has and the kept copy lacks.
+  if (extras?.length === 1 && extras[0] === 'pixels') return 'Its higher resolution may hold more detail.';
   if (reason === 'extra_data') {
     return `The kept copy lacks its ${extras.join(', ').replaceAll('_', ' ').replace('taken', 'date')}.`;
   }
@@ -89,18 +103,18 @@ export function describeRelation(group, image, keptCopy = findKeptCopy(group)) {
   if (!relation) return describeKeepReason(group);
   if (image.identical_to) return `Identical to ${fileName(image.identical_to)}`;
 
-  const [center] = group.images;
-  const other = image === center ? keptCopy : center;
+  const [representative] = group.images;
+  const other = image === representative ? keptCopy : representative;
 
   /** @param {Rest.Duplicate} image */
   const pixels = ({ file_attributes: { width, height } = {} }) => Number(width) * Number(height);
   const pixelRatio = relation.kind === 'same_image' ? pixels(image) / pixels(other) : 1;
   const differences = [
-    ...(relation.differences ?? []).map((name) => DIFFERENCES[name] ?? name),
+    ...(relation.differences ?? []).map((name) => DIFFERENCE_LABELS[name] ?? name),
     pixelRatio < 0.95 && `${Math.max(1, Math.round(pixelRatio * 100))}\u00a0% of the pixels`,
     pixelRatio > 1.05 && 'higher resolution',
   ].filter(Boolean);
-  const kind = relation.is_whole ? 'Uncropped' : KINDS[relation.kind];
+  const kind = relation.is_whole ? 'Uncropped' : KIND_LABELS[relation.kind];
   const comparisonNote =
     other !== keptCopy && keptCopy.relation?.kind !== 'identical' ? ` (compared with ${fileName(other.id)})` : '';
   return `${kind}${differences.length ? `: ${differences.join(', ')}` : ''}${comparisonNote}`;
@@ -149,8 +163,8 @@ const STATUS_CLASSES = {
 };
 
 /**
- * Returns outlines that show where the group's crops lie in `image`. Crops of the group's center are drawn on the kept
- * copy, unless that is itself cropped differently.
+ * Returns outlines that show which regions of `image` the group's cropped copies cover. The outlines normally appear on
+ * the kept copy. If the kept copy and the representative differ by a crop, they appear on the representative.
  * @param {Group} group
  * @param {Rest.Duplicate} image
  * @param {Rest.Duplicate} keptCopy
@@ -212,7 +226,7 @@ function renderCard(collection, group, image, keptCopy, onSelect) {
   root.ready = loadPreview(collection, id).then((preview) => {
     if (!preview) return button.append('No thumbnail');
     const { ratio } = preview;
-    root.style.setProperty('--ratio', `${Math.min(3, Math.max(0.5, ratio))}`);
+    root.style.setProperty('--ratio', `${Math.min(MAX_CARD_ASPECT_RATIO, Math.max(MIN_CARD_ASPECT_RATIO, ratio))}`);
     const content = svg(
       'g',
       { transform: `scale(${ratio} 1)` },
@@ -247,9 +261,9 @@ export async function renderCards(collection, group, kind, onSelect) {
     .filter((id) => byId.has(id))
     .map((id) => renderCard(collection, group, nonNull(byId.get(id)), keptCopy, onSelect));
   await Promise.race([
-    Promise.all(cards.slice(0, 30).map(({ ready }) => ready)),
+    Promise.all(cards.slice(0, AWAITED_THUMBNAIL_COUNT).map(({ ready }) => ready)),
     new Promise((resolve) => {
-      setTimeout(resolve, 1000);
+      setTimeout(resolve, THUMBNAIL_TIMEOUT_MS);
     }),
   ]);
 

@@ -1,8 +1,11 @@
 // The "Free up space" dialog. The web UI cannot delete files, so it shows their total size and the command to run.
+//
+// An image is redundant if Omma considers it safe to delete, and hidden if the user has excluded it from search
+// results.
 import { formatBytes } from './duplicate_cards.js';
 import { isHidden } from './duplicate_group.js';
 import { fetchDuplicates } from './duplicate_list.js';
-import { $, el, plural } from './ui.js';
+import { $, el, pluralize } from './ui.js';
 
 /** A set of files and their total size. */
 class FileTotals {
@@ -57,26 +60,32 @@ export class CleanupDialog {
     const redundant = new FileTotals();
     const hidden = new FileTotals();
     const command = `omma duplicates clean -c ${collection}`;
-    let nonRedundantCount = 0;
+    let hiddenNonRedundantCount = 0;
     this.body.replaceChildren(el('p', {}, 'Counting…'));
     this.root.showModal();
 
-    for (const kind of /** @type {Params[]} */ ([{}, { kind: 'similar_shot' }])) {
+    // The default listing omits similar shots, so they need a second listing.
+    for (const kindFilter of /** @type {Params[]} */ ([{}, { kind: 'similar_shot' }])) {
       for (let token = '', hasMore = true; hasMore; hasMore = Boolean(token)) {
-        const page = await fetchDuplicates(collection, { ...kind, page_size: 200, page_token: token });
+        const page = await fetchDuplicates(collection, { ...kindFilter, page_size: 200, page_token: token });
         if (generation !== this.generation) return;
         for (const image of page.groups.flatMap(({ images }) => images)) {
           if (image.verdict === 'redundant') redundant.add(image);
           if (isHidden(image)) hidden.add(image);
-          if (isHidden(image) && image.verdict !== 'redundant') nonRedundantCount += 1;
+          if (isHidden(image) && image.verdict !== 'redundant') hiddenNonRedundantCount += 1;
         }
         token = page.next_page_token;
       }
     }
 
     this.body.replaceChildren(
-      this.#renderOption(redundant, plural(redundant.ids.size, 'duplicate'), command),
-      this.#renderOption(hidden, plural(hidden.ids.size, 'hidden image'), `${command} --hidden`, nonRedundantCount > 0),
+      this.#renderOption(redundant, pluralize(redundant.ids.size, 'duplicate'), command),
+      this.#renderOption(
+        hidden,
+        pluralize(hidden.ids.size, 'hidden image'),
+        `${command} --hidden`,
+        hiddenNonRedundantCount > 0,
+      ),
     );
     $('button', this.body)?.focus();
   }

@@ -37,8 +37,12 @@ export class CompareDialog {
    */
   constructor(onKeep) {
     /** @type {Record<string, () => void>} */
-    this.keys = { f: () => this.toggle(), a: () => this.#swap(), k: () => onKeep(this.pair[this.visibleIndex]) };
-    Object.assign(this.keys, { arrowleft: this.keys.f, arrowright: this.keys.f });
+    this.shortcuts = {
+      f: () => this.toggle(),
+      a: () => this.#swapAlignment(),
+      k: () => onKeep(this.pair[this.visibleIndex]),
+    };
+    Object.assign(this.shortcuts, { arrowleft: this.shortcuts.f, arrowright: this.shortcuts.f });
     this.root = el(
       'dialog',
       { id: 'compare', 'aria-labelledby': 'compare-name' },
@@ -50,9 +54,9 @@ export class CompareDialog {
         el(
           'p',
           { className: 'actions' },
-          shortcutButton('F', 'Switch', this.keys.f, 'key primary'),
-          shortcutButton('A', 'Swap alignment', this.keys.a),
-          shortcutButton('K', 'Keep this', this.keys.k),
+          shortcutButton('F', 'Switch', this.shortcuts.f, 'key primary'),
+          shortcutButton('A', 'Swap alignment', this.shortcuts.a),
+          shortcutButton('K', 'Keep this', this.shortcuts.k),
         ),
       ),
       el('button', { className: 'close', 'aria-label': 'Close', onclick: () => this.root.close() }, '×'),
@@ -74,7 +78,7 @@ export class CompareDialog {
     this.pair = [base, other];
     this.visibleIndex = 1;
     this.#render();
-    return this.root.open || this.root.showModal();
+    if (!this.root.open) this.root.showModal();
   }
 
   toggle() {
@@ -82,7 +86,8 @@ export class CompareDialog {
     this.#showVisibleLayer();
   }
 
-  #swap() {
+  /** Swaps which image stays fixed and which is transformed to align with it. The same image stays visible. */
+  #swapAlignment() {
     this.pair.reverse();
     this.previews.reverse();
     this.visibleIndex = 1 - this.visibleIndex;

@@ -1,5 +1,8 @@
-// Helpers for duplicate groups and for building decision requests. A group's first image is its center. Every other
-// image has a relation to the center.
+// Helpers for duplicate groups, and for the requests that record the user's decisions to keep or hide images.
+//
+// A group's first image is its representative. Every other image has a `relation` to the representative, in which
+// `is_whole` means that the representative is a crop of that image. The kept copy is the group's best image, and need
+// not be the representative. `keep` is the server's suggestion until the user makes a `decision`.
 import { nonNull } from './ui.js';
 
 /** @param {Rest.Duplicate} image */
@@ -12,7 +15,7 @@ export const isDecided = ({ decision }) => decision === 'kept' || decision === '
 export const isSuggestedToHide = (image) => !image.keep && !isDecided(image);
 
 /**
- * Whether all of an image's content is also in the group's center.
+ * Whether the image is the representative, or a copy or crop of it, and therefore shows nothing additional.
  * @param {Rest.Duplicate} image
  */
 const isCopy = ({ relation }) => relation?.kind !== 'similar_shot' && !relation?.is_whole;
@@ -32,7 +35,9 @@ export function findKeptCopy({ images }) {
 }
 
 /**
- * Returns an image's relation to the center, or the center's relation to the kept copy. Null for the kept copy.
+ * Returns the relation to display for an image, which is normally its relation to the representative. The
+ * representative has no relation of its own, so it gets the inverse of the kept copy's relation. Returns null for the
+ * kept copy.
  * @param {Group} group
  * @param {Rest.Duplicate} image
  */
@@ -62,12 +67,12 @@ export const isUnresolved = (group, kind) => !filterByKind(group, kind).every(is
 const ids = (images) => images.map(({ id }) => id);
 
 /**
- * Builds a decision that resolves the whole group. If `selected` was redundant, it is kept instead of its preferred
- * copy.
+ * Builds a decision that keeps `selected` and the images marked `keep`, and hides the rest. If `selected` was not
+ * marked `keep`, it replaces the copy that the server preferred to it (`preferred_id`), and that copy is hidden.
  * @param {Group} group
  * @param {Rest.Duplicate} selected
  */
-export function keepDecision({ images }, selected) {
+export function buildKeepDecision({ images }, selected) {
   /** @param {Rest.Duplicate} image */
   const isKept = (image) => image === selected || (image.keep && (selected.keep || image.id !== selected.preferred_id));
   return { keep: ids(images.filter(isKept)), hide: ids(images.filter((image) => !isKept(image))) };
@@ -79,13 +84,15 @@ export function keepDecision({ images }, selected) {
  * @param {Group} group
  * @param {Rest.Duplicate} selected
  */
-export function toggleDecision(group, selected) {
+export function buildToggleDecision(group, selected) {
   const keptImages = group.images.filter(({ keep }) => keep);
   if (!selected.keep) {
     return { keep: ids([...keptImages.filter((image) => isCopy(image) && image.verdict !== 'review'), selected]) };
   }
   const others = keptImages.filter((image) => image !== selected);
-  if (!others.length || (isCopy(selected) && !others.some(isCopy) && group.images.some(isSuggestedToHide))) return null;
+  const isLastCopy = isCopy(selected) && !others.some(isCopy);
+  if (!others.length || (isLastCopy && group.images.some(isSuggestedToHide))) return null;
+
   // List the other kept copies explicitly, so that the server does not suggest a different one.
   return {
     keep: isCopy(selected) && selected.verdict !== 'review' ? ids(others.filter(isCopy)) : [],
@@ -94,8 +101,8 @@ export function toggleDecision(group, selected) {
 }
 
 /**
- * Returns the IDs to mark as not duplicates: the selected image and the center, or the whole group if the kept copy or
- * the center is selected.
+ * Returns the IDs to mark as not duplicates. These are normally the selected image and the representative. If the kept
+ * copy or the representative is selected, the whole group is marked.
  * @param {Group} group
  * @param {Rest.Duplicate} selected
  */
@@ -111,6 +118,7 @@ export const notDuplicateIds = (group, selected) =>
 export function applyDecision(images, { keep = [], hide = [], not_duplicates: [notDuplicates] = [] }) {
   return images.flatMap((image) => {
     if (notDuplicates?.ids.includes(image.id)) {
+      // The marked images leave the group, except for the representative.
       if (image.relation) return [];
       return isHidden(image) ? { ...image, decision: undefined } : image;
     }
@@ -126,7 +134,7 @@ export function applyDecision(images, { keep = [], hide = [], not_duplicates: [n
  * @param {Rest.Duplicate[]} images
  * @param {Decision} decision
  */
-export function undoDecision(images, { keep = [], hide = [], not_duplicates: [notDuplicates] = [] }) {
+export function buildUndoDecision(images, { keep = [], hide = [], not_duplicates: [notDuplicates] = [] }) {
   if (notDuplicates) return { reset: notDuplicates.ids };
   const affected = images.filter(({ id }) => keep.includes(id) || hide.includes(id));
   return {

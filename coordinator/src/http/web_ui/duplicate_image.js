@@ -1,5 +1,7 @@
 // Draws duplicates as SVG, and maps coordinates between them. Matrices are affine transforms in the format of CSS
 // `matrix()`. Coordinates are fractions of an image's width and height.
+//
+// The server provides each image's transform to the representative, which is the first image of its duplicate group.
 import { getThumbnail, originalUrl } from './thumbnails.js';
 
 const IDENTITY = [1, 0, 0, 1, 0, 0];
@@ -12,7 +14,7 @@ export const FULL_IMAGE = { left: 0, top: 0, width: 1, height: 1 };
 const transformPoint = ([a, b, c, d, e, f], [x, y]) => [a * x + c * y + e, b * x + d * y + f];
 
 /** @param {Rest.Duplicate} image */
-const transformToCenter = ({ relation }) => (relation?.transform?.length === 6 ? relation.transform : IDENTITY);
+const transformToRepresentative = ({ relation }) => (relation?.transform?.length === 6 ? relation.transform : IDENTITY);
 
 /** @param {number[]} matrix */
 function inverse([a, b, c, d, e, f]) {
@@ -21,18 +23,18 @@ function inverse([a, b, c, d, e, f]) {
 }
 
 /**
- * Returns the transform from one image of a group to another, composed through the group's center.
+ * Returns the transform from one image of a group to another, composed through the group's representative.
  * @param {Rest.Duplicate} from
  * @param {Rest.Duplicate} to
  */
 export function transformBetween(from, to) {
-  const [a, b, c, d, e, f] = transformToCenter(from);
-  const fromCenter = inverse(transformToCenter(to));
-  const linearPart = [...fromCenter.slice(0, 4), 0, 0];
+  const [a, b, c, d, e, f] = transformToRepresentative(from);
+  const fromRepresentative = inverse(transformToRepresentative(to));
+  const linearPart = [...fromRepresentative.slice(0, 4), 0, 0];
   return [
     ...transformPoint(linearPart, [a, b]),
     ...transformPoint(linearPart, [c, d]),
-    ...transformPoint(fromCenter, [e, f]),
+    ...transformPoint(fromRepresentative, [e, f]),
   ];
 }
 

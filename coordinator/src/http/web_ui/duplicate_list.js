@@ -1,4 +1,7 @@
 // A paginated list of the duplicate groups of one kind, and the requests that resolve them.
+//
+// Kinds include identical files and crops. A group is resolved once the user has decided to keep or hide each
+// duplicate.
 import { collectionPath, fetchJson, jsonPost, queryString } from './api.js';
 import { filterByKind, isHidden, isSuggestedToHide, isUnresolved } from './duplicate_group.js';
 
@@ -27,9 +30,10 @@ export class GroupList {
   /** @type {Rest.KindCount[]} */
   counts = [];
   /** @type {Maybe<Promise<void>>} */
-  loading;
+  pendingPage;
   pageToken = '';
   hasMore = true;
+  /** Set when another list replaces this one, to stop loading pages. */
   isDiscarded = false;
 
   /**
@@ -50,10 +54,10 @@ export class GroupList {
    */
   async get(index) {
     while (index >= this.groups.length && this.hasMore && !this.isDiscarded) {
-      this.loading ??= this.#loadPage().finally(() => {
-        this.loading = null;
+      this.pendingPage ??= this.#loadPage().finally(() => {
+        this.pendingPage = null;
       });
-      await this.loading;
+      await this.pendingPage;
     }
     return this.groups[index];
   }
@@ -81,18 +85,23 @@ export class GroupList {
    * @param {Rest.Duplicate[]} images
    */
   replaceImages(group, images) {
-    for (const [members, sign] of /** @type {const} */ ([
-      [group.images, -1],
-      [images, 1],
-    ])) {
-      for (const image of members) {
-        const kindCount = this.counts.find(({ kind }) => kind === image.relation?.kind);
-        if (!kindCount) continue;
-        kindCount.image_count += sign;
-        kindCount.hidden_count += isHidden(image) ? sign : 0;
-      }
-    }
+    this.#adjustCounts(group.images, -1);
+    this.#adjustCounts(images, 1);
     group.images = images;
+  }
+
+  /**
+   * Adds `delta` to the counts for each image.
+   * @param {Rest.Duplicate[]} images
+   * @param {number} delta
+   */
+  #adjustCounts(images, delta) {
+    for (const image of images) {
+      const kindCount = this.counts.find(({ kind }) => kind === image.relation?.kind);
+      if (!kindCount) continue;
+      kindCount.image_count += delta;
+      if (isHidden(image)) kindCount.hidden_count += delta;
+    }
   }
 
   /**

@@ -1,4 +1,6 @@
 // Reviews duplicate groups one at a time, with buttons or keyboard shortcuts.
+//
+// The kept copy is the best image of a group, with which the other images are compared.
 import { getCards, highlightCard, renderCards } from './duplicate_cards.js';
 import { CompareDialog, shortcutButton } from './duplicate_compare.js';
 import {
@@ -6,12 +8,15 @@ import {
   findKeptCopy,
   isHidden,
   isUnresolved,
-  keepDecision,
+  buildKeepDecision,
   notDuplicateIds,
-  toggleDecision,
-  undoDecision,
+  buildToggleDecision,
+  buildUndoDecision,
 } from './duplicate_group.js';
-import { $, el, formatNumber, nonNull, plural, setText, showToast } from './ui.js';
+import { $, el, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
+
+const HEADER_CLEARANCE_PIXELS = 70;
+const PRELOAD_GROUP_SIZE_LIMIT = 30;
 
 /** @import { GroupList } from './duplicate_list.js' */
 
@@ -30,7 +35,7 @@ export class Review {
 
   /**
    * `runAction` runs one change at a time, `recordChange` adds it to the undo stack, and `undo` reverts the last one.
-   * `rescan` starts a scan, which restores images that were removed from their groups.
+   * `rescan` starts a duplicate scan, which regroups images after the user undoes "Not duplicates".
    * @param {{
    *   runAction(description: string, work: () => Promise<void>): void,
    *   recordChange(message: string, undo: Undo): void,
@@ -44,9 +49,9 @@ export class Review {
     this.rescan = rescan;
     this.compareDialog = new CompareDialog((image) => this.#keep(image));
     /** @type {Record<string, () => void>} */
-    this.keys = {
+    this.shortcuts = {
       k: () => this.#keep(nonNull(this.selected)),
-      h: () => this.#toggle(),
+      h: () => this.#toggleHidden(),
       x: () => this.#markNotDuplicates(),
       f: () => this.#compare(),
       u: undo,
@@ -56,15 +61,19 @@ export class Review {
       arrowright: () => this.#moveSelection(1),
     };
 
-    const labels = { k: 'Keep', f: 'Compare', h: 'Hide', x: 'Not duplicates', u: 'Undo', p: 'Previous', n: 'Next' };
-    this.buttons = Object.fromEntries(
-      Object.entries(labels).map(([key, text]) => [
-        key,
-        shortcutButton(key.toUpperCase(), text, this.keys[key], key === 'k' ? 'key primary' : 'key'),
-      ]),
-    );
+    const { shortcuts } = this;
+    /** @type {Record<string, HTMLButtonElement>} */
+    this.buttons = {
+      keep: shortcutButton('K', 'Keep', shortcuts.k, 'key primary'),
+      compare: shortcutButton('F', 'Compare', shortcuts.f),
+      hide: shortcutButton('H', 'Hide', shortcuts.h),
+      notDuplicates: shortcutButton('X', 'Not duplicates', shortcuts.x),
+      undo: shortcutButton('U', 'Undo', shortcuts.u),
+      previous: shortcutButton('P', 'Previous', shortcuts.p),
+      next: shortcutButton('N', 'Next', shortcuts.n),
+    };
 
-    const { k, f, h, x, u, p, n } = this.buttons;
+    const { buttons } = this;
     this.root = el(
       'section',
       { className: 'review', 'aria-label': 'Duplicate group' },
@@ -75,13 +84,13 @@ export class Review {
         el(
           'p',
           {},
-          k,
+          buttons.keep,
           el('span', { className: 'key arrows' }, el('kbd', {}, '←'), el('kbd', {}, '→'), 'Select'),
-          f,
-          h,
-          x,
+          buttons.compare,
+          buttons.hide,
+          buttons.notDuplicates,
         ),
-        el('p', {}, u, p, this.positionLabel, n),
+        el('p', {}, buttons.undo, buttons.previous, this.positionLabel, buttons.next),
       ),
       this.compareDialog.root,
     );
@@ -93,7 +102,7 @@ export class Review {
    */
   handleKey({ key, repeat }) {
     const action = /** @type {Maybe<() => void>} */ (
-      (this.compareDialog.root.open ? this.compareDialog : this).keys[key.toLowerCase()]
+      (this.compareDialog.root.open ? this.compareDialog : this).shortcuts[key.toLowerCase()]
     );
     if (action && !this.root.contains(document.activeElement)) this.body.focus({ preventScroll: true });
     // Ignore key repeat for decisions, so that holding a key does not resolve groups that the user has not seen.
@@ -110,30 +119,40 @@ export class Review {
   async show(list, index, id) {
     const generation = ++this.generation;
     const group = await list.get(index);
-    const isGroup = group !== undefined && group.images.length > 1;
-    const content = isGroup
+    const hasDuplicates = group !== undefined && group.images.length > 1;
+    const content = hasDuplicates
       ? await renderCards(list.collection, group, list.kind, (image) => this.#select(image))
       : this.#renderEmptyState(list, group);
     if (generation !== this.generation) return;
 
     const hadFocus = document.activeElement === document.body || this.body.contains(document.activeElement);
-    if (index !== this.index) scrollTo({ top: Math.min(scrollY, this.root.offsetTop - 70), behavior: 'instant' });
+    if (index !== this.index)
+      scrollTo({ top: Math.min(scrollY, this.root.offsetTop - HEADER_CLEARANCE_PIXELS), behavior: 'instant' });
     this.list = list;
     this.index = index;
-    this.group = isGroup ? group : null;
+    this.group = hasDuplicates ? group : null;
     this.body.replaceChildren(content);
     setText(
       this.positionLabel,
       group ? `${formatNumber(index + 1)} of ${formatNumber(list.groups.length)}${list.hasMore ? '+' : ''}` : '',
     );
 
-    this.#setEnabled({ p: index > 0, n: group, k: isGroup, f: isGroup, h: isGroup, x: isGroup });
-    if (isGroup) this.#select(group.images.find((image) => image.id === id) ?? findKeptCopy(group), false);
+    this.#setEnabled({
+      previous: index > 0,
+      next: group,
+      keep: hasDuplicates,
+      compare: hasDuplicates,
+      hide: hasDuplicates,
+      notDuplicates: hasDuplicates,
+    });
+    if (hasDuplicates)
+      this.#select(group.images.find((image) => image.id === id) ?? findKeptCopy(group), { focus: false });
     if (hadFocus) ($('[aria-pressed=true]', content) ?? this.body).focus({ preventScroll: true });
 
     // Preload the next group.
     list.get(index + 1).then(
-      (next) => (next && next.images.length < 30 ? renderCards(list.collection, next, list.kind) : null),
+      (next) =>
+        next && next.images.length < PRELOAD_GROUP_SIZE_LIMIT ? renderCards(list.collection, next, list.kind) : null,
       () => {},
     );
   }
@@ -154,7 +173,7 @@ export class Review {
 
     if (group) return message('Marked as not duplicates', 'These images will not be grouped again.');
     if (unresolvedCount) {
-      return message('No more groups', `${plural(unresolvedCount, 'group is', 'groups are')} still unresolved.`);
+      return message('No more groups', `${pluralize(unresolvedCount, 'group is', 'groups are')} still unresolved.`);
     }
     if (isEmpty) return message('No duplicates of this kind', '');
     return message('All resolved', unresolvedOnly ? 'Uncheck “Unresolved only” to see them again.' : '');
@@ -162,29 +181,29 @@ export class Review {
 
   /**
    * Enables or disables buttons with `aria-disabled`, because a disabled button would lose the focus.
-   * @param {Record<string, unknown>} enabledByKey
+   * @param {Record<string, unknown>} enabledByName
    */
-  #setEnabled(enabledByKey) {
-    for (const [key, isEnabled] of Object.entries(enabledByKey)) this.buttons[key].ariaDisabled = `${!isEnabled}`;
+  #setEnabled(enabledByName) {
+    for (const [name, isEnabled] of Object.entries(enabledByName)) this.buttons[name].ariaDisabled = `${!isEnabled}`;
   }
 
   /** @param {Rest.Duplicate} selected */
-  #select(selected, focus = true) {
+  #select(selected, { focus = true } = {}) {
     const { buttons } = this;
     const group = nonNull(this.group);
     this.selected = selected;
     const button = highlightCard(this.body.children[0], group, selected);
     if (focus) button?.focus();
 
-    const hideCount = keepDecision(group, selected).hide.length;
-    setText(buttons.k.children[1], hideCount ? `Keep this, hide ${formatNumber(hideCount)}` : 'Keep all');
+    const hideCount = buildKeepDecision(group, selected).hide.length;
+    setText(buttons.keep.children[1], hideCount ? `Keep this, hide ${formatNumber(hideCount)}` : 'Keep all');
     const keepLabel = isHidden(selected) ? 'Unhide' : 'Also keep';
-    setText(buttons.h.children[1], selected.keep ? 'Hide this' : keepLabel);
+    setText(buttons.hide.children[1], selected.keep ? 'Hide this' : keepLabel);
     setText(
-      buttons.x.children[1],
+      buttons.notDuplicates.children[1],
       notDuplicateIds(group, selected).length < group.images.length ? 'Not a duplicate' : 'Not duplicates',
     );
-    this.#setEnabled({ h: toggleDecision(group, selected) });
+    this.#setEnabled({ hide: buildToggleDecision(group, selected) });
   }
 
   get #images() {
@@ -200,7 +219,7 @@ export class Review {
 
   /** @param {number} direction */
   #stepGroup(direction) {
-    if (this.buttons[direction < 0 ? 'p' : 'n'].ariaDisabled === 'false') {
+    if (this.buttons[direction < 0 ? 'previous' : 'next'].ariaDisabled === 'false') {
       this.runAction('view this group', () => this.show(nonNull(this.list), this.index + direction));
     }
   }
@@ -220,14 +239,16 @@ export class Review {
   #keep(image) {
     if (!this.group) return;
     this.compareDialog.root.close();
-    const decision = keepDecision(this.group, image);
-    this.#decide(decision, `Kept ${formatNumber(decision.keep.length)}, hid ${formatNumber(decision.hide.length)}.`, 1);
+    const decision = buildKeepDecision(this.group, image);
+    this.#decide(decision, `Kept ${formatNumber(decision.keep.length)}, hid ${formatNumber(decision.hide.length)}.`, {
+      advance: true,
+    });
   }
 
-  #toggle() {
+  #toggleHidden() {
     if (!this.group || !this.selected) return;
-    const decision = toggleDecision(this.group, this.selected);
-    if (decision) this.#decide(decision, `${this.selected.keep ? 'Hid' : 'Kept'} 1 image.`, 0);
+    const decision = buildToggleDecision(this.group, this.selected);
+    if (decision) this.#decide(decision, `${this.selected.keep ? 'Hid' : 'Kept'} 1 image.`, { advance: false });
     else showToast('You cannot hide the last copy. Keep another one first.');
   }
 
@@ -238,17 +259,17 @@ export class Review {
     this.#decide(
       { not_duplicates: [{ ids }] },
       isWholeGroup ? 'Marked as not duplicates.' : 'Marked as not a duplicate.',
-      Number(isWholeGroup),
+      { advance: isWholeGroup },
     );
   }
 
   /**
-   * Saves a decision, and then advances by `advanceBy` groups.
+   * Saves a decision. With `advance`, then shows the next group.
    * @param {Decision} decision
    * @param {string} message
-   * @param {number} advanceBy
+   * @param {{ advance: boolean }} options
    */
-  #decide(decision, message, advanceBy) {
+  #decide(decision, message, { advance }) {
     const list = nonNull(this.list);
     const group = nonNull(this.group);
     const { id } = nonNull(this.selected);
@@ -257,15 +278,18 @@ export class Review {
     this.runAction('resolve duplicates', async () => {
       await list.decide(decision);
       list.replaceImages(group, applyDecision(images, decision));
+      // The undo callback returns whether the view is up to date. If it is not, the caller reloads the list.
       this.recordChange(message, async () => {
-        await list.decide(undoDecision(images, decision));
+        await list.decide(buildUndoDecision(images, decision));
         if (decision.not_duplicates) return this.rescan();
         if (list !== this.list) return false;
         list.replaceImages(group, images);
         await this.show(list, index, id);
         return true;
       });
-      if (list === this.list) await this.show(list, index + advanceBy, advanceBy ? null : id);
+      if (list !== this.list) return;
+      if (advance) await this.show(list, index + 1);
+      else await this.show(list, index, id);
     });
   }
 }

@@ -3,7 +3,7 @@ import { CleanupDialog } from './duplicate_cleanup.js';
 import { DuplicateScan } from './duplicate_job.js';
 import { GroupList, describeError, fetchDuplicates } from './duplicate_list.js';
 import { Review } from './duplicate_review.js';
-import { $, announce, el, eventTarget, formatNumber, nonNull, plural, setText, showToast } from './ui.js';
+import { $, announce, el, eventTarget, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
 
 const CATEGORIES = {
   identical: { title: 'Identical', description: 'The same file, byte for byte.' },
@@ -18,6 +18,7 @@ const CATEGORIES = {
 const KINDS = /** @type {Rest.DuplicateKind[]} */ (Object.keys(CATEGORIES));
 const SAFETY_NOTE = 'Hiding an image only removes it from search results. Your files are not changed.';
 const MAX_UNDO_STEPS = 200;
+const HEADER_HEIGHT_PIXELS = 60;
 
 class DuplicatesView {
   /** @type {Maybe<string>} */
@@ -29,7 +30,7 @@ class DuplicatesView {
   /** @type {Maybe<string>} */
   previousTitle;
   isBusy = false;
-  isStopped = false;
+  isStopRequested = false;
   /** Incremented to invalidate asynchronous work that is still in progress. */
   generation = 0;
   title = el('h1');
@@ -110,7 +111,7 @@ class DuplicatesView {
     addEventListener('keydown', (event) => {
       if (
         root.hidden ||
-        root.className ||
+        !this.#isShowingGroups ||
         event.ctrlKey ||
         event.metaKey ||
         event.altKey ||
@@ -121,6 +122,11 @@ class DuplicatesView {
       }
       if (this.review.handleKey(event)) event.preventDefault();
     });
+  }
+
+  /** False in the loading and empty states, which each set a class on the root element. */
+  get #isShowingGroups() {
+    return !this.root.className;
   }
 
   /**
@@ -147,8 +153,8 @@ class DuplicatesView {
     if (this.previousTitle && document.title.startsWith('Duplicates')) document.title = this.previousTitle;
     this.collection = null;
     this.previousTitle = null;
-    this.generation = this.generation + 1;
-    this.isStopped = true;
+    this.generation += 1;
+    this.isStopRequested = true;
     this.scan.track(null);
     this.review.compareDialog.root.close();
     this.cleanupDialog.root.close();
@@ -194,11 +200,11 @@ class DuplicatesView {
     const isEmpty = !counts.some(({ image_count: total }) => total);
     // Skip the empty state while there is a decision to undo, even if no duplicates are left.
     this.root.className = isEmpty && !this.undoStack.length ? 'no-duplicates' : '';
-    this.scan.updateButton(Boolean(this.root.className));
+    this.scan.updateButton(!this.#isShowingGroups);
     this.scan.root.hidden = !this.collection;
 
     const needsFirstScan = isEmpty && this.scan.job?.state !== 'done';
-    const countTitle = duplicateCount ? plural(duplicateCount, 'duplicate') : 'No duplicates';
+    const countTitle = duplicateCount ? pluralize(duplicateCount, 'duplicate') : 'No duplicates';
     setText(this.title, needsFirstScan ? 'Review duplicates' : countTitle);
 
     setText(
@@ -230,7 +236,7 @@ class DuplicatesView {
 
   async #onScanEnd() {
     this.onChange();
-    await this.#load(this.root.className ? null : this.list?.kind);
+    await this.#load(this.#isShowingGroups ? this.list?.kind : null);
     announce(`${this.title.textContent}. ${this.scan.status.textContent}`.trim());
   }
 
@@ -238,7 +244,7 @@ class DuplicatesView {
   #showError(message) {
     this.errorMessage.textContent = message;
     this.errorMessage.hidden = !message;
-    if (message && this.errorMessage.getBoundingClientRect().top < 60) showToast(message);
+    if (message && this.errorMessage.getBoundingClientRect().top < HEADER_HEIGHT_PIXELS) showToast(message);
   }
 
   /**
@@ -253,7 +259,7 @@ class DuplicatesView {
     await work().catch((error) => this.#showError(describeError(error, description)));
     document.body.classList.remove('busy');
     this.isBusy = false;
-    if (this.collection && !this.root.className) this.#render();
+    if (this.collection && this.#isShowingGroups) this.#render();
   }
 
   /**
@@ -263,7 +269,7 @@ class DuplicatesView {
    */
   #recordChange(message, undo) {
     if (undo) this.undoStack = [...this.undoStack.slice(1 - MAX_UNDO_STEPS), undo];
-    this.review.buttons.u.ariaDisabled = `${!this.undoStack.length}`;
+    this.review.buttons.undo.ariaDisabled = `${!this.undoStack.length}`;
     setText(this.lastAction, message);
     if (!message) return;
     announce(message);
@@ -281,7 +287,7 @@ class DuplicatesView {
     });
   }
 
-  /** Starts a scan, which is the only way to put images back into groups. */
+  /** Starts a scan, which regroups images after "Not duplicates" is undone. Returns true, as no reload is needed. */
   async #rescan() {
     await this.scan.start();
     return true;
@@ -294,13 +300,13 @@ class DuplicatesView {
   #decideAll(action) {
     const list = nonNull(this.list);
     const button = this.bulkButtons[action];
-    this.isStopped = this.isBusy;
+    this.isStopRequested = this.isBusy;
     if (button.ariaDisabled === 'true') return;
     this.#runAction(action === 'hide' ? 'hide images' : 'unhide images', async () => {
       /** @type {string[]} */
       const ids = [];
       const message = () =>
-        action === 'hide' ? `Hid ${plural(ids.length, 'image')}.` : `${plural(ids.length, 'image')} unhidden.`;
+        action === 'hide' ? `Hid ${pluralize(ids.length, 'image')}.` : `${pluralize(ids.length, 'image')} unhidden.`;
 
       /** @param {string[]} batch */
       const onProgress = (batch) => {
@@ -310,13 +316,13 @@ class DuplicatesView {
       };
 
       try {
-        await list.decideAll(action, onProgress, () => this.isStopped);
+        await list.decideAll(action, onProgress, () => this.isStopRequested);
         if (!ids.length) this.#recordChange('Nothing to change.');
       } finally {
         if (ids.length) {
           this.#recordChange(message(), () => list.decideMany(action === 'hide' ? 'unhide' : 'hide', ids));
+          await this.#load(this.list?.kind);
         }
-        if (ids.length) await this.#load(this.list?.kind);
       }
     });
   }

@@ -3,6 +3,9 @@ import { showFieldError } from './header.js';
 import { showNotice } from './panel.js';
 import { $, nonNull, showToast } from './ui.js';
 
+/** Content this close to the top of the window is covered by the header. */
+const HEADER_CLEARANCE_PIXELS = 80;
+
 /**
  * Shows why an image was rejected, and keeps the current results. Also shows a toast if the notice is scrolled out of
  * view.
@@ -10,7 +13,7 @@ import { $, nonNull, showToast } from './ui.js';
  */
 export function showImageError(message) {
   showNotice(message);
-  if (nonNull($('#notice')).getBoundingClientRect().bottom < 80) showToast(message);
+  if (nonNull($('#notice')).getBoundingClientRect().bottom < HEADER_CLEARANCE_PIXELS) showToast(message);
 }
 
 /**

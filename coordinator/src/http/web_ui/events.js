@@ -1,13 +1,19 @@
 // The alerts view: a collection's subscriptions, and a live grid of the images that match the selected one.
+//
+// An alert is the UI's name for a subscription: a saved query that produces an event for each new image that matches
+// it.
 import { collectionPath, fetchJson, getImages, jsonPost, queryString, toBase64 } from './api.js';
 import { cropToJpeg } from './crop.js';
 import { buildUrl } from './route.js';
-import { $, announce, el, nonNull, plural, setText, sleep } from './ui.js';
+import { $, announce, el, nonNull, pluralize, setText, sleep } from './ui.js';
 
 const MAX_TILES = 120;
 /** Events are read oldest first. If the backlog has this many pages, it is skipped and only new events are shown. */
 const MAX_BACKLOG_PAGES = 20;
 const PAGE_SIZE = 1000;
+const MAX_NAME_STEM_LENGTH = 40;
+const LONG_POLL_SECONDS = 15;
+const RETRY_DELAY_MS = 2000;
 
 /**
  * @param {string} collection
@@ -26,6 +32,7 @@ const describeSubscription = ({ text, image_id: id }) =>
  * @param {Rest.Subscription[]} existing
  */
 function uniqueName(text, existing) {
+  // Remove accents and the file extension, and join the words with hyphens.
   const stem =
     text
       .toLowerCase()
@@ -33,7 +40,7 @@ function uniqueName(text, existing) {
       .replace(/\p{M}|\.\w+$/gu, '')
       .match(/[a-z0-9]+/g)
       ?.join('-')
-      .slice(-40)
+      .slice(-MAX_NAME_STEM_LENGTH)
       .replace(/^-/, '') ?? 'watch';
 
   for (let n = 1; ; n += 1) {
@@ -215,7 +222,7 @@ class EventsView {
     let eventCount = 0;
     let backlogPages = 0;
     const updateSubtitle = () => {
-      const summary = eventCount ? `${plural(eventCount, 'image')} so far.` : 'No matches yet.';
+      const summary = eventCount ? `${pluralize(eventCount, 'image')} so far.` : 'No matches yet.';
       setText(this.subtitle, typeof filter === 'string' ? `${summary} Filter: ${filter}` : summary);
     };
 
@@ -227,7 +234,7 @@ class EventsView {
           { signal },
         );
         const isBehind = page.events.length === PAGE_SIZE;
-        cursorParams = { cursor: page.cursor, wait: isBehind ? 0 : 15 };
+        cursorParams = { cursor: page.cursor, wait: isBehind ? 0 : LONG_POLL_SECONDS };
         pendingEvents = [...pendingEvents, ...page.events].slice(-MAX_TILES);
         eventCount += page.events.length;
         backlogPages = isBehind ? backlogPages + 1 : 0;
@@ -246,8 +253,8 @@ class EventsView {
       } catch (caught) {
         const error = /** @type {CaughtError} */ (caught);
         if (!error.isRetryable) throw error;
-        this.#showError(`${error.message} Trying again.`, true);
-        await sleep(2000);
+        this.#showError(`${error.message} Trying again.`, { isDisconnected: true });
+        await sleep(RETRY_DELAY_MS);
       }
     }
   }
@@ -265,7 +272,7 @@ class EventsView {
       ...events.map((event) => renderTile(collection, event, thumbnails.get(event.image_id))).reverse(),
     );
     while (this.grid.children.length > MAX_TILES) this.grid.lastChild?.remove();
-    announce(`${plural(events.length, 'new image')}.`);
+    announce(`${pluralize(events.length, 'new image')}.`);
   }
 
   /**
@@ -318,7 +325,7 @@ class EventsView {
    * Shows an error. With `isDisconnected`, it is cleared as soon as the server responds again.
    * @param {string} message
    */
-  #showError(message, isDisconnected = false) {
+  #showError(message, { isDisconnected = false } = {}) {
     this.isDisconnected = isDisconnected;
     this.errorMessage.textContent = message;
     this.errorMessage.hidden = !message;

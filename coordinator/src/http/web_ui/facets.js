@@ -1,8 +1,8 @@
 // Suggests frequent attribute values below the filter field. A click adds the condition.
 import { countValues, listImages, quoteAttribute, quoteString } from './api.js';
-import { periodName, takenIn, toPeriods } from './dates.js';
+import { periodName, takenInFilter, toPeriods } from './dates.js';
 import { numericFields } from './order.js';
-import { getDetails } from './thumbnails.js';
+import { getImageDetails } from './thumbnails.js';
 import { el, formatList, formatNumber, formatValue } from './ui.js';
 
 /** @typedef {{ name: string, values?: Rest.ValueCount[] }} Facet */
@@ -17,6 +17,11 @@ const MAX_LOADED_VALUES = 500;
 
 /** The file metadata that is useful for filtering. */
 const FILE_FACETS = ['taken', 'camera', 'folder', 'keywords', 'rating', 'modality', 'body_part'];
+const MAX_YEAR_SUGGESTIONS = 3 * MAX_SUGGESTIONS;
+const MAX_ATTRIBUTES_PER_REQUEST = 16;
+const MAX_CUSTOM_ATTRIBUTES = 11;
+const MAX_ATTRIBUTES_IN_HINT = 12;
+const MAX_VISIBLE_FACETS = 7;
 
 /** @param {Rest.Value} value */
 const getTimestamp = (value) => /** @type {{ time?: string }} */ (value).time;
@@ -70,23 +75,24 @@ function removeAttribute(filter, name) {
 }
 
 /**
- * Loads the most frequent values of the collection's fields, and of the attributes of the images `ids`. Each
- * attribute's counts ignore the filter's conditions on that attribute, so that its other values can still be selected.
+ * Loads the most frequent values for each facet. The facets are the collection's computed fields, and the attributes
+ * found on the sample images `ids`. A facet's counts ignore the filter's conditions on that facet, so that the user can
+ * still select its other values.
  * @param {Rest.Collection} collection
  * @param {string[]} ids
  * @param {string} filter
  * @returns {Promise<Facet[]>}
  */
 async function loadFacets(collection, ids, filter) {
-  const details = await Promise.all(ids.map((id) => getDetails(collection.name, id)));
+  const details = await Promise.all(ids.map((id) => getImageDetails(collection.name, id)));
   const tags = collection.fields.flatMap(({ name, kind, attributes = [] }) =>
     kind === 'keywords' ? [name] : attributes.filter((item) => /\.(label|cluster)$/.test(item)),
   );
-  const customNames = [...new Set(details.flatMap((item) => Object.keys(item.custom)))].slice(0, 11);
+  const customNames = [...new Set(details.flatMap((item) => Object.keys(item.custom)))].slice(0, MAX_CUSTOM_ATTRIBUTES);
   const metadataNames = FILE_FACETS.filter((name) => details.some(({ all }) => name in all));
   const names = [
     ...new Set([...metadataNames.filter((name) => name === 'taken'), ...tags, ...customNames, ...metadataNames]),
-  ].slice(0, 16);
+  ].slice(0, MAX_ATTRIBUTES_PER_REQUEST);
 
   const filteredNames = attributesInFilter(filter);
   const groups = Map.groupBy(names, (name) => (filteredNames.includes(name) ? removeAttribute(filter, name) : filter));
@@ -123,7 +129,7 @@ function attributesInFilter(filter) {
  * @param {string} filter
  */
 async function checkFilterAttributes(collection, filter) {
-  const names = attributesInFilter(filter).slice(0, 16);
+  const names = attributesInFilter(filter).slice(0, MAX_ATTRIBUTES_PER_REQUEST);
   const valueCounts = names.length ? await countValues(collection, names, 1) : {};
   const unknownNames = names.filter((name) => !valueCounts[name]?.values.length);
   if (!unknownNames.length) return '';
@@ -131,7 +137,7 @@ async function checkFilterAttributes(collection, filter) {
   const { images } = await listImages(collection, { page_size: 100 });
   const customNames = images.flatMap((image) => Object.keys(image.attributes ?? {}));
   const metadataNames = images.flatMap((image) => Object.keys(image.file_attributes ?? {}));
-  const availableNames = [...new Set([...customNames, ...metadataNames])].slice(0, 12);
+  const availableNames = [...new Set([...customNames, ...metadataNames])].slice(0, MAX_ATTRIBUTES_IN_HINT);
 
   const hint = availableNames.length
     ? `Available attributes: ${formatList(availableNames)}.`
@@ -163,8 +169,8 @@ const prefixMatchesFirst =
     Number(b.toLowerCase().startsWith(word)) - Number(a.toLowerCase().startsWith(word));
 
 /**
- * Suggests years, and the months of the filtered year or of the only year. If `word` is set, suggests the periods whose
- * names contain it.
+ * Suggests years. Also suggests months if the filter selects a year, or if all images are from one year. If the user
+ * has typed a `word`, suggests the years and months whose names contain it instead.
  * @param {Rest.ValueCount[]} values
  * @param {string} filter
  * @param {string} [word]
@@ -176,10 +182,14 @@ function suggestDates(values, filter, word) {
 
   /**
    * @param {number} from
-   * @param {Unit} unit
+   * @param {PeriodUnit} unit
    * @param {number} count
    */
-  const suggestion = (from, unit, count) => ({ text: periodName(from, unit), count, condition: takenIn(from, unit) });
+  const suggestion = (from, unit, count) => ({
+    text: periodName(from, unit),
+    count,
+    condition: takenInFilter(from, unit),
+  });
   const yearSuggestions = years.map(([from, yearMonths]) =>
     suggestion(
       from,
@@ -197,7 +207,7 @@ function suggestDates(values, filter, word) {
 
   const year = years.length === 1 ? yearSuggestions[0].text : /taken between (\d+)/.exec(filter)?.[1];
   return [
-    ...yearSuggestions.slice(0, 3 * MAX_SUGGESTIONS),
+    ...yearSuggestions.slice(0, MAX_YEAR_SUGGESTIONS),
     ...monthSuggestions.filter(({ text }) => text.endsWith(` ${year}`)),
   ];
 }
@@ -244,7 +254,7 @@ function suggestConditions({ name, values = [] }, filter, word) {
   if (name === 'year' && typeof first === 'number') {
     return values
       .toSorted((a, b) => Number(b.value) - Number(a.value))
-      .slice(0, 3 * MAX_SUGGESTIONS)
+      .slice(0, MAX_YEAR_SUGGESTIONS)
       .map(equalsSuggestion);
   }
   if (typeof first === 'string' || (values.length <= MAX_SUGGESTIONS && !getTimestamp(first))) {
@@ -254,8 +264,8 @@ function suggestConditions({ name, values = [] }, filter, word) {
   const sorted = values
     .map(({ value }) => value)
     .sort((a, b) => ((getTimestamp(a) ?? a) < (getTimestamp(b) ?? b) ? -1 : 1));
-  const median = sorted[sorted.length >> 1];
-  const belowLabel = getTimestamp(median) ? 'before' : 'belowLabel than';
+  const median = sorted[Math.floor(sorted.length / 2)];
+  const belowLabel = getTimestamp(median) ? 'before' : 'less than';
   const aboveLabel = getTimestamp(median) ? 'since' : 'at least';
   return [
     suggestion(`${belowLabel} ${formatValue(median)}`, '<', median),
@@ -291,7 +301,7 @@ function showFacets(container, facets, field, { applyFilter, setCaption, caption
     facets
       .map((facet) => /** @type {const} */ ([facet.name, suggestConditions(facet, field.value, word)]))
       .filter(([, suggestions]) => suggestions.length)
-      .slice(0, 7);
+      .slice(0, MAX_VISIBLE_FACETS);
 
   const word = getPartialTerm(field.value);
   const completions = word ? suggest(word).sort(([, [a]], [, [b]]) => prefixMatchesFirst(word)(a, b)) : [];
@@ -339,4 +349,5 @@ function showFacets(container, facets, field, { applyFilter, setCaption, caption
   updatePressed();
 }
 
+/** The entry point of this lazily loaded module. */
 export const open = () => ({ loadFacets, checkFilterAttributes, showFacets });

@@ -18,10 +18,11 @@ export class Gallery {
   }
 
   /**
-   * Preloads the first screen of a state. Returns false if a later call has superseded this one.
+   * Preloads the first screenful of thumbnails. Returns false if a later call has superseded this one.
    * @param {LoadedState} state
    */
   async prepare(state) {
+    // Results have a date histogram only if they are to be shown as a timeline.
     if (!state.results.dates) return this.grid.prepare(state.results.hits, nonNull(state.collection));
     const { open } = /** @type {typeof import('./timeline.js')} */ (await loadView('timeline'));
     this.timeline ??= open($('#timeline'), this.actions);
@@ -46,11 +47,16 @@ export class Gallery {
    */
   show(state, hits, options) {
     const timeline = state.results.dates && this.timeline;
-    if (timeline) this.clear(options.collection);
-    else this.timeline?.leave();
-    this.active = timeline || this.grid;
-    $('#hits').hidden = Boolean(timeline);
-    if (timeline) timeline.show(state);
-    else this.grid.show(hits, options);
+    if (timeline) {
+      this.clear(options.collection);
+      this.active = timeline;
+      $('#hits').hidden = true;
+      timeline.show(state);
+    } else {
+      this.timeline?.leave();
+      this.active = this.grid;
+      $('#hits').hidden = false;
+      this.grid.show(hits, options);
+    }
   }
 }

@@ -14,6 +14,16 @@ const LOOKAHEAD_HITS = 32;
 const MAX_PLACEHOLDER_HITS = 1000;
 /** The number of thumbnails to request as soon as new results arrive. */
 const PRELOAD_COUNT = 60;
+const DEFAULT_ASPECT_RATIO = 4 / 3;
+const FIRST_LOAD_TIMEOUT_MS = 1500;
+const RELOAD_TIMEOUT_MS = 200;
+const RETRY_DELAY_MS = 3000;
+const HEADER_HEIGHT_PIXELS = 60;
+const HEADER_CLEARANCE_PIXELS = 80;
+const DIVIDER_HEIGHT_PIXELS = 56;
+const MIN_WIDTH_FRACTION_BESIDE_PANEL = 0.35;
+/** A row is stretched to fit exactly if its width is off by less than this fraction. */
+const MAX_STRETCH_FRACTION = 0.12;
 
 /**
  * Requests the thumbnails of the first hits.
@@ -38,6 +48,7 @@ export class Grid {
    */
   pendingChildren = null;
   total = 0;
+  /** The number of leading hits that are good matches. The other hits are dimmed. */
   matchCount = 0;
   placedCount = 0;
   focusIndex = 0;
@@ -49,7 +60,7 @@ export class Grid {
   bottom = 0;
   /** Incremented to invalidate asynchronous work that is still in progress. */
   generation = 0;
-  frame = 0;
+  animationFrameId = 0;
   hasShownHits = false;
 
   /**
@@ -60,7 +71,7 @@ export class Grid {
    */
   constructor(list, panel, actions) {
     this.list = list;
-    this.stage = nonNull(list.parentElement);
+    this.container = nonNull(list.parentElement);
     this.panel = panel;
     this.divider = el('li', { className: 'divider', hidden: true }, el('span', {}, 'Less relevant'));
     initTileEvents(list, actions, {
@@ -69,7 +80,7 @@ export class Grid {
     });
     addEventListener('scroll', () => this.#fillViewport(), { passive: true });
     const observer = new ResizeObserver(() => this.#onResize());
-    observer.observe(this.stage);
+    observer.observe(this.container);
     observer.observe(panel);
   }
 
@@ -79,7 +90,7 @@ export class Grid {
    * @param {Hit[]} hits
    * @param {string} collection
    */
-  async prepare(hits, collection, timeout = this.hits.length ? 200 : 1500) {
+  async prepare(hits, collection, timeout = this.hits.length ? RELOAD_TIMEOUT_MS : FIRST_LOAD_TIMEOUT_MS) {
     const generation = ++this.generation;
     clearThumbnailQueue();
     const thumbnails = preloadThumbnails(hits, collection).map(({ ready }) => ready);
@@ -132,7 +143,8 @@ export class Grid {
     this.#focusTile(index, { preventScroll: true });
     const tile = nonNull(this.tile(id));
     const { top, bottom } = tile.getBoundingClientRect();
-    if (bottom < 60 || top > innerHeight) tile.scrollIntoView({ block: 'center', behavior: 'instant' });
+    if (bottom < HEADER_HEIGHT_PIXELS || top > innerHeight)
+      tile.scrollIntoView({ block: 'center', behavior: 'instant' });
   }
 
   /**
@@ -151,22 +163,22 @@ export class Grid {
   }
 
   #sizeKey() {
-    return [this.stage.clientWidth, this.panel.offsetWidth, this.panel.offsetHeight].join();
+    return [this.container.clientWidth, this.panel.offsetWidth, this.panel.offsetHeight].join();
   }
 
   #onResize() {
-    if (!this.stage.clientWidth || this.#sizeKey() === this.lastSizeKey) return;
+    if (!this.container.clientWidth || this.#sizeKey() === this.lastSizeKey) return;
     const topTile = [...this.tiles.values()].find(
-      (tile) => tile.isConnected && tile.getBoundingClientRect().bottom > 80,
+      (tile) => tile.isConnected && tile.getBoundingClientRect().bottom > HEADER_CLEARANCE_PIXELS,
     );
     const previousTop = topTile?.getBoundingClientRect().top;
-    this.#layOut(null);
+    this.#layOut();
     if (topTile && scrollY > 0) scrollBy(0, topTile.getBoundingClientRect().top - nonNull(previousTop));
   }
 
   /** @param {number | null} scroll */
-  #layOut(scroll) {
-    const width = this.stage.clientWidth;
+  #layOut(scroll = null) {
+    const width = this.container.clientWidth;
     const isPanelOverlaid = getComputedStyle(this.panel).position === 'absolute';
     const panelWidth = isPanelOverlaid ? this.panel.offsetWidth : 0;
     const panelHeight = isPanelOverlaid ? this.panel.offsetHeight : 0;
@@ -192,7 +204,7 @@ export class Grid {
     this.divider.hidden = true;
     this.pendingChildren = [];
 
-    const hasSpaceBeside = width - panelWidth > width * 0.35 && panelWidth > 0;
+    const hasSpaceBeside = width - panelWidth > width * MIN_WIDTH_FRACTION_BESIDE_PANEL && panelWidth > 0;
     // With fewer than six good matches, less relevant hits also fill the space beside the panel.
     const candidateCount = this.matchCount < 6 ? this.hits.length : Math.min(this.matchCount, this.hits.length);
     if (hasSpaceBeside && candidateCount) {
@@ -201,13 +213,13 @@ export class Grid {
         .map((hit) => getThumbnail(this.collection, hit.id));
       // On the first render, fall back to a default ratio, so that late thumbnails do not shift the layout.
       if (!this.hasShownHits) {
-        for (const entry of thumbnails) entry.ratio ??= 4 / 3;
+        for (const entry of thumbnails) entry.ratio ??= DEFAULT_ASPECT_RATIO;
       }
 
-      const ratios = thumbnails.map(({ ratio }) => ratio ?? 4 / 3);
+      const ratios = thumbnails.map(({ ratio }) => ratio ?? DEFAULT_ASPECT_RATIO);
       if (!thumbnails.every(({ ratio }) => ratio)) {
         const { hits } = this;
-        Promise.all(thumbnails.map(({ ready }) => ready)).then(() => hits === this.hits && this.#layOut(null));
+        Promise.all(thumbnails.map(({ ready }) => ready)).then(() => hits === this.hits && this.#layOut());
       }
 
       const left = panelWidth + this.gap * 2.5;
@@ -263,7 +275,7 @@ export class Grid {
   /** @param {Partial<Results>} source */
   async #loadMore(source) {
     source.isLoading = true;
-    await source.loadMore?.().catch(() => sleep(3000));
+    await source.loadMore?.().catch(() => sleep(RETRY_DELAY_MS));
     source.isLoading = false;
     if (source !== this.source) return;
     this.matchCount = this.hits.length;
@@ -276,8 +288,8 @@ export class Grid {
     if (!entry.ratio && !entry.hasGridListener) {
       entry.hasGridListener = true;
       entry.ready.then(() => {
-        cancelAnimationFrame(this.frame);
-        this.frame = requestAnimationFrame(() => this.#fillViewport());
+        cancelAnimationFrame(this.animationFrameId);
+        this.animationFrameId = requestAnimationFrame(() => this.#fillViewport());
       });
     }
     return entry.ratio;
@@ -286,7 +298,7 @@ export class Grid {
   #addDivider() {
     this.divider.hidden = false;
     this.divider.style.top = `${this.bottom}px`;
-    this.bottom += 56;
+    this.bottom += DIVIDER_HEIGHT_PIXELS;
     this.#add(this.divider);
   }
 
@@ -305,10 +317,11 @@ export class Grid {
     let x = left;
     const ratios = this.hits
       .slice(this.placedCount, to)
-      .map((hit) => getThumbnail(this.collection, hit.id).ratio ?? 4 / 3);
+      .map((hit) => getThumbnail(this.collection, hit.id).ratio ?? DEFAULT_ASPECT_RATIO);
     const gaps = (ratios.length - 1) * this.gap;
     const naturalWidth = ratios.reduce((sum, r) => sum + r * height, 0);
-    const stretch = Math.abs(naturalWidth + gaps - width) < width * 0.12 ? (width - gaps) / naturalWidth : 1;
+    const stretch =
+      Math.abs(naturalWidth + gaps - width) < width * MAX_STRETCH_FRACTION ? (width - gaps) / naturalWidth : 1;
     for (const ratio of ratios) {
       const hit = this.hits[this.placedCount];
       const tile = this.#renderTile(hit, this.placedCount);
@@ -334,15 +347,17 @@ export class Grid {
     const tile = this.tiles.get(hit.id) ?? createTile(this.collection, hit.id);
     const entry = getThumbnail(this.collection, hit.id);
     this.tiles.set(hit.id, tile);
-    if (tile.hit !== hit && !entry.missing) drawBox(nonNull($('.tile-button', tile)), hit, entry.image);
+    if (tile.hit !== hit && !entry.isMissing) drawBox(nonNull($('.tile-button', tile)), hit, entry.image);
     bindTile(tile, this.collection, hit, this.captionAttribute);
-    const rating = hit.relevance ?? hit.score;
+    const displayScore = hit.relevance ?? hit.score;
     $('small', tile).replaceChildren(
-      ...(rating == null ? [] : [el('span', {}, hit.relevance == null ? 'Score ' : 'Relevance '), rating.toFixed(2)]),
+      ...(displayScore == null
+        ? []
+        : [el('span', {}, hit.relevance == null ? 'Score ' : 'Relevance '), displayScore.toFixed(2)]),
     );
 
     $('.matched', tile).textContent = describeMatches(hit);
-    $('.score-bar', tile).style.width = `${Math.round(Math.max(0, rating ?? 0) * 100)}%`;
+    $('.score-bar', tile).style.width = `${Math.round(Math.max(0, displayScore ?? 0) * 100)}%`;
     tile.classList.toggle('dim', index >= this.matchCount);
     nonNull($('.tile-button', tile)).tabIndex = index === this.focusIndex ? 0 : -1;
     return tile;

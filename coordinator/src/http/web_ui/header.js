@@ -1,13 +1,13 @@
 // The header, with the collection picker, the search box and the filter.
 import { expandDateShorthand } from './dates.js';
 import { selection } from './selection.js';
-import { $, el, formatCommands, formatNumber, isTouchDevice, loadView, plural } from './ui.js';
+import { $, el, formatCommands, formatNumber, isTouchDevice, loadView, pluralize } from './ui.js';
 
 /**
  * The collections whose models do not support semantic text search, keyed by `modelsKey`.
  * @type {Set<string>}
  */
-const withoutTextEncoder = new Set();
+const collectionsWithoutTextEncoder = new Set();
 
 /**
  * Returns a key that changes whenever a collection's models change.
@@ -35,7 +35,7 @@ export const checkFilterAttributes = async (collection, filter) =>
   (await loadFacetMenu()).checkFilterAttributes(collection, filter);
 
 /**
- * Shows an error below its field, `text` or `filter`.
+ * Shows an error below its field, `text` or `filter`. Without a message, clears the error.
  * @param {'text' | 'filter'} field
  */
 export function showFieldError(field, message = '') {
@@ -59,11 +59,9 @@ function setInputValue(field, value) {
 
 /** @param {Rest.Collection} [collection] */
 const updatePlaceholder = (collection) => {
-  $('#text').placeholder = withoutTextEncoder.has(modelsKey(collection))
-    ? 'Search names and keywords'
-    : isTouchDevice()
-      ? 'Search'
-      : 'Search, or drop an image';
+  const defaultText = isTouchDevice() ? 'Search' : 'Search, or drop an image';
+  const isKeywordOnly = collectionsWithoutTextEncoder.has(modelsKey(collection));
+  $('#text').placeholder = isKeywordOnly ? 'Search names and keywords' : defaultText;
 };
 
 /**
@@ -75,7 +73,7 @@ const updatePlaceholder = (collection) => {
 export function showTextSearchError(collection, text, error) {
   const lacksTextEncoder =
     error.code === 'FAILED_PRECONDITION' && !['VECTOR_SPACE_MISMATCH', 'NOT_CALIBRATED'].includes(error.reason ?? '');
-  if (lacksTextEncoder) withoutTextEncoder.add(modelsKey(collection));
+  if (lacksTextEncoder) collectionsWithoutTextEncoder.add(modelsKey(collection));
   setInputValue($('#text'), text);
   updatePlaceholder(collection);
   showFieldError('text', error.message);
@@ -117,7 +115,7 @@ export function showCollectionPicker(collections, collection, filteredCount) {
   picker.value = collection ?? '';
 
   const prefix = filteredCount === undefined ? '' : `${formatNumber(filteredCount)} of `;
-  $('#count').textContent = Number.isNaN(total) ? '' : prefix + plural(total, 'image');
+  $('#count').textContent = Number.isNaN(total) ? '' : prefix + pluralize(total, 'image');
   updatePlaceholder(current);
 }
 
@@ -137,7 +135,7 @@ export function showHeader(collections, { collection, filter, text, filteredCoun
  * @typedef {object} FilterActions
  * @property {(filter: string) => unknown} setFilter
  * @property {() => {
- *   info?: Rest.Collection,
+ *   collectionInfo?: Rest.Collection,
  *   filter: string,
  *   captionAttribute?: string,
  *   ids: string[],
@@ -187,9 +185,9 @@ function initFilter({ setFilter, getFacetContext, setCaption }) {
 
   const loadSuggestions = async () => {
     const { loadFacets } = await loadFacetMenu();
-    const { info, ids, filter } = getFacetContext();
+    const { collectionInfo, ids, filter } = getFacetContext();
     // If nothing matches, keep the previous suggestions so that the user can pick another value.
-    const newFacets = info && ids.length ? await loadFacets(info, ids, filter) : loadedFacets;
+    const newFacets = collectionInfo && ids.length ? await loadFacets(collectionInfo, ids, filter) : loadedFacets;
     if (filter !== getFacetContext().filter) return;
     loadedFacets = newFacets;
     renderSuggestions();

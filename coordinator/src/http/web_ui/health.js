@@ -1,5 +1,9 @@
 // Summarizes the cluster's health and request statistics.
-import { formatList, nonNull, plural } from './ui.js';
+//
+// A group is a Raft group: either a shard group, which stores images, or the metadata group.
+import { formatList, nonNull, pluralize } from './ui.js';
+
+const METADATA_GROUP_ID = 0;
 
 /**
  * Shortens addresses to the parts that differ: "a" and "b" for "node-a.lan:7700" and "node-b.lan:7700".
@@ -11,6 +15,7 @@ export function shortNames(addresses) {
   const allShare = (getToken) =>
     tokenLists.every((tokens) => tokens.length > 1 && getToken(tokens) === getToken(tokenLists[0]));
   if (tokenLists.length > 1 && new Set(addresses).size === addresses.length) {
+    // Remove the common prefix, and then the common suffix.
     while (allShare((tokens) => tokens[0])) for (const tokens of tokenLists) tokens.shift();
     while (allShare((tokens) => tokens.at(-1))) for (const tokens of tokenLists) tokens.pop();
   }
@@ -18,7 +23,7 @@ export function shortNames(addresses) {
 }
 
 /** @param {{ group_id: number }} group */
-export const groupName = ({ group_id: id }) => (id === 0 ? 'Metadata' : `Group ${id}`);
+export const groupName = ({ group_id: id }) => (id === METADATA_GROUP_ID ? 'Metadata' : `Group ${id}`);
 
 /**
  * Returns each RPC's request rate, and its median and 99th percentile latency in milliseconds, over the `seconds` since
@@ -36,7 +41,10 @@ export function requestStats({ requests = [] }, { requests: previousRequests = [
     const recentCount = count - (previous?.count ?? 0);
     // If there were no recent requests, report the latencies since the server started.
     const baseline = recentCount && previous?.latencies;
-    /** @param {number} fraction */
+    /**
+     * Returns the upper bound of the cumulative histogram bucket that contains the percentile.
+     * @param {number} fraction
+     */
     const percentile = (fraction) =>
       latencies.find(({ count: n }, i) => n - (baseline ? baseline[i].count : 0) >= fraction * (recentCount || count))
         ?.up_to_ms;
@@ -67,7 +75,7 @@ export function summarizeHealth({ nodes = [], groups = [], moves_paused: paused 
   const draining = nodes.filter(({ state }) => state === 'draining');
   const isRebuilding = activeGroups.some(({ replicas }) => replicas.some(({ received_count: n }) => Number(n) > 0));
   const replicaCount = Math.min(
-    ...activeGroups.filter(({ group_id: id }) => id !== 0).map(({ replicas }) => replicas.length),
+    ...activeGroups.filter(({ group_id: id }) => id !== METADATA_GROUP_ID).map(({ replicas }) => replicas.length),
   );
   const pausedNote = paused ? ' Moves between nodes are paused.' : '';
 
@@ -78,16 +86,16 @@ export function summarizeHealth({ nodes = [], groups = [], moves_paused: paused 
   const unhealthy = (title, text) => ({ title, text: text + pausedNote, isHealthy: false });
 
   /**
-   * @param {Rest.Node[]} subjects
+   * @param {Rest.Node[]} affectedNodes
    * @param {string} state
    */
-  const describeNodes = (subjects, state) =>
-    subjects.length === 1
-      ? `Node ${name(subjects[0])} is ${state}`
-      : `Nodes ${formatList(subjects.map(name))} are ${state}`;
+  const describeNodes = (affectedNodes, state) =>
+    affectedNodes.length === 1
+      ? `Node ${name(affectedNodes[0])} is ${state}`
+      : `Nodes ${formatList(affectedNodes.map(name))} are ${state}`;
 
-  /** @param {Rest.Group[]} subjects */
-  const listGroups = (subjects) => formatList(subjects.map(groupName)).replaceAll('Group', 'group');
+  /** @param {Rest.Group[]} affectedGroups */
+  const listGroups = (affectedGroups) => formatList(affectedGroups.map(groupName)).replaceAll('Group', 'group');
   const offlineTitle = offline.length ? describeNodes(offline, 'offline') : '';
 
   if (diverged.length) {
@@ -126,7 +134,7 @@ export function summarizeHealth({ nodes = [], groups = [], moves_paused: paused 
   if (!nodes.length) return unhealthy('There are no nodes yet', 'The cluster is still forming.');
   if (jobs?.some(({ state }) => state === 'failed')) return unhealthy('A job has failed', 'See below for details.');
 
-  const sentences = [nodes.length === 1 ? 'The node is online.' : `All ${plural(nodes.length, 'node')} are online.`];
+  const sentences = [nodes.length === 1 ? 'The node is online.' : `All ${pluralize(nodes.length, 'node')} are online.`];
   if (replicaCount === 1) sentences.push('There is only one replica, so a disk failure loses the index.');
   else if (Number.isFinite(replicaCount)) sentences.push(`Every image has ${replicaCount} replicas.`);
   if (draining.length) sentences.push(`${describeNodes(draining, 'draining')}.`);

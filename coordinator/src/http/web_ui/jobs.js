@@ -1,6 +1,9 @@
 // Job progress: a banner for the current collection, and a list with controls for the cluster view.
+//
+// A backfill job computes a new field for existing images. A job in the state `waiting` has caught up, and waits for
+// new images.
 import { controlJob, listJobs } from './api.js';
-import { $, announce, el, formatDuration, formatNumber, nonNull, plural, setText, showToast } from './ui.js';
+import { $, announce, el, formatDuration, formatNumber, nonNull, pluralize, setText, showToast } from './ui.js';
 
 const POLL_INTERVAL_MS = 2000;
 const IDLE_POLL_INTERVAL_MS = 15000;
@@ -11,7 +14,10 @@ const MAX_ENDED_JOBS = 3;
 /** @param {Rest.Job} job */
 export const hasEnded = ({ state }) => ['done', 'cancelled'].includes(state);
 
-/** @param {Rest.Job} job */
+/**
+ * Whether a job's progress is worth showing: it has work left, or has skipped images that need attention.
+ * @param {Rest.Job} job
+ */
 const isActive = (job) => !hasEnded(job) && (job.state !== 'waiting' || job.skipped_count > 0);
 
 /** @param {Rest.Job} job */
@@ -26,7 +32,7 @@ function jobTitle({ field, kind }) {
 
 /** @param {Rest.Job} job */
 export function describeSkipped({ kind, skipped_count: skipped }) {
-  const images = plural(skipped, 'image');
+  const images = pluralize(skipped, 'image');
   if (kind === 'find_duplicates') return `${images} could not be compared`;
   if (kind === 'backfill') return `${images} without a thumbnail must be indexed again`;
   return `${images} exceeded the attribute limits`;
@@ -55,9 +61,9 @@ export function describeProgress(job) {
   const total = totalImages(job);
   /** @type {string[]} */
   const phrases = isRunning ? [] : [state];
-  if (hasEnded(job)) phrases.push(plural(done, 'image'));
-  else if (total && (done || !isRunning)) phrases.push(`${formatNumber(done)} of ${plural(total, 'image')}`);
-  else if (isRunning) phrases.push(total ? `starting on ${plural(total, 'image')}` : 'starting');
+  if (hasEnded(job)) phrases.push(pluralize(done, 'image'));
+  else if (total && (done || !isRunning)) phrases.push(`${formatNumber(done)} of ${pluralize(total, 'image')}`);
+  else if (isRunning) phrases.push(total ? `starting on ${pluralize(total, 'image')}` : 'starting');
   if (isRunning && secondsLeft > 0) phrases.push(`${formatDuration(secondsLeft)} left`);
   if (state !== 'cancelled' && skipped > 0) phrases.push(describeSkipped(job));
 
@@ -136,11 +142,11 @@ export class JobBanner {
     const { previousStates } = this;
     this.previousStates = new Map(jobs.map(({ job_id: id, state }) => [id, state]));
     const changedJobs = previousStates ? jobs.filter(({ job_id: id, state }) => previousStates.get(id) !== state) : [];
-    const info = changedJobs.length ? await this.onChange(nonNull(this.collection)) : null;
+    const collectionInfo = changedJobs.length ? await this.onChange(nonNull(this.collection)) : null;
     const completedJob = changedJobs.find(({ field, state }) => field && state === 'done');
     if (!completedJob) return;
 
-    const { source, kind } = info?.fields?.find(({ name }) => name === completedJob.field) ?? {};
+    const { source, kind } = collectionInfo?.fields?.find(({ name }) => name === completedJob.field) ?? {};
     const isFilterable = ['number', 'keywords', 'attributes'].includes(kind ?? '');
     if (source === 'map') {
       showToast('All images are now on the map.');

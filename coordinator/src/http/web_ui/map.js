@@ -1,4 +1,7 @@
 // The embedding map of a collection. It reflects the same search and filter as the grid.
+//
+// Each image is a point in a 2D projection of the embeddings. A background job stores the coordinates in the
+// collection's map field. Only a sample of the points is loaded.
 import { FULL_MAP, boundingArea, containsArea, containsPoint } from './map_camera.js';
 import { MapCanvas } from './map_canvas.js';
 import { buildColoring, formatCompact, varyingAttributes } from './map_colors.js';
@@ -12,7 +15,7 @@ import { MapSource } from './map_source.js';
 import { Preview, createToolbar } from './map_tools.js';
 import { MATCH_THRESHOLD, hasQuery } from './query.js';
 import { selection } from './selection.js';
-import { el, plural, showToast } from './ui.js';
+import { el, pluralize, showToast } from './ui.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 /** @typedef {import('./map_source.js').Point} Point */
@@ -21,6 +24,10 @@ import { el, plural, showToast } from './ui.js';
 const FALLBACK_HIT_COUNT = 30;
 /** Throttles rendering while points are loading. */
 const MIN_RENDER_INTERVAL_MS = 250;
+const MAX_HIGHLIGHTED_HITS = 1000;
+const FIRST_PAGE_SIZE = 1000;
+/** On a map with fewer points than this, the camera fits all of them once they have loaded. */
+const SMALL_MAP_POINT_LIMIT = 3000;
 const darkMode = matchMedia('(prefers-color-scheme: dark)');
 
 /**
@@ -34,14 +41,15 @@ const urlSafeName = (attribute) => (/^[\w.-]+$/.test(attribute) ? attribute : ''
  * @param {LoadedState} search
  */
 function selectHighlights({ results, query, order }) {
-  const hits = results.hits.filter(({ id }) => id !== query?.imageId).slice(0, 1000);
+  const hits = results.hits.filter(({ id }) => id !== query?.imageId).slice(0, MAX_HIGHLIGHTED_HITS);
   if (order) hits.sort((a, b) => (b.score ?? 0) - (a.score ?? 0));
   if (!hits.length) return { ids: [], summary: 'No results' };
 
   const matches = hits.filter(({ relevance = 0 }) => relevance >= MATCH_THRESHOLD);
   if (matches.length) {
-    const prefix = matches.length >= 999 ? 'Top ' : '';
-    return { ids: matches.map(({ id }) => id), summary: prefix + plural(matches.length, 'result') };
+    // Allow for the query image, which was removed from the hits.
+    const prefix = matches.length >= MAX_HIGHLIGHTED_HITS - 1 ? 'Top ' : '';
+    return { ids: matches.map(({ id }) => id), summary: prefix + pluralize(matches.length, 'result') };
   }
   const summary = hits[0].relevance == null ? 'Closest results' : 'No good matches. Showing the closest results';
   return { ids: hits.slice(0, FALLBACK_HIT_COUNT).map(({ id }) => id), summary };
@@ -126,8 +134,8 @@ class MapView {
     this.gestures = new Gestures(this.canvas.root, camera, {
       isLassoMode: () => tools.lasso.ariaPressed === 'true',
       onHover: (position) => this.#onHover(position),
-      onLasso: (path, isClosed) => this.#onLasso(path, isClosed),
-      onClick: (position, toggleSelection, radius) => {
+      onLasso: (path, { isClosed }) => this.#onLasso(path, isClosed),
+      onClick: (position, { toggleSelection, radius }) => {
         const id = (this.canvas.pointAt(position) ?? this.canvas.pointAt(position, radius))?.id;
         this.preview.hide();
         if (id === undefined) return;
@@ -213,11 +221,10 @@ class MapView {
   #onFieldStatus(field, placedCount, isRunning) {
     this.body.hidden = !field;
     if (!field || !this.collection) return this.#reset();
-    // After the backfill, images are added a few at a time, which does not justify reloading a large sample.
-    const hasGrown = isRunning
-      ? placedCount > 2 * this.placedCount
-      : placedCount > this.placedCount &&
-        (this.samples?.unfiltered.isComplete || placedCount > 1.02 * this.placedCount);
+    // Reloading a large sample is expensive, so wait until the number of images on the map has grown enough.
+    const idleGrowthFactor = this.samples?.unfiltered.isComplete ? 1 : 1.02;
+    const growthFactor = isRunning ? 2 : idleGrowthFactor;
+    const hasGrown = placedCount > growthFactor * this.placedCount;
     if (this.samples && field.id === this.field?.id && !hasGrown && !this.isStale) return;
 
     this.samples?.close();
@@ -257,19 +264,18 @@ class MapView {
     this.results = results;
     const { ids, summary } = results ? selectHighlights({ ...search, results }) : { ids: [], summary: '' };
     try {
-      this.highlighted = await samples.source.find(ids, this.#startTask('hits'));
+      this.highlighted = await samples.source.fetchPoints(ids, this.#startTask('hits'));
     } catch (error) {
       return this.#showError(/** @type {CaughtError} */ (error));
     }
 
-    this.sidebar.showSearch(
-      results && search,
-      `${summary}${this.highlighted.length < ids.length ? `; ${ids.length - this.highlighted.length} are not on the map yet` : ''}`,
-    );
+    const unplacedCount = ids.length - this.highlighted.length;
+    const unplacedNote = unplacedCount > 0 ? `; ${unplacedCount} are not on the map yet` : '';
+    this.sidebar.showSearch(results && search, summary + unplacedNote);
 
-    if (this.highlighted.filter((point) => containsPoint(camera.area(), point)).length < this.highlighted.length / 2) {
-      camera.fit();
-    }
+    // Zoom out if most hits are out of view.
+    const visibleHits = this.highlighted.filter((point) => containsPoint(camera.visibleArea(), point));
+    if (visibleHits.length < this.highlighted.length / 2) camera.fit();
     this.#render();
   }
 
@@ -308,7 +314,7 @@ class MapView {
     this.sidebar.showLegend(coloring, isolatedCategory);
     this.app.onPointsDrawn(unfiltered);
 
-    if (unfiltered.length > 1 && !this.hasUserMovedCamera && canvas.measure()) this.#fitCamera(unfiltered);
+    if (unfiltered.length > 1 && !this.hasUserMovedCamera && canvas.syncSize()) this.#fitCamera(unfiltered);
     canvas.show({
       collection: this.collection ?? '',
       points,
@@ -324,19 +330,22 @@ class MapView {
   #fitCamera(unfiltered) {
     const { camera } = this.canvas;
     // Fit only the first page of points, so that the map does not shift while more pages load.
-    const home = boundingArea(
-      unfiltered.slice(0, unfiltered.length < 3000 && this.samples?.unfiltered.isComplete ? undefined : 1000),
+    const bounds = boundingArea(
+      unfiltered.slice(
+        0,
+        unfiltered.length < SMALL_MAP_POINT_LIMIT && this.samples?.unfiltered.isComplete ? undefined : FIRST_PAGE_SIZE,
+      ),
     );
     if (
-      containsArea(home, camera.dataBounds) &&
-      containsArea(camera.dataBounds, home) &&
+      containsArea(bounds, camera.dataBounds) &&
+      containsArea(camera.dataBounds, bounds) &&
       Math.abs(camera.zoom - 1) < 1e-6
     ) {
       return;
     }
 
-    camera.dataBounds = home;
-    camera.fit(home, { animate: false });
+    camera.dataBounds = bounds;
+    camera.fit(bounds, { animate: false });
   }
 
   /** Loads the points and the image count for the visible area. */
@@ -348,7 +357,7 @@ class MapView {
     if (!samples || !this.isShown) return;
     const area = camera.countingArea;
     const signal = this.#startTask('count');
-    samples.loadViewport(area, camera.area(0.1));
+    samples.loadViewport(area, camera.visibleArea({ margin: 0.1 }));
     this.countInView =
       samples.allPointsIn(area)?.length ??
       (await samples.source.count(area, signal).catch((error) => {
@@ -413,7 +422,7 @@ class MapView {
    */
   async #onLasso(path, isClosed) {
     const { canvas, samples } = this;
-    const outline = path.map((position) => canvas.camera.toMap(position));
+    const outline = path.map((position) => canvas.camera.viewToMap(position));
     this.preview.hide();
     canvas.lassoPath = outline;
     canvas.draw();
@@ -424,7 +433,7 @@ class MapView {
     const note =
       samples &&
       outline.length > 2 &&
-      (await this.sidebar.whileSelecting(
+      (await this.sidebar.showSelectionProgress(
         selectInside(samples, outline, signal).catch((error) => this.#showError(error)),
       ));
     if (note) showToast(note);

@@ -1,15 +1,16 @@
-// Places thumbnails on the zoomed-out map. They are offset from their points, since one could hide an entire small
-// cluster.
+// Places callouts on the zoomed-out map. A callout is a thumbnail that is drawn beside its point instead of on top of
+// it, where it could hide an entire small cluster.
 import { OccupancyGrid } from './map_layout.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 /** @typedef {import('./map_source.js').Point} Point */
 /** @typedef {import('./map_layout.js').Tile} Tile */
 
-/** The maximum number of dots that thumbnails must not cover. With more, outliers would leave no free space. */
+/** Thumbnails avoid covering up to this many dots. If they avoided all dots, no free space would be left. */
 const MAX_PROTECTED_DOTS = 1500;
 /** The height of the label below a thumbnail, in pixels. */
 export const CAPTION_HEIGHT = 22;
+const GAP_PIXELS = 8;
 
 export class Callouts {
   /** @type {Tile[]} */
@@ -29,17 +30,17 @@ export class Callouts {
 
     // Reserve the top right corner for the toolbar, which is horizontal on phones and vertical otherwise.
     const isPhone = matchMedia('(max-width: 760px)').matches;
-    const width = isPhone ? 164 : 58;
-    const height = isPhone ? 54 : 166;
-    this.occupancy.reserve({ x: camera.width - width / 2, y: height / 2 }, width, height);
+    const toolbar = isPhone ? { width: 164, height: 54 } : { width: 58, height: 166 };
+    const toolbarCenter = { x: camera.width - toolbar.width / 2, y: toolbar.height / 2 };
+    this.occupancy.reserve(toolbarCenter, toolbar.width, toolbar.height);
 
     this.previousOffsets = new Map(
-      previousTiles.map(({ point, x, y, from }) => [
+      previousTiles.map(({ point, x, y, anchor }) => [
         point.id,
-        from && { x: (x - from.x) / side, y: (y - from.y) / side },
+        anchor && { x: (x - anchor.x) / side, y: (y - anchor.y) / side },
       ]),
     );
-    for (const dot of dots.slice(0, MAX_PROTECTED_DOTS)) this.occupancy.reserveDot(camera.toView(dot));
+    for (const dot of dots.slice(0, MAX_PROTECTED_DOTS)) this.occupancy.reserveDot(camera.mapToView(dot));
   }
 
   /**
@@ -48,17 +49,17 @@ export class Callouts {
    */
   add(point, captionWidth = 0) {
     const { side } = this;
-    const from = this.camera.toView(point);
+    const anchor = this.camera.mapToView(point);
     const captionHeight = captionWidth && CAPTION_HEIGHT;
     const offset = this.occupancy.reserveNear(
-      { x: from.x, y: from.y + captionHeight / 2 },
-      Math.max(side, captionWidth) + 8,
-      side + captionHeight + 8,
+      { x: anchor.x, y: anchor.y + captionHeight / 2 },
+      Math.max(side, captionWidth) + GAP_PIXELS,
+      side + captionHeight + GAP_PIXELS,
       side,
       this.previousOffsets.get(point.id),
     );
 
-    const tile = offset && { x: from.x + offset.x * side, y: from.y + offset.y * side, point, side, from };
+    const tile = offset && { x: anchor.x + offset.x * side, y: anchor.y + offset.y * side, point, side, anchor };
     if (tile) this.tiles.push(tile);
     return tile;
   }

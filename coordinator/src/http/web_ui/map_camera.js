@@ -7,6 +7,11 @@
 export const FULL_MAP = { left: 0, top: 0, right: 1, bottom: 1 };
 const MAX_ZOOM = 5000;
 const ANIMATION_MS = 450;
+const MIN_ZOOM = 0.7;
+/** Limits how far `fit` zooms in on a small area. */
+const MAX_FIT_ZOOM = 40;
+const FIT_PADDING_FRACTION = 0.16;
+const MAX_FIT_PADDING_PIXELS = 110;
 
 /**
  * @param {number} value
@@ -47,7 +52,7 @@ export const clipToMap = ({ left, top, right, bottom }) => ({
  * @param {Position[]} positions
  * @returns {Area}
  */
-export function boundingArea(positions, trimFraction = 0) {
+export function boundingArea(positions, { trimFraction = 0 } = {}) {
   if (!positions.length) return FULL_MAP;
   const [xs, ys] = /** @type {const} */ (['x', 'y']).map((axis) =>
     Float64Array.from(positions, (position) => position[axis]).sort(),
@@ -66,7 +71,7 @@ export class Camera {
   height = 1;
   /** The area of the map that contains the images. */
   dataBounds = FULL_MAP;
-  animationFrame = 0;
+  animationFrameId = 0;
 
   /** @param {() => void} onMove */
   constructor(onMove) {
@@ -79,23 +84,32 @@ export class Camera {
   }
 
   /** Returns the visible area, extended on each side by `margin` times the view size. */
-  area(margin = 0) {
-    const [x, y] = [this.width, this.height].map((side) => (side * (0.5 + margin)) / this.scale);
-    return clipToMap({ left: this.x - x, top: this.y - y, right: this.x + x, bottom: this.y + y });
+  visibleArea({ margin = 0 } = {}) {
+    const halfWidth = (this.width * (0.5 + margin)) / this.scale;
+    const halfHeight = (this.height * (0.5 + margin)) / this.scale;
+    return clipToMap({
+      left: this.x - halfWidth,
+      top: this.y - halfHeight,
+      right: this.x + halfWidth,
+      bottom: this.y + halfHeight,
+    });
   }
 
-  /** The area to count images in: the visible area, or the full map if only outliers can be out of view. */
+  /**
+   * The area whose images the sidebar counts, which is normally the visible area. If all of `dataBounds` is visible, it
+   * is the full map, so that the count includes outliers.
+   */
   get countingArea() {
-    return containsArea(this.area(), this.dataBounds) ? FULL_MAP : this.area();
+    return containsArea(this.visibleArea(), this.dataBounds) ? FULL_MAP : this.visibleArea();
   }
 
   /** @param {Position} position */
-  toView({ x, y }) {
+  mapToView({ x, y }) {
     return { x: (x - this.x) * this.scale + this.width / 2, y: (y - this.y) * this.scale + this.height / 2 };
   }
 
   /** @param {Position} position */
-  toMap({ x, y }) {
+  viewToMap({ x, y }) {
     return { x: (x - this.width / 2) / this.scale + this.x, y: (y - this.height / 2) / this.scale + this.y };
   }
 
@@ -125,8 +139,8 @@ export class Camera {
    * @param {Position} anchor
    */
   zoomBy(factor, anchor = { x: this.width / 2, y: this.height / 2 }, { animate = false } = {}) {
-    const clampedFactor = clamp(this.zoom * factor, 0.7, MAX_ZOOM) / this.zoom;
-    const { x, y } = this.toMap(anchor);
+    const clampedFactor = clamp(this.zoom * factor, MIN_ZOOM, MAX_ZOOM) / this.zoom;
+    const { x, y } = this.viewToMap(anchor);
     this.#moveTo(
       x + (this.x - x) / clampedFactor,
       y + (this.y - y) / clampedFactor,
@@ -137,7 +151,7 @@ export class Camera {
 
   /** @param {Area} area */
   fit(area = this.dataBounds, { animate = true } = {}) {
-    const scale = Math.min(this.#scaleToFit(area), 40 * this.#scaleToFit(this.dataBounds));
+    const scale = Math.min(this.#scaleToFit(area), MAX_FIT_ZOOM * this.#scaleToFit(this.dataBounds));
     this.#moveTo((area.left + area.right) / 2, (area.top + area.bottom) / 2, scale, animate ? ANIMATION_MS : 0);
   }
 
@@ -147,7 +161,8 @@ export class Camera {
      * @param {number} pixels
      * @param {number} side
      */
-    const axisScale = (pixels, side) => (pixels - Math.min(pixels * 0.16, 110)) / Math.max(side, 1e-4);
+    const axisScale = (pixels, side) =>
+      (pixels - Math.min(pixels * FIT_PADDING_FRACTION, MAX_FIT_PADDING_PIXELS)) / Math.max(side, 1e-4);
     return Math.min(axisScale(this.width, right - left), axisScale(this.height, bottom - top));
   }
 
@@ -158,16 +173,17 @@ export class Camera {
    * @param {number} durationMs
    */
   #moveTo(x, y, scale, durationMs = 0) {
-    cancelAnimationFrame(this.animationFrame);
+    cancelAnimationFrame(this.animationFrameId);
     const from = { x: this.x, y: this.y, scale: this.scale, time: performance.now() };
     const isInstant = !durationMs || matchMedia('(prefers-reduced-motion: reduce)').matches;
     const step = () => {
+      // The fraction of the movement that remains, with cubic ease-out.
       const remaining = isInstant ? 0 : Math.max(0, 1 - (performance.now() - from.time) / durationMs) ** 3;
       // Interpolate the view's width instead of its scale, so that every point moves in a straight line.
       this.scale = 1 / (remaining / from.scale + (1 - remaining) / scale);
       this.x = clamp(x + (from.x - x) * remaining, 0, 1);
       this.y = clamp(y + (from.y - y) * remaining, 0, 1);
-      if (remaining) this.animationFrame = requestAnimationFrame(step);
+      if (remaining) this.animationFrameId = requestAnimationFrame(step);
       this.onMove();
     };
     step();

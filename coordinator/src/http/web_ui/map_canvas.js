@@ -1,4 +1,4 @@
-// Renders the map on a canvas, and finds the point at a given position.
+// Renders the 2D embedding map on a canvas, and finds the point at a given position.
 import { CAPTION_HEIGHT, Callouts } from './map_callouts.js';
 import { Camera, clamp, containsPoint } from './map_camera.js';
 import { OccupancyGrid, estimateSpacing, nearestPoint, placeTiles } from './map_layout.js';
@@ -43,6 +43,15 @@ const TOP_HIT_COUNT = 12;
 const MAX_PENDING_THUMBNAILS = 90;
 /** The time without camera movement after which the view counts as idle. */
 const IDLE_DELAY_MS = 140;
+const MIN_DOT_RADIUS = 1.1;
+const MAX_DOT_RADIUS = 3.6;
+const DOT_OPACITY = { min: 0.5, max: 0.85, fadePerZoomLevel: 0.2 };
+/** Thumbnail sizes in pixels. When zoomed in, thumbnails grow each time the zoom doubles. */
+const TILE_SIZE = { zoomedOut: 54, base: 34, growth: 9, min: 46, max: 110 };
+/** With more visible dots than this, a moving map draws squares, which is faster. */
+const MAX_ROUND_DOTS_WHILE_MOVING = 3000;
+const NARROW_VIEW_PIXELS = 600;
+const LABEL_PADDING_PIXELS = 12;
 
 export class MapCanvas {
   /** @type {Scene} */
@@ -61,8 +70,8 @@ export class MapCanvas {
    */
   lassoPath = [];
   isMoving = false;
-  frame = 0;
-  spacing = 0;
+  animationFrameId = 0;
+  pointSpacing = 0;
 
   /**
    * `onMove` is called for each camera movement, and `onIdle` once the camera has stopped.
@@ -90,7 +99,8 @@ export class MapCanvas {
     });
 
     new ResizeObserver(() => {
-      if (this.measure()) {
+      if (this.syncSize()) {
+        // Panning by zero triggers a redraw and the callbacks.
         this.camera.pan(0, 0);
       }
     }).observe(this.root);
@@ -98,7 +108,7 @@ export class MapCanvas {
   }
 
   /** Resizes the camera to match the canvas, and returns whether the canvas is visible. */
-  measure() {
+  syncSize() {
     const { clientWidth: width, clientHeight: height } = this.root;
     if (width && height) this.camera.resize(width, height);
     return width * height > 0;
@@ -117,7 +127,7 @@ export class MapCanvas {
 
     if (scene.collection !== this.scene.collection) this.thumbnails.clear();
     this.scene = scene;
-    this.spacing = estimateSpacing(scene.dimmed.length ? scene.dimmed : scene.points);
+    this.pointSpacing = estimateSpacing(scene.dimmed.length ? scene.dimmed : scene.points);
     const ids = new Set((scene.highlighted.length ? scene.highlighted : scene.points).map(({ id }) => id));
     this.tiles = this.tiles.filter(({ point }) => ids.has(point.id));
     this.batches = {
@@ -144,14 +154,14 @@ export class MapCanvas {
     );
     return (
       tile?.point ??
-      nearestPoint(scene.highlighted, camera.toMap(position), radius / camera.scale) ??
-      nearestPoint(scene.points, camera.toMap(position), radius / camera.scale)
+      nearestPoint(scene.highlighted, camera.viewToMap(position), radius / camera.scale) ??
+      nearestPoint(scene.points, camera.viewToMap(position), radius / camera.scale)
     );
   }
 
   draw() {
-    this.frame ||= requestAnimationFrame(() => {
-      this.frame = 0;
+    this.animationFrameId ||= requestAnimationFrame(() => {
+      this.animationFrameId = 0;
       if (this.theme && this.root.clientWidth) this.#render(this.theme);
     });
   }
@@ -175,34 +185,28 @@ export class MapCanvas {
 
     context.reset();
     context.scale(pixelRatio, pixelRatio);
-    context.font = `600 ${camera.width < 600 ? 11 : 13}px ${theme.font}`;
+    context.font = `NARROW_VIEW_PIXELS ${camera.width < NARROW_VIEW_PIXELS ? 11 : 13}px ${theme.font}`;
     context.textAlign = 'center';
     context.textBaseline = 'middle';
     context.imageSmoothingQuality = this.isMoving ? 'low' : 'medium';
 
-    const area = camera.area(0.06);
+    const area = camera.visibleArea({ margin: 0.06 });
     const visiblePoints = scene.points.filter((point) => containsPoint(area, point));
     const visibleCount = Math.max(
       visiblePoints.length,
       scene.dimmed.filter((point) => containsPoint(area, point)).length,
     );
-    const radius = clamp(
-      Math.min(
-        0.17 * Math.sqrt((camera.width * camera.height) / (visibleCount + 1)),
-        0.6 * this.spacing * camera.scale,
-      ),
-      1.1,
-      3.6,
-    );
+    const radius = this.#dotRadius(visibleCount);
+    const useSquares = this.isMoving && visibleCount > MAX_ROUND_DOTS_WHILE_MOVING;
 
-    const useSquares = this.isMoving && visibleCount > 3000;
-
-    context.globalAlpha =
-      (scene.highlighted.length ? 0.8 : 0.3) * clamp((THUMBNAIL_ZOOM + 1 - camera.zoom) / THUMBNAIL_ZOOM, 0, 1);
+    // The heatmap and the dots fade as the user zooms in and thumbnails take over.
+    const heatmapOpacity = scene.highlighted.length ? 0.8 : 0.3;
+    context.globalAlpha = heatmapOpacity * clamp((THUMBNAIL_ZOOM + 1 - camera.zoom) / THUMBNAIL_ZOOM, 0, 1);
     if (this.heatmap && context.globalAlpha) drawHeatmap(context, camera, this.heatmap);
     context.globalAlpha = 0.16;
     drawDots(context, camera, batches.dimmed, radius, useSquares);
-    context.globalAlpha = clamp(0.85 - 0.2 * (camera.zoom - THUMBNAIL_ZOOM), 0.5, 0.85);
+    const dotFade = DOT_OPACITY.fadePerZoomLevel * (camera.zoom - THUMBNAIL_ZOOM);
+    context.globalAlpha = clamp(DOT_OPACITY.max - dotFade, DOT_OPACITY.min, DOT_OPACITY.max);
     drawDots(context, camera, batches.points, radius, useSquares);
 
     // Dim the non-matching points with an overlay. Translucent dots would add up to full color in dense areas.
@@ -210,6 +214,7 @@ export class MapCanvas {
     context.fillStyle = theme.surface;
     if (scene.highlighted.length) context.fillRect(0, 0, camera.width, camera.height);
     context.globalAlpha = 1;
+    // Hits and selected points are slightly enlarged. Hits also get an outline in the background color.
     drawDots(context, camera, [{ color: theme.surface, points: scene.highlighted }], radius + 2.2);
     drawDots(context, camera, batches.highlighted, radius + 1.2);
     drawDots(context, camera, [{ color: theme.text, points: this.selected }], radius + 0.6, useSquares);
@@ -234,11 +239,22 @@ export class MapCanvas {
     if (this.lassoPath.length) {
       drawLasso(
         context,
-        this.lassoPath.map((position) => camera.toView(position)),
+        this.lassoPath.map((position) => camera.mapToView(position)),
         theme,
       );
     }
     if (!this.isMoving) this.#loadThumbnails();
+  }
+
+  /**
+   * Returns the dot radius in pixels. Dots shrink when many are visible, or when they are close together.
+   * @param {number} visibleCount
+   */
+  #dotRadius(visibleCount) {
+    const { width, height, scale } = this.camera;
+    const radiusForCount = 0.17 * Math.sqrt((width * height) / (visibleCount + 1));
+    const radiusForSpacing = 0.6 * this.pointSpacing * scale;
+    return clamp(Math.min(radiusForCount, radiusForSpacing), MIN_DOT_RADIUS, MAX_DOT_RADIUS);
   }
 
   /**
@@ -249,22 +265,22 @@ export class MapCanvas {
     const { camera, scene } = this;
     const isZoomedIn =
       camera.zoom >= THUMBNAIL_ZOOM || (!scene.highlighted.length && visiblePoints.length <= MAX_POINTS_AS_THUMBNAILS);
-    const desktopSide = isZoomedIn ? clamp(34 + 9 * Math.log2(camera.zoom), 46, 110) : 54;
-    const side = camera.width < 600 ? 0.75 * desktopSide : desktopSide;
+    const zoomedInSide = TILE_SIZE.base + TILE_SIZE.growth * Math.log2(camera.zoom);
+    const desktopSide = isZoomedIn ? clamp(zoomedInSide, TILE_SIZE.min, TILE_SIZE.max) : TILE_SIZE.zoomedOut;
+    const side = camera.width < NARROW_VIEW_PIXELS ? 0.75 * desktopSide : desktopSide;
     const callouts = isZoomedIn
       ? null
       : new Callouts(camera, [...scene.highlighted, ...visiblePoints], side, this.tiles);
     for (const point of scene.highlighted.slice(0, TOP_HIT_COUNT)) callouts?.add(point);
 
-    // Labels may cover dots. When zoomed in they may also cover thumbnails, to avoid gaps. When zoomed out they never
-    // cover hits.
+    // When zoomed out, labels must not cover thumbnails or search hits. When zoomed in, labels only avoid each other.
     const labelSpace = new OccupancyGrid(camera);
     for (const tile of callouts?.tiles ?? []) labelSpace.reserve(tile, side, side);
-    for (const point of isZoomedIn ? [] : scene.highlighted) labelSpace.reserveDot(camera.toView(point));
+    for (const point of isZoomedIn ? [] : scene.highlighted) labelSpace.reserveDot(camera.mapToView(point));
     const candidates = scene.clusters.map(({ name: text, point }) => {
-      const width = this.context.measureText(text).width + 12;
+      const width = this.context.measureText(text).width + LABEL_PADDING_PIXELS;
       const tile =
-        scene.highlighted.length || this.thumbnails.get(point.id)?.missing ? undefined : callouts?.add(point, width);
+        scene.highlighted.length || this.thumbnails.get(point.id)?.isMissing ? undefined : callouts?.add(point, width);
       if (tile) {
         labelSpace.reserve({ x: tile.x, y: tile.y + CAPTION_HEIGHT / 2 }, Math.max(width, side), side + CAPTION_HEIGHT);
       }
@@ -272,7 +288,7 @@ export class MapCanvas {
         name: text,
         width,
         isPlaced: Boolean(tile),
-        ...(tile ? { x: tile.x, y: tile.y + (side + CAPTION_HEIGHT) / 2 } : camera.toView(point)),
+        ...(tile ? { x: tile.x, y: tile.y + (side + CAPTION_HEIGHT) / 2 } : camera.mapToView(point)),
       };
     });
 
@@ -308,12 +324,10 @@ export class MapCanvas {
     }
 
     const missing = this.tiles.filter(
-      ({ point }) => !this.#loadedImage(point) && !this.thumbnails.get(point.id)?.missing,
+      ({ point }) => !this.#loadedImage(point) && !this.thumbnails.get(point.id)?.isMissing,
     );
-    for (const {
-      point: { id },
-    } of missing.slice(0, MAX_PENDING_THUMBNAILS)) {
-      this.thumbnails.set(id, getThumbnail(this.scene.collection, id));
+    for (const { point } of missing.slice(0, MAX_PENDING_THUMBNAILS)) {
+      this.thumbnails.set(point.id, getThumbnail(this.scene.collection, point.id));
     }
 
     clearTimeout(this.redrawTimer);

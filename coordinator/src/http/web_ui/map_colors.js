@@ -21,17 +21,23 @@ const MAX_CATEGORIES = 12;
 const GRADIENT_STEPS = 24;
 /** The fraction of values ignored at each end of a gradient, so that outliers do not compress its range. */
 const OUTLIER_FRACTION = 0.02;
+const FIRST_HUE_DEGREES = 255;
+const GOLDEN_ANGLE_DEGREES = 137.5;
 
 /**
- * Successive hues are a golden angle apart, so any number of them is spread evenly.
+ * Returns the color of category `i`. Successive hues are a golden angle apart, so any number of them is spread evenly.
  * @param {number} i
  * @param {boolean} isDarkMode
  */
-const categoryColor = (i, isDarkMode) =>
-  `oklch(${(isDarkMode ? 0.74 : 0.64) + [0, 0.07, -0.07][i % 3]} 0.14 ${(255 + i * 137.5) % 360})`;
+function categoryColor(i, isDarkMode) {
+  const baseLightness = isDarkMode ? 0.74 : 0.64;
+  const lightnessOffset = [0, 0.07, -0.07][i % 3];
+  const hue = (FIRST_HUE_DEGREES + i * GOLDEN_ANGLE_DEGREES) % 360;
+  return `oklch(${baseLightness + lightnessOffset} 0.14 ${hue})`;
+}
 
 /**
- * Runs from dark violet to light yellow, so that it is also readable with color blindness.
+ * Returns a color on a gradient from dark violet (0) to light yellow (1), which is readable with color blindness.
  * @param {number} fraction
  * @param {boolean} isDarkMode
  */
@@ -72,8 +78,8 @@ export function varyingAttributes(points) {
 }
 
 /**
- * Builds the color scheme for an attribute. If `knownValues` lists all its values, their colors do not depend on the
- * sample.
+ * Builds the color scheme for an attribute. Categories normally get their colors in order of frequency. Pass
+ * `knownValues` to fix the order, so that colors do not change as more points load.
  * @param {Point[]} points
  * @param {string} attribute
  * @param {boolean} isDarkMode
@@ -87,7 +93,8 @@ export function buildColoring(points, attribute, isDarkMode, knownValues) {
     Number,
   ).sort();
   const missingLabel = values.length < points.length ? 'none' : '';
-  if (numbers.length <= values.length / 2) {
+  const isCategorical = numbers.length <= values.length / 2;
+  if (isCategorical) {
     const allNames = knownValues?.length
       ? [...new Set(knownValues)]
       : groupByValue(points, attribute).map(([name]) => name);

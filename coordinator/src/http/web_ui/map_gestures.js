@@ -7,14 +7,19 @@ import { clamp } from './map_camera.js';
  * end.
  * @typedef {{
  *   onHover(position: Position | null): void,
- *   onClick(position: Position, toggleSelection: boolean, radius?: number): void,
- *   onLasso(path: Position[], isClosed: boolean): void,
+ *   onClick(position: Position, options: { toggleSelection: boolean, radius?: number }): void,
+ *   onLasso(path: Position[], state: { isClosed: boolean }): void,
  *   isLassoMode(): boolean,
  * }} Actions
  */
 
 const CLICK_TOLERANCE_PIXELS = 5;
 const PAN_STEP_PIXELS = 80;
+const WHEEL_PIXELS_PER_LINE = 30;
+const PINCH_SPEED_FACTOR = 4;
+const MAX_WHEEL_PIXELS_PER_EVENT = 150;
+const WHEEL_PIXELS_PER_ZOOM_DOUBLING = 280;
+const MIN_LASSO_SEGMENT_PIXELS = 2;
 
 /**
  * @param {Position} a
@@ -54,7 +59,8 @@ export class Gestures {
     // opened.
     surface.addEventListener('click', (event) => {
       if (this.clickPosition) {
-        actions.onClick(this.clickPosition, actions.isLassoMode() || event.shiftKey || event.ctrlKey || event.metaKey);
+        const toggleSelection = actions.isLassoMode() || event.shiftKey || event.ctrlKey || event.metaKey;
+        actions.onClick(this.clickPosition, { toggleSelection });
       }
     });
 
@@ -65,8 +71,13 @@ export class Gestures {
       (event) => {
         event.preventDefault();
         // Browsers report a touchpad pinch as small wheel events with Ctrl.
-        const pixels = event.deltaY * (event.deltaMode ? 30 : 1) * (event.ctrlKey ? 4 : 1);
-        camera.zoomBy(2 ** (-clamp(pixels, -150, 150) / 280), this.#pointerPosition(event));
+        const pixels =
+          event.deltaY * (event.deltaMode ? WHEEL_PIXELS_PER_LINE : 1) * (event.ctrlKey ? PINCH_SPEED_FACTOR : 1);
+        camera.zoomBy(
+          2 **
+            (-clamp(pixels, -MAX_WHEEL_PIXELS_PER_EVENT, MAX_WHEEL_PIXELS_PER_EVENT) / WHEEL_PIXELS_PER_ZOOM_DOUBLING),
+          this.#pointerPosition(event),
+        );
       },
       { passive: false },
     );
@@ -81,7 +92,7 @@ export class Gestures {
   #cancelGesture() {
     this.clickPosition = null;
     this.lassoPath = null;
-    this.actions.onLasso([], false);
+    this.actions.onLasso([], { isClosed: false });
   }
 
   /** @param {PointerEvent} event */
@@ -112,8 +123,9 @@ export class Gestures {
         y: (position.y + otherPointer.y) / 2,
       });
     } else if (this.lassoPath) {
-      if (distance(position, this.lassoPath[this.lassoPath.length - 1]) > 2) this.lassoPath.push(position);
-      this.actions.onLasso(this.lassoPath, false);
+      if (distance(position, this.lassoPath[this.lassoPath.length - 1]) > MIN_LASSO_SEGMENT_PIXELS)
+        this.lassoPath.push(position);
+      this.actions.onLasso(this.lassoPath, { isClosed: false });
     } else {
       this.camera.pan(position.x - previous.x, position.y - previous.y);
     }
@@ -122,7 +134,7 @@ export class Gestures {
   /** @param {PointerEvent} event */
   #onPointerUp(event) {
     this.pointers.delete(event.pointerId);
-    if (this.lassoPath) this.actions.onLasso(this.lassoPath, true);
+    if (this.lassoPath) this.actions.onLasso(this.lassoPath, { isClosed: true });
     this.lassoPath = null;
   }
 
@@ -130,6 +142,8 @@ export class Gestures {
   #onKeyDown(event) {
     const { camera, actions } = this;
     const center = { x: camera.width / 2, y: camera.height / 2 };
+    // Enter and Space act on the point nearest to the center, anywhere in the view.
+    const radius = Math.hypot(center.x, center.y);
     const step = event.shiftKey ? PAN_STEP_PIXELS / 8 : PAN_STEP_PIXELS;
     const zoomIn = () => camera.zoomBy(2, center, { animate: true });
     /** @type {Record<string, () => void>} */
@@ -142,8 +156,8 @@ export class Gestures {
       '=': zoomIn,
       '-': () => camera.zoomBy(0.5, center, { animate: true }),
       0: () => camera.fit(),
-      Enter: () => actions.onClick(center, false, Math.hypot(center.x, center.y)),
-      ' ': () => actions.onClick(center, true, Math.hypot(center.x, center.y)),
+      Enter: () => actions.onClick(center, { toggleSelection: false, radius }),
+      ' ': () => actions.onClick(center, { toggleSelection: true, radius }),
       ...(this.lassoPath && { Escape: () => this.#cancelGesture() }),
     };
 

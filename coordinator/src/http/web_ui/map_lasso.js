@@ -1,7 +1,7 @@
 // Selects all images inside a lasso, including those that are not drawn.
 import { boundingArea } from './map_camera.js';
 import { MAX_SELECTED, selection } from './selection.js';
-import { formatNumber, plural } from './ui.js';
+import { formatNumber, pluralize } from './ui.js';
 
 /** @typedef {import('./map_camera.js').Position} Position */
 
@@ -17,7 +17,11 @@ function encloses(polygon, { x, y }) {
   let inside = false;
   let from = polygon[polygon.length - 1];
   for (const to of polygon) {
-    if (from.y > y !== to.y > y && x < from.x + ((to.x - from.x) * (y - from.y)) / (to.y - from.y)) inside = !inside;
+    const spansRay = Math.min(from.y, to.y) <= y && y < Math.max(from.y, to.y);
+    if (spansRay) {
+      const crossingX = from.x + ((to.x - from.x) * (y - from.y)) / (to.y - from.y);
+      if (x < crossingX) inside = !inside;
+    }
     from = to;
   }
   return inside;
@@ -35,9 +39,8 @@ export async function selectInside(samples, polygon, signal) {
   const loadedPoints = samples.allPointsIn(area);
   let testedCount = 0;
   let selectedCount = 0;
-  for await (const { points, isLastPage } of loadedPoints
-    ? [{ points: loadedPoints, isLastPage: true }]
-    : samples.source.pages(area, signal)) {
+  const pages = loadedPoints ? [{ points: loadedPoints, isLastPage: true }] : samples.source.pages(area, signal);
+  for await (const { points, isLastPage } of pages) {
     const ids = points.filter((point) => encloses(polygon, point)).map(({ id }) => id);
     testedCount += points.length;
     selectedCount += ids.length;
@@ -45,7 +48,7 @@ export async function selectInside(samples, polygon, signal) {
       return `You can select up to ${formatNumber(MAX_SELECTED)} images, so some were not selected.`;
     }
     if (!isLastPage && testedCount >= MAX_TESTED_POINTS) {
-      return `Only ${plural(selectedCount, 'image')} could be selected. Try a smaller area.`;
+      return `Only ${pluralize(selectedCount, 'image')} could be selected. Try a smaller area.`;
     }
   }
   return selectedCount ? '' : 'There are no images in this area.';

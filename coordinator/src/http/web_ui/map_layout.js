@@ -9,9 +9,9 @@ import { groupByValue } from './map_colors.js';
  * @typedef {{ name: string, point: Point, area: import('./map_camera.js').Area }} Cluster
  */
 /**
- * A thumbnail's center and side length, in view coordinates. If it is offset from its point, `from` is that point's
+ * A thumbnail's center and side length, in view coordinates. If it is offset from its point, `anchor` is that point's
  * position.
- * @typedef {Position & { point: Point, side: number, from?: Position }} Tile
+ * @typedef {Position & { point: Point, side: number, anchor?: Position }} Tile
  */
 
 /** The cell size of `OccupancyGrid`. */
@@ -25,6 +25,7 @@ const CALLOUT_OFFSETS = [0.8, 1.15, 1.5, 1.9, 2.4, 2.9].flatMap((distance) =>
   })),
 );
 
+/** The number of cells per axis in the grid that `estimateSpacing` uses. */
 const SPACING_GRID_SIZE = 128;
 
 /**
@@ -53,11 +54,12 @@ export function nearestPoint(points, { x, y }, radius = Infinity) {
  */
 export const findClusters = (points, attribute) =>
   groupByValue(points, attribute).map(([name, members]) => {
-    const median = boundingArea(members, 0.499);
+    // Trimming almost half of the points from each side leaves only the median.
+    const median = boundingArea(members, { trimFraction: 0.499 });
     return {
       name,
       point: nearestPoint(members, { x: median.left, y: median.top }) ?? members[0],
-      area: boundingArea(members, 0.04),
+      area: boundingArea(members, { trimFraction: 0.04 }),
     };
   });
 
@@ -157,7 +159,7 @@ export function placeTiles(points, camera, occupancy, { side, gap, maxTiles }) {
   const tiles = [];
   for (const point of points) {
     if (tiles.length >= maxTiles) break;
-    const position = camera.toView(point);
+    const position = camera.mapToView(point);
     if (occupancy.reserve(position, side + gap, side + gap)) tiles.push({ ...position, point, side });
   }
   return tiles;

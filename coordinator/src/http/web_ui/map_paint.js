@@ -16,6 +16,12 @@ const FULL_CIRCLE = 2 * Math.PI;
 const HEATMAP_PIXELS = 256;
 /** How far the heatmap extends beyond each edge of the map, in map units. */
 const HEATMAP_MARGIN = 0.1;
+const HEATMAP_DOT_RADIUS = 4;
+const TILE_CORNER_RADIUS = 3;
+const CHECKMARK_INSET = 11;
+const CHECKMARK_RADIUS = 8;
+const LABEL_HEIGHT = 20;
+const LABEL_CORNER_RADIUS = 6;
 
 /**
  * Groups points into small batches of one color. Switching colors for every dot is slow, but with a single batch per
@@ -40,14 +46,15 @@ export function batchByColor(points, getColor) {
  * @param {(point: Point) => string} getColor
  */
 export function createHeatmap(points, getColor) {
-  const [source, blurred] = [0, 1].map(() =>
-    nonNull(el('canvas', { width: HEATMAP_PIXELS, height: HEATMAP_PIXELS }).getContext('2d')),
-  );
+  const createContext = () => nonNull(el('canvas', { width: HEATMAP_PIXELS, height: HEATMAP_PIXELS }).getContext('2d'));
+  const source = createContext();
+  const blurred = createContext();
   const scale = HEATMAP_PIXELS / (1 + 2 * HEATMAP_MARGIN);
   source.globalAlpha = 0.2;
   for (const { color, points: batch } of batchByColor(points.slice(0, 2 * BATCH_SIZE), getColor)) {
     source.fillStyle = color;
-    for (const { x, y } of batch) drawCircle(source, (x + HEATMAP_MARGIN) * scale, (y + HEATMAP_MARGIN) * scale, 4);
+    for (const { x, y } of batch)
+      drawCircle(source, (x + HEATMAP_MARGIN) * scale, (y + HEATMAP_MARGIN) * scale, HEATMAP_DOT_RADIUS);
   }
   blurred.filter = 'blur(4px)';
   blurred.drawImage(source.canvas, 0, 0);
@@ -60,7 +67,7 @@ export function createHeatmap(points, getColor) {
  * @param {HTMLCanvasElement} heatmap
  */
 export function drawHeatmap(context, camera, heatmap) {
-  const { x, y } = camera.toView({ x: -HEATMAP_MARGIN, y: -HEATMAP_MARGIN });
+  const { x, y } = camera.mapToView({ x: -HEATMAP_MARGIN, y: -HEATMAP_MARGIN });
   const side = camera.scale * (1 + 2 * HEATMAP_MARGIN);
   context.drawImage(heatmap, x, y, side, side);
 }
@@ -86,7 +93,8 @@ function drawCircle(context, x, y, radius) {
  */
 export function drawDots(context, camera, batches, radius, useSquares = false) {
   const { scale, width, height } = camera;
-  const origin = camera.toView({ x: 0, y: 0 });
+  const origin = camera.mapToView({ x: 0, y: 0 });
+  // A square with this side has the same area as the circle.
   const side = radius * Math.sqrt(Math.PI);
   for (const { color, points } of batches) {
     context.fillStyle = color;
@@ -113,7 +121,7 @@ export function drawTile(context, { x, y, side }, image, color, borderWidth = 2)
   const innerSize = side - 2 * borderWidth;
   context.fillStyle = color;
   context.beginPath();
-  context.roundRect(x - side / 2, y - side / 2, side, side, 3);
+  context.roundRect(x - side / 2, y - side / 2, side, side, TILE_CORNER_RADIUS);
   context.fill();
   context.drawImage(
     image,
@@ -134,11 +142,11 @@ export function drawTile(context, { x, y, side }, image, color, borderWidth = 2)
  * @param {import('./map_layout.js').Tile} tile
  * @param {string} color
  */
-export function drawLeaderLine(context, { x, y, from }, color) {
-  if (!from) return;
+export function drawLeaderLine(context, { x, y, anchor }, color) {
+  if (!anchor) return;
   context.strokeStyle = color;
   context.lineWidth = 1;
-  context.stroke(new Path2D(`M${from.x} ${from.y}L${x} ${y}`));
+  context.stroke(new Path2D(`M${anchor.x} ${anchor.y}L${x} ${y}`));
 }
 
 /**
@@ -148,10 +156,10 @@ export function drawLeaderLine(context, { x, y, from }, color) {
  * @param {Theme} theme
  */
 export function drawCheckmark(context, { x, y, side }, theme) {
-  const left = x - side / 2 + 11;
-  const top = y - side / 2 + 11;
+  const left = x - side / 2 + CHECKMARK_INSET;
+  const top = y - side / 2 + CHECKMARK_INSET;
   context.fillStyle = theme.text;
-  drawCircle(context, left, top, 8);
+  drawCircle(context, left, top, CHECKMARK_RADIUS);
   context.strokeStyle = theme.surface;
   context.lineWidth = 2;
   context.stroke(new Path2D(`M${left - 4} ${top}l3 3 5-6`));
@@ -166,7 +174,7 @@ export function drawLabel(context, { x, y, name: text, width }, theme) {
   context.fillStyle = theme.surface;
   context.globalAlpha = 0.86;
   context.beginPath();
-  context.roundRect(x - width / 2, y - 10, width, 20, 6);
+  context.roundRect(x - width / 2, y - LABEL_HEIGHT / 2, width, LABEL_HEIGHT, LABEL_CORNER_RADIUS);
   context.fill();
   context.fillStyle = theme.text;
   context.globalAlpha = 1;

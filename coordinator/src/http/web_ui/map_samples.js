@@ -11,6 +11,8 @@ const MAX_OVERVIEW_POINTS = 12000;
 const MAX_DETAIL_POINTS = 8000;
 /** A denser sample is loaded once the view covers less than this fraction of the current sample's area. */
 const RESAMPLE_THRESHOLD = 0.4;
+/** The previous detail sample is dropped if the view is this many times larger than its area. */
+const ZOOM_OUT_AREA_FACTOR = 1.5;
 
 class Sample {
   /** @type {Point[]} */
@@ -38,7 +40,9 @@ class Sample {
     };
 
     load()
-      .catch((error) => this.controller.signal.aborted || onError(error))
+      .catch((error) => {
+        if (!this.controller.signal.aborted) onError(error);
+      })
       .then(() => {
         this.isLoading = false;
         if (!this.controller.signal.aborted) onChange();
@@ -97,7 +101,7 @@ export class Samples {
       detail?.controller.abort();
       if (detail?.points.length) this.previousDetail = detail;
       // After zooming out, the old sample would show as a misleading dense patch.
-      if (this.previousDetail && areaSize(paddedView) > 1.5 * areaSize(this.previousDetail.area)) {
+      if (this.previousDetail && areaSize(paddedView) > ZOOM_OUT_AREA_FACTOR * areaSize(this.previousDetail.area)) {
         this.previousDetail = null;
       }
       this.detail = new Sample(this.source, paddedView, MAX_DETAIL_POINTS, this.listener);

@@ -1,4 +1,7 @@
 // The prompt to create a map, and the progress of the job that places images on it.
+//
+// The map is a 2D projection of a collection's embeddings. Its coordinates are stored in a computed field, the map
+// field.
 import { collectionPath, fetchJson, getCollection, jsonPost, listJobs } from './api.js';
 import { describeProgress, hasEnded, updateProgressBar } from './jobs.js';
 import { copyToClipboard, el, nonNull, setText } from './ui.js';

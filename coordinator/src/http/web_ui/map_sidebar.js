@@ -1,5 +1,5 @@
 // The map's sidebar: the image count, the current search and the color legend.
-import { $, el, formatCommands, formatNumber, isTouchDevice, plural, setText } from './ui.js';
+import { $, el, formatCommands, formatNumber, isTouchDevice, pluralize, setText } from './ui.js';
 
 /** @typedef {import('./map_colors.js').Coloring} Coloring */
 
@@ -16,10 +16,11 @@ export class Sidebar {
   searchSummary = el('div', { id: 'map-search', hidden: true });
   notice = el('p', { id: 'map-notice', role: 'status' });
   selectingNotice = el('p', { id: 'map-selecting', hidden: true }, 'Selecting…');
-  pendingLassos = 0;
+  pendingLassoCount = 0;
   legend = el('ul', { id: 'map-legend', 'aria-label': 'Colors' });
   /**
-   * Identifies the rendered options and legend. They are rebuilt only when they change, so that they keep the focus.
+   * Cache keys for the rendered color options and legend. Each is rebuilt only when its key changes, because rebuilding
+   * loses the keyboard focus.
    */
   renderedKeys = { colorSelect: '', legend: '' };
 
@@ -62,7 +63,7 @@ export class Sidebar {
    * @param {boolean} isFullMap
    */
   showCount(drawnCount, total, isFullMap) {
-    setText(this.total, plural(total, 'image'));
+    setText(this.total, pluralize(total, 'image'));
     if (drawnCount < total) {
       setText(this.sampleNote, `${isFullMap ? '' : 'in view, '}${formatNumber(drawnCount)} shown`);
     } else {
@@ -75,12 +76,12 @@ export class Sidebar {
    * @template T
    * @param {Promise<T>} lasso
    */
-  whileSelecting(lasso) {
-    this.pendingLassos += 1;
+  showSelectionProgress(lasso) {
+    this.pendingLassoCount += 1;
     this.selectingNotice.hidden = false;
     return lasso.finally(() => {
-      this.pendingLassos -= 1;
-      this.selectingNotice.hidden = !this.pendingLassos;
+      this.pendingLassoCount -= 1;
+      this.selectingNotice.hidden = !this.pendingLassoCount;
     });
   }
 

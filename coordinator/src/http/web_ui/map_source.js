@@ -11,10 +11,12 @@ import { compact } from './ui.js';
 /** @typedef {string | number | Date} PointValue */
 
 const PAGE_SIZE = 1000;
+/** The attribute that marks duplicates which the user has hidden. */
 const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
 // These limits bound the memory used by each point.
 const MAX_VALUES_PER_POINT = 48;
 const MAX_STRING_LENGTH = 80;
+
 const MAX_ATTEMPTS = 4;
 
 /**
@@ -78,7 +80,7 @@ export class MapSource {
    * @param {string[]} ids
    * @param {AbortSignal} signal
    */
-  async find(ids, signal) {
+  async fetchPoints(ids, signal) {
     /** @type {Map<string, Point>} */
     const pointsById = new Map();
     for (let remainingIds = ids; remainingIds.length; ) {
@@ -98,7 +100,9 @@ export class MapSource {
      * @param {number} to
      */
     const range = (axis, from, to) => `\`${this.field}.${axis}\` between ${from.toFixed(9)} and ${to.toFixed(9)}`;
-    // The parentheses keep a duplicate hidden even if its kept copy is outside of the view.
+    // The server excludes a hidden duplicate only if the copy that was kept matches the conditions next to the
+    // exclusion. The coordinate ranges are outside those parentheses, so it does not matter whether that copy is in
+    // view.
     const visible = compact([
       !this.filter.includes(HIDDEN_ATTRIBUTE) && `not ${HIDDEN_ATTRIBUTE} = true`,
       this.filter && `(${this.filter})`,

@@ -5,6 +5,8 @@ import { el } from './ui.js';
 
 /** Delays the preview, so that moving the pointer across the map loads no thumbnails. */
 const HOVER_DELAY_MS = 70;
+const POINTER_GAP_PIXELS = 20;
+const EDGE_GAP_PIXELS = 4;
 
 /** @param {string} pathData An SVG path in a 20 × 20 view box. */
 export function icon(pathData) {
@@ -82,7 +84,7 @@ export class Preview {
       await thumbnail.ready;
       if (id !== this.id) return;
       root.replaceChildren(
-        ...(thumbnail.loaded && !thumbnail.missing
+        ...(thumbnail.isLoaded && !thumbnail.isMissing
           ? [el('img', { src: thumbnail.image.src, alt: '', referrerPolicy: 'no-referrer' })]
           : []),
         el('b', {}, id.split('/').pop()),
@@ -90,8 +92,9 @@ export class Preview {
       );
 
       root.hidden = false;
-      root.style.left = `${x + 20 + root.offsetWidth < width ? x + 20 : x - 20 - root.offsetWidth}px`;
-      root.style.top = `${clamp(y - root.offsetHeight / 2, 4, height - root.offsetHeight - 4)}px`;
+      const fitsOnRight = x + POINTER_GAP_PIXELS + root.offsetWidth < width;
+      root.style.left = `${fitsOnRight ? x + POINTER_GAP_PIXELS : x - POINTER_GAP_PIXELS - root.offsetWidth}px`;
+      root.style.top = `${clamp(y - root.offsetHeight / 2, EDGE_GAP_PIXELS, height - root.offsetHeight - EDGE_GAP_PIXELS)}px`;
     }, HOVER_DELAY_MS);
   }
 }

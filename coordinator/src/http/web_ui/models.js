@@ -1,5 +1,5 @@
 // The model selector. `State.models` lists the selected models. If it is empty, the server picks one.
-import { el, formatList, plural } from './ui.js';
+import { el, formatList, pluralize } from './ui.js';
 
 /**
  * Labels for the standard models.
@@ -13,11 +13,13 @@ const DISPLAY_NAMES = { 'efficientnet-lite0': 'Built-in', siglip2: 'siglip2, for
  * @param {LoadedState} state
  * @param {(models: string[]) => Promise<void>} onSelect
  */
-export function modelSelect(collection, { models, results }, onSelect) {
-  // Region fields are not listed, because a search uses its model's regions automatically.
+export function createModelSelect(collection, { models, results }, onSelect) {
+  // Each model has a vector field. It may also have a regions field, with embeddings of parts of each image. Searches
+  // use that field automatically, so it is not listed.
   const fields = collection?.fields?.filter(({ kind }) => kind === 'vector') ?? [];
   if (fields.length < 2) return null;
 
+  // An option's value is a comma-separated list of field names.
   const options = new Map(fields.map(({ name }) => [name, DISPLAY_NAMES[name] ?? name]));
   const readyModels = fields.filter(({ model, state }) => model && state === 'ready').map(({ name }) => name);
   if (readyModels.length > 1) options.set(`${readyModels}`, 'All models');
@@ -30,7 +32,7 @@ export function modelSelect(collection, { models, results }, onSelect) {
   };
 
   reset();
-  // A successful search replaces this element, so the reset is visible only after a failure.
+  // If the search fails, restore the previous choice. If it succeeds, this element has already been replaced.
   select.onchange = () => onSelect(select.value.split(',')).then(reset);
   return el('label', { className: 'model' }, 'Model', select);
 }
@@ -56,8 +58,8 @@ export function describeCoverage({ models, results: { fields = [], missing_count
   return [
     ...Object.entries(missing).map(([name, count]) =>
       name.endsWith('-regions')
-        ? `The regions of ${plural(count, 'image')} are not indexed yet.`
-        : `${name} has not indexed ${plural(count, 'image')} yet.`,
+        ? `The regions of ${pluralize(count, 'image')} are not indexed yet.`
+        : `${name} has not indexed ${pluralize(count, 'image')} yet.`,
     ),
     skippedModels.length > 0 && `${noTextSupportMessage(skippedModels)}.`,
   ]

@@ -9,7 +9,7 @@ import { el } from './ui.js';
 export const sortAttribute = ({ order }) => (order === 'id' ? '' : order.replace(/^-/, ''));
 
 /**
- * Returns the names of a collection's computed numbers that are useful for sorting. This excludes map coordinates.
+ * Returns the names of a collection's computed numeric attributes that are useful for sorting, without map coordinates.
  * @param {Partial<Rest.Collection>} [collection]
  */
 export function numericFields({ fields = [] } = {}) {
@@ -21,8 +21,8 @@ export function numericFields({ fields = [] } = {}) {
 }
 
 /**
- * Sorts hits by the state's sort attribute. Good matches stay ahead of other hits, and missing values sort last within
- * each group.
+ * Sorts hits by the state's sort attribute. Hits for which `isMatch` is true are sorted separately, and listed first.
+ * In both parts of the list, hits that lack the attribute come last.
  * @param {Hit[]} hits
  * @param {State} state
  * @param {(hit: Hit) => boolean} isMatch
@@ -44,10 +44,10 @@ export function sortHits(hits, state, isMatch) {
  * Creates the sort selector, or returns null if there is only one option.
  * @param {Partial<Rest.Collection> | undefined} collection
  * @param {State} state
- * @param {boolean} isSearch
+ * @param {{ isSearch: boolean }} mode
  * @param {(order: string) => Promise<void>} onSelect
  */
-export function sortSelect(collection, { order, hasDates }, isSearch, onSelect) {
+export function createSortSelect(collection, { order, hasDates }, { isSearch }, onSelect) {
   const browseLabel = hasDates ? 'Newest first' : 'Name';
   const options = new Map([['', isSearch ? 'Best match' : browseLabel]]);
   if (hasDates && isSearch) options.set('-taken', 'Newest first');
@@ -57,6 +57,7 @@ export function sortSelect(collection, { order, hasDates }, isSearch, onSelect) 
     options.set(`-${name}`, `${name}, highest first`).set(name, `${name}, lowest first`);
   }
 
+  // If `id` or `-taken` (newest first) has no option of its own, show the default option.
   const selected = !options.has(order) && ['id', '-taken'].includes(order) ? '' : order;
   if (!options.has(selected)) options.set(selected, selected);
   if (options.size < 2) return null;

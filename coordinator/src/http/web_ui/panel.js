@@ -1,8 +1,8 @@
 // The search panel. It shows a drop prompt, the query image with its crop frame, or a summary bar above the results.
 import { CropFrame } from './crop.js';
 import { openFilePicker } from './image_input.js';
-import { describeCoverage, modelSelect } from './models.js';
-import { sortSelect } from './order.js';
+import { describeCoverage, createModelSelect } from './models.js';
+import { createSortSelect } from './order.js';
 import { getThumbnail } from './thumbnails.js';
 import {
   $,
@@ -15,14 +15,16 @@ import {
   formatNumber,
   isTouchDevice,
   nonNull,
-  plural,
+  pluralize,
 } from './ui.js';
 
 /** The default endpoint of the CLI. */
 const DEFAULT_ENDPOINT = 'http://127.0.0.1:7700';
 
-/** With more feedback images than this, they are collapsed into a single chip. */
+/** The maximum number of "more like this" and "less like this" examples that each get their own chip. */
 const MAX_CHIPS = 8;
+const MIN_ASPECT_RATIO = 0.5;
+const MAX_ASPECT_RATIO = 3;
 
 /**
  * Builds an `omma` command line that targets this server.
@@ -41,7 +43,7 @@ function suggestTextModel({ name, fields = [] }) {
   return `Run \`${cliCommand('collection add-model', name, 'siglip2')}\` to add a model that ${benefit}`;
 }
 
-const corners = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { className: name, 'data-corner': name }));
+const cornerHandles = () => ['nw', 'ne', 'sw', 'se'].map((name) => el('i', { className: name, 'data-corner': name }));
 
 /**
  * @param {string} text
@@ -66,12 +68,12 @@ export function showNotice(message = '') {
 export function showDropPrompt(panel, { collection, total, hasImages, filter, imageError, isLoading }) {
   panel.className = hasImages || isLoading ? 'prompt' : 'prompt centered';
   const isTouch = isTouchDevice();
-  const scope = total ? ` among ${plural(total, filter ? 'filtered image' : 'image')} in ${collection}` : '';
+  const scope = total ? ` among ${pluralize(total, filter ? 'filtered image' : 'image')} in ${collection}` : '';
   panel.replaceChildren(
     el(
       'div',
       { className: 'placeholder' },
-      ...corners(),
+      ...cornerHandles(),
       ...(imageError
         ? [el('h2', {}, 'This image cannot be read'), el('p', { className: 'hint', role: 'alert' }, imageError)]
         : [
@@ -108,18 +110,26 @@ function showBrowseBar(panel, sortControl) {
  * Shows the panel for browsing a collection without a query.
  * @param {HTMLElement} panel
  * @param {LoadedState} state
- * @param {Rest.Collection | undefined} info
+ * @param {Rest.Collection | undefined} collectionInfo
  * @param {(change: Partial<State>) => Promise<void>} refine
  */
-export function showBrowsing(panel, state, info, refine) {
+export function showBrowsing(panel, state, collectionInfo, refine) {
   const { collection, filter, imageError, results, filteredCount } = state;
   const hasImages = Boolean(results.dates || results.hits.length);
-  const sortControl = hasImages && sortSelect(info, state, false, (newOrder) => refine({ order: newOrder }));
+  const sortControl =
+    hasImages &&
+    createSortSelect(collectionInfo, state, { isSearch: false }, (newOrder) => refine({ order: newOrder }));
   if (hasImages && (results.dates || state.order)) {
     showBrowseBar(panel, sortControl);
     if (imageError) showNotice(`This image cannot be read. ${imageError}`);
   } else {
-    showDropPrompt(panel, { collection, total: filteredCount ?? info?.image_count, hasImages, filter, imageError });
+    showDropPrompt(panel, {
+      collection,
+      total: filteredCount ?? collectionInfo?.image_count,
+      hasImages,
+      filter,
+      imageError,
+    });
     if (sortControl) $('.placeholder', panel).append(el('div', { className: 'actions' }, sortControl));
   }
   const coverageNote = describeCoverage(state);
@@ -146,7 +156,7 @@ export function showEmpty(panel, name) {
     el(
       'div',
       { className: 'placeholder' },
-      ...corners(),
+      ...cornerHandles(),
       el('h2', {}, isTouchDevice() ? 'Or upload a few images' : 'Or drop images here'),
       el('p', {}, 'Uploaded images are searchable immediately.'),
       button('Choose images', openFilePicker, 'primary'),
@@ -176,15 +186,18 @@ function renderQueryImage(panel, query, { image, crop }, onCropChange) {
   }
 
   const resetButton = button('Reset crop', () => {
-    frame.set(null);
+    cropFrame.set(null);
     onCropChange(null);
-    frame.frame.focus({ preventScroll: true });
+    cropFrame.frame.focus({ preventScroll: true });
   });
   resetButton.id = 'reset-crop';
   resetButton.hidden = !crop;
   image.alt = query.imageId ?? 'Your image';
   image.draggable = false;
-  panel.style.setProperty('--ratio', `${Math.min(3, Math.max(0.5, image.naturalWidth / image.naturalHeight))}`);
+  panel.style.setProperty(
+    '--ratio',
+    `${Math.min(MAX_ASPECT_RATIO, Math.max(MIN_ASPECT_RATIO, image.naturalWidth / image.naturalHeight))}`,
+  );
   container.append(
     image,
     el(
@@ -195,23 +208,23 @@ function renderQueryImage(panel, query, { image, crop }, onCropChange) {
         role: 'application',
         'aria-label': 'Crop area. Use the arrow keys to move it, and hold Shift to resize it.',
       },
-      ...corners(),
+      ...cornerHandles(),
     ),
   );
 
-  const frame = new CropFrame(container, (newCrop) => {
+  const cropFrame = new CropFrame(container, (newCrop) => {
     resetButton.hidden = !newCrop;
     onCropChange(newCrop);
   });
-  frame.set(crop);
-  // The server needs a thumbnail to crop a stored image.
+  cropFrame.set(crop);
+  // The server crops a stored image from its thumbnail. An image that was loaded from another origin has none.
   if (image.isCrossOrigin) container.classList.add('no-crop');
   return [
     container,
     el(
       'p',
       { className: 'actions crop-hint' },
-      !image.isCrossOrigin && el('span', {}, 'Drag the corners to crop'),
+      !image.isCrossOrigin && el('span', {}, 'Drag the cornerHandles to crop'),
       resetButton,
     ),
   ];
@@ -246,7 +259,7 @@ function chipThumbnail(collection, id) {
   const thumbnail = getThumbnail(collection, id);
   const element = el('img', { alt: '' });
   thumbnail.ready.then(() => {
-    if (thumbnail.missing) element.replaceWith(el('span', {}, id));
+    if (thumbnail.isMissing) element.replaceWith(el('span', {}, id));
     else element.src = thumbnail.image.src;
   });
   return element;
@@ -256,14 +269,14 @@ function chipThumbnail(collection, id) {
  * Shows the current query and its options. `refine` repeats the search with the given changes.
  * @param {HTMLElement} panel
  * @param {LoadedState} state
- * @param {Rest.Collection | undefined} info
+ * @param {Rest.Collection | undefined} collectionInfo
  * @param {{
  *   onCropChange(crop: Maybe<Crop>): void,
  *   refine(change: Partial<State>): Promise<void>,
  *   clear(): void,
  * }} actions
  */
-export function showQuery(panel, state, info, { onCropChange, refine, clear }) {
+export function showQuery(panel, state, collectionInfo, { onCropChange, refine, clear }) {
   const { collection, query, text, feedback, goodMatchesOnly, hideDuplicates, results } = state;
   panel.className = query ? 'query' : 'strip';
   const [queryImage, cropHint] = query ? renderQueryImage(panel, query, state, onCropChange) : [];
@@ -280,7 +293,7 @@ export function showQuery(panel, state, info, { onCropChange, refine, clear }) {
 
   if (!showEachChip) {
     chips.push(
-      chip('', el('span', {}, `Similar to ${plural(feedback.length, 'image')}`), 'the example images', () =>
+      chip('', el('span', {}, `Similar to ${pluralize(feedback.length, 'image')}`), 'the example images', () =>
         refine({ feedback: [] }),
       ),
     );
@@ -307,8 +320,8 @@ export function showQuery(panel, state, info, { onCropChange, refine, clear }) {
       el(
         'p',
         { className: 'actions' },
-        modelSelect(info, state, (models) => refine({ models })),
-        sortSelect(info, state, true, (order) => refine({ order })),
+        createModelSelect(collectionInfo, state, (models) => refine({ models })),
+        createSortSelect(collectionInfo, state, { isSearch: true }, (order) => refine({ order })),
         (goodMatchesOnly || results.hits[0]?.relevance != null) &&
           el(
             'label',
@@ -346,9 +359,9 @@ export function showQuery(panel, state, info, { onCropChange, refine, clear }) {
  * @param {number} verifiedCount
  */
 function summaryTitle({ query, goodMatchesOnly }, hitCount, resultCount, verifiedCount) {
-  // Verified hits certainly contain the query, even if they look different overall.
-  if (verifiedCount) return `Found in ${plural(verifiedCount, 'image')}`;
-  if (resultCount) return plural(resultCount, 'result');
+  // Hits that passed geometric verification contain the query image, even if they look different overall.
+  if (verifiedCount) return `Found in ${pluralize(verifiedCount, 'image')}`;
+  if (resultCount) return pluralize(resultCount, 'result');
   if (!goodMatchesOnly && !hitCount) return 'No results';
   return query ? 'No similar images' : 'No good matches';
 }
@@ -358,12 +371,12 @@ function summaryTitle({ query, goodMatchesOnly }, hitCount, resultCount, verifie
  * @param {LoadedState} state
  * @param {number} hitCount
  * @param {number | undefined} matchCount
- * @param {Partial<Rest.Collection>} info
+ * @param {Partial<Rest.Collection>} collectionInfo
  */
-export function showSummary(state, hitCount, matchCount, info = {}) {
+export function showSummary(state, hitCount, matchCount, collectionInfo = {}) {
   const { filter, goodMatchesOnly, results, filteredCount } = state;
   const unindexedCount = results.fields?.length === 1 ? (results.missing_counts?.[results.fields[0]] ?? 0) : 0;
-  const total = filteredCount ?? Number(info.image_count) - unindexedCount;
+  const total = filteredCount ?? Number(collectionInfo.image_count) - unindexedCount;
   const { coverage, timings, unknown_words: unknownWords } = results;
   const resultCount = matchCount ?? hitCount;
   const verifiedCount = results.hits.filter((hit) => hit.verified).length;
@@ -371,7 +384,9 @@ export function showSummary(state, hitCount, matchCount, info = {}) {
 
   const latency = timings?.total ? ` (${Math.max(1, Math.round(timings.total * 1000))} ms)` : '';
   let detail = '';
-  if (coverage?.total_groups || !unknownWords) {
+  // If the model knows none of the query's words, no shard group is searched.
+  const wasSearched = coverage?.total_groups || !unknownWords;
+  if (wasSearched) {
     if (!hitCount && goodMatchesOnly) detail = 'Uncheck “Good matches only” to see the closest results.';
     else if (hitCount && !resultCount && !verifiedCount) detail = 'Showing the closest results.';
     else if (!hitCount && filter) detail = 'No images match the filter.';
@@ -395,8 +410,8 @@ export function showSummary(state, hitCount, matchCount, info = {}) {
   } else if (unknownWords?.length) {
     const words = formatList(unknownWords.map((word) => `“${word}”`));
     showNotice(
-      `The model does not recognize ${words}${hitCount ? ', so only the other words were used' : ''}. ${suggestTextModel(info)}`,
+      `The model does not recognize ${words}${hitCount ? ', so only the other words were used' : ''}. ${suggestTextModel(collectionInfo)}`,
     );
   }
-  announce(`${title}. ${plural(hitCount, 'image')} shown. ${coverageNote}`);
+  announce(`${title}. ${pluralize(hitCount, 'image')} shown. ${coverageNote}`);
 }

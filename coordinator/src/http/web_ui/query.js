@@ -1,4 +1,7 @@
 // Translates the UI state into search and list requests.
+//
+// A target is one weighted part of a query: a text or an image. Feedback images are those that the user marked with
+// "more like this" or "less like this".
 import { countImages, listImages, quoteAttribute, recommend, search } from './api.js';
 import { cropToJpeg } from './crop.js';
 import { fetchDateHistogram } from './dates.js';
@@ -23,6 +26,8 @@ export const MATCH_THRESHOLD = 0.5;
 const MAX_TARGETS = 16;
 
 const HIDDEN_ATTRIBUTE = 'omma.duplicates.hidden';
+const COUNT_TIMEOUT_MS = 2000;
+const FULL_IMAGE_BOX = [0, 0, 1, 1];
 
 /** @param {State} state */
 export const hasQuery = ({ query, text, feedback }) => Boolean(query || text || feedback.length);
@@ -63,7 +68,7 @@ export async function loadQueryImage(collection, query) {
   } else {
     const thumbnail = getThumbnail(collection, query.imageId);
     await thumbnail.ready;
-    if (thumbnail.missing || !thumbnail.loaded) return null;
+    if (thumbnail.isMissing || !thumbnail.isLoaded) return null;
     image.src = thumbnail.image.src;
     image.isCrossOrigin = thumbnail.isCrossOrigin;
   }
@@ -101,8 +106,11 @@ async function paginate(collection, listings, signal) {
 }
 
 /**
- * Extends a filter to exclude hidden duplicates, unless it already mentions them. The server hides a duplicate only if
- * its kept copy matches the same filter, so pagination conditions must be added outside of the returned expression.
+ * Extends a filter to exclude hidden duplicates, unless it already mentions them.
+ *
+ * The server excludes a hidden duplicate only if the copy that was kept matches the rest of this expression. Callers
+ * must therefore put the expression in parentheses before they add pagination conditions. Otherwise a duplicate would
+ * reappear whenever the kept copy is on another page.
  * @param {string} filter
  */
 const excludeHidden = (filter) =>
@@ -182,7 +190,7 @@ export async function fetchStats(state, pendingResults) {
 
   /** @param {string} filter */
   const countMatching = (filter) =>
-    countImages(collection, { filter }, { noKeyPrompt: true, signal: AbortSignal.timeout(2000) }).then(
+    countImages(collection, { filter }, { noKeyPrompt: true, signal: AbortSignal.timeout(COUNT_TIMEOUT_MS) }).then(
       (results) => results.image_count,
       () => undefined,
     );
@@ -208,7 +216,7 @@ async function imageTarget({ imageId, file }, { image, crop, text, feedback }) {
   const maxBytes = crop ? MAX_CROPPED_UPLOAD_BYTES : MAX_UPLOAD_BYTES;
   const shouldDownscale = feedback.length || text || file.size > maxBytes;
   if (!image || !shouldDownscale) return { image: file, ...box };
-  return { image: await cropToJpeg(image, crop), ...(crop && { box: [0, 0, 1, 1] }) };
+  return { image: await cropToJpeg(image, crop), ...(crop && { box: FULL_IMAGE_BOX }) };
 }
 
 /**
@@ -246,7 +254,7 @@ async function fetchHits(state, signal) {
   const likes = [query?.imageId, ...feedbackIds('more')].filter((id) => id && !dislikes.includes(id));
 
   // Prefer recommendations for several liked images, because the sum of unrelated embeddings resembles none of them.
-  const needsSearch = text || query?.file || state.crop || (models[1] && feedback.length < MAX_TARGETS);
+  const needsSearch = text || query?.file || state.crop || (models.length > 1 && feedback.length < MAX_TARGETS);
   if (likes.length > 1 && !needsSearch) {
     const results = await recommend(
       collection,

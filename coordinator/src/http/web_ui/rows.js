@@ -1,19 +1,39 @@
-// The justified row layout of the grid.
+// The justified row layout of the grid. The images of a row share one height, at which they fill the row's width.
+// A "ratio" is an aspect ratio (width / height), so a row's width is its height times the sum of its ratios, plus gaps.
+
+/** Height factors are multiples of the target row height. */
+const MIN_MERGED_HEIGHT_FACTOR = 0.68;
+const MAX_LAST_ROW_HEIGHT_FACTOR = 1.25;
+const MIN_HEIGHT_FACTOR = 0.55;
+const MAX_HEIGHT_FACTOR = 1.8;
+const MAX_ROWS_BESIDE_PANEL = 4;
+/** A single row is enough if it fills this fraction of the panel's height. */
+const MIN_SINGLE_ROW_FILL = 0.92;
+/** Rows that fill less than this fraction of the panel's height leave a visible gap. */
+const UNDERFILL_THRESHOLD = 0.95;
+const NEARLY_FULL_FRACTION = 0.9;
+/** A tolerance is the relative error that adds about 1 to the cost of a layout. */
+const HEIGHT_TOLERANCE = 0.22;
+const FILL_TOLERANCE = 0.05;
+const UNDERFILL_TOLERANCE = 0.25;
+const PARTIAL_ROW_COST = 4;
+const MIN_ROW_SCALE = 0.9;
+const MAX_ROW_SCALE = 1.1;
 
 /** @typedef {{ to: number, height: number }} Row `to` is the exclusive end index. */
 /** @typedef {(i: number) => number | undefined} GetRatio */
 
 /**
- * If at most three images remain, returns `sum` plus their aspect ratios, so that they can join the row. Otherwise
+ * If at most three images remain, returns `ratioSum` plus their aspect ratios, so that they can join the row. Otherwise
  * returns 0.
  * @param {GetRatio} getRatio
  * @param {number} from
  * @param {number} end
- * @param {number} sum
+ * @param {number} ratioSum
  */
-function sumWithRemainder(getRatio, from, end, sum) {
+function sumWithRemainder(getRatio, from, end, ratioSum) {
   if (end - from > 3) return 0;
-  let totalRatio = sum;
+  let totalRatio = ratioSum;
   for (let i = from; i < end; i += 1) totalRatio += getRatio(i) ?? NaN;
   return totalRatio;
 }
@@ -29,30 +49,32 @@ function sumWithRemainder(getRatio, from, end, sum) {
  * @param {number} gap
  */
 export function nextRow(getRatio, from, end, width, height, gap) {
-  let sum = 0;
+  let ratioSum = 0;
   for (let i = from; i < end; i += 1) {
     const ratio = getRatio(i);
     if (ratio === undefined) return null;
-    sum += ratio;
+    ratioSum += ratio;
     const gaps = (i - from) * gap;
-    if (sum * height + gaps < width) continue;
+    if (ratioSum * height + gaps < width) continue;
 
-    const totalRatio = sumWithRemainder(getRatio, i + 1, end, sum);
+    // The row is full. Add the last few images to it if they would fill less than half a row of their own.
+    const totalRatio = sumWithRemainder(getRatio, i + 1, end, ratioSum);
     const mergedHeight = totalRatio && (width - (end - from - 1) * gap) / totalRatio;
-    if (mergedHeight > height * 0.68 && (totalRatio - sum) * height < width * 0.5) {
+    if (mergedHeight > height * MIN_MERGED_HEIGHT_FACTOR && (totalRatio - ratioSum) * height < width * 0.5) {
       return { to: end, height: mergedHeight };
     }
 
-    const heightWithImage = (width - gaps) / sum;
-    const heightWithoutImage = i > from ? (width - gaps + gap) / (sum - ratio) : Infinity;
+    // Break before or after this image, whichever is closer to the target height.
+    const heightWithImage = (width - gaps) / ratioSum;
+    const heightWithoutImage = i > from ? (width - gaps + gap) / (ratioSum - ratio) : Infinity;
     return height / heightWithImage > heightWithoutImage / height
       ? { to: i, height: heightWithoutImage }
       : { to: i + 1, height: heightWithImage };
   }
 
   const gaps = (end - from - 1) * gap;
-  const justifiedHeight = (width - gaps) / sum;
-  return { to: end, height: justifiedHeight < height * 1.25 ? justifiedHeight : height };
+  const justifiedHeight = (width - gaps) / ratioSum;
+  return { to: end, height: justifiedHeight < height * MAX_LAST_ROW_HEIGHT_FACTOR ? justifiedHeight : height };
 }
 
 /**
@@ -69,7 +91,7 @@ export function nextRow(getRatio, from, end, width, height, gap) {
 export function rowsBesidePanel(ratios, width, availableHeight, targetHeight, gap, rowGap, isComplete) {
   const total = ratios.reduce((sum, r) => sum + r, 0);
   const singleRowHeight = (width - (ratios.length - 1) * gap) / total;
-  if (singleRowHeight >= availableHeight * 0.92) {
+  if (singleRowHeight >= availableHeight * MIN_SINGLE_ROW_FILL) {
     return [{ to: ratios.length, height: Math.min(singleRowHeight, availableHeight) }];
   }
 
@@ -80,40 +102,53 @@ export function rowsBesidePanel(ratios, width, availableHeight, targetHeight, ga
    * @param {number} expected
    * @param {number} tolerance
    */
-  const logError = (actual, expected, tolerance) => (Math.log(actual / expected) / tolerance) ** 2;
+  const squaredLogError = (actual, expected, tolerance) => (Math.log(actual / expected) / tolerance) ** 2;
 
-  /** @param {Row[]} rows */
+  /**
+   * Computes the cost of a candidate layout, and updates `best`.
+   * @param {Row[]} rows
+   */
   const evaluate = (rows) => {
     const { to } = rows[rows.length - 1];
     const usableHeight = availableHeight - (rows.length - 1) * rowGap;
-    const sum = rows.reduce((acc, { height }) => acc + height, 0);
-    const unevenness = rows.reduce((acc, { height }) => acc + logError(height, sum / rows.length, 0.22), 0);
-    const endsEarly = isComplete && to === ratios.length && sum < usableHeight * 0.95;
+    const totalHeight = rows.reduce((acc, { height }) => acc + height, 0);
+    const unevenness = rows.reduce(
+      (acc, { height }) => acc + squaredLogError(height, totalHeight / rows.length, HEIGHT_TOLERANCE),
+      0,
+    );
+    const endsEarly = isComplete && to === ratios.length && totalHeight < usableHeight * UNDERFILL_THRESHOLD;
     const leftoverWidth = ratios.slice(to).reduce((acc, r) => acc + r, 0) * targetHeight;
 
-    const leftoverPenalty = isComplete && leftoverWidth > 0 && leftoverWidth < width * 0.9 ? 4 : 0;
-    const fillError = logError(sum, usableHeight, endsEarly ? 0.25 : 0.05);
-    const heightError = logError(sum / rows.length, targetHeight, 0.22);
+    const leftoverPenalty =
+      isComplete && leftoverWidth > 0 && leftoverWidth < width * NEARLY_FULL_FRACTION ? PARTIAL_ROW_COST : 0;
+    const fillError = squaredLogError(totalHeight, usableHeight, endsEarly ? UNDERFILL_TOLERANCE : FILL_TOLERANCE);
+    const heightError = squaredLogError(totalHeight / rows.length, targetHeight, HEIGHT_TOLERANCE);
     const cost = leftoverPenalty + fillError + unevenness + heightError;
     if (!best || cost < best.cost) {
-      best = { cost, rows, scale: endsEarly ? 1 : Math.min(1.1, Math.max(0.9, usableHeight / sum)) };
+      best = {
+        cost,
+        rows,
+        scale: endsEarly ? 1 : Math.min(MAX_ROW_SCALE, Math.max(MIN_ROW_SCALE, usableHeight / totalHeight)),
+      };
     }
   };
 
   /**
+   * Recursively tries all row breaks for the images from index `from` on.
    * @param {number} from
    * @param {Row[]} rows
    * @param {number} usedHeight
    */
   const tryRows = (from, rows, usedHeight) => {
     if (rows.length) evaluate(rows);
-    if (rows.length === 4 || usedHeight > availableHeight * 0.9) return;
+    if (rows.length === MAX_ROWS_BESIDE_PANEL || usedHeight > availableHeight * NEARLY_FULL_FRACTION) return;
     let ratio = 0;
     for (let to = from + 1; to <= ratios.length; to += 1) {
       ratio += ratios[to - 1];
       const height = (width - (to - from - 1) * gap) / ratio;
-      if (height < targetHeight * 0.55) break;
-      if (height < targetHeight * 1.8) tryRows(to, [...rows, { to, height }], usedHeight + height + rowGap);
+      if (height < targetHeight * MIN_HEIGHT_FACTOR) break;
+      if (height < targetHeight * MAX_HEIGHT_FACTOR)
+        tryRows(to, [...rows, { to, height }], usedHeight + height + rowGap);
     }
   };
 

@@ -2,10 +2,11 @@
 import { collectionPath, fetchJson, jsonPost } from './api.js';
 import { selection } from './selection.js';
 import { updateCachedAttributes } from './thumbnails.js';
-import { $, el, formatNumber, formatValue, plural, setText, showToast } from './ui.js';
+import { $, el, formatNumber, formatValue, pluralize, setText, showToast } from './ui.js';
 
-/** The server's limit on both the updates in a request and the liked images in a recommendation. */
+/** The server accepts at most this many image IDs in an update request or a recommendation request. */
 const MAX_IDS_PER_REQUEST = 1000;
+const DOWNLOAD_URL_LIFETIME_MS = 60000;
 
 const currentCollection = () => $('#collection').value;
 
@@ -28,12 +29,12 @@ function parseValue(text) {
 /**
  * Sets attributes in batches, and stops at the first failed request. Returns the number of updated images and the first
  * error.
- * @param {string} name
+ * @param {string} collection
  * @param {string[]} ids
- * @param {Rest.Attributes} set
+ * @param {Rest.Attributes} attributes
  * @param {(updatedCount: number) => void} onProgress
  */
-async function setAttributes(name, ids, set, onProgress) {
+async function setAttributes(collection, ids, attributes, onProgress) {
   let updatedCount = 0;
   let errorMessage = '';
   try {
@@ -41,11 +42,11 @@ async function setAttributes(name, ids, set, onProgress) {
       onProgress(from);
       /** @type {{ results: { id: string, error?: Rest.Failure }[] }} */
       const { results } = await fetchJson(
-        collectionPath(name, '/update'),
-        jsonPost({ updates: ids.slice(from, from + MAX_IDS_PER_REQUEST).map((id) => ({ id, set })) }),
+        collectionPath(collection, '/update'),
+        jsonPost({ updates: ids.slice(from, from + MAX_IDS_PER_REQUEST).map((id) => ({ id, set: attributes })) }),
       );
       const updatedIds = results.filter(({ error }) => !error).map(({ id }) => id);
-      updateCachedAttributes(name, updatedIds, set);
+      updateCachedAttributes(collection, updatedIds, attributes);
       updatedCount += updatedIds.length;
       errorMessage ||= results.find(({ error }) => error)?.error?.message ?? '';
     }
@@ -60,10 +61,12 @@ async function setAttributes(name, ids, set, onProgress) {
  * updated.
  * @param {() => void} onChange
  */
-function attributeDialog(onChange) {
-  const [name, value] = ['name', 'value'].map((part) =>
-    el('input', { id: `set-${part}`, required: true, autocomplete: 'off', autocapitalize: 'off', spellcheck: false }),
-  );
+function createAttributeDialog(onChange) {
+  /** @param {string} id */
+  const createInput = (id) =>
+    el('input', { id, required: true, autocomplete: 'off', autocapitalize: 'off', spellcheck: false });
+  const nameInput = createInput('set-name');
+  const valueInput = createInput('set-value');
   const title = el('h2', { id: 'set-title' });
   const note = el('p', { role: 'status' });
   const submit = el('button', { className: 'primary', type: 'submit' }, 'Set');
@@ -71,10 +74,10 @@ function attributeDialog(onChange) {
     'form',
     {},
     title,
-    el('label', { htmlFor: name.id }, 'Name'),
-    name,
-    el('label', { htmlFor: value.id }, 'Value'),
-    value,
+    el('label', { htmlFor: nameInput.id }, 'Name'),
+    nameInput,
+    el('label', { htmlFor: valueInput.id }, 'Value'),
+    valueInput,
     note,
     el(
       'p',
@@ -86,28 +89,28 @@ function attributeDialog(onChange) {
 
   const dialog = el('dialog', { id: 'set-attribute', className: 'small', 'aria-labelledby': title.id }, form);
   const updateHint = () => {
-    const [parsedValue, type] = parseValue(value.value.trim());
+    const [parsedValue, type] = parseValue(valueInput.value.trim());
     setText(
       note,
-      value.value.trim()
+      valueInput.value.trim()
         ? `Stores ${type} “${formatValue(parsedValue)}”, replacing any existing value.`
         : 'Enter text, a number, true, false, or a date such as 2024-05-01.',
     );
   };
 
-  value.oninput = updateHint;
+  valueInput.oninput = updateHint;
   form.onsubmit = async (event) => {
     event.preventDefault();
     const { ids } = selection;
     submit.disabled = true;
-    const set = { [name.value.trim()]: parseValue(value.value.trim())[0] };
-    const { updatedCount, errorMessage } = await setAttributes(currentCollection(), ids, set, (n) =>
+    const attributes = { [nameInput.value.trim()]: parseValue(valueInput.value.trim())[0] };
+    const { updatedCount, errorMessage } = await setAttributes(currentCollection(), ids, attributes, (n) =>
       setText(note, `${formatNumber(n)} of ${formatNumber(ids.length)} updated.`),
     );
     submit.disabled = false;
     const outcome = errorMessage
-      ? `Updated ${formatNumber(updatedCount)} of ${plural(ids.length, 'image')}. ${errorMessage}`
-      : `${name.value.trim()} is set for ${plural(updatedCount, 'image')}.`;
+      ? `Updated ${formatNumber(updatedCount)} of ${pluralize(ids.length, 'image')}. ${errorMessage}`
+      : `${nameInput.value.trim()} is set for ${pluralize(updatedCount, 'image')}.`;
     if (errorMessage && dialog.open) {
       setText(note, outcome);
     } else {
@@ -119,7 +122,7 @@ function attributeDialog(onChange) {
 
   document.body.append(dialog);
   return () => {
-    setText(title, `Set an attribute on ${plural(selection.size, 'image')}`);
+    setText(title, `Set an attribute on ${pluralize(selection.size, 'image')}`);
     updateHint();
     dialog.showModal();
   };
@@ -128,7 +131,7 @@ function attributeDialog(onChange) {
 function exportIds() {
   const href = URL.createObjectURL(new Blob([`${selection.ids.join('\n')}\n`], { type: 'text/plain' }));
   el('a', { href, download: `${currentCollection()}-ids.txt` }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60000);
+  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_URL_LIFETIME_MS);
 }
 
 /** Returns the selected IDs, sampled evenly if there are too many for one request. */
@@ -152,7 +155,7 @@ export function open(root, { search, onChange }) {
   root.append(
     countLabel,
     el('button', { className: 'primary', onclick: findSimilar }, 'Find similar'),
-    el('button', { className: 'plain', onclick: attributeDialog(onChange) }, 'Set attribute'),
+    el('button', { className: 'plain', onclick: createAttributeDialog(onChange) }, 'Set attribute'),
     el('button', { className: 'plain', onclick: exportIds }, 'Export IDs'),
     el(
       'button',

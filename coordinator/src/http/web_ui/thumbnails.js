@@ -1,14 +1,19 @@
-// Loads and caches thumbnails and attributes. Requests are batched, because their overhead exceeds the cost of a
-// thumbnail.
+// Loads and caches thumbnails and attributes. Thumbnails are fetched in batches, because they are so small that
+// per-request overhead would dominate.
 import { getImages } from './api.js';
 
 const BATCH_SIZE = 30;
 /** Kept low, so that thumbnail requests do not delay searches. */
 const MAX_CONCURRENT_REQUESTS = 2;
+/** After this time, a thumbnail that is still loading reports the default aspect ratio, so that layout can continue. */
 const READY_TIMEOUT_MS = 2500;
 const CACHE_SIZE = 2000;
 /** The aspect ratio to assume until the real one is known. */
 const DEFAULT_RATIO = 4 / 3;
+const MIN_RATIO = 0.4;
+const MAX_RATIO = 4;
+const JPEG_SOF2_MARKER = 0xffc2;
+const RETRY_DELAY_MS = 1000;
 
 /** @type {Map<string, Thumbnail>} */
 const cache = new Map();
@@ -48,9 +53,13 @@ function jpegAspectRatio(base64) {
   const bytes = atob(base64);
   /** @param {number} i */
   const readUint16 = (i) => bytes.charCodeAt(i) * 256 + bytes.charCodeAt(i + 1);
-  let i = 2;
-  while (readUint16(i) > 0xffc2) i += 2 + readUint16(i + 2);
-  return readUint16(i + 7) / readUint16(i + 5);
+
+  // Skip the start-of-image marker, and then each segment up to the frame header (markers SOF0 to SOF2).
+  let offset = 2;
+  while (readUint16(offset) > JPEG_SOF2_MARKER) offset += 2 + readUint16(offset + 2);
+  const height = readUint16(offset + 5);
+  const width = readUint16(offset + 7);
+  return width / height;
 }
 
 /**
@@ -73,9 +82,9 @@ async function setImageSource(entry, base64) {
     ratio = image.naturalWidth / image.naturalHeight;
   }
 
-  entry.missing = !ratio;
-  entry.ratio = Math.min(4, Math.max(0.4, ratio || DEFAULT_RATIO));
-  entry.loaded = true;
+  entry.isMissing = !ratio;
+  entry.ratio = Math.min(MAX_RATIO, Math.max(MIN_RATIO, ratio || DEFAULT_RATIO));
+  entry.isLoaded = true;
   entry.resolveReady();
 }
 
@@ -91,7 +100,7 @@ async function fetchWithRetry(collection, ids, retriesLeft = 5) {
   } catch (error) {
     if (!(/** @type {CaughtError} */ (error).isRetryable) || !retriesLeft) return [];
     await new Promise((resolve) => {
-      setTimeout(resolve, 1000);
+      setTimeout(resolve, RETRY_DELAY_MS);
     });
     return fetchWithRetry(collection, ids, retriesLeft - 1);
   }
@@ -122,6 +131,7 @@ async function loadBatch(entries) {
 
     entry.resolveAttributes({
       custom: attributes ?? {},
+      // The user's attributes are spread twice, so that they are listed first and also take precedence.
       all: { ...attributes, ...fileAttributes, ...fields, ...attributes },
       lines,
     });
@@ -145,8 +155,9 @@ function processQueue() {
 function prune() {
   for (const [key, entry] of cache) {
     if (cache.size <= CACHE_SIZE) return;
-    // Scrolling past images leaves entries that were never requested.
-    if ((entry.isRequested ? entry.loaded : !queue.includes(entry)) && !entry.image.isConnected) cache.delete(key);
+    // An entry that was never requested is idle once it has been dropped from the queue.
+    const isIdle = entry.isRequested ? entry.isLoaded : !queue.includes(entry);
+    if (isIdle && !entry.image.isConnected) cache.delete(key);
   }
 }
 
@@ -209,4 +220,4 @@ export function clearThumbnailQueue() {
  * @param {string} collection
  * @param {string} id
  */
-export const getDetails = (collection, id) => getThumbnail(collection, id).attributes;
+export const getImageDetails = (collection, id) => getThumbnail(collection, id).attributes;

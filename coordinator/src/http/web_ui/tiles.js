@@ -1,6 +1,6 @@
 // The image tiles of the grid and the timeline, and their mouse, touch and keyboard handling.
 import { selection, showSelectionLimit } from './selection.js';
-import { getDetails, getThumbnail } from './thumbnails.js';
+import { getImageDetails, getThumbnail } from './thumbnails.js';
 import { $, el, eventTarget, formatValue, nonNull, showToast } from './ui.js';
 
 /**
@@ -24,7 +24,7 @@ async function showPlaceholder(tile, collection, id) {
   tile.classList.add('no-thumbnail');
   const attributeList = el('span', { className: 'attributes' });
   nonNull($('.tile-button', tile)).replaceChildren(el('b', {}, id), attributeList);
-  const attributes = (await getDetails(collection, id)).custom;
+  const attributes = (await getImageDetails(collection, id)).custom;
   attributeList.textContent = Object.entries(attributes)
     .map(([name, value]) => `${name}: ${formatValue(value)}`)
     .join('\n');
@@ -64,7 +64,7 @@ export function createTile(collection, id) {
   ];
 
   const tile = /** @type {Tile} */ (/** @type {HTMLElement} */ (el('li', { className: 'hit' }, ...parts)));
-  entry.ready.then(() => (entry.missing ? showPlaceholder(tile, collection, id) : null));
+  entry.ready.then(() => (entry.isMissing ? showPlaceholder(tile, collection, id) : null));
   return tile;
 }
 
@@ -90,7 +90,7 @@ export async function bindTile(tile, collection, hit, captionAttribute) {
   tile.hit = hit;
   tile.captionAttribute = captionAttribute;
   updateSelected(tile);
-  const value = captionAttribute ? (await getDetails(collection, hit.id)).all[captionAttribute] : undefined;
+  const value = captionAttribute ? (await getImageDetails(collection, hit.id)).all[captionAttribute] : undefined;
   // Three significant digits are enough for scores.
   const displayValue = typeof value === 'number' && Math.abs(value) < 1 ? Number(value.toPrecision(3)) : value;
   if (tile.captionAttribute === captionAttribute) {
@@ -143,22 +143,25 @@ function onLongPress(list, callback) {
  * }} navigation
  */
 export function initTileEvents(list, { open, runAction }, { idsBetween, moveFocus }) {
-  /** @type {Tile | undefined} */
+  /**
+   * The tile that was selected last, at which a Shift-click range starts.
+   * @type {Tile | undefined}
+   */
   let anchorTile;
 
   /** @param {Tile} tile */
   const select = async (tile, isRange = false) => {
     const from = selection.size ? anchorTile : undefined;
     anchorTile = tile;
-    const ids =
+    const rangeIds =
       isRange &&
       from &&
       (await idsBetween(from, tile).catch(({ message }) => {
         showToast(message);
         return [];
       }));
-    if (!ids && selection.has(tile.hit.id)) selection.delete([tile.hit.id]);
-    else if (!selection.add(ids || [tile.hit.id])) showSelectionLimit();
+    if (!rangeIds && selection.has(tile.hit.id)) selection.delete([tile.hit.id]);
+    else if (!selection.add(rangeIds || [tile.hit.id])) showSelectionLimit();
   };
 
   onLongPress(list, select);

@@ -1,4 +1,7 @@
 // The timeline, which shows all images by date. It is virtualized: only rows near the viewport are in the DOM.
+//
+// A timeline can be taller than a browser allows a page to be. Timeline positions refer to its full height, and page
+// positions to the shorter DOM element.
 import { periodName } from './dates.js';
 import { showNotice } from './panel.js';
 import { MAX_SELECTED, selection, showSelectionLimit } from './selection.js';
@@ -7,7 +10,7 @@ import { bindTile, createTile, initTileEvents } from './tiles.js';
 import { TimelineLayout, UNSCALED_MARGIN } from './timeline_layout.js';
 import { Scrubber } from './timeline_scrubber.js';
 import { TimelineSource } from './timeline_source.js';
-import { $, compact, el, nonNull, plural, showToast, sleep } from './ui.js';
+import { $, compact, el, nonNull, pluralize, showToast, sleep } from './ui.js';
 
 /** @typedef {import('./timeline_layout.js').Line} Line */
 
@@ -17,6 +20,12 @@ const UNDATED_LOOKAHEAD = 1000;
 const PRELOAD_COUNT = 30;
 /** Scrolling by more than this many screens at once counts as a jump. */
 const JUMP_SCREENS = 2;
+const PRELOAD_TIMEOUT_MS = 200;
+const HEADER_CLEARANCE_PIXELS = 80;
+const MIN_TILE_ASPECT_RATIO = 0.75;
+const MAX_TILE_ASPECT_RATIO = 1.5;
+const RETRY_DELAY_MS = 2000;
+const PERMANENT_ERROR_RETRY_DELAY_MS = 15000;
 
 export class Timeline {
   /** @type {LoadedState | null} */
@@ -109,7 +118,10 @@ export class Timeline {
     await source.at(index);
     const firstHits = compact(Array.from({ length: PRELOAD_COUNT }, (_, i) => source.hits.get(index + i)));
     results.ratio ??= firstHits.reduce((sum, { ratio = 1 }) => sum + ratio, 0) / firstHits.length || 1;
-    await Promise.race([Promise.all(firstHits.map(({ id }) => getThumbnail(source.collection, id).ready)), sleep(200)]);
+    await Promise.race([
+      Promise.all(firstHits.map(({ id }) => getThumbnail(source.collection, id).ready)),
+      sleep(PRELOAD_TIMEOUT_MS),
+    ]);
   }
 
   /** @param {LoadedState} state */
@@ -159,7 +171,7 @@ export class Timeline {
     if (!this.#isShown) return;
     const { y } = this.layout.rowAt(index);
     const top = this.#viewportTop() + this.scrollOffset;
-    const maxOffset = innerHeight - this.layout.rowHeight - 80;
+    const maxOffset = innerHeight - this.layout.rowHeight - HEADER_CLEARANCE_PIXELS;
     if (y < top || y > top + maxOffset) this.#scrollTo(y < top ? y - this.layout.headingHeight : y - maxOffset);
     this.focusIndex = index;
     this.#render();
@@ -185,7 +197,7 @@ export class Timeline {
     this.width = this.list.clientWidth;
 
     // Size the rows for the mean aspect ratio of the first images. Rows with other ratios are cropped to fit.
-    const tileRatio = Math.max(0.75, Math.min(1.5, ratio));
+    const tileRatio = Math.max(MIN_TILE_ASPECT_RATIO, Math.min(MAX_TILE_ASPECT_RATIO, ratio));
     const columns = Math.max(2, Math.round(this.width / (rowHeight * tileRatio + gap)));
     const height = Math.round((this.width - (columns - 1) * gap) / columns / tileRatio);
 
@@ -238,8 +250,8 @@ export class Timeline {
   }
 
   /**
-   * Maps page scrolling to the timeline, which may be taller than the page. Small scrolls map one to one, and jumps
-   * proportionally.
+   * Maps page scrolling to the timeline. A small scroll moves the timeline by the same number of pixels. A jump, such
+   * as dragging the scroll bar, moves to the same relative position in the timeline.
    */
   #onScroll() {
     if (!this.#isShown) return;
@@ -258,6 +270,7 @@ export class Timeline {
   #render() {
     const top = this.#viewportTop() + this.scrollOffset;
     const lines = this.layout.lines(top - innerHeight, top + 2 * innerHeight);
+    // A line without images is a heading.
     const keys = lines.map(({ from, to }) => (from === to ? from - 0.5 : from));
     const offscreen = [...this.nodes].filter(([key]) => !keys.includes(key));
     for (const [key, node] of offscreen) {
@@ -342,7 +355,7 @@ export class Timeline {
       'div',
       { className: 'month' },
       el('h2', {}, name),
-      el('small', {}, plural(count, 'image')),
+      el('small', {}, pluralize(count, 'image')),
       el('button', { className: 'plain', 'aria-label': `Select: ${name}`, onclick }, 'Select'),
     );
   }
@@ -375,9 +388,9 @@ export class Timeline {
     if (this.isLoading || !this.missingIndexes.length) return;
     this.isLoading = true;
     const { source } = this;
-    await source.loadToward(this.missingIndexes[0]).catch(async ({ message, isRetryable }) => {
+    await source.loadStep(this.missingIndexes[0]).catch(async ({ message, isRetryable }) => {
       if (source === this.state?.results.source) showNotice(`${message} Trying again.`);
-      await sleep(isRetryable ? 2000 : 15000);
+      await sleep(isRetryable ? RETRY_DELAY_MS : PERMANENT_ERROR_RETRY_DELAY_MS);
       if (source === this.state?.results.source) showNotice();
     });
 

@@ -1,13 +1,22 @@
 // Computes the positions of the timeline's rows. The number of columns is fixed, so the layout depends only on image
 // counts, and does not shift as images load.
+//
+// A timeline can be taller than a browser allows a page to be. Timeline positions refer to its full height, and page
+// positions to the shorter DOM element.
 
 /** Browsers limit the height of a page, and lose positioning precision well before that limit. */
 const MAX_PAGE_HEIGHT = 2e6;
 /** Within this many pixels of either end, page and timeline coordinates have the same scale. */
 export const UNSCALED_MARGIN = 2e4;
 
-/** @typedef {{ name: string, year: string, index: number, count: number }} Section A heading and its images. */
-/** @typedef {{ section: Section, y: number, from: number, to: number }} Line A row, or a heading if empty. */
+/**
+ * A heading and its `count` images, of which the first is at `index`.
+ * @typedef {{ name: string, year: string, index: number, count: number }} Section
+ */
+/**
+ * A row with the images in [`from`, `to`). An empty range represents the section's heading.
+ * @typedef {{ section: Section, y: number, from: number, to: number }} Line
+ */
 
 /**
  * Returns the index of the last item for which `isBefore` is true, or 0 if there is none.
@@ -140,6 +149,7 @@ export class TimelineLayout {
 }
 
 /**
+ * Maps a position between two heights. Only the part between the top and bottom margins is scaled.
  * @param {number} y
  * @param {number} fromHeight
  * @param {number} toHeight

@@ -3,6 +3,11 @@ import { el, setText } from './ui.js';
 
 /** The minimum distance between labels, in pixels. */
 const MIN_LABEL_SPACING = 22;
+const POSITION_TOLERANCE_PIXELS = 2;
+/** The scrubber is hidden if the timeline is shorter than this many screens. */
+const MIN_TIMELINE_SCREENS = 1.5;
+const LABEL_LOOKAHEAD_PIXELS = 8;
+const IDLE_DELAY_MS = 1500;
 
 export class Scrubber {
   /** @type {import('./timeline_layout.js').TimelineLayout | undefined} */
@@ -10,8 +15,8 @@ export class Scrubber {
   y = 0;
   idleTimer = 0;
   years = el('div', { 'aria-hidden': 'true' });
-  name = el('b');
-  thumb = el('i', {}, this.name);
+  dateLabel = el('b');
+  thumb = el('i', {}, this.dateLabel);
 
   root = el(
     'div',
@@ -52,8 +57,8 @@ export class Scrubber {
     root.onlostpointercapture = () => root.classList.remove('dragging');
     root.onkeydown = (event) => {
       const sections = this.layout?.sections ?? [];
-      const previous = sections.findLast(({ y }) => y < this.y - 2);
-      const next = sections.find(({ y }) => y > this.y + 2);
+      const previous = sections.findLast(({ y }) => y < this.y - POSITION_TOLERANCE_PIXELS);
+      const next = sections.find(({ y }) => y > this.y + POSITION_TOLERANCE_PIXELS);
       const to = { ArrowUp: previous?.y ?? 0, ArrowDown: next?.y ?? this.y, Home: 0, End: this.#scrollRange() }[
         event.key
       ];
@@ -71,7 +76,7 @@ export class Scrubber {
   /** @param {import('./timeline_layout.js').TimelineLayout} layout */
   setLayout(layout) {
     this.layout = layout;
-    this.root.hidden = layout.height < innerHeight * 1.5;
+    this.root.hidden = layout.height < innerHeight * MIN_TIMELINE_SCREENS;
 
     const height = this.root.clientHeight;
     const labels = [];
@@ -96,9 +101,9 @@ export class Scrubber {
   show(y) {
     const { root } = this;
     const fraction = Math.max(0, Math.min(1, y / this.#scrollRange()));
-    const name = this.layout?.sectionAt(y + 8).name ?? '';
+    const name = this.layout?.sectionAt(y + LABEL_LOOKAHEAD_PIXELS).name ?? '';
     this.thumb.style.top = `${fraction * 100}%`;
-    setText(this.name, name);
+    setText(this.dateLabel, name);
     root.ariaValueNow = `${Math.round(fraction * 100)}`;
     root.ariaValueText = name;
     if (y === this.y) return;
@@ -106,6 +111,6 @@ export class Scrubber {
     this.y = y;
     root.classList.toggle('moving', y > 0);
     clearTimeout(this.idleTimer);
-    this.idleTimer = setTimeout(() => root.classList.remove('moving'), 1500);
+    this.idleTimer = setTimeout(() => root.classList.remove('moving'), IDLE_DELAY_MS);
   }
 }

@@ -1,13 +1,17 @@
 // Provides random access to a timeline's images: newest first, then undated ones. Only a few pages are cached. The API
 // can start a listing at a time but not at an index, so image counts per period are used to map indexes to times.
-import { countImages, listImagesByBody } from './api.js';
-import { fetchDateHistogram, takenBefore, toIsoString } from './dates.js';
+import { countImages, listImagesWithPost } from './api.js';
+import { fetchDateHistogram, takenBeforeFilter, toIsoString } from './dates.js';
 import { nonNull } from './ui.js';
 
 const PAGE_SIZE = 200;
 /** The number of images to keep cached on each side of the last requested index. */
 const CACHE_RADIUS = 5 * PAGE_SIZE;
-const DAY_MS = 864e5;
+const DAY_MS = 24 * 60 * 60 * 1000;
+const SECOND_MS = 1000;
+const DEFAULT_ASPECT_RATIO = 4 / 3;
+const MIN_ASPECT_RATIO = 0.4;
+const MAX_ASPECT_RATIO = 4;
 
 /**
  * A period, with the index of its newest image.
@@ -40,7 +44,7 @@ function toSpans(periods, first) {
  */
 const toHit = ({ id, file_attributes: { width, height } }) => ({
   id,
-  ratio: Math.min(4, Math.max(0.4, Number(width) / Number(height) || 4 / 3)),
+  ratio: Math.min(MAX_ASPECT_RATIO, Math.max(MIN_ASPECT_RATIO, Number(width) / Number(height) || DEFAULT_ASPECT_RATIO)),
 });
 
 export class TimelineSource {
@@ -72,16 +76,17 @@ export class TimelineSource {
     /** Initially one span per month. Large spans are split on demand. */
     this.spans = [...this.months];
     this.datedCount = periods.reduce((sum, period) => sum + period.count, 0);
-    /** The highest index that one request can reach. Undated images can only be listed sequentially. */
+    /** The number of leading images that can be loaded directly. Undated images can only be paged through in order. */
     this.reachableCount = this.datedCount;
   }
 
   /**
-   * Makes one request toward loading the image at `index`, unless it is already cached.
+   * Performs one step of loading the image at `index`: either narrows down its time span, or loads a page. Does nothing
+   * if the image is cached. Several steps may be needed.
    * @param {number} index
    */
-  loadToward(index) {
-    const task = this.queue.then(() => (this.hits.has(index) ? undefined : this.#loadToward(index)));
+  loadStep(index) {
+    const task = this.queue.then(() => (this.hits.has(index) ? undefined : this.#loadStep(index)));
     this.queue = task.catch(() => {});
     return task;
   }
@@ -89,7 +94,7 @@ export class TimelineSource {
   /** @param {number} index */
   async at(index) {
     if (index < 0 || index >= this.count) return null;
-    while (!this.hits.has(index)) await this.loadToward(index);
+    while (!this.hits.has(index)) await this.loadStep(index);
     return this.hits.get(index);
   }
 
@@ -102,7 +107,7 @@ export class TimelineSource {
   }
 
   /** @param {number} index */
-  async #loadToward(index) {
+  async #loadStep(index) {
     const span = index < this.datedCount ? nonNull(this.spans.findLast((item) => item.index <= index)) : null;
     /** @type {Cursor} */
     let start = span ? { index: span.index, before: span.to } : { index: this.datedCount, before: null };
@@ -110,8 +115,9 @@ export class TimelineSource {
       if (cursor.index <= index && cursor.index > start.index) start = cursor;
     }
 
-    // A span of one second cannot be split further, so it is paged through instead.
-    if (span && index - start.index >= 2 * PAGE_SIZE && span.to - span.from > 1000) return this.#split(span);
+    // If the image is several pages away, split its span to get a closer starting point. Spans of one second cannot be
+    // split, and are paged through instead.
+    if (span && index - start.index >= 2 * PAGE_SIZE && span.to - span.from > SECOND_MS) return this.#split(span);
 
     // Start slightly earlier if possible, so that one page covers several small months when scrolling up.
     const earlier =
@@ -127,7 +133,7 @@ export class TimelineSource {
    * @param {number} to
    */
   #rangeFilter(from, to) {
-    return { all_of: [this.filter, `taken >= ${toIsoString(from)} and ${takenBefore(to)}`] };
+    return { all_of: [this.filter, `taken >= ${toIsoString(from)} and ${takenBeforeFilter(to)}`] };
   }
 
   /**
@@ -136,7 +142,7 @@ export class TimelineSource {
    */
   async #split(span) {
     const { from, to, count, index } = span;
-    const middle = from + Math.ceil((to - from) / 2000) * 1000;
+    const middle = from + Math.ceil((to - from) / (2 * SECOND_MS)) * SECOND_MS;
     let parts =
       to - from > DAY_MS ? (await fetchDateHistogram(this.collection, this.#rangeFilter(from, to), 'day')).periods : [];
     if (to - from <= DAY_MS) {
@@ -159,9 +165,9 @@ export class TimelineSource {
    * @param {number} targetIndex
    */
   async #loadPage({ index, before, token }, targetIndex) {
-    const dateFilter = before === null ? `not ${takenBefore(this.months[0].to)}` : takenBefore(before);
+    const dateFilter = before === null ? `not ${takenBeforeFilter(this.months[0].to)}` : takenBeforeFilter(before);
     const order = before === null ? {} : { order_by: '-taken' };
-    const page = await listImagesByBody(this.collection, {
+    const page = await listImagesWithPost(this.collection, {
       filter: { all_of: [this.filter, dateFilter] },
       ...order,
       page_size: PAGE_SIZE,
@@ -172,6 +178,7 @@ export class TimelineSource {
     const next = Math.min(end, index + page.images.length);
     for (let i = index; i < next; i += 1) this.hits.set(i, toHit(page.images[i - index]));
     if (!page.next_page_token) {
+      // The listing has ended. Any indexes that remain belong to images that were deleted after counting.
       for (let i = Math.max(next, targetIndex - PAGE_SIZE); i < Math.min(end, targetIndex + PAGE_SIZE); i += 1) {
         this.hits.set(i, null);
       }

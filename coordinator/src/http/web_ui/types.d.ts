@@ -43,7 +43,7 @@ type RequestOptions = Omit<RequestInit, 'headers'> & { noKeyPrompt?: boolean; he
 /** Query string parameters. */
 type Params = Record<string, string | number | boolean | number[]>;
 
-/** One target of a search. */
+/** One weighted part of a search query: an image file, a stored image or a text. */
 interface Target {
   image?: Blob;
   image_id?: string;
@@ -85,7 +85,7 @@ interface TileActions {
   runAction(action: ImageAction, hit: Hit, tile: Tile): void;
 }
 
-type Unit = 'day' | 'month' | 'year';
+type PeriodUnit = 'day' | 'month' | 'year';
 
 /** The number of images taken in the interval [`from`, `to`), in Unix milliseconds. */
 interface Period {
@@ -97,7 +97,7 @@ interface Period {
 /** The image counts from which a timeline is laid out. `count` includes undated images. */
 interface DateHistogram {
   filter: Rest.Filter;
-  unit: Unit;
+  unit: PeriodUnit;
   count: number;
   periods: Period[];
 }
@@ -138,7 +138,7 @@ interface State {
   imageError?: string;
   results?: Results;
   /** Whether the results must be reloaded, because images were hidden or edited. */
-  stale?: boolean;
+  isStale?: boolean;
   /** The number of images that match the filter, if one is set. */
   filteredCount?: number;
   /** Whether any image in the collection has a date. */
@@ -161,16 +161,19 @@ interface NavigateOptions {
   note?: string;
 }
 
-/** Callbacks for views: open an image in the viewer, clear the search, and report images for filter suggestions. */
+/** The callbacks that the application provides to views. */
 interface AppActions {
+  /** Opens an image in the viewer. */
   open(id: string): void;
+  /** Clears the search. */
   clear(): void;
+  /** Reports the images on the map, from whose attributes filters are suggested. */
   onPointsDrawn(images: Hit[]): void;
 }
 
 /** A lazily loaded view. */
 interface View {
-  show(collection: string | undefined, kind: string | undefined, search: State): void;
+  show(collection: string | undefined, subpath: string | undefined, search: State): void;
   leave(): void;
   invalidate?(): void;
 }
@@ -186,6 +189,7 @@ interface Details {
   lines: Rest.Line[];
 }
 
+/** An entry of the thumbnail cache. */
 interface Thumbnail {
   collection: string;
   id: string;
@@ -197,8 +201,10 @@ interface Thumbnail {
   attributes: Promise<Details>;
   resolveAttributes(details: Details): void;
   isRequested?: boolean;
-  loaded?: boolean;
-  missing?: boolean;
+  isLoaded?: boolean;
+  /** Whether the image has neither a stored thumbnail nor an original that the browser could load. */
+  isMissing?: boolean;
+  /** Whether the original was loaded from an external URL, because no thumbnail is stored. */
   isCrossOrigin?: boolean;
   /** Whether the grid is already waiting for `ready`. */
   hasGridListener?: boolean;

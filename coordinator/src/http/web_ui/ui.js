@@ -1,5 +1,8 @@
 // DOM and formatting helpers. Data is always inserted as text, never as markup.
 
+const ANNOUNCE_DELAY_MS = 400;
+const TOAST_DURATION_MS = 4500;
+
 /**
  * @template {string} Selector
  * @param {Selector} selector
@@ -33,7 +36,7 @@ export const compact = (values) => /** @type {Exclude<T, Maybe<false | 0 | ''>>[
  */
 export function el(name, properties = {}, ...children) {
   const node = document.createElement(name);
-  if (name === 'button') node.setAttribute('type', name);
+  if (name === 'button') node.setAttribute('type', 'button');
   for (const [key, value] of Object.entries(properties)) {
     if (value === undefined || value === null) continue;
     if (key.includes('-') || key === 'role') node.setAttribute(key, `${value}`);
@@ -81,7 +84,7 @@ export const formatCommands = (message) =>
   message.split(/`(omma [^`]+)`/).map((part, i) => (i % 2 ? el('code', {}, part) : part));
 
 /**
- * Adds thousands separators, as in "1,204". Avoids `toLocaleString`, whose first call takes longer than a search.
+ * Adds thousands separators, as in "1,204". Avoids `toLocaleString`, whose first call is slow.
  * @param {number | string} n
  */
 export const formatNumber = (n) => String(n).replace(/\B(?=(\d{3})+(\.|$))/g, ',');
@@ -93,10 +96,11 @@ export const formatNumber = (n) => String(n).replace(/\B(?=(\d{3})+(\.|$))/g, ',
 export const formatMegabytes = (bytes) => `${formatNumber((bytes / 1e6).toFixed(bytes < 1e7 ? 1 : 0))} MB`;
 
 /**
+ * Formats a count with its noun, such as "1 image" or "1,204 images".
  * @param {number} n
  * @param {string} singular
  */
-export const plural = (n, singular, pluralForm = `${singular}s`) =>
+export const pluralize = (n, singular, pluralForm = `${singular}s`) =>
   `${formatNumber(n)} ${Number(n) === 1 ? singular : pluralForm}`;
 
 /**
@@ -109,7 +113,7 @@ export function formatDuration(seconds) {
     [3600, 'hour'],
     [60, 'minute'],
   ])) {
-    if (seconds >= size) return plural(Math.floor(seconds / size), name);
+    if (seconds >= size) return pluralize(Math.floor(seconds / size), name);
   }
   return 'less than a minute';
 }
@@ -177,7 +181,7 @@ export function announce(text) {
   clearTimeout(announceTimer);
   announceTimer = setTimeout(() => {
     $('#live').textContent = text;
-  }, 400);
+  }, ANNOUNCE_DELAY_MS);
 }
 
 /**
@@ -197,7 +201,7 @@ export function showToast(text) {
   hide();
   toast.showPopover();
   clearTimeout(toastTimer);
-  toastTimer = setTimeout(hide, 4500);
+  toastTimer = setTimeout(hide, TOAST_DURATION_MS);
 }
 
 /**

@@ -5,8 +5,10 @@ import { fetchOriginal } from './originals.js';
 import { cliCommand } from './panel.js';
 import { selection, showSelectionLimit } from './selection.js';
 import { describeMatches, showOcrLines } from './text_matches.js';
-import { getDetails, getThumbnail, originalUrl } from './thumbnails.js';
+import { getImageDetails, getThumbnail, originalUrl } from './thumbnails.js';
 import { $, copyToClipboard, el, eventTarget, formatCommands, formatValue, nonNull } from './ui.js';
+
+const MIN_SWIPE_PIXELS = 60;
 
 /**
  * @param {string} name
@@ -39,6 +41,7 @@ function formatMetadata({
     .filter(Boolean)
     .join(', ');
   const place = latitude != null && longitude != null && `${latitude.toFixed(4)}, ${longitude.toFixed(4)}`;
+  // Omit empty values and map coordinates, such as `map.x`.
   const entries = Object.entries({ taken, camera, folder, place, colors, ...rest, file }).filter(
     ([name, value]) => value && !/\.[xy]$/.test(name),
   );
@@ -98,6 +101,7 @@ export class Viewer {
     });
 
     dialog.addEventListener('click', (event) => {
+      // Close on a click on the backdrop or the images, but not on a line of OCR text.
       if (event.target === dialog || eventTarget(event).closest('.pair, .lines')?.matches('.pair')) close();
     });
 
@@ -107,20 +111,20 @@ export class Viewer {
     });
 
     /** @type {Touch | null} */
-    let start = null;
+    let touchStart = null;
     dialog.addEventListener(
       'touchstart',
       ({ touches }) => {
-        start = touches.length === 1 ? touches[0] : null;
+        touchStart = touches.length === 1 ? touches[0] : null;
       },
       { passive: true },
     );
 
     dialog.addEventListener('touchend', ({ changedTouches: [end] }) => {
-      if (!start) return;
-      const x = end.clientX - start.clientX;
-      const y = end.clientY - start.clientY;
-      if (Math.abs(x) > 60 && Math.abs(x) > 2 * Math.abs(y)) step(x < 0 ? 1 : -1);
+      if (!touchStart) return;
+      const deltaX = end.clientX - touchStart.clientX;
+      const deltaY = end.clientY - touchStart.clientY;
+      if (Math.abs(deltaX) > MIN_SWIPE_PIXELS && Math.abs(deltaX) > 2 * Math.abs(deltaY)) step(deltaX < 0 ? 1 : -1);
     });
     this.closeButton = el('button', { className: 'close', 'aria-label': 'Close', onclick: close }, '×');
   }
@@ -141,11 +145,11 @@ export class Viewer {
     const hit = current ?? undefined;
     if (this.id !== id) return;
 
-    const original = originalUrl(collection, id);
+    const externalUrl = originalUrl(collection, id);
     const hitFigure = el('figure', { className: 'hit-figure' });
-    if (thumbnail.missing) hitFigure.append(el('p', { className: 'no-image' }, 'This image cannot be shown here.'));
+    if (thumbnail.isMissing) hitFigure.append(el('p', { className: 'no-image' }, 'This image cannot be shown here.'));
     else hitFigure.append(el('img', { alt: id, src: thumbnail.image.src, referrerPolicy: 'no-referrer' }));
-    if (!thumbnail.missing) drawBox(hitFigure, hit, thumbnail.image);
+    if (!thumbnail.isMissing) drawBox(hitFigure, hit, thumbnail.image);
 
     const pair = el('div', { className: 'pair' }, hitFigure);
     if (state.image) {
@@ -200,8 +204,12 @@ export class Viewer {
           iconButton('+', 'More like this', () => this.runAction('more', id)),
           iconButton('−', 'Less like this', () => this.runAction('less', id)),
           selectCheckbox(id),
-          original &&
-            el('a', { className: 'plain', href: original, target: '_blank', rel: 'noopener noreferrer' }, 'Original'),
+          externalUrl &&
+            el(
+              'a',
+              { className: 'plain', href: externalUrl, target: '_blank', rel: 'noopener noreferrer' },
+              'Original',
+            ),
           iconButton('←', 'Previous', () => this.step(-1), !previous),
           iconButton('→', 'Next', () => this.step(1), !next),
         ),
@@ -210,15 +218,16 @@ export class Viewer {
 
     if (!this.dialog.open) this.dialog.showModal();
     $('.primary', this.dialog).focus({ focusVisible: false });
-    if (!original || !(thumbnail.missing || thumbnail.isCrossOrigin)) {
-      this.#loadOriginal(thumbnail, hitFigure, original, next);
+    // Without a stored thumbnail, the thumbnail loader has already tried the original's URL.
+    if (!externalUrl || !(thumbnail.isMissing || thumbnail.isCrossOrigin)) {
+      this.#loadOriginal(thumbnail, hitFigure, externalUrl, next);
     }
 
     this.#showDetails(
       collection,
       id,
       detailList,
-      (lines) => thumbnail.missing || showOcrLines(hitFigure, lines, hit, thumbnail.ratio ?? 1),
+      (lines) => thumbnail.isMissing || showOcrLines(hitFigure, lines, hit, thumbnail.ratio ?? 1),
     );
   }
 
@@ -229,7 +238,7 @@ export class Viewer {
    * @param {(lines: Rest.Line[]) => void} showOcr
    */
   async #showDetails(collection, id, detailList, showOcr) {
-    const { custom, all, lines } = await getDetails(collection, id);
+    const { custom, all, lines } = await getImageDetails(collection, id);
     if (this.id !== id) return;
     for (const [name, value] of Object.entries(custom)) detailList.append(detailRow(name, formatValue(value)));
 
@@ -252,11 +261,12 @@ export class Viewer {
    * Loads the original from the collection's URL template or from the server, and replaces the thumbnail with it.
    * @param {Thumbnail} thumbnail
    * @param {HTMLElement} figure
-   * @param {string | null} original
+   * @param {string | null} externalUrl
    * @param {Maybe<Hit>} next
    */
-  async #loadOriginal({ collection, id, ratio = 1, missing, image }, figure, original, next) {
-    const src = original ?? (await fetchOriginal(collection, id, ratio).catch(() => undefined));
+  async #loadOriginal({ collection, id, ratio = 1, isMissing, image }, figure, externalUrl, next) {
+    // `src` is null if the server has no original, and undefined if the request failed.
+    const src = externalUrl ?? (await fetchOriginal(collection, id, ratio).catch(() => undefined));
     const fullImage = el('img', { alt: id, referrerPolicy: 'no-referrer', src });
     const isLoaded =
       src &&
@@ -264,14 +274,14 @@ export class Viewer {
         () => true,
         () => false,
       ));
-    const { width = Infinity } = (await getDetails(collection, id)).all;
+    const { width = Infinity } = (await getImageDetails(collection, id)).all;
     if (this.id !== id || !figure.isConnected) return;
     if (isLoaded) {
       figure.firstElementChild?.replaceWith(fullImage);
-    } else if (!missing && Number(width) > image.naturalWidth) {
+    } else if (!isMissing && Number(width) > image.naturalWidth) {
       this.dialog.append(thumbnailNotice(collection, src !== null));
     }
-    if (!isLoaded || original || !next) return;
+    if (!isLoaded || externalUrl || !next) return;
 
     // Preload the next original.
     const nextThumbnail = getThumbnail(collection, next.id);

@@ -75,7 +75,7 @@ pub(super) async fn check(browser: &mut Browser, port: u16) -> Result<()> {
     );
     browser
         .wait(&format!(
-            "{OUTLINE_MATCHES_BOX}('.hit') && location.search.includes('part=')"
+            "{OUTLINE_MATCHES_BOX}('.hit') && location.search.includes('crop=')"
         ))
         .await?;
 

@@ -85,7 +85,9 @@ pub(crate) async fn without_relevance(port: u16) -> Result<()> {
         return Ok(());
     };
     browser
-        .open(&format!("http://127.0.0.1:{port}/?collection=several&like=0&alike=1"))
+        .open(&format!(
+            "http://127.0.0.1:{port}/?collection=several&like=0&good_matches=1"
+        ))
         .await?;
     browser.wait("document.querySelector('#good-matches').checked").await?;
     select_models(&mut browser, "mine").await?;
